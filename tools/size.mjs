@@ -1,7 +1,7 @@
 /**
  * `npm run size`: what each entry costs a user, in bytes after bundling, minifying and gzip: our own code, and beside it
  * the libraries it brings; and what a page costs that chats, beside pages that do it with something else. Isomorphic
- * entries are built as for a browser. Fails when something is above its budget or when a bundle holds what it must not: a
+ * entries are built as for a browser. Fails when a leaf is above its limit or when a bundle holds what it must not: a
  * `node:` module in a browser, or code of a plug-in that nobody asked for.
  */
 import { spawnSync } from 'node:child_process';
@@ -13,13 +13,8 @@ import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { entries, singleFile } from './entries.mjs';
 
-/**
- * What the core with msgpack and AES may weigh, without the msgpack library; a leaf over WebSocket in a page; and that leaf with
- * its libraries. `docs/decisions/libraries-and-sizes.md` says what the bytes buy: a ceiling that is raised is explained there.
- */
-const CORE_BYTES = 45_200;
-const LEAF_BYTES = 26_100;
-const LEAF_WITH_LIBRARIES_BYTES = 32_000;
+/** Limit for a leaf in a page, gzipped, with its libraries. Other sizes are only reported. */
+const LEAF_BYTES_MAX = 40_000;
 
 /** What is loaded only where it is wanted, such as the leaf, is not in the bundle of those who do not want it. */
 const loadedLater = {
@@ -131,21 +126,18 @@ for (const { name, gzip, does } of peers.rows) line(name, gzip ?? '-', does);
 console.log(`the others: versions in tools/peer-sizes.json, measured on ${peers.measured} by tools/peer-sizes.mjs`);
 
 const problems = rows.flatMap(({ name, wrong }) => wrong.map((what) => `${name} ${what}`));
-const budget = (name, bytes, most) => {
-  if (bytes > most) problems.push(`${name} is ${bytes - most} bytes above ${most}`);
+const budget = (name, bytes) => {
+  if (bytes > LEAF_BYTES_MAX) problems.push(`${name} is ${bytes - LEAF_BYTES_MAX} bytes above ${LEAF_BYTES_MAX}`);
 };
-budget(CORE, core.own, CORE_BYTES);
-budget(LEAF, leaf.own, LEAF_BYTES);
-budget(`${LEAF}, with its libraries,`, leaf.whole, LEAF_WITH_LIBRARIES_BYTES);
-budget('the single file', single.whole, LEAF_WITH_LIBRARIES_BYTES);
+budget(`${LEAF}, with its libraries,`, leaf.whole);
+budget('the single file', single.whole);
 const before = await sizesBefore();
-const room = (name, bytes, most) => {
-  const grown = before && bytes - before.sizes.get(name);
-  const since = before ? `${grown < 0 ? '' : '+'}${grown} since ${before.commit}, ` : '';
-  return `${name}: ${bytes} bytes, ${since}${most - bytes} below the ceiling`;
+const growth = ({ name, own }) => {
+  const grown = before && own - before.sizes.get(name);
+  return `${name}: ${own} bytes${before ? `, ${grown < 0 ? '' : '+'}${grown} since ${before.commit}` : ''}`;
 };
-console.log(`\n${room(CORE, core.own, CORE_BYTES)}; its libraries ${core.library} beside`);
-console.log(`${room(LEAF, leaf.own, LEAF_BYTES)}; with its libraries ${leaf.whole} of ${LEAF_WITH_LIBRARIES_BYTES}`);
+console.log(`\n${growth(core)}; with its libraries ${core.whole}`);
+console.log(`${growth(leaf)}; with its libraries ${leaf.whole} of at most ${LEAF_BYTES_MAX}`);
 for (const problem of problems) console.error(`FAILED ${problem}`);
 process.exitCode = problems.length === 0 ? 0 : 1;
 

@@ -34,6 +34,22 @@ describe('a page', () => {
   );
 });
 
+test('the react-native condition selects the same code as browser', async () => {
+  const bundle = async (condition: string) => {
+    const { outputFiles } = await build({
+      entryPoints: [join(project.folder, 'page.js')],
+      bundle: true,
+      write: false,
+      format: 'esm',
+      platform: 'neutral',
+      mainFields: ['module', 'main'],
+      conditions: [condition],
+    });
+    return outputFiles[0]?.text;
+  };
+  expect(await bundle('react-native')).toBe(await bundle('browser'));
+});
+
 test('the single file has no leaks either', async () => {
   const { unpkg, jsdelivr } = JSON.parse(await readFile(join(project.installed, 'package.json'), 'utf8'));
   expect(jsdelivr).toBe(unpkg);
