@@ -25,10 +25,11 @@ export default {
     '{bench,demo,tools}/**/*.mjs',
     'tools/**/*.ts',
     '!bench/peers/**',
+    '!tools/typedoc/**',
     '*.{mjs,js,ts}',
   ],
-  // Run by tools/lint.mjs on the packed package, and by the live suites and those of other runtimes.
-  ignoreDependencies: ['@arethetypeswrong/cli', 'publint', 'bun', 'deno'],
+  // Installed by the packages of tools/.
+  ignoreDependencies: ['@rollup/plugin-node-resolve', 'axe-core', 'miniflare', 'playwright', 'rollup', 'webpack'],
   ignoreBinaries: ['go', 'unshare', 'WebKitWebDriver', 'Xvfb'],
   vitest: {
     config: [

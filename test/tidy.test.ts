@@ -384,7 +384,8 @@ describe('nothing is left lying about', () => {
     expect(lines(/\.\.\/shared\//, /^\.ci\/run$/)).toEqual([]);
   });
 
-  test('the lock file names no registry', () => {
-    expect(readFileSync('package-lock.json', 'utf8')).not.toMatch(/"resolved": "https?:/);
+  test('no lock file names a registry', () => {
+    const locks = ['package-lock.json', ...everything.filter((path) => path.endsWith('/package-lock.json'))];
+    expect(locks.filter((path) => /"resolved": "https?:/.test(readFileSync(path, 'utf8')))).toEqual([]);
   });
 });

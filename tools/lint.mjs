@@ -1,21 +1,17 @@
 /**
  * `npm run lint`: every static check, one line each, and the full words of those that object. The package is built and
  * packed first, because publint and attw judge what a user would install. `--built` takes `dist/` as it is.
+ * The npm script installs the programs and puts them on the PATH.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const env = {
-  ...process.env,
-  PATH: `${root}node_modules/.bin${delimiter}${process.env.PATH}`,
-  FORCE_COLOR: '0',
-  NO_COLOR: '1',
-};
+const env = { ...process.env, FORCE_COLOR: '0', NO_COLOR: '1' };
 let failed = 0;
 
 async function check(name, command, ...args) {

@@ -1,11 +1,11 @@
 /** The demo's page in three real browsers side by side, as people see it; and what a tool can say about its looks. */
 import { readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createMembers } from '../../demo/members.mjs';
 import { openPage } from '../../demo/page.mjs';
 import { createCluster } from '../../src/index.js';
 import { webSocketTransport } from '../../src/transport/websocket.js';
+import { requireFrom } from '../../tools/packages.mjs';
 import { browsers } from './site.js';
 import { type Visitor, visits } from './visitors.js';
 
@@ -107,7 +107,7 @@ describe('three browsers side by side', () => {
   });
 });
 
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+const axe = readFileSync((await requireFrom('playwright')).resolve('axe-core/axe.min.js'), 'utf8');
 
 test('light and dark, on a phone and a desktop: nothing is cut off or refused, and WCAG AA is kept as far as axe can tell', async () => {
   const gateways = await vi.waitUntil(

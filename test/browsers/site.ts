@@ -6,8 +6,11 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { build, type Plugin } from 'esbuild';
-import { type Browser, chromium, firefox, type Page } from 'playwright';
+import type { Browser, Page } from 'playwright';
+import { requireFrom } from '../../tools/packages.mjs';
 import type { Agent } from './agent.js';
+
+const { chromium, firefox }: typeof import('playwright') = (await requireFrom('playwright'))('playwright');
 
 declare global {
   var agent: Agent;

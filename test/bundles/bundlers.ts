@@ -1,11 +1,14 @@
 /** Four bundlers, each as somebody sets it up who builds a page and wants nothing special. */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { nodeResolve } from '@rollup/plugin-node-resolve';
 import { build as esbuild } from 'esbuild';
-import { rollup } from 'rollup';
 import { build as vite } from 'vite';
-import webpack from 'webpack';
+import { requireFrom } from '../../tools/packages.mjs';
+
+const require = await requireFrom('bundlers');
+const { nodeResolve }: typeof import('@rollup/plugin-node-resolve') = require('@rollup/plugin-node-resolve');
+const { rollup }: typeof import('rollup') = require('rollup');
+const webpack: typeof import('webpack') = require('webpack');
 
 /** Bundles a script into a folder. */
 type Bundle = (entry: string, into: string) => Promise<void>;

@@ -17,8 +17,7 @@ let repository: string;
 beforeAll(async () => {
   scratch = await mkdtemp(join(tmpdir(), 'isogossip-'));
   repository = join(scratch, 'isogossip');
-  // `npm pack` checks types. Those of tests, which it does not pack, would take it as long again as all others; lint checks them.
-  const unwanted = /^(\.git|(.*\/)?node_modules|dist|dist\..*|\.ci\/out|docs\/api|test|vitest\..*)$/;
+  const unwanted = /^(\.git|(.*\/)?(node_modules|\.installing)|dist|dist\..*|\.ci\/out|docs\/api|test|vitest\..*)$/;
   await cp(ROOT, repository, { recursive: true, filter: (path) => !unwanted.test(path.slice(ROOT.length)) });
   const git = (...args: string[]) =>
     run('git', ['-c', 'user.name=test', '-c', 'user.email=test@localhost', ...args], { cwd: repository });

@@ -4,14 +4,17 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
-import { dirname } from 'node:path';
+import { resolve as resolvePath } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { type BuildOptions, build } from 'esbuild';
-import { Miniflare } from 'miniflare';
+import type { Miniflare } from 'miniflare';
 import { afterEach } from 'vitest';
+import { install, requireFrom } from '../../tools/packages.mjs';
+
+const runtimes = await install('bun-deno');
+const workerd: typeof import('miniflare') = (await requireFrom('workerd'))('miniflare');
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const DEADLINE_MS = 20_000;
@@ -53,11 +56,7 @@ async function bundleForProcess(name: string): Promise<string> {
 }
 
 /** A program that npm has installed, by its path from its package on. */
-export const binary = (path: string) => {
-  const [name = ''] = path.split('/');
-  const manifest = createRequire(import.meta.url).resolve(`${name}/package.json`);
-  return `${dirname(manifest)}${path.slice(name.length)}`;
-};
+export const binary = (path: string) => resolvePath(runtimes, path);
 
 /** Ends with the test. */
 function spawnMember(command: string, args: string[]): ChildProcess & { stdout: Readable; stderr: Readable } {
@@ -157,7 +156,7 @@ async function startWorkerd(
     // Of the package by its own name esbuild says what it keeps to itself about others in node_modules.
     logLevel: 'error',
   });
-  const miniflare = new Miniflare({
+  const miniflare = new workerd.Miniflare({
     cf: false,
     host: '127.0.0.1',
     port,

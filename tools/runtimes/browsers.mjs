@@ -2,7 +2,7 @@
  * Chromium and Firefox, the distribution's, driven by Playwright; WebKit by `webkit.mjs`. Each opens the relay's page and
  * waits for the report that it posts.
  */
-import { chromium as chromiumDriver, firefox as firefoxDriver } from 'playwright';
+import { requireFrom } from '../packages.mjs';
 import { program } from './apt.mjs';
 import { startRelay } from './relay.mjs';
 import { openWebKit } from './webkit.mjs';
@@ -19,13 +19,15 @@ const CHROMIUM_ARGS = [
   '--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1 , EXCLUDE localhost',
 ];
 
+const driver = async (name) => (await requireFrom('playwright'))('playwright')[name];
+
 export const chromium = browser('Chromium', async (url) => {
-  const opened = await chromiumDriver.launch({ executablePath: program('chromium'), args: CHROMIUM_ARGS });
+  const opened = await (await driver('chromium')).launch({ executablePath: program('chromium'), args: CHROMIUM_ARGS });
   return playwrightPage(opened, url);
 });
 
 export const firefox = browser('Firefox', async (url) => {
-  const opened = await firefoxDriver.launch({
+  const opened = await (await driver('firefox')).launch({
     channel: 'moz-firefox',
     executablePath: program('firefox-esr'),
     // Both keep it from asking Mozilla's servers for settings.

@@ -8,7 +8,6 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { installBrowsers } from './apt.mjs';
 import { root } from './bundle.mjs';
 import { matrix, replaceMatrix } from './matrix.mjs';
-import { fetchNodes } from './processes.mjs';
 import { failures, runContracts, storedReports } from './run.mjs';
 import { runtimes } from './runtimes.mjs';
 
@@ -18,9 +17,6 @@ const names = process.argv.slice(2).filter((one) => !one.startsWith('--'));
 const wanted = runtimes.filter(({ name, from }) => names.includes(name) || names.includes(from));
 if (wanted.length === 0) throw new Error(`name npm, apt, or any of ${runtimes.map(({ name }) => name).join(', ')}`);
 
-if (wanted.some(({ name }) => /^node2[246]$/.test(name))) {
-  await fetchNodes().catch((error) => console.error(error.message));
-}
 if (wanted.some(({ from }) => from === 'apt')) installBrowsers();
 
 const { outcomes, code } = await runContracts(wanted, (text) => console.log(text));

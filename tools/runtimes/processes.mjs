@@ -1,8 +1,9 @@
 /** Node, Deno and Bun: a process each that runs the bundle and leaves its report in a file. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { install } from '../packages.mjs';
 import { outDir, root } from './bundle.mjs';
 
 /** Runs a program to its end, or until the deadline. Rejects with what it wrote when it failed. */
@@ -29,19 +30,20 @@ function processRuntime(command, args) {
   };
 }
 
-const bin = (name) => `${root}node_modules/.bin/${name}`;
+/** A runtime that is a program in a package of `tools/`, which is installed first. */
+function installedRuntime(name, path, args = []) {
+  return async (...given) => processRuntime(join(await install(name), path), args)(...given);
+}
 
 /** The Node that runs this. */
 export const ownNode = processRuntime(process.execPath, []);
-export const bun = processRuntime(bin('bun'), []);
-export const deno = processRuntime(bin('deno'), ['run', '--allow-all', '--no-lock', '--node-modules-dir=manual']);
+export const bun = installedRuntime('bun-deno', '.bin/bun');
+export const deno = installedRuntime('bun-deno', '.bin/deno', [
+  'run',
+  '--allow-all',
+  '--no-lock',
+  '--node-modules-dir=manual',
+]);
 
-/** Other versions of Node, fetched when they are not there. */
-export const otherNode = (name) => processRuntime(`${root}tools/nodes/node_modules/${name}/bin/node`, []);
-
-/** Fetches the other versions of Node, once for all of them. */
-export async function fetchNodes() {
-  if (existsSync(`${root}tools/nodes/node_modules`)) return;
-  console.log('npm ci --prefix tools/nodes');
-  await run('npm', ['ci', '--prefix', 'tools/nodes'], 300_000);
-}
+/** Other versions of Node. */
+export const otherNode = (name) => installedRuntime('nodes', `${name}/bin/node`);

@@ -1,12 +1,13 @@
 /** workerd, through Miniflare: the bundle is a worker with one Durable Object, which is asked to run the contracts. */
 import { readFile } from 'node:fs/promises';
-import { createRequire } from 'node:module';
-import { Miniflare } from 'miniflare';
+import { requireFrom } from '../packages.mjs';
 
 /** As late as the pinned workerd allows, so that what it does today is what is tested. */
 const COMPATIBILITY_DATE = '2026-04-26';
 
 export async function workerd(bundles, { deadlineMs, gateways }) {
+  const require = await requireFrom('workerd');
+  const { Miniflare } = require('miniflare');
   const worker = new Miniflare({
     modules: [{ type: 'ESModule', path: 'worker.mjs', contents: await readFile(bundles.web, 'utf8') }],
     durableObjects: { CONTRACTS: 'Contracts' },
@@ -18,7 +19,7 @@ export async function workerd(bundles, { deadlineMs, gateways }) {
   });
   try {
     const url = new URL('/run', await worker.ready);
-    url.searchParams.set('runtime', `workerd ${createRequire(import.meta.url)('workerd/package.json').version}`);
+    url.searchParams.set('runtime', `workerd ${require('workerd/package.json').version}`);
     for (const gateway of gateways) url.searchParams.append('gateway', gateway);
     const response = await fetch(url, { signal: AbortSignal.timeout(deadlineMs) });
     const body = await response.text();

@@ -1,13 +1,15 @@
 import { OptionDefaults } from 'typedoc';
-import { entries, importable } from './tools/entries.mjs';
+import { entries, importable } from '../entries.mjs';
+
+const fromRoot = (path) => `../../${path}`;
 
 /** `npm run docs`: the API of every entry, into docs/api/. */
 export default {
-  entryPoints: importable.filter((source) => !entries.some(({ nodeSource }) => nodeSource === source)),
-  out: 'docs/api',
-  tsconfig: 'tsconfig.build.json',
+  entryPoints: importable.filter((source) => !entries.some(({ nodeSource }) => nodeSource === source)).map(fromRoot),
+  out: fromRoot('docs/api'),
+  tsconfig: fromRoot('tsconfig.build.json'),
   name: 'isogossip',
-  readme: 'README.md',
+  readme: fromRoot('README.md'),
   excludeInternal: true,
   excludePrivate: true,
   sort: ['source-order'],
