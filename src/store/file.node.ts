@@ -4,13 +4,14 @@
  * a new one is written beside it and renamed into place.
  */
 import { createHash } from 'node:crypto';
-import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { type FileHandle, mkdir, open, readFile, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { msgpack } from '../codec/msgpack.js';
 import { GossipError } from '../index.js';
 import { checkPath, readOptions } from '../read-options.js';
 import { lockFile } from './file-lock.node.js';
-import type { StoredCell, StoredChange, StorePersistence } from './persistence.js';
+import type { StoredCell, StoredChange, StoreOwner, StorePersistence } from './persistence.js';
 
 /** Options of {@link fileStorage}. */
 export interface FileStorageOptions {
@@ -33,6 +34,8 @@ const MAGIC = Buffer.from('isogossip store 1\n');
 const HEAD_BYTES = 16;
 /** A smaller file is not compacted. Source: guess. */
 const SMALL_BYTES = 1024 * 1024;
+/** Delays between attempts to rename. Windows refuses while a virus scanner reads the file. */
+const RENAME_DELAYS_MS = [10, 40, 150];
 
 const codec = msgpack();
 
@@ -50,7 +53,10 @@ export function fileStorage(options: FileStorageOptions): StorePersistence {
   const { path, sync = true } = readOptions(options, { path: 'text', sync: 'flag' });
   if (!path) throw new GossipError('ERR_OPTION', 'option path is missing or empty: pass the path of a file');
   checkPath('option path', path);
+  /** The absolute path behind symbolic links. A rename would replace the link, not its target. */
+  let target = path;
   let file: FileHandle | undefined;
+  let owner: StoreOwner | undefined;
   /** The length of the valid part. A save that failed may have left bytes after it. */
   let bytes = 0;
   let torn = false;
@@ -69,39 +75,59 @@ export function fileStorage(options: FileStorageOptions): StorePersistence {
     if (sync) await to.datasync();
   };
 
-  const rewrite = async () => {
+  const closeFile = async () => {
+    const old = file;
+    file = undefined;
+    await old?.close();
+  };
+
+  /** Replaces the file by one with the current data. If this fails, the old file is unchanged. */
+  const rewrite = async (mode?: number) => {
     const record = Buffer.concat([MAGIC, recordOf(whole())]);
-    // The new file keeps the permissions of the old one.
-    const fresh = await open(`${path}.new`, 'w', (await file?.stat())?.mode);
+    const fresh = await open(`${target}.new`, 'w', mode);
     try {
       await write(fresh, record, 0);
       await fresh.datasync();
-      await rename(`${path}.new`, path);
+      // Windows cannot rename over an open file.
+      await closeFile();
+      await renameWithRetries(`${target}.new`, target);
     } catch (error) {
       await fresh.close();
       // A full disk needs the room.
-      await rm(`${path}.new`, { force: true });
+      await rm(`${target}.new`, { force: true });
       throw error;
     }
-    const old = file;
     file = fresh;
     bytes = wholeBytes = record.length;
     [torn, named] = [false, false];
-    await old?.close();
-    await syncName();
+  };
+
+  /** @returns false if compaction failed. It is tried again when the file has doubled in size. */
+  const compact = async () => {
+    // The new file keeps the permissions of the old one.
+    const old = await stat(target).catch(() => undefined);
+    try {
+      await rewrite(old?.mode);
+      return true;
+    } catch (error) {
+      // Changes appended to a deleted file would be lost.
+      if (!old) throw error;
+      wholeBytes = bytes;
+      owner?.warn(`cannot compact ${path}, so the file keeps growing: ${(error as Error).message}`);
+      return false;
+    }
   };
 
   const syncName = async () => {
-    if (!named) await syncFolder(path);
+    if (!named) await syncFolder(target);
     named = true;
   };
 
   /** Only once: later the lock may belong to another store. */
   const release = async () => {
     try {
-      await file?.close();
+      await closeFile();
     } finally {
-      file = undefined;
       unlock();
       unlock = () => {};
     }
@@ -113,42 +139,44 @@ export function fileStorage(options: FileStorageOptions): StorePersistence {
     });
 
   const append = async (record: Uint8Array) => {
-    await syncName();
+    file ??= await open(target, 'r+');
     // Removes what a failed save has left, before the next change.
-    const to = file as FileHandle;
-    if (torn) await to.truncate(bytes);
+    if (torn) await file.truncate(bytes);
     torn = true;
-    await write(to, record, bytes);
+    await write(file, record, bytes);
     torn = false;
     bytes += record.length;
   };
 
   return {
-    async open(all) {
+    async open(all, store) {
       try {
         await mkdir(dirname(path), { recursive: true });
-        unlock = await lockFile(path);
+        unlock = await lockFile(resolve(path));
       } catch (error) {
         // The file that is open belongs to another store.
         throw refuse(error);
       }
       whole = all;
+      owner = store;
       try {
-        await rm(`${path}.new`, { force: true });
-        const kept = await readFile(path).catch((error) => {
+        target = await followLinks(path);
+        await rm(`${target}.new`, { force: true });
+        const kept = await readFile(target).catch((error) => {
           if (error.code !== 'ENOENT') throw error;
           return undefined;
         });
         if (kept && !kept.subarray(0, MAGIC.length).equals(MAGIC)) throw new Error('it is not a store of isogossip');
         const { changes, end } = kept ? read(kept) : { changes: [], end: 0 };
         if (kept) {
-          file = await open(path, 'r+');
+          file = await open(target, 'r+');
           // Removes a change that was cut off.
           if (end < kept.length) await file.truncate(end);
           // After a killed process, changes may be in the system's memory only. From here on they are on the disk.
           if (sync) await file.datasync();
           bytes = end;
         } else await rewrite();
+        await syncName();
         return changes;
       } catch (error) {
         await release();
@@ -159,13 +187,37 @@ export function fileStorage(options: FileStorageOptions): StorePersistence {
       const record = recordOf(change);
       const isLong = bytes + record.length > SMALL_BYTES + 2 * wholeBytes;
       try {
-        await (isLong ? rewrite() : append(record));
+        if (!(isLong && (await compact()))) await append(record);
+        await syncName();
       } catch (error) {
         throw refuse(error, 'written');
       }
     },
     close: release,
   };
+}
+
+/** Resolves symbolic links, including one whose target does not exist yet. */
+async function followLinks(path: string): Promise<string> {
+  try {
+    return await realpath(path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ELOOP') throw error;
+    const link = await readlink(path).catch(() => undefined);
+    return link === undefined ? resolve(path) : followLinks(resolve(await realpath(dirname(path)), link));
+  }
+}
+
+async function renameWithRetries(from: string, to: string): Promise<void> {
+  for (const delayMs of RENAME_DELAYS_MS) {
+    try {
+      return await rename(from, to);
+    } catch (error) {
+      if (!['EPERM', 'EACCES', 'EBUSY'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+      await sleep(delayMs);
+    }
+  }
+  await rename(from, to);
 }
 
 function recordOf({ put, drop, floor }: StoredChange): Buffer {

@@ -267,7 +267,7 @@ describe('written anew', () => {
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await storage.save(BIG);
-    const fails = vi.spyOn(await files(), 'datasync').mockRejectedValueOnce(new Error('the disk is full'));
+    const fails = vi.spyOn(await files(), 'write').mockRejectedValue(new Error('the disk is full'));
     await expect(storage.save(BIG)).rejects.toThrow('the disk is full');
     fails.mockRestore();
     expect(await readdir(join(folder, 'deep'))).toEqual(['kept.store', 'kept.store.lock']);
