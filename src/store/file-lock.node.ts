@@ -4,7 +4,18 @@
  * the machine or of a container.
  */
 import { randomUUID } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { uptime } from 'node:os';
 
 /**
@@ -16,8 +27,9 @@ const TURN_MS = 10_000;
 const OPENING_MS = 2000;
 
 /**
- * The first part of every lock of this process; the thread follows. Released versions write only this part, and read
- * only the number. The UUID tells copies of this module apart.
+ * The start of every lock of this process. The UUID tells copies of this module apart. A whole lock
+ * is `pid uuid:descriptor`, followed on Linux by `thread start boot`. Older versions write no
+ * descriptor, and the oldest reads only the pid.
  */
 const OURS = `${process.pid} ${randomUUID()}`;
 
@@ -27,18 +39,19 @@ const OURS = `${process.pid} ${randomUUID()}`;
  * @throws Error: another store has the file open, in this process or in another one, or the lock cannot be written.
  */
 export async function lockFile(path: string): Promise<() => void> {
-  for (let waitMs = takeLock(path); waitMs > 0; waitMs = takeLock(path)) {
+  for (;;) {
+    const { unlock, waitMs } = takeLock(path);
+    if (unlock) return unlock;
     await new Promise((resolve) => setTimeout(resolve, waitMs));
   }
-  return () => rmSync(`${path}.lock`, { force: true });
 }
 
 /**
  * Several threads may find the lock of a thread that has ended. Each checks and writes under a short lock of its own,
  * so that only the first one takes it.
- * @returns 0 when the lock is ours. Otherwise the milliseconds after which to look again.
+ * @returns `unlock` when the lock is ours. Otherwise the milliseconds after which to look again.
  */
-function takeLock(path: string): number {
+function takeLock(path: string): { unlock?: () => void; waitMs?: number } {
   const name = `${path}.lock`;
   const turn = `${name}.turn`;
   try {
@@ -51,20 +64,43 @@ function takeLock(path: string): number {
   }
   try {
     const waitMs = checkOwner(path, name);
-    if (waitMs === 0) writeLock(name);
-    return waitMs;
+    return waitMs === 0 ? { unlock: writeLock(name) } : { waitMs };
   } finally {
     rmSync(turn, { force: true });
   }
 }
 
-function writeLock(name: string): void {
+/**
+ * Writes the lock and keeps it open. Threads share descriptors, so the others can check that it is
+ * still held.
+ * @returns a function that releases the lock.
+ */
+function writeLock(name: string): () => void {
+  const descriptor = openSync(name, 'w');
+  const unlock = () => {
+    try {
+      rmSync(name, { force: true });
+    } finally {
+      closeSync(descriptor);
+    }
+  };
   try {
-    writeFileSync(name, [OURS, ...ownThread()].join(' '));
+    writeFileSync(descriptor, [`${OURS}:${descriptor}`, ...ownThread()].join(' '));
   } catch (error) {
     // On a full disk the file exists without its text.
-    rmSync(name, { force: true });
+    unlock();
     throw error;
+  }
+  return unlock;
+}
+
+/** Whether a descriptor of this process refers to the file. */
+function isOpenHere(descriptor: number, name: string): boolean {
+  try {
+    const [open, file] = [fstatSync(descriptor, { bigint: true }), statSync(name, { bigint: true })];
+    return open.ino === file.ino && open.dev === file.dev;
+  } catch {
+    return false;
   }
 }
 
@@ -83,8 +119,9 @@ function checkOwner(path: string, name: string): number {
     if (boot !== ownBoot || hasEnded(pid, thread, start)) return 0;
     if (pid === process.pid) throw new Error('another thread of this process has the store open');
   } else if (pid === process.pid) {
-    // An earlier process had our number. In a container that is usual.
-    return 0;
+    // An earlier process had our number, which is usual in a container, or the thread has ended.
+    if (!isOpenHere(Number(uuid?.split(':')[1]), name)) return 0;
+    throw new Error(`another thread of this process has the store open; if it has ended, remove ${name}`);
   } else if (uuid) {
     const ageMs = Date.now() - (statSync(name, { throwIfNoEntry: false })?.mtimeMs ?? 0);
     const isOpen = hasOpen(pid, path);
