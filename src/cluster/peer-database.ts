@@ -6,9 +6,18 @@ export function peerDatabase(name: string): PeerMemory {
   const use = async <T>(mode: IDBTransactionMode, work: (peers: IDBObjectStore) => IDBRequest<T>): Promise<T> => {
     const opening = indexedDB.open(`isogossip peers ${name}`, 1);
     opening.onupgradeneeded = () => opening.result.createObjectStore('peers');
-    const database = await done(opening);
+    const database = await new Promise<IDBDatabase>((resolve, reject) => {
+      opening.onsuccess = () => resolve(opening.result);
+      opening.onerror = () => reject(opening.error);
+    });
     try {
-      return await done(work(database.transaction('peers', mode).objectStore('peers')));
+      const transaction = database.transaction('peers', mode);
+      const request = work(transaction.objectStore('peers'));
+      // A full disk fails the transaction after its request has succeeded.
+      return await new Promise((resolve, reject) => {
+        transaction.oncomplete = () => resolve(request.result);
+        transaction.onabort = () => reject(transaction.error);
+      });
     } finally {
       database.close();
     }
@@ -22,11 +31,4 @@ export function peerDatabase(name: string): PeerMemory {
       await use('readwrite', (peers) => peers.put([...addresses], 'addresses'));
     },
   };
-}
-
-function done<T>(request: IDBRequest<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    request.onsuccess = () => resolve(request.result);
-    request.onerror = () => reject(request.error);
-  });
 }

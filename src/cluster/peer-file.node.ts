@@ -5,10 +5,11 @@
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { errorMessage, GossipError } from '../errors.js';
+import { readAddresses } from '../read-options.js';
 import type { PeerMemory } from './peer-memory.js';
 
-/** The first bytes of our files. A file that begins otherwise is never replaced. */
-const HEAD = '{"isogossip peers":';
+/** The key that identifies our files. A file without it is never replaced. */
+const KEY = 'isogossip peers';
 const VERSION = 1;
 
 /** Saves addresses in a file. */
@@ -19,31 +20,34 @@ export function peerFile(path: string): PeerMemory {
     async load() {
       let text: string;
       try {
-        text = await readFile(path, 'utf8');
+        text = decode(await readFile(path));
       } catch (cause) {
         if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return [];
         throw refuse(`cannot be read: ${errorMessage(cause)}`);
       }
-      if (text === '') throw refuse('is empty; it will be replaced');
-      isOurs = text.startsWith(HEAD);
-      if (!isOurs) throw refuse('is not a file of remembered peers; it is not changed');
-      let content: { 'isogossip peers': unknown; addresses?: unknown };
+      if (text.trim() === '') throw refuse('is empty; it will be replaced');
+      let content: { [KEY]?: unknown; addresses?: unknown } | null = null;
       try {
         content = JSON.parse(text);
-      } catch {
-        throw refuse('is damaged; it will be replaced');
+      } catch (cause) {
+        const isDamaged = /^\s*\{\s*"(isogossip peers|addresses)"/.test(text) && text.includes(`"${KEY}"`);
+        if (isDamaged) throw refuse(`is damaged (${errorMessage(cause)}); it will be replaced`);
       }
-      const { 'isogossip peers': version, addresses } = content;
+      const { [KEY]: version, addresses } = content ?? {};
       isOurs = version === VERSION;
-      if (!isOurs) throw refuse(`is of another version (${String(version)}, not ${VERSION}); it is not changed`);
-      return Array.isArray(addresses) ? addresses.filter((one) => typeof one === 'string' && one !== '') : [];
+      if (version === undefined) throw refuse('is not a file of remembered peers; it will not be changed');
+      if (!isOurs) {
+        throw refuse(`has an unsupported version (${JSON.stringify(version)}, not ${VERSION}); it will not be changed`);
+      }
+      return readAddresses(addresses);
     },
     async save(addresses) {
       if (!isOurs) return;
       const beside = `${path}.${process.pid}.new`;
       try {
         await mkdir(dirname(path), { recursive: true });
-        await writeFile(beside, `${HEAD}${VERSION},"addresses":${JSON.stringify(addresses, undefined, 1)}}\n`);
+        // Older versions recognize the file by these exact first bytes.
+        await writeFile(beside, `{"${KEY}":${VERSION},"addresses":${JSON.stringify(addresses, undefined, 1)}}\n`);
         await rename(beside, path);
       } catch (error) {
         // This fails as well when a part of the path is a file.
@@ -52,4 +56,11 @@ export function peerFile(path: string): PeerMemory {
       }
     },
   };
+}
+
+/** Decodes UTF-8, or the UTF-16 that Notepad and PowerShell write. Drops a byte-order mark. */
+function decode(bytes: Buffer): string {
+  const mark = bytes.toString('hex', 0, 2);
+  if (mark === 'feff' && bytes.length % 2 === 0) return decode(bytes.swap16());
+  return bytes.toString(mark === 'fffe' ? 'utf16le' : 'utf8').replace(/^\ufeff/, '');
 }

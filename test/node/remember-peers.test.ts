@@ -73,7 +73,8 @@ test.each([
 
 test.each([
   ['of somebody else', 'PASSWORD=secret\n', /is not a file of remembered peers/],
-  ['newer', '{"isogossip peers":2,"addresses":{"other":"form"}}', /is of another version \(2, not 1\)/],
+  ['other JSON', '{"addresses":["127.0.0.1:2"]}', /is not a file of remembered peers/],
+  ['newer', '{"isogossip peers":2,"addresses":{"other":"form"}}', /has an unsupported version \(2, not 1\)/],
 ])('a file that is %s is a line in the log, and stays as it is', async (_what, content, reason) => {
   const { warnings } = await startWith(content);
   await soon(() => warnings.length > 0);
@@ -82,6 +83,25 @@ test.each([
   await memory.load().catch(() => {});
   await memory.save(['127.0.0.1:1']);
   assert.equal(await readFile(path, 'utf8'), content);
+});
+
+const CONTENT = { 'isogossip peers': 1, addresses: ['10.0.0.1:8000', '10.0.0.2:8000'] };
+const INDENTED = JSON.stringify(CONTENT, undefined, 2);
+
+test.each([
+  ['indentation and CRLF', `\r\n${INDENTED.replaceAll('\n', '\r\n')}`],
+  ['a byte-order mark', `\ufeff${INDENTED}`],
+  ['UTF-16LE', Buffer.from(`\ufeff${INDENTED}`, 'utf16le')],
+  ['UTF-16BE', Buffer.from(`\ufeff${INDENTED}`, 'utf16le').swap16()],
+  ['sorted keys', JSON.stringify(CONTENT, ['addresses', 'isogossip peers'])],
+  ['addresses in one string', JSON.stringify({ ...CONTENT, addresses: ' 10.0.0.1:8000, 10.0.0.2:8000' })],
+])('reads and updates a file saved with %s', async (_what, content) => {
+  path = join(folder, 'peers.json');
+  await writeFile(path, content);
+  const memory = peerFile(path);
+  assert.deepEqual(await memory.load(), CONTENT.addresses);
+  await memory.save(['10.0.0.3:8000']);
+  assert.equal(await readFile(path, 'utf8'), '{"isogossip peers":1,"addresses":[\n "10.0.0.3:8000"\n]}\n');
 });
 
 test.runIf(existsSync('/dev/full'))(
