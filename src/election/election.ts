@@ -6,7 +6,7 @@ import { GossipError } from '../errors.js';
 import { Failures } from '../failures.js';
 import type { Clock, Cluster, Member } from '../index.js';
 import { createQuorum, type Leadership, type Quorum, type QuorumStorage } from '../quorum/index.js';
-import { isNamed } from '../quorum/names.js';
+import { findMember, membersNamed } from '../quorum/names.js';
 import { checkKnown, type Kinds, readOptions } from '../read-options.js';
 
 /** The options of {@link createElection}. */
@@ -211,7 +211,7 @@ class ElectionMember implements Election {
     if (!leadership) return undefined;
     const { leader: name, token, mine } = leadership;
     const { cluster } = this;
-    const member = mine ? cluster.self : (cluster.member(name) ?? cluster.members().find((one) => isNamed(one, name)));
+    const member = mine ? cluster.self : (findMember(cluster, name) ?? membersNamed(cluster, name)[0]);
     return { name, token, mine, member };
   }
 

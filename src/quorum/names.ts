@@ -17,12 +17,23 @@ export function isNamed({ id, address }: Pick<Member, 'id' | 'address'>, name: s
   return name === id || name === address || plainName(name) === plainName(address);
 }
 
-/** The living member with a name. When two members have the same address, the one that is alive and not suspect. */
+/**
+ * The live member with a name. A crashed process still looks alive for a while after another one has
+ * taken its address, so among equals the member that appeared last is chosen.
+ */
 export function findMember(cluster: Cluster, name: string): Member | undefined {
   const byId = cluster.member(name);
   if (byId && isThere(byId)) return byId;
-  const there = cluster.members().filter((member) => isThere(member) && isNamed(member, name));
+  const there = membersNamed(cluster, name).filter(isThere);
   return there.find(({ state }) => state === 'alive') ?? there[0];
+}
+
+/** All members with a name, in any state. The one that appeared last comes first. */
+export function membersNamed(cluster: Cluster, name: string): Member[] {
+  return cluster
+    .members()
+    .filter((member) => isNamed(member, name))
+    .reverse();
 }
 
 /** Whether a member is alive or suspect. */

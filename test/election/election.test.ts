@@ -261,3 +261,16 @@ test('nobody has anything agreed upon in an election', async () => {
   await harness.clock.advance(1000);
   expect(sizes()).toEqual(before);
 });
+
+test.each(['leave', 'close'] as const)('leader.member is the new process after %s and restart', async (end) => {
+  const harness = new Harness();
+  const [members, all] = await electionOf(harness, () => ({ eligible }));
+  const [old, observer] = [members[2] as Cluster, all[0] as Told];
+  await harness.within(old[end](), 10_000);
+  const restarted = await harness.member({ transport: harness.network.transport({ address: 'm2' }) });
+  await harness.within(restarted.join('m0'), 5000);
+  const { election } = await take(harness, restarted);
+  for (const member of members.slice(0, 2)) member.setMetadata({ tired: true });
+  await harness.until(() => election.isLeader() && observer.election.leader?.token === election.token, 20_000);
+  expect(observer.election.leader?.member?.id).toBe(restarted.id);
+});

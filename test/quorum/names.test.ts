@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { createElection } from '../../src/election/index.js';
 import { type Cluster, createCluster } from '../../src/index.js';
 import { createLocks } from '../../src/lock/index.js';
-import { absentVoters } from '../../src/quorum/names.js';
+import { absentVoters, findMember } from '../../src/quorum/names.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 
 const IDS = [1, 2, 3].map((n) => `01900000-0000-7000-8000-00000000abc${n}`);
@@ -73,4 +73,10 @@ test.each([[['127.0.0.1:1', 'localhost:1']], [[IDS[0], IDS[0]?.toUpperCase()]]])
   await expect(createLocks(all.clusters[0] as Cluster, { voters: voters as string[] })).rejects.toThrow(
     'names a member twice',
   );
+});
+
+test('prefers the newer of two live members at one address', () => {
+  const known = ['crashed', 'restarted'].map((id) => ({ id, address: 'a:1', state: 'alive' }));
+  const cluster = { member: () => undefined, members: () => known } as unknown as Cluster;
+  expect(findMember(cluster, 'a:1')?.id).toBe('restarted');
 });
