@@ -64,7 +64,11 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
       if (!(year >= 0 && year <= 9999)) throw refuse('an invalid Date, or one outside the years 0 to 9999');
       // Of a codec that has more than a Date can tell.
       const { nanoseconds } = one as { nanoseconds?: unknown };
-      return typeof nanoseconds === 'number' ? Object.assign(at, { nanoseconds }) : at;
+      if (typeof nanoseconds !== 'number' || nanoseconds === 0) return at;
+      if (!(Number.isInteger(nanoseconds) && nanoseconds > 0 && nanoseconds < 1e6)) {
+        throw refuse('a Date whose nanoseconds are not an integer from 0 to 999,999');
+      }
+      return Object.assign(at, { nanoseconds });
     }
     const isList = Array.isArray(one);
     if (!isList && name !== 'Object') throw refuse(`a ${name}`);

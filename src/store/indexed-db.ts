@@ -33,7 +33,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   const { name, persist } = readOptions(options, { name: 'text', persist: 'flag' });
   if (!name) throw new GossipError('ERR_OPTION', 'option name is missing or empty: pass the name of a database');
   /** Marks our writes. While this page was in the back-forward cache, another one may have written. */
-  const me = crypto.randomUUID();
+  const me = crypto.getRandomValues(new Uint32Array(4)).join('-');
   let last: unknown;
   let database: IDBDatabase | undefined;
   let connecting: Promise<IDBDatabase> | undefined;
@@ -114,7 +114,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
       try {
         const cells = writing.objectStore('cells');
         if (isWhole) cells.clear();
-        for (const [id, cell] of put) cells.put(cell, id);
+        for (const [id, cell] of put) cells.put(withNanoseconds(cell), id);
         for (const id of drop) cells.delete(id);
         const meta = writing.objectStore('meta');
         meta.put(floor, 'floor');
@@ -186,8 +186,33 @@ async function readAll(connection: IDBDatabase): Promise<StoredChange> {
     done(cells.getAll()),
     done(reading.objectStore('meta').get('floor')),
   ]);
-  const put = new Map(ids.map((id, i) => [String(id), kept[i] as StoredCell]));
+  const put = new Map(ids.map((id, i) => [String(id), restoreNanoseconds(kept[i] as StoredCell)]));
   return { put, drop: [], floor: (floor as number | undefined) ?? 0 };
+}
+
+/** The index of the item that follows a cell's value. Older versions ignore that item. */
+const NANOSECONDS = 8;
+
+type FineDate = Date & { nanoseconds?: number };
+
+/** All dates in a value, in a fixed order. */
+function datesIn(value: unknown): FineDate[] {
+  if (value instanceof Date) return [value];
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return [];
+  return Object.values(value).flatMap(datesIn);
+}
+
+/** IndexedDB drops the `nanoseconds` property of a date, so these are saved after the value. */
+function withNanoseconds(cell: StoredCell): StoredCell {
+  const all = datesIn(cell).map(({ nanoseconds = 0 }) => nanoseconds);
+  return all.some(Boolean) ? [...cell, all] : cell;
+}
+
+function restoreNanoseconds(cell: StoredCell): StoredCell {
+  const all = cell?.[NANOSECONDS];
+  if (!Array.isArray(all)) return cell;
+  for (const [i, date] of datesIn(cell).entries()) if (all[i]) date.nanoseconds = all[i];
+  return cell.slice(0, NANOSECONDS);
 }
 
 function done<T>(request: IDBRequest<T>): Promise<T> {
