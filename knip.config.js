@@ -31,14 +31,4 @@ export default {
   // Installed by the packages of tools/.
   ignoreDependencies: ['@rollup/plugin-node-resolve', 'axe-core', 'miniflare', 'playwright', 'rollup', 'webpack'],
   ignoreBinaries: ['go', 'unshare', 'WebKitWebDriver', 'Xvfb'],
-  vitest: {
-    config: [
-      'vitest.config.ts',
-      'vitest.browsers.config.ts',
-      'vitest.bundles.config.ts',
-      'vitest.field.config.ts',
-      'vitest.go.config.ts',
-      'vitest.runtimes.config.ts',
-    ],
-  },
 };

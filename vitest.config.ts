@@ -1,9 +1,21 @@
+/** Every test suite, as a named project. The npm scripts build first and select with `--project`. */
 import { availableParallelism } from 'node:os';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { first } from './test/first.js';
 
-/** Files of each project that take longest: a run ends when its longest file does. */
-const LONG = [
+type Options = NonNullable<TestProjectInlineConfiguration['test']>;
+
+/** Tests with real sockets, processes, files or `dist/`. */
+const IO = ['test/node/**/*.test.ts', 'test/runtime/**/*.test.ts', 'test/hostile/carriers.test.ts'];
+
+/** Tests that only compute, but for long: simulations, fuzzing and large properties. */
+const SIM = ['test/{sim,quorum,lock,election,hostile}/**/*.test.ts', 'test/property/fuzz.test.ts'];
+
+/** Go tests that watch an idle cluster for a minute. A busy host would cause false suspicions. */
+const WATCHED = ['test/interop/stability.live.ts', 'test/interop/leaf-idle.live.ts'];
+
+/** The slowest files start first in their project, because a run ends when its last file does. */
+const SLOWEST = [
   'cli.test.ts',
   'examples.test.ts',
   'demo.test.ts',
@@ -12,41 +24,50 @@ const LONG = [
   'fuzz.test.ts',
   'versions.test.ts',
   'v1-failure.test.ts',
+  'page-hidden.browser.ts',
+  'page-life.browser.ts',
+  'partitions.field.ts',
+  'kubernetes.field.ts',
+  'paths.field.ts',
 ];
 
-/** Those with real sockets or processes. */
-const OUTSIDE = ['test/node/**/*.test.ts', 'test/runtime/**/*.test.ts', 'test/hostile/carriers.test.ts'];
+const seeded: Options = { setupFiles: ['test/seeds.ts'] };
 
-const common = { environment: 'node', pool: 'forks' } as const;
+/**
+ * Pure tests leave nothing behind, so one process runs many files and loads shared modules once.
+ * The timeout allows for a busy host: the slowest test computes for 20 s.
+ */
+const pure: Options = { ...seeded, isolate: false, testTimeout: 180_000 };
 
-/** `npm test`: everything but the suite that needs Go (`npm run test:go`). */
+/** The projects of `npm test`. They run at the same time. */
+const main: Options[] = [
+  { ...pure, name: 'unit', include: ['test/**/*.test.ts'], exclude: [...IO, ...SIM] },
+  { ...pure, name: 'sim', include: SIM, exclude: IO },
+  { ...seeded, name: 'io', include: IO, testTimeout: 20_000 },
+];
+
+const go: Options = { globalSetup: ['test/interop/build-go-peer.ts'], testTimeout: 60_000, hookTimeout: 30_000 };
+
+/** Suites that need more than the root's `npm ci`. They run one after the other, two files at a time. */
+const system: Options[] = [
+  // These install with npm and bundle, in CI at a low priority.
+  { name: 'bundles', include: ['test/bundles/*.bundle.ts'], testTimeout: 600_000, hookTimeout: 600_000 },
+  { name: 'runtime', include: ['test/runtime/**/*.runtime.ts'], testTimeout: 30_000, hookTimeout: 30_000 },
+  // One test has a tab beside a Go peer. Many tests wait for the same minutes concurrently.
+  { ...go, name: 'browsers', include: ['test/browsers/**/*.browser.ts'], hookTimeout: 60_000, maxConcurrency: 20 },
+  { name: 'field', include: ['test/field/*.field.ts'], globalSetup: ['test/field/setup.ts'], testTimeout: 120_000 },
+  { ...go, name: 'interop', include: ['test/interop/*.live.ts'], exclude: WATCHED },
+  { ...go, name: 'interop-idle', include: WATCHED, testTimeout: 150_000 },
+];
+
 export default defineConfig({
   test: {
-    // Half of the tests wait for sockets and processes, the others compute. As a number: vitest cuts percentages at 100.
+    // Half of the tests wait for sockets and processes. A number, because vitest caps percentages at 100.
     maxWorkers: 2 * availableParallelism(),
-    sequence: { sequencer: first(LONG) },
+    sequence: { sequencer: first(SLOWEST) },
     projects: [
-      {
-        test: {
-          ...common,
-          name: 'outside',
-          testTimeout: 20_000,
-          // A process for each file, because sockets, processes and leaks of one must not reach another.
-          include: OUTSIDE,
-        },
-      },
-      {
-        test: {
-          ...common,
-          name: 'pure',
-          // They wait for nothing but the processor, of which other files take their share: the longest computes for 20 s alone.
-          testTimeout: 180_000,
-          include: ['test/**/*.test.ts'],
-          exclude: [...OUTSIDE, 'test/interop/**'],
-          // These leave nothing behind, so that one process runs many files and loads what they share once.
-          isolate: false,
-        },
-      },
+      ...main.map((test) => ({ test })),
+      ...system.map((test, i) => ({ test: { ...test, maxWorkers: 2, sequence: { groupOrder: i + 1 } } })),
     ],
   },
 });

@@ -2,12 +2,12 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build as esbuild } from 'esbuild';
-import { build as vite } from 'vite';
 import { requireFrom } from '../../tools/packages.mjs';
 
 const require = await requireFrom('bundlers');
 const { nodeResolve }: typeof import('@rollup/plugin-node-resolve') = require('@rollup/plugin-node-resolve');
 const { rollup }: typeof import('rollup') = require('rollup');
+const { build: vite }: typeof import('vite') = require('vite');
 const webpack: typeof import('webpack') = require('webpack');
 
 /** Bundles a script into a folder. */

@@ -2,10 +2,12 @@
  * What a field test works with: starts members as processes on hosts of their own and follows what each sees and logs. When a test fails
  * it prints all of that in one timeline.
  */
+
 import type { ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { test as base, inject } from 'vitest';
 import { Random } from '../../src/protocol/random.js';
+import { seedOf } from '../effort.js';
 import type { Commands, Line, MemberOptions } from './member.js';
 import { type Host, kill, Network } from './network.js';
 
@@ -13,7 +15,6 @@ declare module 'vitest' {
   interface ProvidedContext {
     /** Why there can be no networks here; empty where there can. */
     fieldMissing: string;
-    fieldSeed: number;
     /** The program `member.ts` as JavaScript. */
     fieldMember: string;
   }
@@ -33,13 +34,6 @@ export const test = base.extend<{ field: Field }>({
     }
   },
 });
-
-/** @returns a seed made of the run's and the test's name: tests differ, and each is the same when it runs alone. */
-function seedOf(name: string): number {
-  let seed = inject('fieldSeed');
-  for (const letter of name) seed = (Math.imul(seed, 31) + letter.charCodeAt(0)) >>> 0;
-  return seed;
-}
 
 /** How a member is started; what is left out is chosen. */
 export interface StartOptions extends Partial<MemberOptions> {

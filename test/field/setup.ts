@@ -1,11 +1,12 @@
 /**
- * Before the field tests: installs the tools that are missing, finds out whether this machine allows networks of our own, chooses the seed
- * and compiles the member. Where there can be no networks all tests are skipped.
+ * Before the field tests: installs the tools that are missing, finds out whether this machine allows networks of our own, and
+ * compiles the member. Where there can be no networks all tests are skipped.
  */
 import { readFileSync } from 'node:fs';
 import { transformSync } from 'esbuild';
 import type { TestProject } from 'vitest/node';
 import { install } from '../../tools/runtimes/apt.mjs';
+import { RUN_SEED } from '../effort.js';
 import { Network } from './network.js';
 
 /** Debian's package of each tool. `dnsmasq-base` has the program alone; `dnsmasq` would also start it for the whole machine. */
@@ -20,11 +21,9 @@ export default async function setup(project: TestProject): Promise<void> {
   // Where these tools are; the PATH of users often lacks it.
   process.env.PATH += ':/usr/sbin:/sbin';
   const missing = await whatIsMissing();
-  const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 1e6));
-  console.log(missing ? `skipped: field tests: ${missing}` : `SEED=${seed} npm run test:field repeats this run`);
+  console.log(missing ? `skipped: field tests: ${missing}` : `SEED=${RUN_SEED} npm run test:field repeats this run`);
   const program = readFileSync(new URL('member.ts', import.meta.url), 'utf8');
   project.provide('fieldMissing', missing);
-  project.provide('fieldSeed', seed);
   project.provide('fieldMember', transformSync(program, { loader: 'ts', format: 'esm' }).code);
 }
 

@@ -26,7 +26,7 @@ import { gossipV1 } from '../../src/v1.js';
 import type { NativeEnv } from '../../src/wire/env.js';
 import { MEMBER_PACKETS } from '../../src/wire/native/member-packets.js';
 import { Wire } from '../../src/wire/wire.js';
-import { tries } from '../effort.js';
+import { RUN_SEED, tries } from '../effort.js';
 import { mutate } from './mutate.js';
 import { MEMBERS, packetsOfEveryType } from './packets.js';
 
@@ -159,7 +159,7 @@ describe('mutated frames', () => {
     for (let seed = 0; seed < FRAMES / 100; seed++) tryDecode(seed, all, WILD);
     const before = heapBytes();
     let decoded = 0;
-    for (let seed = 0; seed < FRAMES; seed++) if (tryDecode(seed, all, WILD)) decoded++;
+    for (let i = 0; i < FRAMES; i++) if (tryDecode(RUN_SEED - 1 + i, all, WILD)) decoded++;
     assert.isBelow(heapBytes() - before, GROWTH_BYTES_MAX);
     // Otherwise the mutants would be too wild to reach anything.
     assert.isAbove(decoded, FRAMES / 20);
@@ -170,7 +170,7 @@ describe('mutated frames', () => {
     timeout: 400_000,
   }, () => {
     const all = corpora();
-    const seeds = only === undefined ? Array.from({ length: FRAMES_THROUGH_CORE }, (_, i) => i) : [only];
+    const seeds = only === undefined ? Array.from({ length: FRAMES_THROUGH_CORE }, (_, i) => RUN_SEED - 1 + i) : [only];
     const member = createMember();
     const before = heapBytes();
     for (const seed of seeds) {

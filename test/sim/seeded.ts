@@ -1,9 +1,9 @@
 /**
  * Runs a test with several seeds; a failure says the one command that replays it. `SEED=n` runs with that one only,
- * `SEEDS=n` with so many. Outside of CI it is the first alone, unless the file wants more.
+ * `SEEDS=n` with so many, from `FROM=n` on. Outside of CI it is the first alone, unless the file wants more.
  */
 import { test } from 'vitest';
-import { tries } from '../effort.js';
+import { RUN_SEED, tries } from '../effort.js';
 
 /**
  * @param file - name of the test file, for the command; outside of `test/sim/` its whole path.
@@ -20,7 +20,7 @@ export function seeded(
       async () => {
         const { SEED, SEEDS } = process.env;
         const length = Number(SEEDS ?? tries(seeds, few));
-        const all = Array.from({ length }, (_, i) => i + 1);
+        const all = Array.from({ length }, (_, i) => RUN_SEED + i);
         for (const seed of SEED === undefined ? all : [Number(SEED)]) {
           try {
             await run(seed);

@@ -127,7 +127,7 @@ test('a broken rule is told with a smaller plan, which can be replayed', async (
 
 test('a soak that breaks a rule stops and says how to see it again', async () => {
   breakDetection();
-  const { code, out } = await sim('--soak', '1', '--seed', '5');
+  const { code, out } = await sim('--plans', '20', '--seed', '5');
   expect(code).toBe(1);
   expect(out).toMatch(/^seed \d+ of the soak: BROKEN healthy-declared-dead at/m);
   expect(out).toMatch(/^replay: npm run sim -- --replay --plan '/m);
@@ -136,6 +136,12 @@ test('a soak that breaks a rule stops and says how to see it again', async () =>
 test('a soak that does not ends when its time is up', async () => {
   const { code, out } = await sim('--soak', '0.001', '--seed', '9');
   expect(out).toMatch(/^soak: 1 plans from seed 9 on, .* virtual hours, rules looked at [\d,]+ times: all held$/m);
+  expect(code).toBe(0);
+});
+
+test('a soak with --plans runs exactly that many', async () => {
+  const { code, out } = await sim('--plans', '2', '--seed', '9');
+  expect(out).toMatch(/^soak: 2 plans from seed 9 on, .*: all held$/m);
   expect(code).toBe(0);
 });
 

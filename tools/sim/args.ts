@@ -20,6 +20,7 @@ const OPTIONS = {
     value: 'MINUTES',
     help: 'random faults with one seed after the other, until a rule is broken',
   },
+  plans: { type: 'string', value: 'N', help: 'as --soak, but exactly N plans, so that every run does the same' },
   plan: {
     type: 'string',
     value: 'JSON',
@@ -38,7 +39,7 @@ const OPTIONS = {
 export type Wish =
   | { kind: 'help' }
   | { kind: 'experiment'; name: string; quick: boolean; json: boolean; members: number | undefined }
-  | { kind: 'soak'; minutes: number; seed: number; json: boolean }
+  | { kind: 'soak'; minutes: number; plans: number; seed: number; json: boolean }
   | ({ kind: 'plan'; plan: string } & Output)
   | ({
       kind: 'scenario';
@@ -67,10 +68,10 @@ export function readArgs(argv: readonly string[]): Wish {
   if (values.help || argv.length === 0) return { kind: 'help' };
   const seed = whole('seed', values.seed) ?? 1;
   const { json = false, replay = false, svg } = values;
-  if (values.soak !== undefined) {
-    const minutes = Number(values.soak);
+  if (values.soak !== undefined || values.plans !== undefined) {
+    const minutes = Number(values.soak ?? Infinity);
     if (!(minutes > 0)) throw new Error(`--soak takes minutes, not "${values.soak}"`);
-    return { kind: 'soak', minutes, seed, json };
+    return { kind: 'soak', minutes, plans: whole('plans', values.plans, 1) ?? Infinity, seed, json };
   }
   if (values.experiment !== undefined) {
     if (!Object.hasOwn(EXPERIMENTS, values.experiment)) {

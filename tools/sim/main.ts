@@ -47,7 +47,7 @@ export async function main(argv: readonly string[], streams: Streams = STREAMS):
     streams.out(wish.json ? JSON.stringify(report, null, 2) : `## ${title}\n\n${text}\n`);
     return 0;
   }
-  if (wish.kind === 'soak') return soak(wish.minutes, wish.seed, streams) ? 0 : 1;
+  if (wish.kind === 'soak') return soak(wish, wish.seed, streams) ? 0 : 1;
   const plans =
     wish.kind === 'plan'
       ? [readPlan(wish.plan)]

@@ -1,4 +1,4 @@
-/** Runs one random plan after the other until the time is up or a rule is broken. */
+/** Runs one random plan after the other until the time or the number of plans is reached, or a rule is broken. */
 import { replayLine, smaller, violationText } from './failure.js';
 import { randomPlan } from './random-plan.js';
 import { runPlan } from './run.js';
@@ -10,12 +10,16 @@ const PROGRESS_MS = 15_000;
 const MINIMISE_MS = 60_000;
 
 /** @returns whether all rules held in all runs. */
-export function soak(minutes: number, firstSeed: number, streams: Streams): boolean {
+export function soak(
+  { minutes, plans }: { minutes: number; plans: number },
+  firstSeed: number,
+  streams: Streams,
+): boolean {
   const startedMs = performance.now();
   const passedMs = () => performance.now() - startedMs;
   let [virtualMs, saidMs, looks] = [0, 0, 0];
   let seed = firstSeed;
-  for (; passedMs() < minutes * 60_000; seed++) {
+  for (; passedMs() < minutes * 60_000 && seed < firstSeed + plans; seed++) {
     const plan = randomPlan(seed);
     const run = runPlan(plan, { stopAtViolation: true });
     const [violation] = run.violations;

@@ -1,0 +1,32 @@
+/**
+ * `npm run soak [MINUTES]`: looks for new failures with a random seed, which no other command does.
+ * Runs the property tests and simulations at full size, the network tests, and random fault plans
+ * for some minutes (default 5). Prints the command that repeats each failed step.
+ */
+import { spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+
+const [minutes = '5', ...extra] = process.argv.slice(2);
+if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes)) || extra.length > 0) {
+  console.error('usage: npm run soak [MINUTES]');
+  process.exit(2);
+}
+
+const seed = randomInt(1_000, 900_000_000);
+const steps = [
+  { env: { FROM: seed }, command: 'npx vitest run --project unit --project sim' },
+  { env: { FROM: seed }, command: 'npm run test:field' },
+  { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
+];
+
+const failed = [];
+for (const { env, command } of steps) {
+  const line = [...Object.entries(env).map((entry) => entry.join('=')), command].join(' ');
+  console.log(`\n=== ${line}`);
+  const { status, signal } = spawnSync(command, { shell: true, stdio: 'inherit', env: { ...process.env, ...env } });
+  if (signal) process.exit(1);
+  if (status !== 0) failed.push(line);
+}
+console.log(`\nsoak with seed ${seed}: ${failed.length} of ${steps.length} steps failed`);
+for (const line of failed) console.log(`replay: ${line}`);
+process.exitCode = failed.length === 0 ? 0 : 1;
