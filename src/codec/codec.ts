@@ -1,29 +1,35 @@
 /**
- * A codec turns values into bytes and back. One codec per cluster: it encodes the application's data, metadata and,
- * toward Go peers, the messages themselves.
+ * A codec converts values to bytes and back. All members of a cluster must use the same format. The
+ * codec encodes application data, metadata, and the protocol messages exchanged with Go peers.
  */
 
 /**
- * Three members make a codec; anyone can write one.
+ * The interface of a codec. You can write your own.
  *
- * Values are what JSON knows plus `bigint` (integers beyond ±2^53), `Uint8Array` and `Date`. An integer that fits
- * ±(2^53 − 1) decodes as `number`, a larger one as `bigint`. `undefined` as a property of an object is left out.
+ * Supported values are the JSON types plus `bigint`, `Uint8Array` and `Date`. An integer within
+ * ±(2^53 − 1) decodes as a `number`, a larger one as a `bigint`. Object properties that are
+ * `undefined` are omitted.
  */
 export interface Codec {
-  /** Shown in errors and in `stats()`. */
+  /**
+   * The name of the format, shown in errors. A joining member is rejected when its codec has
+   * another name and also encodes values differently.
+   */
   readonly name: string;
   /**
    * Encodes one value.
-   * @throws GossipError `ERR_CODEC`: a value that has no encoding (function, symbol, cycle, too deep).
+   * @throws GossipError `ERR_CODEC` if the value cannot be encoded: a function, a symbol, a cycle,
+   *   or a value that `decode` would reject for its depth or its memory use.
    */
   encode(value: unknown): Uint8Array;
   /**
-   * Decodes exactly one value that fills `bytes`.
-   * @param bytes - not retained: what is returned does not share memory with it.
-   * @throws GossipError `ERR_CODEC`: malformed, trailing bytes, a duplicate key, or deeper than `depthMax`.
+   * Decodes exactly one value from `bytes`.
+   * @param bytes - not retained: the result shares no memory with it.
+   * @throws GossipError `ERR_CODEC` for malformed input, trailing bytes, a duplicate key, or a value
+   *   above `depthMax` or `expansionBytesMax`.
    */
   decode(bytes: Uint8Array): unknown;
 }
 
-/** Deepest nesting of lists and maps that codecs carry by default. Source: `limits.depthMax`. */
+/** The default limit on nested arrays and objects, equal to the default of `limits.depthMax`. */
 export const DEPTH_MAX = 64;

@@ -2,7 +2,8 @@
  * A JSON reader that keeps what `JSON.parse` loses: integers beyond 2^53, and the difference between a key given once and
  * twice. Depth is limited on the way, so that no input can exhaust the stack.
  */
-import { exactInteger, refuse, tooDeep } from './value.js';
+import { type Budget, COST, isDigit, makeSparse, mix } from './budget.js';
+import { exactInteger, malformed, tooDeep } from './value.js';
 
 const NUMBER = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
 const INTEGER = /^-?[0-9]+$/;
@@ -17,10 +18,10 @@ const INTEGER_DIGITS_MAX = 20;
  * Integers from −2^63 to 2^64 − 1 are exact: `number` when that holds them, else `bigint`; what is written with a fraction or an
  * exponent, or is larger, is a float as it is in Go.
  *
- * @throws GossipError `ERR_CODEC`: malformed, too deep, a duplicate key or the key `__proto__`.
+ * @throws GossipError `ERR_CODEC`: malformed, too deep, over the budget, a duplicate key or the key `__proto__`.
  */
-export function parseJson(text: string, depthMax: number): unknown {
-  const parser = new Parser(text, depthMax);
+export function parseJson(text: string, depthMax: number, budget?: Budget): unknown {
+  const parser = new Parser(text, depthMax, budget);
   const value = parser.value(0);
   parser.end();
   return value;
@@ -32,22 +33,27 @@ class Parser {
   constructor(
     readonly text: string,
     readonly depthMax: number,
+    readonly budget: Budget | undefined,
   ) {}
 
   end(): void {
     this.#space();
-    if (this.#pos !== this.text.length) throw refuse('bytes after the JSON value');
+    if (this.#pos !== this.text.length) throw malformed('extra bytes after the JSON value');
   }
 
   value(depth: number): unknown {
+    this.budget?.spend(COST.slot);
     this.#space();
     switch (this.text[this.#pos]) {
       case '{':
         return this.#map(depth);
       case '[':
         return this.#list(depth);
-      case '"':
-        return this.#string();
+      case '"': {
+        const text = this.#string();
+        if (text.length > 1) this.budget?.spend(COST.string + text.length);
+        return text;
+      }
       case 't':
         return this.#word('true', true);
       case 'f':
@@ -61,15 +67,28 @@ class Parser {
 
   #map(depth: number): Record<string, unknown> {
     if (depth === this.depthMax) throw tooDeep(this.depthMax);
+    const { budget } = this;
+    budget?.spend(COST.map);
     const map: Record<string, unknown> = {};
     this.#pos++;
     if (this.#take('}')) return map;
+    let isSparse = false;
+    let shape = 0;
+    let place = 0;
     do {
       this.#space();
       if (this.text[this.#pos] !== '"') throw this.#malformed();
       const key = this.#string();
-      if (key === '__proto__') throw refuse('the key __proto__');
-      if (Object.hasOwn(map, key)) throw refuse('a map with the same key twice');
+      if (key === '__proto__') throw malformed('a map has the key __proto__');
+      if (Object.hasOwn(map, key)) throw malformed('a map has a duplicate key');
+      const isInteger = isDigit(key.charCodeAt(0));
+      if (isInteger && !isSparse) makeSparse(map);
+      isSparse ||= isInteger;
+      if (budget) {
+        let hash = budget.seed;
+        for (let i = 0; i < key.length; i++) hash = mix(hash, key.charCodeAt(i));
+        shape = budget.key(shape, place++, hash, isInteger);
+      }
       this.#expect(':');
       map[key] = this.value(depth + 1);
     } while (this.#take(','));
@@ -79,13 +98,15 @@ class Parser {
 
   #list(depth: number): unknown[] {
     if (depth === this.depthMax) throw tooDeep(this.depthMax);
+    this.budget?.spend(COST.array);
     const list: unknown[] = [];
     this.#pos++;
     if (this.#take(']')) return list;
     do list.push(this.value(depth + 1));
     while (this.#take(','));
     this.#expect(']');
-    return list;
+    // An array that has grown has room for at least 17 items. Its copy has none to spare.
+    return list.slice();
   }
 
   /** Lets `JSON.parse` read the literal even without escapes: a mere slice would keep the whole text in memory. */
@@ -113,7 +134,8 @@ class Parser {
         return exactInteger(integer);
     }
     const float = Number(literal);
-    if (!Number.isFinite(float)) throw refuse('a number beyond the range of a float');
+    if (!Number.isFinite(float)) throw malformed('a number is outside the range of a float');
+    if ((float | 0) !== float) this.budget?.spend(COST.number);
     return float;
   }
 
@@ -143,6 +165,6 @@ class Parser {
   }
 
   #malformed(): Error {
-    return refuse(`JSON malformed at ${this.#pos}`);
+    return malformed(`invalid JSON at position ${this.#pos}`);
   }
 }

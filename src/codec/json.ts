@@ -1,13 +1,14 @@
 /**
- * The JSON codec, as the Go library's speaks it: readable, four times larger, and exact for 64-bit integers, which plain
- * `JSON.parse` and `JSON.stringify` are not.
+ * The JSON codec, compatible with the Go library's. It is readable, about four times larger than
+ * MessagePack, and exact for 64-bit integers, unlike `JSON.parse` and `JSON.stringify`.
  */
 
 import { attempt } from '../errors.js';
+import { budgetFor } from './budget.js';
 import type { Codec } from './codec.js';
 import { parseJson } from './json-parse.js';
 import type { FineDate } from './time.js';
-import { type CodecOptions, keysOf, kindOf, readDepthMax, refuse, tooDeep } from './value.js';
+import { type CodecOptions, keysOf, kindOf, readLimits, refuse, tooDeep, withSenderCheck } from './value.js';
 
 export type { CodecOptions } from './value.js';
 
@@ -15,11 +16,12 @@ export type { CodecOptions } from './value.js';
 const CHUNK = 8192;
 
 /**
- * Makes the JSON codec.
+ * Creates the JSON codec.
  *
- * Bytes travel as base64 strings and a `Date` as an RFC 3339 string, as Go writes them; both decode as strings, because JSON
- * does not say what they were. Numbers without a fraction beyond ±2^53 are written with an exponent, so that they stay
- * floats; integers of that size are bigints and written as digits.
+ * As in Go, a `Uint8Array` is sent as a base64 string and a `Date` as an RFC 3339 string. Both decode
+ * as strings. A `bigint` is written as digits. A `number` beyond ±2^53 is written with an exponent, so
+ * that it decodes as a `number`. `-0` decodes as `0`. `NaN` and `Infinity` are rejected with `ERR_CODEC`.
+ * @throws GossipError `ERR_OPTION` for an invalid option.
  * @example
  * ```ts
  * import { json } from 'isogossip/codec/json';
@@ -29,14 +31,19 @@ const CHUNK = 8192;
  */
 export function json(options: CodecOptions = {}): Codec {
   const name = 'json';
-  const depthMax = readDepthMax(options);
+  const limits = readLimits(options);
+  const { depthMax, expansionBytesMax } = limits;
   const encoder = new TextEncoder();
   const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-  return {
+  const codec: Codec = {
     name,
     encode: (value) => attempt(name, 'ERR_CODEC', () => encoder.encode(stringify(value, 0, depthMax))),
-    decode: (bytes) => attempt(name, 'ERR_CODEC', () => parseJson(decoder.decode(bytes), depthMax)),
+    decode: (bytes) =>
+      attempt(name, 'ERR_CODEC', () =>
+        parseJson(decoder.decode(bytes), depthMax, budgetFor(bytes.length, expansionBytesMax)),
+      ),
   };
+  return withSenderCheck(codec, limits);
 }
 
 function stringify(value: unknown, depth: number, depthMax: number): string {

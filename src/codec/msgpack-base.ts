@@ -7,17 +7,50 @@ import { attempt } from '../errors.js';
 import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { encodeTime, TIME } from './time.js';
-import { type CodecOptions, exactInteger, keysOf, kindOf, readDepthMax, tooDeep } from './value.js';
+import { hasLoneSurrogate, restoreSurrogates } from './utf8.js';
+import {
+  type CodecLimits,
+  type CodecOptions,
+  exactInteger,
+  KEPT_BYTES_MAX,
+  keysOf,
+  kindOf,
+  readLimits,
+  tooDeep,
+  withSenderCheck,
+} from './value.js';
+
+/** The inner parts of the library's encoder that `encodeString` uses. */
+export interface EncoderParts {
+  bytes: Uint8Array;
+  pos: number;
+  ensureBufferSizeToWrite(bytes: number): void;
+  encodeString(text: string): void;
+}
+
+/** Wraps the library's method, which replaces unpaired surrogates in long strings. */
+export function encodeString(this: EncoderParts, text: string): void {
+  (Encoder.prototype as unknown as EncoderParts).encodeString.call(this, text);
+  if (hasLoneSurrogate(text)) restoreSurrogates(text, this.bytes, this.pos);
+}
 
 /** Makes the codec that `msgpack()` describes. */
 export function baseMsgpack(options: CodecOptions = {}): Codec {
-  /** An encoder whose buffer has grown beyond this is not kept. Source: guess; ordinary packets are below 1.4 kB. */
-  const KEPT_BYTES_MAX = 65_536;
+  const limits = readLimits(options);
+  return withSenderCheck(uncheckedMsgpack(limits), limits);
+}
+
+/** The same codec without the sender's check of memory use. */
+export function uncheckedMsgpack(limits: CodecLimits): Codec {
   const name = 'msgpack';
-  const depthMax = readDepthMax(options);
+  const { depthMax } = limits;
   /** Small results share memory of this size: one of its own for each takes ten times as long as to encode it. Source: Node's Buffer.poolSize. */
   const POOL_BYTES = 8192;
-  const createEncoder = () => new Encoder({ useBigInt64: true, maxDepth: depthMax + 1 });
+  const createEncoder = (): Encoder => {
+    const fresh = new Encoder({ useBigInt64: true, maxDepth: depthMax + 1 });
+    Object.assign(fresh, { encodeString });
+    return fresh;
+  };
   let encoder = createEncoder();
   let pool = new Uint8Array(0);
   let taken = 0;
@@ -63,6 +96,6 @@ export function baseMsgpack(options: CodecOptions = {}): Codec {
         if (bytes.length > KEPT_BYTES_MAX) encoder = createEncoder();
         return pooled(bytes);
       }),
-    decode: createMsgpackDecode(name, depthMax),
+    decode: createMsgpackDecode(name, limits),
   };
 }

@@ -1,123 +1,136 @@
 /**
- * Decoding shared by both msgpack codecs: a look ahead that refuses what is too deep, too long or cut short before
- * anything is allocated, the library's decoder, and a pass over its result for what the library leaves to us (exact
- * integers, memory of one's own, duplicate keys).
+ * The decoder of all msgpack codecs: a scan that rejects oversized input before anything is
+ * allocated, the library's decoder, and a pass over the result for exact integers, copies of byte
+ * arrays and duplicate keys.
  */
 import { Decoder, type ExtensionCodecType } from '@msgpack/msgpack';
 import { attempt } from '../errors.js';
+import { type Budget, budgetFor, COST, isDigit, makeSparse } from './budget.js';
+import { scan } from './msgpack-scan.js';
 import { decodeTime, TIME } from './time.js';
-import { exactInteger, kindOf, refuse, tooDeep } from './value.js';
+import { decodeText, TextCache } from './utf8.js';
+import { type CodecLimits, exactInteger, KEPT_BYTES_MAX, malformed } from './value.js';
+
+/** Prefixes keys that may be integers while the library decodes, so that V8 makes no array for them. */
+const ESCAPE = '\0';
+/** In this form V8 removes the check from a `for…in` loop. */
+const hasOwn = Object.prototype.hasOwnProperty;
 
 /**
- * Makes the `decode` of a msgpack codec.
- *
- * @param textOf - for the old format, which has one type for bytes and strings: the string that bytes are, if they are one.
+ * Makes the `decode` function of a msgpack codec.
+ * @param textOf - for the old format, which has one type for bytes and strings: returns the string
+ *   if the bytes are one.
  */
 export function createMsgpackDecode(
   codec: string,
-  depthMax: number,
+  { depthMax, expansionBytesMax }: CodecLimits,
   textOf?: (bytes: Uint8Array) => string | undefined,
 ): (bytes: Uint8Array) => unknown {
-  const decoder = new Decoder({
-    useBigInt64: true,
-    extensionCodec: EXTENSIONS,
-    rawStrings: textOf !== undefined,
-    mapKeyConverter: keyOf,
-    // The default is shared by the whole process and forgets by Math.random.
-    keyDecoder: null,
+  let budget: Budget | undefined;
+  /** Key-value pairs that the scan has seen and the result has not shown yet. */
+  let pairs = 0;
+  let hasEscapes = false;
+
+  const texts = new TextCache((bytes) => {
+    const text = textOf ? textOf(bytes) : decodeText(bytes);
+    // The scan has taken these bytes for a string.
+    if (text === undefined) budget?.spend(COST.bytes);
+    return text ?? bytes;
   });
+
+  /** Replaces the library's method, which changes long strings and reads short ones slowly. */
+  function decodeUtf8String(this: { bytes: Uint8Array; pos: number }, length: number, headBytes: number) {
+    const from = this.pos + headBytes;
+    this.pos = from + length;
+    return texts.read(this.bytes, from, length);
+  }
+
+  /** Replaces the library's method, which discards its stack: with it a message takes 4 % longer. */
+  function reinitializeState(this: { headByte: number }): void {
+    this.headByte = -1;
+  }
+
+  function mapKeyConverter(key: unknown): string {
+    const text = typeof key === 'string' ? key : keyOf(key);
+    const first = text.charCodeAt(0);
+    if (first !== 0 && !isDigit(first)) return text;
+    hasEscapes = true;
+    return ESCAPE + text;
+  }
+
+  /** Go may use integers as keys. As properties they are strings. */
+  function keyOf(key: unknown): string {
+    if (typeof key === 'number' || typeof key === 'bigint') return String(key);
+    const text = textOf && key instanceof Uint8Array ? decodeText(key) : undefined;
+    if (text === undefined || text === '__proto__') throw malformed(`a map key has the type ${typeof key}`);
+    return text;
+  }
+
+  /** Corrects what the library has decoded, in place. */
+  function finish(value: unknown): unknown {
+    if (typeof value === 'bigint') return exactInteger(value);
+    if (typeof value !== 'object' || value === null || value instanceof Date) return value;
+    if (value instanceof Uint8Array) return textOf?.(value) ?? new Uint8Array(value);
+    if (Array.isArray(value)) {
+      for (let i = 0; i < value.length; i++) if (isUnfinished(value[i])) value[i] = finish(value[i]);
+      return value;
+    }
+    const map = value as Record<string, unknown>;
+    let isEscaped = false;
+    for (const key in map) {
+      // A script may have added an enumerable property to Object.prototype.
+      if (!hasOwn.call(map, key)) continue;
+      pairs--;
+      const item = map[key];
+      if (isUnfinished(item)) map[key] = finish(item);
+      isEscaped ||= hasEscapes && key[0] === ESCAPE;
+    }
+    if (!isEscaped) return map;
+    const unescaped: Record<string, unknown> = {};
+    makeSparse(unescaped);
+    for (const key of Object.keys(map)) unescaped[key[0] === ESCAPE ? key.slice(1) : key] = map[key];
+    return unescaped;
+  }
+
+  const createDecoder = (useBigInt64: boolean): Decoder => {
+    const fresh = new Decoder({ useBigInt64, extensionCodec: EXTENSIONS, mapKeyConverter });
+    Object.assign(fresh, { decodeUtf8String, reinitializeState });
+    return fresh;
+  };
+  /** The decoders for reuse: one without bigints, which is faster, and one with them. */
+  const kept: (Decoder | undefined)[] = [undefined, undefined];
+
   return (bytes) =>
     attempt(codec, 'ERR_CODEC', () => {
-      const seen = new LookAhead(bytes, depthMax);
-      seen.skip(depthMax);
-      /** Corrects what the library decoded, in place. */
-      const finish = (value: unknown): unknown => {
-        switch (kindOf(value)) {
-          case 'bigint':
-            return exactInteger(value as bigint);
-          case 'bytes':
-            return textOf?.(value as Uint8Array) ?? new Uint8Array(value as Uint8Array);
-          case 'list':
-            return (value as unknown[]).map(finish);
-          case 'map': {
-            const map = value as Record<string, unknown>;
-            for (const key of Object.keys(map)) {
-              seen.pairs--;
-              map[key] = finish(map[key]);
-            }
-          }
-        }
+      try {
+        budget = budgetFor(bytes.length, expansionBytesMax);
+        const scanned = scan(bytes, depthMax, budget);
+        const kind = Number(scanned.hasBigInt);
+        pairs = scanned.pairs;
+        hasEscapes = false;
+        // A decoder retains its last input, and after an error the values that it has begun.
+        const decoder = kept[kind] ?? createDecoder(scanned.hasBigInt);
+        kept[kind] = undefined;
+        const value = finish(decoder.decode(bytes));
+        if (bytes.buffer.byteLength <= KEPT_BYTES_MAX) kept[kind] = decoder;
+        if (pairs !== 0) throw malformed('a map has a duplicate key');
         return value;
-      };
-      const value = finish(decoder.decode(bytes));
-      if (seen.pairs !== 0) throw refuse('a duplicate key');
-      return value;
+      } finally {
+        budget = undefined;
+      }
     });
 }
 
-/** Of other types than times there is nothing to make. Only the encoder asks for the rest. */
-export const EXTENSIONS = {
+function isUnfinished(value: unknown): boolean {
+  return typeof value === 'object' || typeof value === 'bigint';
+}
+
+/** Timestamps are the only supported extension type. */
+const EXTENSIONS = {
   decode(bytes, type) {
-    if (type !== TIME) throw refuse(`the extension type ${type}`);
-    return decodeTime(bytes);
+    if (type !== TIME) throw malformed(`msgpack extension type ${type} is not supported`);
+    const time = decodeTime(bytes);
+    if (Number.isNaN(time.getTime())) throw malformed('a timestamp is outside the range of Date');
+    return time;
   },
 } as Partial<ExtensionCodecType<undefined>> as ExtensionCodecType<undefined>;
-
-/** Go may use integers as keys; as properties they are strings. */
-function keyOf(key: unknown): string {
-  if (['string', 'number', 'bigint'].includes(typeof key)) return String(key);
-  throw refuse(`a map key of type ${typeof key}`);
-}
-
-/**
- * Walks over one value without building anything.
- *
- * Why: the library allocates what a header declares and limits no depth. Here nothing is allocated: a value that declares more than is
- * there runs into the end of the bytes. What is cut short or left over at the very end, the library sees itself.
- */
-class LookAhead {
-  /** Key-value pairs in all maps together. */
-  pairs = 0;
-  #at = 0;
-
-  constructor(
-    private readonly bytes: Uint8Array,
-    private readonly depthMax: number,
-  ) {}
-
-  /** Goes over the next value. @throws GossipError `ERR_CODEC`: truncated or too deep. */
-  skip(levels: number): void {
-    const head = this.#uint(1);
-    // Small integers are their own head.
-    if (head < 0x80 || head >= 0xe0) return;
-    const isMap = head < 0x90 || head >= 0xde;
-    const isList = !isMap && (head < 0xa0 || head >= 0xdc);
-    const size =
-      head < 0xc0
-        ? head & (head < 0xa0 ? 0x0f : 0x1f)
-        : this.#uint(lookUp(LENGTH_BYTES, head)) + lookUp(BODY_BYTES, head);
-    if (!isMap && !isList) {
-      this.#at += size;
-      return;
-    }
-    if (levels === 0) throw tooDeep(this.depthMax);
-    if (isMap) this.pairs += size;
-    for (let left = isMap ? size * 2 : size; left > 0; left--) this.skip(levels - 1);
-  }
-
-  #uint(size: number): number {
-    const end = this.#at + size;
-    if (end > this.bytes.length) throw refuse('truncated bytes');
-    let value = 0;
-    while (this.#at < end) value = value * 256 + (this.bytes[this.#at++] as number);
-    return value;
-  }
-}
-
-/** For the heads from 0xc0 to 0xdf: how many bytes of length follow, and how many bytes of body beside that (`A`: 17). */
-const LENGTH_BYTES = '00001241240000000000000001242424';
-const BODY_BYTES = '000000011148124812482359A0000000';
-
-function lookUp(table: string, head: number): number {
-  return table.charCodeAt(head - 0xc0) - 48;
-}

@@ -1,21 +1,27 @@
 /**
- * The old msgpack format, as the Go library's hashicorp codec speaks it: one type, raw, for bytes and strings. The library
- * behind `msgpack()` reads it but cannot write it, hence an encoder of our own.
+ * The old MessagePack format, compatible with the Go library's hashicorp codec. It has one type,
+ * "raw", for both bytes and strings.
  */
 import { attempt } from '../errors.js';
 import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { decodeTime, encodeTime, type FineDate } from './time.js';
-import { type CodecOptions, keysOf, kindOf, readDepthMax, tooDeep } from './value.js';
+import { hasLoneSurrogate } from './utf8.js';
+import { type CodecOptions, keysOf, kindOf, readLimits, refuse, tooDeep, withSenderCheck } from './value.js';
 
 export type { CodecOptions } from './value.js';
 
 /**
- * Makes the codec for clusters whose Go peers use hashicorp's msgpack.
+ * Creates the codec for clusters whose Go peers use hashicorp's msgpack. It is not compatible with
+ * `msgpack()`.
  *
- * Raw that is valid UTF-8 decodes as a string, any other as `Uint8Array`: bytes that happen to be UTF-8 come back as a
- * string, which this format cannot help. A `Date` is sent as the timestamp extension, which hashicorp's decoder reads;
- * a Go peer's own times arrive as 4, 8 or 12 raw bytes, which {@link timeOfRaw} reads.
+ * The format does not distinguish bytes from strings: valid UTF-8 decodes as a string, even if it was
+ * sent as a `Uint8Array`, and anything else decodes as a `Uint8Array`. A string with an unpaired
+ * surrogate is rejected with `ERR_CODEC`.
+ *
+ * A `Date` is sent as the timestamp extension, which hashicorp's decoder reads. Times from Go peers
+ * arrive as 4, 8 or 12 raw bytes; convert them with {@link timeOfRaw}.
+ * @throws GossipError `ERR_OPTION` for an invalid option.
  * @example
  * ```ts
  * import { msgpackRaw } from 'isogossip/codec/msgpack-raw';
@@ -25,17 +31,18 @@ export type { CodecOptions } from './value.js';
  */
 export function msgpackRaw(options: CodecOptions = {}): Codec {
   const name = 'msgpack-raw';
-  const depthMax = readDepthMax(options);
-  return {
+  const limits = readLimits(options);
+  const codec: Codec = {
     name,
     encode: (value) =>
       attempt(name, 'ERR_CODEC', () => {
-        const writer = new Writer(depthMax);
+        const writer = new Writer(limits.depthMax);
         writer.value(value, 0);
         return writer.result();
       }),
-    decode: createMsgpackDecode(name, depthMax, textOf),
+    decode: createMsgpackDecode(name, limits, textOf),
   };
+  return withSenderCheck(codec, limits);
 }
 
 const FROM_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -50,8 +57,9 @@ function textOf(bytes: Uint8Array): string | undefined {
 }
 
 /**
- * Reads a time of a Go peer, which in this format looks as any other raw does: 4, 8 or 12 bytes, or the text that they happen to be.
- * @returns `undefined`: it is no time.
+ * Converts a time from a Go peer to a `Date`. In this format a time arrives as 4, 8 or 12 bytes, or
+ * as a string if those bytes happen to be valid UTF-8.
+ * @returns the date, or `undefined` if the value is not a time.
  * @example
  * ```ts
  * import { timeOfRaw } from 'isogossip/codec/msgpack-raw';
@@ -101,7 +109,7 @@ class Writer {
         this.#bigint(value as bigint);
         break;
       case 'string':
-        this.#raw(this.#utf8.encode(value as string));
+        this.#string(value as string);
         break;
       case 'bytes':
         this.#raw(value as Uint8Array);
@@ -129,9 +137,15 @@ class Writer {
     const keys = keysOf(map).sort();
     this.#size(keys.length, 0x80, 16, 0xde);
     for (const key of keys) {
-      this.#raw(this.#utf8.encode(key));
+      this.#string(key);
       this.value(map[key], depth + 1);
     }
+  }
+
+  #string(text: string): void {
+    // Bytes that are not valid UTF-8 would decode as a Uint8Array.
+    if (hasLoneSurrogate(text)) throw refuse('a string with an unpaired surrogate; call toWellFormed() on it');
+    this.#raw(this.#utf8.encode(text));
   }
 
   #raw(bytes: Uint8Array): void {

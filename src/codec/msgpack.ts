@@ -1,20 +1,22 @@
-/**
- * The default codec: msgpack, as the Go library's shamaton and vmihailenco codecs speak it. Usual values take a quick way through the library here; whatever
- * is not sure to come out right by it is left to `msgpack-base.ts`, which knows everything.
- */
+/** The default codec: MessagePack, compatible with the Go library's shamaton and vmihailenco codecs. */
 import type { Codec } from './codec.js';
-import { baseMsgpack } from './msgpack-base.js';
-import { createQuickDecode, createQuickEncode } from './msgpack-quick.js';
-import { type CodecOptions, readDepthMax } from './value.js';
+import { uncheckedMsgpack } from './msgpack-base.js';
+import { createQuickEncode, quickDecode } from './msgpack-quick.js';
+import { type CodecOptions, readLimits, withSenderCheck } from './value.js';
 
 export type { CodecOptions } from './value.js';
 
 /**
- * Makes the msgpack codec.
+ * Creates the MessagePack codec, which is the default.
  *
- * Integers are exact from −2^63 to 2^64 − 1. A `Date` is the timestamp extension; what a time has beyond
- * its milliseconds is the property `nanoseconds` of the `Date`. `undefined` is nil
- * at the top and in lists, and left out in maps. Maps with integer keys decode to string keys. Other extension types are refused.
+ * - Integers are exact from −2^63 to 2^64 − 1. `-0` decodes as `0`.
+ * - Strings arrive unchanged, including a leading U+FEFF and unpaired surrogates. Invalid UTF-8 from
+ *   a Go peer decodes as U+FFFD.
+ * - A `Date` uses the timestamp extension. Precision below a millisecond is kept in the `Date`'s
+ *   `nanoseconds` property. Other extension types are rejected.
+ * - `undefined` decodes as `null`, except that object properties with this value are omitted.
+ * - A class instance decodes as a plain object. Integer map keys decode as strings.
+ * @throws GossipError `ERR_OPTION` for an invalid option.
  * @example
  * ```ts
  * import { msgpack } from 'isogossip/codec/msgpack';
@@ -23,16 +25,13 @@ export type { CodecOptions } from './value.js';
  * ```
  */
 export function msgpack(options: CodecOptions = {}): Codec {
-  const base = baseMsgpack(options);
-  const depthMax = readDepthMax(options);
-  const encode = createQuickEncode(depthMax);
-  const decode = createQuickDecode(depthMax);
-  return {
+  const limits = readLimits(options);
+  const base = uncheckedMsgpack(limits);
+  const quickEncode = createQuickEncode(limits.depthMax);
+  const codec: Codec = {
     name: base.name,
-    encode: (value) => encode(value) ?? base.encode(value),
-    decode(bytes) {
-      const value = decode(bytes);
-      return value === undefined ? base.decode(bytes) : value;
-    },
+    encode: (value) => quickEncode(value) ?? base.encode(value),
+    decode: (bytes) => quickDecode(bytes) ?? base.decode(bytes),
   };
+  return withSenderCheck(codec, limits);
 }

@@ -7,9 +7,9 @@ import { decodeTimestampToTimeSpec, encodeDateToTimeSpec, encodeTimeSpecToTimest
 /** The type of their extension. */
 export const TIME = -1;
 
-/** A time of somebody who counts finer than JavaScript. */
+/** A `Date` with precision below a millisecond, as Go peers send it. */
 export interface FineDate extends Date {
-  /** Beyond its last whole millisecond, 1 to 999,999; absent for none. */
+  /** Nanoseconds after the last whole millisecond, 1 to 999,999. Absent for 0. */
   nanoseconds?: number;
 }
 

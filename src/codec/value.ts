@@ -1,32 +1,59 @@
-/**
- * What the codecs of this folder agree on: which values have an encoding and how a refusal looks. With it a value means
- * the same under each of them.
- */
+/** Shared by the built-in codecs: their options, the values that they support, and their errors. */
 import { GossipError } from '../errors.js';
 import { readOptions } from '../read-options.js';
-import { DEPTH_MAX } from './codec.js';
+import { budgetFor } from './budget.js';
+import { type Codec, DEPTH_MAX } from './codec.js';
 
-/** Options of every codec here. */
+/** Options of the built-in codecs. Use the same values on all members. */
 export interface CodecOptions {
-  /** Deepest nesting of lists and maps, both ways. Default 64. Source: `limits.depthMax`. */
+  /** Maximum nesting depth of arrays and objects, for encoding and decoding. Default 64. */
   depthMax?: number;
+  /**
+   * Limits the memory of one decoded value to 8 times its encoded size plus this many bytes, by an
+   * estimate. Only hundreds of thousands of nearly empty objects or arrays reach the default. Such
+   * a value fails with `ERR_CODEC` when it is encoded or decoded. Default 16 MiB; `Infinity` turns
+   * the limit off.
+   */
+  expansionBytesMax?: number;
 }
 
-/** The deepest nesting that the options allow. @throws GossipError `ERR_OPTION` */
-export function readDepthMax(options: CodecOptions): number {
-  return readOptions(options, { depthMax: 'number' }).depthMax ?? DEPTH_MAX;
+/** The options of a codec with their defaults filled in. */
+export type CodecLimits = Required<CodecOptions>;
+
+/** Encoders and decoders that hold a larger buffer are not reused. Most packets are below 1.4 kB. */
+export const KEPT_BYTES_MAX = 65_536;
+
+/** Checks the options and fills in the defaults. @throws GossipError `ERR_OPTION` */
+export function readLimits(options: CodecOptions): CodecLimits {
+  /** Source: guess; with a frame of 4 MiB it allows 48 MiB, and an edge worker has 128 MB. */
+  const EXPANSION_BYTES_MAX = 16 * 1024 * 1024;
+  const given = readOptions(options, { depthMax: 'number', expansionBytesMax: 'positive' });
+  return { depthMax: DEPTH_MAX, expansionBytesMax: EXPANSION_BYTES_MAX, ...given };
+}
+
+/** Makes `encode` reject a value that receivers would drop for its memory use. */
+export function withSenderCheck(codec: Codec, { expansionBytesMax }: CodecLimits): Codec {
+  return {
+    ...codec,
+    encode(value) {
+      const bytes = codec.encode(value);
+      const mayNest = typeof value === 'object' && !(value instanceof Uint8Array);
+      if (mayNest && budgetFor(bytes.length, expansionBytesMax)) codec.decode(bytes);
+      return bytes;
+    },
+  };
 }
 
 /** The kinds of values that have an encoding. */
 export type ValueKind = 'nil' | 'boolean' | 'number' | 'bigint' | 'string' | 'bytes' | 'date' | 'list' | 'map';
 
-/** Tells what a value is. @throws GossipError `ERR_CODEC`: it has no encoding. */
+/** Returns the kind of a value. @throws GossipError `ERR_CODEC` if it cannot be encoded. */
 export function kindOf(value: unknown): ValueKind {
   if (value === undefined || value === null) return 'nil';
   const type = typeof value;
   if (type === 'function' || type === 'symbol') throw refuse(`a ${type}`);
   if (typeof value === 'bigint' && BigInt.asIntN(64, value) !== value && BigInt.asUintN(64, value) !== value) {
-    throw refuse('an integer beyond 64 bits');
+    throw refuse('an integer of more than 64 bits');
   }
   if (typeof value !== 'object') return type as 'boolean' | 'number' | 'bigint' | 'string';
   if (Array.isArray(value)) return 'list';
@@ -34,7 +61,7 @@ export function kindOf(value: unknown): ValueKind {
   if (Object.getPrototypeOf(value) === Object.prototype) return 'map';
   const name = Object.prototype.toString.call(value).slice(8, -1);
   if (name === 'Object') return 'map';
-  if (name !== 'Date') throw refuse(`a ${name}`);
+  if (name !== 'Date') throw refuse(`a ${name}; convert it to a plain object, an array or a Uint8Array`);
   if (Number.isNaN(Number(value))) throw refuse('an invalid Date');
   return 'date';
 }
@@ -49,14 +76,22 @@ export function keysOf(map: Readonly<Record<string, unknown>>): string[] {
   return keys;
 }
 
-/** Makes the error for a value or bytes that are refused. */
+/** Makes the error for a value that cannot be encoded. */
 export function refuse(what: string): GossipError {
-  return new GossipError('ERR_CODEC', `cannot carry ${what}`);
+  return new GossipError('ERR_CODEC', `cannot encode ${what}`);
 }
 
-/** Makes the error for nesting that is too deep, which is also what a cycle is. */
+/** Makes the error for bytes that cannot be decoded. */
+export function malformed(why: string): GossipError {
+  return new GossipError('ERR_CODEC', `cannot decode: ${why}`);
+}
+
+/** Makes the error for nesting that is too deep, which includes cycles. */
 export function tooDeep(depthMax: number): GossipError {
-  return refuse(`more than ${depthMax} levels of nesting`);
+  return new GossipError(
+    'ERR_CODEC',
+    `the value is circular or has more than ${depthMax} levels of nesting (depthMax)`,
+  );
 }
 
 /** Turns an integer of any size into a number when that is exact, into a bigint when not. A number stays what it is. */

@@ -37,7 +37,7 @@ const SMALL_BYTES = 1024 * 1024;
 /** Delays between attempts to rename. Windows refuses while a virus scanner reads the file. */
 const RENAME_DELAYS_MS = [10, 40, 150];
 
-const codec = msgpack();
+const codec = msgpack({ expansionBytesMax: Number.POSITIVE_INFINITY });
 
 /**
  * Saves a store in a file. Only one store at a time can have the file open. @throws GossipError `ERR_OPTION`

@@ -21,6 +21,9 @@ const INTEGERS: readonly (number | bigint)[] = [
   ...[-(2n ** 53n), -(2n ** 53n) - 1n, -(2n ** 63n)],
 ];
 
+/** Around the lengths at which an implementation may switch to another method. */
+const STRING_LENGTHS = [0, 1, 21, 22, 28, 29, 49, 50, 51, 197, 198, 252, 253, 70_000];
+
 /** Defines the suite's tests for one codec. */
 export function codecContract({ test, assert }: TestApi, kind: CodecKind): void {
   const codec = kind.create();
@@ -50,6 +53,39 @@ export function codecContract({ test, assert }: TestApi, kind: CodecKind): void 
     same('x'.repeat(70_000));
     same(Array.from({ length: 70_000 }, (_, i) => i));
     same(Object.fromEntries(Array.from({ length: 70_000 }, (_, i) => [`k${i}`, i])));
+  });
+
+  check('keeps a leading U+FEFF in values and keys of every length', () => {
+    for (const length of STRING_LENGTHS) {
+      const text = `\ufeff${'x'.repeat(length)}`;
+      same(text);
+      same({ [text]: [text], other: 2n ** 60n });
+    }
+  });
+
+  check('keeps unpaired surrogates at every length, or rejects them all', () => {
+    const outcomes = new Set<string>();
+    for (const length of STRING_LENGTHS) {
+      const filler = 'x'.repeat(length);
+      for (const text of [`${filler}\ud83d`, `\udc00${filler}`, `é🎉\ufffd\udfff\ud800한${filler}\ufeff`]) {
+        for (const value of [text, { [text]: 1 }]) {
+          try {
+            codec.encode(value);
+          } catch {
+            refuses(() => codec.encode(value), 'an unpaired surrogate');
+            outcomes.add('rejected');
+            continue;
+          }
+          same(value);
+          outcomes.add('kept');
+        }
+      }
+    }
+    assert.equal(outcomes.size, 1);
+  });
+
+  check('keeps keys that look like integers apart from similar ones', () => {
+    same({ 1000: 1, '\u00001000': 2, '\u0000': 3, '01': 4, '1a': { 0: [], 1073741824: 5 }, b: 6 });
   });
 
   check('carries every 64-bit integer exactly: as a number where that holds it, else as a bigint', () => {

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { baseMsgpack } from '../../src/codec/msgpack-base.js';
-import { createQuickDecode, createQuickEncode } from '../../src/codec/msgpack-quick.js';
+import { createQuickEncode } from '../../src/codec/msgpack-quick.js';
 import { GossipError } from '../../src/errors.js';
 import { tries } from '../effort.js';
 
@@ -62,19 +62,6 @@ test('values have the same bytes, or are refused in the same words', () => {
   );
 });
 
-test('bytes are the same value, or are refused in the same words', () => {
-  const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 });
-  const encodable = values.filter((value) => 'value' in outcome(() => base.encode(value)));
-  fc.assert(
-    fc.property(encodable, changes, (value, mutations) => {
-      const bytes = base.encode(value).slice();
-      for (const [at, byte] of mutations) bytes[at % bytes.length] = byte;
-      expect(outcome(() => quick.decode(bytes))).toEqual(outcome(() => base.decode(bytes)));
-    }),
-    { numRuns: tries(10_000) },
-  );
-});
-
 test('usual messages do take the quick way', () => {
   const message = {
     room: 'general',
@@ -86,9 +73,6 @@ test('usual messages do take the quick way', () => {
   };
   const bytes = createQuickEncode(64)(message);
   expect(bytes).toEqual(base.encode(message));
-  for (const value of [message, { ...message, bytes: new Uint8Array(20) }]) {
-    expect(createQuickDecode(64)(base.encode(value))).toEqual(base.decode(base.encode(value)));
-  }
 });
 
 test('the library leaves texts to our methods', () => {
@@ -98,7 +82,7 @@ test('the library leaves texts to our methods', () => {
   ];
   // By itself it would go over so short a text character by character.
   const text = 'x'.repeat(40);
-  expect(createQuickDecode(64)(createQuickEncode(64)(text) as Uint8Array)).toBe(text);
+  expect(base.decode(createQuickEncode(64)(text) as Uint8Array)).toBe(text);
   expect([encodeInto.mock.calls.length, decode.mock.calls.length]).toEqual([1, 1]);
   encodeInto.mockRestore();
   decode.mockRestore();
@@ -140,7 +124,7 @@ test('an empty list is refused at the level at which a full one is', () => {
 });
 
 test('a short text is never taken for another one that has the same place', () => {
-  const decode = createQuickDecode(64);
+  const { decode } = base;
   for (let i = 0; i < 5000; i++) {
     const text = String.fromCodePoint(0x800 + 9 * i);
     // Its characters are the bytes of the other text.
