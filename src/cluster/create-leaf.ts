@@ -3,7 +3,7 @@
 import { GossipError, toGossipError } from '../errors.js';
 import type { Limits } from '../limits.js';
 import { LeafCore } from '../protocol/leaf/leaf-core.js';
-import { LEAF_PACKETS } from '../wire/native/leaf-packets.js';
+import { LEAF_PACKETS, TICKET_BYTES_MAX } from '../wire/native/leaf-packets.js';
 import { openWire } from '../wire/native/open-frame.js';
 import type { Cluster } from './cluster.js';
 import { OpenLink } from './open-link.js';
@@ -14,10 +14,10 @@ import { type Parts, startMember } from './start-member.js';
 import { provableId } from './uuid.js';
 
 /**
- * Starts a leaf. It looks for its gateways by itself until one takes it. `join()` waits for that.
+ * Starts a leaf. It tries its gateways in turn until one admits it; `join()` waits for that.
  *
- * @param outside - for leaves that run outside of pages: the names of all counters, and a better clock.
- * @throws GossipError `ERR_OPTION`, `ERR_ADDRESS`, `ERR_TOO_LARGE` (metadata): nothing was left open.
+ * @param outside - for leaves that run outside a browser: the counter names and a more precise clock.
+ * @throws GossipError `ERR_OPTION`, `ERR_ADDRESS` or `ERR_TOO_LARGE` (metadata). Nothing is left open.
  */
 export async function createLeaf(
   options: ClusterOptions,
@@ -26,16 +26,17 @@ export async function createLeaf(
 ): Promise<Cluster> {
   const { gateways } = options?.transport ?? {};
   if (!gateways) {
-    const text = 'pass webSocketTransport({ gateways }); isogossip/full makes full members';
+    const text = 'pass webSocketTransport({ gateways }); for a full member, import from isogossip/full';
     throw new GossipError('ERR_OPTION', `option transport needs gateways: ${text}`);
   }
   for (const name of ['cipher', 'compressor', 'v1'] as const) {
     if (options[name]) {
-      const text = 'wss:// protects its connection, and its gateway does this toward the cluster';
-      throw new GossipError('ERR_OPTION', `option ${name} is not for a leaf: ${text}`);
+      const text = 'set it on the gateway, and use wss:// to encrypt the connection to the gateway';
+      throw new GossipError('ERR_OPTION', `option ${name} is not supported on a leaf: ${text}`);
     }
   }
-  const { id, proof } = options.id === undefined ? await provableId() : { id: options.id, proof: new Uint8Array() };
+  const { id: provable, proof } = provableId();
+  const id = options.id ?? provable;
   const cluster = await startMember(
     { ...options, id },
     {
@@ -52,9 +53,9 @@ export async function createLeaf(
   const askForTicket = async (attempt: number) => {
     let ticket: string | GossipError;
     try {
-      ticket = (await gateways.ticket?.()) ?? '';
+      ticket = checkTicket((await gateways.ticket?.()) ?? '');
     } catch (cause) {
-      ticket = toGossipError(cause, 'ERR_UNREACHABLE', 'no ticket: ');
+      ticket = toGossipError(cause, 'ERR_UNREACHABLE', 'the ticket function failed: ');
     }
     cluster.input({ type: 'ticket', attempt, ticket });
   };
@@ -68,6 +69,12 @@ export async function createLeaf(
   };
   watchPage(cluster, cluster.closed);
   return cluster;
+}
+
+/** @throws Error for a ticket that no gateway can read. */
+function checkTicket(ticket: unknown): string {
+  if (typeof ticket === 'string' && new TextEncoder().encode(ticket).length <= TICKET_BYTES_MAX) return ticket;
+  throw new Error(`it must return a string of at most ${TICKET_BYTES_MAX} bytes`);
 }
 
 /**

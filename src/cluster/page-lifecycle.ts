@@ -2,6 +2,7 @@
  * Tells a leaf about the lifecycle of its page. Browsers slow down hidden pages and stop frozen ones. A page in the
  * back-forward cache must have no connection. A page that closes says goodbye.
  */
+import { errorMessage } from '../errors.js';
 import type { Cluster } from './cluster.js';
 
 /**
@@ -13,22 +14,22 @@ const CLOCK_MS = 1000;
 /** Follows the page until the signal fires. Does nothing where there is no page, as in workers and servers. */
 export function watchPage(cluster: Cluster, signal: AbortSignal): void {
   const { document, addEventListener } = globalThis as Partial<typeof globalThis>;
-  if (!document || !addEventListener) return;
+  if (!document || !addEventListener || signal.aborted) return;
   const isHidden = () => document.visibilityState === 'hidden';
   const tell = (look: boolean, hidden = isHidden(), asleep = false) =>
     cluster.input({ type: 'page', hidden, look, asleep });
   const look = () => tell(true);
+  const leave = () =>
+    cluster.leave({ timeoutMs: 0 }).catch((error) => {
+      cluster.logger.error('failed to leave the cluster', { error: errorMessage(error) });
+    });
   const options = { signal };
   document.addEventListener('visibilitychange', () => tell(false), options);
   document.addEventListener('freeze', () => tell(false, true), options);
   document.addEventListener('resume', look, options);
   addEventListener('online', look, options);
   addEventListener('pageshow', ({ persisted }) => persisted && look(), options);
-  addEventListener(
-    'pagehide',
-    ({ persisted }) => (persisted ? tell(false, true, true) : cluster.leave({ timeoutMs: 0 })),
-    options,
-  );
+  addEventListener('pagehide', ({ persisted }) => (persisted ? tell(false, true, true) : leave()), options);
   const timer = setInterval(() => cluster.input({ type: 'tick' }), CLOCK_MS);
   signal.addEventListener('abort', () => clearInterval(timer));
   if (isHidden()) tell(false);

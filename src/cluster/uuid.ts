@@ -1,5 +1,6 @@
 /** Random ids and seeds from the platform's secure source. */
 import { type MemberId, memberIdFromBytes } from '../protocol/member-id.js';
+import { sha256 } from './sha256.js';
 
 /** A new UUIDv7: 48 bits of Unix milliseconds, then random bits. @source RFC 9562 §5.7 */
 export function uuidV7(): MemberId {
@@ -10,19 +11,17 @@ export function uuidV7(): MemberId {
 }
 
 /**
- * An id whose owner can prove it: a UUIDv8 that is the SHA-256 of a secret. Without WebCrypto (pages that are neither
- * https: nor local) it is a UUIDv7 without a proof.
+ * A random secret, and the id that it proves: a UUIDv8 made from the SHA-256 of the secret.
  * @source RFC 9562 §5.8
  */
-export async function provableId(): Promise<{ id: MemberId; proof: Uint8Array }> {
-  if (!globalThis.crypto?.subtle) return { id: uuidV7(), proof: new Uint8Array() };
+export function provableId(): { id: MemberId; proof: Uint8Array } {
   const proof = crypto.getRandomValues(new Uint8Array(16));
-  return { id: await idOfProof(proof), proof };
+  return { id: idOfProof(proof), proof };
 }
 
 /** The id that belongs to a secret. */
-export async function idOfProof(proof: Uint8Array): Promise<MemberId> {
-  const bytes = new Uint8Array(await crypto.subtle.digest('SHA-256', proof as Uint8Array<ArrayBuffer>)).subarray(0, 16);
+export function idOfProof(proof: Uint8Array): MemberId {
+  const bytes = sha256(proof);
   bytes[6] = ((bytes[6] as number) & 0x0f) | 0x80;
   bytes[8] = ((bytes[8] as number) & 0x3f) | 0x80;
   return memberIdFromBytes(bytes);
@@ -30,6 +29,7 @@ export async function idOfProof(proof: Uint8Array): Promise<MemberId> {
 
 /** A random seed of 52 bits. */
 export function randomSeed(): number {
-  const [bits] = crypto.getRandomValues(new BigUint64Array(1)) as unknown as [bigint];
-  return Number(bits >> 12n);
+  // The usual polyfill for React Native rejects a BigUint64Array.
+  const [high = 0, low = 0] = crypto.getRandomValues(new Uint32Array(2));
+  return (high >>> 12) * 2 ** 32 + low;
 }

@@ -1,6 +1,6 @@
 /**
- * Decides who may be a leaf of a gateway, and what a leaf may do. The application says so by `authorize`, `policy`
- * and `limits`; defaults hold for what it leaves out.
+ * Access control of a gateway: which clients may connect as leaves, and what each may do. The
+ * application configures it with the options `authorize`, `policy` and `limits`.
  */
 
 import type { Member } from '../cluster/events.js';
@@ -9,72 +9,110 @@ import type { Limits } from '../limits.js';
 import type { MemberId } from '../protocol/member-id.js';
 import type { Metadata } from '../protocol/metadata.js';
 import { USER_TAG } from '../protocol/user-tag.js';
-import { readOptions } from '../read-options.js';
+import { type Kinds, readOptions } from '../read-options.js';
 import { isOwnSite } from '../transport/websocket-request.js';
 
-/** A program or page that asks to become a leaf, as `authorize` sees it. */
+/** A connection attempt by a browser tab or other client. This is the argument of `authorize`. */
 export interface LeafRequest {
-  /** The id that it asks for. If another live member has this id, the gateway refuses it, unless it proves that the id is its own. */
+  /**
+   * The member id that the client requests. If a live member has this id, the gateway rejects the
+   * client unless it proves that it is that member.
+   */
   readonly id: MemberId;
+  /** The tags that the client requests. They are not verified. */
   readonly tags: readonly string[];
+  /** The client's metadata. It is not verified. */
   readonly metadata: Metadata;
+  /** The client's `applicationVersion` option. */
   readonly applicationVersion: string;
-  /** What `webSocketTransport({ ticket })` sent; empty without it. */
+  /** The ticket from the client's `webSocketTransport({ ticket })`, or an empty string. */
   readonly ticket: string;
-  /** The URL of the WebSocket's request; a ticket may be in its query. Absent when the server did not pass it on. */
+  /** The URL of the WebSocket upgrade request, or `undefined` if the server did not provide it. */
   readonly url: URL | undefined;
+  /** The headers of the upgrade request. */
   readonly headers: Headers;
+  /** The cookies of the upgrade request, by name. */
   readonly cookies: Readonly<Record<string, string>>;
-  /** The page's origin. Only browsers send it. */
+  /** The `Origin` header. Browsers send it; other clients usually do not. */
   readonly origin: string | undefined;
-  /** The subprotocols that it offered; a ticket may be among them. */
+  /** The WebSocket subprotocols that the client offered. One of them may carry a ticket. */
   readonly protocols: readonly string[];
+  /** The client's network address, or `undefined` if the server did not provide it. */
   readonly remoteAddress: string | undefined;
 }
 
-/** What a leaf wants to send. */
+/** A broadcast, message or request from a leaf, as `policy.send` receives it. */
 export interface LeafMessage {
   readonly kind: 'broadcast' | 'message' | 'request';
+  /** The type number given to `defineMessage` or `defineRequest`. */
   readonly type: number;
-  /** The tag of a broadcast; empty: it is for all members. */
+  /** The tag that a broadcast is addressed to, or an empty string if it has none. */
   readonly tag: string;
-  /** The receiver; absent for a broadcast. */
+  /** The recipient, or `undefined` for a broadcast. */
   readonly to: Member | undefined;
 }
 
-/** What a leaf may do beyond its limits. Both are asked often: they must be quick, and must not change anything. */
+/**
+ * Access rules for a leaf. Both functions are called often, so they must be fast, synchronous and
+ * free of side effects. Only the result `true` grants access. If a function throws, or returns a
+ * promise or another truthy value, access is denied and the `policiesFailed` counter increases.
+ */
 export interface LeafPolicy {
-  /** Whether the leaf may send this. Default: everything. A request that it may not send is answered with `ERR_REFUSED`. */
+  /**
+   * Returns whether the leaf may send a broadcast, message or request. Default: all are allowed.
+   * A denied call rejects with `ERR_REFUSED`. A message or request for an unknown member is denied
+   * without calling this function. It is not called for responses.
+   */
   send?(leaf: Member, message: LeafMessage): boolean;
   /**
-   * Whether the leaf may see a member, and hear from it. Default: everybody. Asked when something about the member changes. A
-   * member that the leaf has seen and may not see any more stays in its table as it was, until the leaf attaches again.
+   * Returns whether the leaf may see a member and receive messages from it. Default: all members
+   * are visible. It is called for each message and whenever the member changes. If a visible member
+   * becomes hidden, the leaf keeps its last known state until the leaf reconnects.
    */
   see?(leaf: Member, member: Member): boolean;
 }
 
-/** Upper bounds for one leaf. What is above is dropped and counted; a leaf that goes on is expelled. */
+/**
+ * Limits for one leaf. The gateway drops and counts packets that exceed a limit, and disconnects a
+ * leaf that keeps exceeding them.
+ */
 export interface LeafLimits {
-  /** Packets a second, of which each message, request and answer is one; twice as many in a burst. Source: guess, what a lively page sends ten times over. */
+  /**
+   * Packets per second that the leaf may send. Each message, request and response is one packet.
+   * A burst may be twice as large. Default: 200.
+   */
   messagesPerS: number;
-  /** Bytes a second; twice as many in a burst. Source: guess. */
+  /** Bytes per second that the leaf may send. A burst may be twice as large. Default: 4 MiB. */
   bytesPerS: number;
-  /** Encoded data of one message. Source: guess. */
+  /**
+   * Maximum encoded size, in bytes, of a message, request or response from the leaf. If a response
+   * is larger, the request fails with `ERR_HANDLER`. Default: 1 MiB.
+   */
   payloadBytesMax: number;
-  /** Encoded metadata. Source: guess; a cluster's members hold those of all leaves. */
+  /**
+   * Maximum encoded size, in bytes, of the leaf's metadata. Every member stores the metadata of
+   * every leaf. Default: 16 KiB.
+   */
   metadataBytesMax: number;
-  /** Bytes that wait until the leaf takes them; a leaf with more is disconnected. Source: guess. */
+  /**
+   * Maximum bytes queued for sending to the leaf. A leaf that reads too slowly to stay below this
+   * is disconnected. Default: 4 MiB.
+   */
   queueBytesMax: number;
-  /** Types of messages that the leaf may send. Default: any. */
+  /**
+   * Message and request types that the leaf may send. It may respond to any request that it
+   * receives. Default: all types.
+   */
   types: readonly number[] | undefined;
   /**
-   * Types of messages that the leaf is sent. Default: any from members of our kind, those of stores, locks and quorums included; from Go peers those from 128 on.
-   * Requests of other types are answered with `ERR_REFUSED`.
+   * Message and request types that the leaf may receive. Requests of other types fail with
+   * `ERR_REFUSED`. Default: all types from isogossip members, including those of stores, locks and
+   * quorums, and types 128 and above from Go peers.
    */
   receiveTypes?: readonly number[] | undefined;
 }
 
-/** The limits of a gateway that sets none. */
+/** The default limits for each leaf. */
 export const LEAF_LIMITS: LeafLimits = {
   messagesPerS: 200,
   bytesPerS: 4 * 1024 * 1024,
@@ -84,9 +122,29 @@ export const LEAF_LIMITS: LeafLimits = {
   types: undefined,
 };
 
-/** The limits that are given. @throws GossipError `ERR_OPTION` */
+/**
+ * Reads an object that grants or restricts access. All its fields are optional, so a promise, an
+ * `Error`, a `Response`, an array or a `Map` would pass for an empty one and restrict nothing. It
+ * must therefore be `{}` or have one of the fields.
+ * @throws GossipError `ERR_OPTION`
+ */
+function readRules<T extends object>(value: T | undefined, kinds: Kinds<T>, subject: string, group = ''): T {
+  if (value == null) return {} as T;
+  if (Object.prototype.toString.call(value) === '[object Object]' && !(value instanceof Error)) {
+    const read = readOptions(value, kinds, group);
+    // `Object.prototype` of any realm has no prototype itself.
+    const isPlain = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null;
+    if ((isPlain && Object.keys(value).length === 0) || Object.keys(kinds).some((name) => name in value)) return read;
+  }
+  // Its rejection must not end the process.
+  if (value instanceof Promise) value.catch(() => {});
+  const found = `${subject} has the type ${value.constructor?.name ?? 'Object'}`;
+  throw new GossipError('ERR_OPTION', `${found}; expected an object with any of ${Object.keys(kinds).join(', ')}`);
+}
+
+/** Returns the limits that are set. @throws GossipError `ERR_OPTION` */
 export function readLeafLimits(limits: Partial<LeafLimits> | undefined): Partial<LeafLimits> {
-  return readOptions<Partial<LeafLimits>>(
+  return readRules<Partial<LeafLimits>>(
     limits,
     {
       messagesPerS: 'positive',
@@ -97,44 +155,53 @@ export function readLeafLimits(limits: Partial<LeafLimits> | undefined): Partial
       types: 'list',
       receiveTypes: 'list',
     },
+    'option limits',
     'limits.',
   );
 }
 
-/** @throws GossipError `ERR_OPTION` */
+/** Validates a policy. @throws GossipError `ERR_OPTION` */
 export function checkPolicy(policy: LeafPolicy | undefined): void {
-  readOptions<LeafPolicy>(policy, { send: 'function', see: 'function' }, 'policy.');
+  readRules<LeafPolicy>(policy, { send: 'function', see: 'function' }, 'option policy', 'policy.');
 }
 
-/** The answer of `authorize` that admits a leaf: its user, its id, and what it may do. */
+/** A result of `authorize` that admits a leaf and sets its identity and permissions. */
 export interface Admission {
   /**
-   * Whose it is: the id of a person, who may have several tabs and devices. Each is a member of its own, and `member.user` is this.
+   * The id of the user that the leaf belongs to. All members see it as `member.user`. Each tab and
+   * device of a user is a separate member.
    */
   user?: string;
   /**
-   * The id it gets, whatever it asked for; with it nothing needs to be proven. Of two connections with one id the later takes the place of the
-   * earlier: for a person give `user`.
+   * The leaf's member id (a UUID), replacing the one it requested. If two connections get the same
+   * id, the later one replaces the earlier one. To identify a person, use `user` instead.
    */
   id?: MemberId;
-  /** Its tags, whatever it asked for. */
+  /** The leaf's tags, replacing the ones it requested. */
   tags?: readonly string[];
-  /** Its limits, over those of the gateway. */
+  /** Limits for this leaf. Each one overrides the gateway's limit of the same name. */
   limits?: Partial<LeafLimits>;
-  /** Its policy, in place of the gateway's. */
+  /** The policy for this leaf. It replaces the gateway's whole policy. */
   policy?: LeafPolicy;
 }
 
-/** Decides on a leaf: `true` or an admission lets it in, `false` or a text, which it is told, does not. */
+/** Decides whether a client may connect as a leaf. If it throws, the client is rejected. */
 export type Authorize = (request: LeafRequest) => Verdict | Promise<Verdict>;
 
-/** What `authorize` says: `true`, an admission, `false`, or a text that says why not. */
+/**
+ * The result of `authorize`. `true` or an {@link Admission} admits the client. `false` rejects it,
+ * and so does a string, which is sent to the client as the reason. Any other value, such as an
+ * `Error`, a `Response` or an array, also rejects it.
+ */
 export type Verdict = boolean | string | Admission;
 
+const ADMISSION: Kinds<Admission> = { user: 'text', id: 'text', tags: 'texts', limits: 'object', policy: 'object' };
+
 /**
- * Asks the application. Never rejects.
- * @param failed - takes the reason when `authorize` throws; the leaf is not told it.
- * @returns an admission, or why there is none.
+ * Calls `authorize`. Never rejects.
+ * @param failed - receives the reason when `authorize` throws or returns an unrecognized result.
+ *   The leaf is not sent this reason.
+ * @returns an admission, or the reason for rejecting the leaf.
  */
 export async function decide(
   authorize: Authorize | undefined,
@@ -145,44 +212,40 @@ export async function decide(
   try {
     const verdict = await authorize(request);
     if (verdict === true) return {};
-    if (typeof verdict === 'object' && verdict) {
-      const admission = readOptions(verdict, {
-        user: 'text',
-        id: 'text',
-        tags: 'texts',
-        limits: 'object',
-        policy: 'object',
-      });
-      checkPolicy(admission.policy);
-      return { ...admission, limits: readLeafLimits(admission.limits) };
-    }
-    return verdict || notAuthorized(request);
+    if (!verdict) return notAuthorized(request);
+    if (typeof verdict === 'string') return verdict;
+    const admission = readRules(verdict, ADMISSION, 'the result of authorize');
+    checkPolicy(admission.policy);
+    return { ...admission, limits: readLeafLimits(admission.limits) };
   } catch (error) {
     failed(errorMessage(error));
-    return 'authorizing failed';
+    return 'authorization failed';
   }
 }
 
 function notAuthorized({ ticket }: LeafRequest): string {
-  return `not authorized: authorize refuses ${ticket ? 'this ticket' : 'pages without a ticket; pass webSocketTransport({ ticket })'}`;
+  const rejected = ticket ? 'this ticket' : 'a client without a ticket; pass webSocketTransport({ ticket })';
+  return `not authorized: authorize rejected ${rejected}`;
 }
 
 /**
- * The tags of a leaf: those that `authorize` gave it, else those that it asked for; and one that names its user. Programs written before there
- * was `user` give that tag themselves, and still may.
- * @returns why it cannot have them, if so.
+ * Returns a leaf's tags: those from `authorize`, or else those it requested, plus the tag for its
+ * user. If `authorize` returns no `user`, it may set the user tag itself.
+ * @returns the reason for rejecting the leaf if a tag cannot be sent.
  */
 export function tagsOf(own: readonly string[], { tags, user }: Admission, limits: Limits): string[] | string {
   const all = tags && !user ? [...tags] : (tags ?? own).filter((tag) => !tag.startsWith(USER_TAG));
   if (user) all.push(USER_TAG + user);
   const bytesMax = limits.stringBytesMax;
   if (all.some((tag) => new TextEncoder().encode(tag).length > bytesMax))
-    return `authorize gave a user or a tag above limits.stringBytesMax (${bytesMax} bytes)`;
-  // The cluster's name travels as a tag, too.
-  return user && all.length >= limits.tagsMax ? `no room for its user in limits.tagsMax (${limits.tagsMax})` : all;
+    return `authorize returned a user or tag longer than limits.stringBytesMax (${bytesMax} bytes)`;
+  // UTF-8 replaces an unpaired surrogate, which could give two users the same tag.
+  if (all.some((tag) => /\p{Surrogate}/u.test(tag)))
+    return 'authorize returned a user or tag that is not valid Unicode';
+  return all;
 }
 
-/** Names and values of a `cookie` header. */
+/** Parses a `Cookie` header. */
 export function readCookies(header: string | null): Record<string, string> {
   const pairs = (header ?? '').split(';').flatMap((pair) => {
     const at = pair.indexOf('=');
@@ -191,23 +254,29 @@ export function readCookies(header: string | null): Record<string, string> {
   return Object.fromEntries(pairs);
 }
 
-/** Which origins pages of leaves may have: those listed, `*` for any, by default that of the gateway itself. */
+/** Allowed browser origins: a list, `*` for any, or `undefined` for the gateway's own host. */
 export type Origins = readonly string[] | '*' | undefined;
 
-/** Reads the origins that an application lists, each as browsers write it: `https://A.test/` is `https://a.test`. @throws GossipError `ERR_OPTION` */
+/**
+ * Normalizes the `origins` option: `https://A.test/` becomes `https://a.test`.
+ * @throws GossipError `ERR_OPTION`
+ */
 export function readOrigins(origins: Origins): Origins {
   if (origins == null || origins === '*') return origins ?? undefined;
-  if (!Array.isArray(origins)) throw new GossipError('ERR_OPTION', "option origins must be a list of origins, or '*'");
+  if (!Array.isArray(origins)) throw new GossipError('ERR_OPTION', "option origins must be an array of origins or '*'");
   const read = origins.map((text: unknown) => {
     const origin = text === '*' ? text : originOf(String(text).trim());
     if (origin) return origin;
-    const form = 'write https://host, with a port if it has one';
-    throw new GossipError('ERR_OPTION', `option origins has ${JSON.stringify(text)}, which is no origin: ${form}`);
+    const form = 'use the form https://host or https://host:port';
+    throw new GossipError(
+      'ERR_OPTION',
+      `option origins contains ${JSON.stringify(text)}, which is not an origin: ${form}`,
+    );
   });
   return read.includes('*') ? '*' : read;
 }
 
-/** Whether a page of an origin may attach. */
+/** Returns whether a browser tab from this origin may connect. */
 export function allowsOrigin(origins: Origins, origin: string, host: string): boolean {
   if (origins === '*') return true;
   return origins ? origins.includes(originOf(origin) ?? '') : isOwnSite(origin, host);

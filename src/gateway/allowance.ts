@@ -12,16 +12,23 @@ const HEAD_BYTES = 100;
 const UINT32_MAX = 0xffff_ffff;
 
 export class Allowance {
-  /** How many messages and bytes the leaf may still send; without a limit until the first `#fill`, which runs before the first packet counts. */
-  #messages = Number.POSITIVE_INFINITY;
-  #bytes = Number.POSITIVE_INFINITY;
+  /** How many messages and bytes the leaf may still send. */
+  #messages: number;
+  #bytes: number;
   #filledMs: number;
 
   constructor(
     private readonly limits: LeafLimits,
     nowMs: number,
   ) {
+    this.#messages = this.#burstMessages;
+    this.#bytes = limits.bytesPerS * BURST_S;
     this.#filledMs = nowMs;
+  }
+
+  /** At least one, or a very low rate would let nothing pass. */
+  get #burstMessages(): number {
+    return Math.max(1, this.limits.messagesPerS * BURST_S);
   }
 
   /**
@@ -53,7 +60,7 @@ export class Allowance {
     this.#fill(nowMs);
     const { messagesPerS, bytesPerS } = this.limits;
     const { messages, bytes } = this.terms;
-    const forMessages = missing(Math.min(messages, messagesPerS * BURST_S), this.#messages) / messagesPerS;
+    const forMessages = missing(messages, this.#messages) / messagesPerS;
     return Math.max(forMessages, missing(bytes, this.#bytes) / bytesPerS) * 1000;
   }
 
@@ -62,7 +69,7 @@ export class Allowance {
     const { messagesPerS, bytesPerS } = this.limits;
     const seconds = (nowMs - this.#filledMs) / 1000;
     if (!(seconds > 0)) return;
-    this.#messages = Math.min(messagesPerS * BURST_S, this.#messages + messagesPerS * seconds);
+    this.#messages = Math.min(this.#burstMessages, this.#messages + messagesPerS * seconds);
     this.#bytes = Math.min(bytesPerS * BURST_S, this.#bytes + bytesPerS * seconds);
     this.#filledMs = nowMs;
   }

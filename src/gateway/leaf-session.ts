@@ -16,19 +16,19 @@ import type { AcceptedInfo } from '../transport/websocket.js';
 import { CLOSE, WebSocketConnection, type WebSocketLike } from '../transport/websocket-connection.js';
 import { decodeValue, encodeValue, type NativeEnv } from '../wire/env.js';
 import { decodeOpenFrame } from '../wire/native/open-frame.js';
-import type { ByeWhy, NativePacket } from '../wire/packet.js';
+import type { ByeWhy, MemberRecord, NativePacket } from '../wire/packet.js';
 import {
   type Admission,
   type Authorize,
   decide,
   type LeafLimits,
-  type LeafMessage,
   type LeafPolicy,
   type LeafRequest,
   readCookies,
   tagsOf,
 } from './admission.js';
 import { Allowance } from './allowance.js';
+import { LeafAccess, type TypedPacket } from './leaf-access.js';
 
 /** A connection must be open, and the leaf admitted, within this. Source: as `webSocketTransport`. */
 const ATTACH_MS = 10_000;
@@ -38,6 +38,8 @@ const IDLE_MS = 120_000;
 const SLOW_SHARE = 16;
 /** Refused packets after which it is expelled; one a second is forgiven. Source: guess. */
 const STRIKES_MAX = 500;
+/** The default `limits.stringBytesMax` of a leaf. */
+const REASON_BYTES_MAX = 1024;
 
 /**
  * With this code, which no program in a page can give, Firefox closes when its page goes, and before it tells the page. Other
@@ -81,7 +83,9 @@ export class LeafSession {
   /** The leaf is new, and has sent nothing since it was admitted. */
   #isSilent = false;
   #limits: LeafLimits;
-  #policy: LeafPolicy;
+  /** Set when the leaf is admitted. */
+  #access: LeafAccess | undefined;
+  #saidBye = false;
   #slow = false;
   readonly #bornMs: number;
   #allowance: Allowance;
@@ -101,13 +105,20 @@ export class LeafSession {
     private readonly gateway: GatewayShell,
   ) {
     this.#limits = gateway.limits;
-    this.#policy = gateway.policy;
     this.#bornMs = gateway.clock.now();
     this.#allowance = new Allowance(gateway.limits, this.#bornMs);
-    const { queueBytesMax } = gateway.limits;
+    // `authorize` may change this limit while the connection is open.
+    const queueBytesMax = () => this.#limits.queueBytesMax;
     this.connection = new WebSocketConnection(socket, {
-      limits: { ...gateway.env.limits, sendQueueBytesMax: queueBytesMax },
-      highWaterBytes: queueBytesMax / SLOW_SHARE,
+      limits: {
+        ...gateway.env.limits,
+        get sendQueueBytesMax() {
+          return queueBytesMax();
+        },
+      },
+      get highWaterBytes() {
+        return queueBytesMax() / SLOW_SHARE;
+      },
       timeoutMs: ATTACH_MS,
       idleTimeoutMs: IDLE_MS,
       role: 'accepted',
@@ -133,7 +144,7 @@ export class LeafSession {
     this.connection.check(nowMs);
     const late = this.#phase !== 'admitted' && this.gateway.clock.now() - this.#bornMs > ATTACH_MS;
     // `connection.check` ends a connection without a hello.
-    if (late && this.connection.usable) this.#refuse('not admitted in time');
+    if (late && this.connection.usable) this.#refuse(`not admitted within ${ATTACH_MS} ms`);
   }
 
   /** Sends a frame. A leaf that takes its frames slowly hears of changes later and all at once; one that takes none is disconnected. */
@@ -146,7 +157,8 @@ export class LeafSession {
         if (this.#slow && this.connection.quiet) this.#setSlow(false);
       },
       (error: GossipError) => {
-        if (error.code === 'ERR_OVERLOADED') this.#expel('slow', 'limits.queueBytesMax is waiting for it');
+        if (error.code === 'ERR_OVERLOADED')
+          this.#expel('slow', 'the send queue to the leaf exceeds limits.queueBytesMax');
       },
     );
   }
@@ -188,7 +200,9 @@ export class LeafSession {
   #refuse(reason: string): void {
     const { gateway } = this;
     gateway.drop('leavesRefused', reason);
-    this.send(gateway.encode({ type: 'bye', from: gateway.id, why: 'refused', reason }));
+    // A leaf cannot decode a string above the limit.
+    const short = truncate(reason, Math.min(REASON_BYTES_MAX, gateway.env.limits.stringBytesMax));
+    this.send(gateway.encode({ type: 'bye', from: gateway.id, why: 'refused', reason: short }));
     this.close('refused', reason);
   }
 
@@ -202,10 +216,10 @@ export class LeafSession {
       this.#strike('leafFramesMalformed', errorMessage(error));
       return;
     }
-    if (this.#phase === 'asked') this.#strike('leafPacketsEarly', `${packet.type} before it was admitted`);
+    if (this.#phase === 'asked') this.#strike('leafPacketsEarly', `received a ${packet.type} packet before admission`);
     else if (this.#phase === 'new') {
-      if (packet.type === 'attach') void this.#attach(packet);
-      else this.#refuse('the first packet must be attach');
+      if (packet.type === 'attach') this.#attach(packet).catch((error) => this.#attachFailed(error));
+      else this.#refuse('the first packet must be an attach packet');
     } else this.#take(packet, frame.length);
   }
 
@@ -214,9 +228,14 @@ export class LeafSession {
     if (this.#phase !== 'admitted') return;
     this.#isSilent = false;
     if (packet.type === 'state') this.#cancelMetadata();
-    // The goodbye passes above the rate: a page that closes cannot send it again.
-    const passes = packet.type === 'bye' || this.#isAllowed(packet, bytes);
-    if (passes) this.gateway.event({ kind: 'packet', session: this.number, packet });
+    // The first leave message is exempt from the rate limit: a closing page cannot send it again.
+    const isFirstBye = packet.type === 'bye' && !this.#saidBye;
+    this.#saidBye ||= isFirstBye;
+    if (isFirstBye || this.#isAllowed(packet, bytes)) this.#pass(packet);
+  }
+
+  #pass(packet: NativePacket): void {
+    this.gateway.event({ kind: 'packet', session: this.number, packet });
   }
 
   async #attach(packet: Attach): Promise<void> {
@@ -225,29 +244,45 @@ export class LeafSession {
     const verdict = await decide(gateway.authorize, this.#request(packet), (reason) => {
       gateway.drop('authorizeFailed', reason);
     });
-    const admission = typeof verdict === 'string' ? verdict : await this.#mayBe(packet, verdict);
     if ((this.#phase as string) === 'ended') return;
-    if (typeof admission === 'string') {
-      this.#refuse(admission);
-      return;
-    }
-    const { record, hidden, fingerprint, members } = packet;
-    const id = admission.id ?? record.id;
-    this.#id = id;
-    this.#limits = { ...this.#limits, ...admission.limits };
-    this.#allowance = new Allowance(this.#limits, gateway.clock.now());
-    this.#policy = admission.policy ?? this.#policy;
-    const { incarnation, version, via, protocolVersion, applicationVersion } = record;
-    const { metadata = NO_METADATA, metadataBytes } = record;
-    if (metadataBytes > this.#limits.metadataBytesMax) {
-      this.#refuse(`metadata of ${metadataBytes} bytes; a leaf may have ${this.#limits.metadataBytesMax}`);
-      return;
-    }
+    const refusal = typeof verdict === 'string' ? verdict : this.#admit(packet, verdict);
+    if (refusal !== undefined) this.#refuse(refusal);
+  }
+
+  /** A plug-in, such as the codec, threw during admission. */
+  #attachFailed(error: unknown): void {
+    this.gateway.drop('leavesRefused', errorMessage(error));
+    this.close('refused', 'admission failed');
+  }
+
+  /** Hands an authorized leaf to the protocol's rules. @returns the reason if it is rejected. */
+  #admit(
+    { from, record, proof, hidden, fingerprint, members, extensions }: Attach,
+    admission: Admission,
+  ): string | undefined {
+    const { gateway } = this;
+    if (record.id !== from) return 'the member record in the attach packet has a different id';
+    const id = admission.id?.toLowerCase() ?? record.id;
+    if (!isMemberId(id)) return `authorize returned the id "${admission.id}", which is not a UUID`;
+    const limits = { ...this.#limits, ...admission.limits };
+    const { incarnation, version, via, cluster, protocolVersion, applicationVersion, metadata = NO_METADATA } = record;
+    const metadataBytes = this.#metadataBytes(record);
+    if (metadataBytes > limits.metadataBytesMax) return tooLarge('metadata', metadataBytes, limits, 'metadataBytesMax');
     const tags = tagsOf(record.tags, admission, gateway.env.limits);
-    if (typeof tags === 'string') {
-      this.#refuse(tags);
-      return;
+    if (typeof tags === 'string') return tags;
+    // A leaf that reconnects requests the id that it was given.
+    if (id !== record.id && gateway.member(id)?.state === 'alive') {
+      const fix = 'to allow several tabs or devices per person, return user instead of id';
+      gateway.drop('leafIdsTaken', `authorize returned the id ${id}, replacing the connection that had it; ${fix}`);
     }
+    const key = proof.length > 0 ? idOfProof(proof) : undefined;
+    const isProven = admission.id !== undefined || key === id;
+    const policy = admission.policy ?? gateway.policy;
+    const access = new LeafAccess(id, policy, gateway);
+    this.#id = id;
+    this.#limits = limits;
+    this.#allowance = new Allowance(limits, gateway.clock.now());
+    this.#access = access;
     this.#phase = 'admitted';
     this.#isSilent = version === 0n;
     gateway.event({
@@ -259,20 +294,35 @@ export class LeafSession {
         version,
         via,
         tags,
-        cluster: record.cluster,
+        cluster,
         protocolVersion,
         applicationVersion,
         metadata,
         metadataBytes,
+        ...(!isProven && key && { key }),
       },
+      isProven,
       hidden,
       fingerprint,
       members,
-      sees: this.#policy.see && ((other) => this.#sees(other)),
-      receives: this.#limits.receiveTypes && new Set(this.#limits.receiveTypes),
-      terms: packet.extensions && this.#allowance.terms,
-      queueBytesMax: this.gateway.limits.queueBytesMax,
+      // Bound functions: the rules keep them for minutes, and a closure would retain the socket.
+      sees: policy.see ? access.sees.bind(access) : undefined,
+      pending: access.setPending.bind(access),
+      receives: limits.receiveTypes && new Set(limits.receiveTypes),
+      terms: extensions && this.#allowance.terms,
+      queueBytesMax: limits.queueBytesMax,
     });
+    return undefined;
+  }
+
+  /** The size of metadata as the gateway will encode it, if that is larger than it arrived. */
+  #metadataBytes({ metadata, metadataBytes }: MemberRecord): number {
+    if (!metadata || metadataBytes === 0) return metadataBytes;
+    try {
+      return Math.max(metadataBytes, encodeValue(metadata, this.gateway.env).length);
+    } catch {
+      return Number.POSITIVE_INFINITY;
+    }
   }
 
   #request({ record, ticket }: Attach): LeafRequest {
@@ -296,86 +346,49 @@ export class LeafSession {
     };
   }
 
-  /** An id that is in use is taken over by its owner alone. */
-  async #mayBe({ record, from, proof }: Attach, admission: Admission): Promise<Admission | string> {
-    if (record.id !== from) return 'its record is that of another member';
-    if (admission.id !== undefined) {
-      const id = admission.id.toLowerCase();
-      if (!isMemberId(id)) return `authorize gave the id "${admission.id}", which is no UUID`;
-      // A leaf that comes back asks for the id that it was given.
-      if (id !== record.id && this.gateway.member(id)?.state === 'alive') {
-        const way = 'for a person in several tabs or on several devices give user, and no id';
-        this.gateway.drop(
-          'leafIdsTaken',
-          `authorize gave ${id}, which another connection has, and this one takes; ${way}`,
-        );
-      }
-      return { ...admission, id };
-    }
-    const state = this.gateway.member(record.id)?.state;
-    if (state !== 'alive' && state !== 'suspect') return admission;
-    const proven = proof.length > 0 && (await idOfProof(proof)) === record.id;
-    return proven ? admission : 'its id is in use, and it has not shown that it is its own';
-  }
-
   /** Whether a packet of an admitted leaf keeps to the leaf's limits and policy. One that does not is refused here. */
   #isAllowed(packet: NativePacket, bytes: number): boolean {
     const limits = this.#limits;
-    const isApplications = 'payload' in packet;
+    const said = packet.type === 'state' ? packet.records[0] : undefined;
     if (!this.#allowance.take(bytes, this.gateway.clock.now())) {
-      // The leaf does not say it again, and others would see old metadata for ever.
-      if (packet.type === 'state') {
-        this.#cancelMetadata = this.gateway.clock.schedule(1000, () => this.#take(packet, bytes));
+      // The leaf does not send it again, and others would see old metadata for ever.
+      if (packet.type === 'state' && said && said.metadataBytes <= limits.metadataBytesMax) {
+        this.#retryLater({ ...packet, records: [said] }, bytes);
       }
-      this.#turnAway(packet, 'leafOverRate', `${this.#id} sends more than it may`);
-    } else if (packet.type === 'state' && (packet.records[0]?.metadataBytes ?? 0) > limits.metadataBytesMax) {
-      this.#turnAway(packet, 'leafOverSize', `metadata of ${packet.records[0]?.metadataBytes} bytes`);
-    } else if (!isApplications || packet.type === 'reply') {
-      return true;
-    } else if (packet.payload.length > limits.payloadBytesMax) {
-      this.#turnAway(packet, 'leafOverSize', `${packet.payload.length} bytes of ${this.#id}`);
-    } else if (!(limits.types?.includes(packet.messageType) ?? true) || !this.#maySend(packet)) {
-      this.#turnAway(packet, 'leafNotAllowed', `type ${packet.messageType} of ${this.#id}`);
+      this.#turnAway(packet, 'leafOverRate', 'exceeded limits.messagesPerS or limits.bytesPerS');
+    } else if (said) {
+      const size = this.#metadataBytes(said);
+      if (size <= limits.metadataBytesMax) return true;
+      this.#turnAway(packet, 'leafOverSize', tooLarge('metadata', size, limits, 'metadataBytesMax'));
+    } else if ('payload' in packet && packet.payload.length > limits.payloadBytesMax) {
+      this.#turnAway(packet, 'leafOverSize', tooLarge(packet.type, packet.payload.length, limits, 'payloadBytesMax'));
+    } else if ('messageType' in packet && !this.#maySend(packet)) {
+      this.#turnAway(packet, 'leafNotAllowed', `limits.types or policy.send denies type ${packet.messageType}`);
     } else return true;
     return false;
   }
 
-  #maySend(packet: Extract<NativePacket, { messageType: number }>): boolean {
-    if (!this.#policy.send) return true;
-    const { gateway } = this;
-    const leaf = gateway.member(this.#id);
-    if (!leaf) return false;
-    const to = 'to' in packet ? gateway.member(packet.to) : undefined;
-    const message: LeafMessage = {
-      kind: packet.type,
-      type: packet.messageType,
-      tag: 'tag' in packet ? packet.tag : '',
-      to,
-    };
-    return this.#ask(() => this.#policy.send?.(leaf, message));
+  #retryLater(packet: NativePacket, bytes: number): void {
+    this.#cancelMetadata = this.gateway.clock.schedule(1000, () => this.#take(packet, bytes));
   }
 
-  #sees(id: MemberId): boolean {
-    const { gateway } = this;
-    const [leaf, member] = [gateway.member(this.#id), gateway.member(id)] as [Member, Member];
-    // A leaf may always hear that a member is gone.
-    return id === this.#id || !leaf || !member || this.#ask(() => this.#policy.see?.(leaf, member));
-  }
-
-  /** A policy that fails allows nothing. */
-  #ask(policy: () => boolean | undefined): boolean {
+  #maySend(packet: TypedPacket): boolean {
+    if (this.#limits.types?.includes(packet.messageType) === false) return false;
     try {
-      return policy() === true;
+      return this.#access?.maySend(packet) ?? false;
     } catch (error) {
       this.gateway.drop('policiesFailed', errorMessage(error));
       return false;
     }
   }
 
-  /** Refuses a packet: the sender of a request is told, and our counters have the rest. */
+  /** Refuses a packet, and counts it. The sender of a request is notified. */
   #turnAway(packet: NativePacket, name: string, detail: string): void {
-    this.gateway.event({ kind: 'refused', session: this.number, packet });
-    this.#strike(name, detail);
+    if (packet.type === 'reply' && name === 'leafOverSize') {
+      // The request fails now, not at its deadline.
+      this.#pass({ ...packet, status: 'failed', payload: new Uint8Array() });
+    } else this.gateway.event({ kind: 'refused', session: this.number, packet });
+    this.#strike(name, `leaf ${this.#id}: ${detail}`);
   }
 
   #strike(name: string, detail: string): void {
@@ -384,12 +397,25 @@ export class LeafSession {
     this.#strikes = Math.max(0, this.#strikes - (nowMs - this.#struckMs) / 1000) + 1;
     this.#struckMs = nowMs;
     if (this.#strikes < STRIKES_MAX) return;
-    if (this.#phase === 'admitted') this.#expel('abusive', `${name}, again and again`);
+    if (this.#phase === 'admitted') this.#expel('abusive', `too many rejected packets (${name})`);
     else this.#refuse(name);
   }
 }
 
+function tooLarge(
+  what: string,
+  bytes: number,
+  limits: LeafLimits,
+  name: 'metadataBytesMax' | 'payloadBytesMax',
+): string {
+  return `${what} of ${bytes} bytes exceeds the gateway's limits.${name} (${limits[name]})`;
+}
+
 /** A close frame holds 123 bytes. */
 export function closeReason(reason: string): string {
-  return new TextDecoder().decode(new TextEncoder().encode(reason).subarray(0, 120)).replace(/\ufffd$/, '');
+  return truncate(reason, 120);
+}
+
+function truncate(text: string, bytesMax: number): string {
+  return new TextDecoder().decode(new TextEncoder().encode(text).subarray(0, bytesMax)).replace(/\ufffd$/, '');
 }

@@ -28,7 +28,7 @@ export interface MachineConfig {
 export interface LeafConfig extends MachineConfig {
   /** URLs of gateways, the preferred one first. */
   gateways: readonly string[];
-  /** A secret that only the owner of our id knows; empty when the id was not made from one. */
+  /** The secret by which the leaf proves to a gateway that its id is its own. */
   proof: Uint8Array;
   /** The application has a ticket for each attempt, which gateways want to see. */
   hasTickets?: boolean;

@@ -134,6 +134,7 @@ export class GatewayEnd {
       kind: 'attach',
       session,
       record: { ...record, metadata: record.metadata ?? NO_METADATA },
+      isProven: true,
       hidden,
       fingerprint,
       members,

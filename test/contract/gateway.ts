@@ -261,8 +261,8 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
   within('who is not let in is told why, and is no member', async (cast) => {
     const refusals = [
       ['refuse:buy a ticket', {}, 'buy a ticket'],
-      ['fail:a secret', {}, 'authorizing failed'],
-      ['id:not an id', {}, 'authorize gave the id "not an id", which is no UUID'],
+      ['fail:a secret', {}, 'authorization failed'],
+      ['id:not an id', {}, 'authorize returned the id "not an id", which is not a UUID'],
       ['', { applicationVersion: 'old' }, 'nothing old here'],
     ] as const;
     const watcher = await cast.attached();

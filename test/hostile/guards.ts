@@ -13,7 +13,7 @@ export const GUARDS: readonly Watched[] = [
     role: 'a stranger',
     topic: /^attach$/,
     file: 'gateway/admission.ts',
-    text: 'return verdict || notAuthorized(request);',
+    text: 'return notAuthorized(request);',
     without: 'return {};',
   },
   {

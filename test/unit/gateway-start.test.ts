@@ -43,8 +43,8 @@ test.each([
   [{ limits: { messagePerS: 1 } }, /^option limits.messagePerS is unknown; did you mean messagesPerS\? There are /],
   [{ limits: { bytesPerS: Number.NaN } }, /^option limits.bytesPerS is NaN; it must be a number above 0$/],
   [{ limits: { types: 129 } }, /^option limits.types is 129; it must be a list$/],
-  [{ origins: 'https://example.org' }, /^option origins must be a list/],
-  [{ origins: ['a.test'] }, /^option origins has "a.test", which is no origin: write https:\/\/host/],
+  [{ origins: 'https://example.org' }, /^option origins must be an array/],
+  [{ origins: ['a.test'] }, /^option origins contains "a.test", which is not an origin: use the form https:\/\/host/],
   [{ resumeMs: 60_001 }, /^option resumeMs is 60001; it must be from 0 to 60000$/],
   [{ resumeMs: Number.NaN }, /^option resumeMs is NaN; it must be from 0 to 60000$/],
   [{ leavesMax: '10' }, /^option leavesMax is the string "10"; it must be a number above 0$/],
@@ -111,7 +111,7 @@ test('a gateway that has closed takes nobody in', async () => {
   const { gateway, member } = await gatewayWith();
   const { leaf } = await attached(gateway);
   await gateway.close();
-  expect([leaf.closed, leaf.bye]).toEqual([4001, 'closing: the gateway leaves']);
+  expect([leaf.closed, leaf.bye]).toEqual([4001, 'closing: the gateway is shutting down']);
   const late = new Stranger(gateway);
   late.attach(uuidV7());
   await soon(() => expect(late.closed).toBe(4001));

@@ -59,6 +59,7 @@ test('while older messages are on their way newer ones wait, as long as there is
 test('a new leaf gets nothing that was sent to a former life under its id', () => {
   const { core, add, inboxes } = setUp();
   const [inbox] = inboxes(1) as [Inbox];
+  const packets = [...add(inbox, 0), ...add(inbox, 0)];
   inbox.transfer = { comeMs: core.nowMs, heardMs: 0, bornId: 2n, holds: false };
-  expect([add(inbox, 0).length, add(inbox, 0).length]).toEqual([0, 1]);
+  expect(packets.map((packet) => inbox.isForPredecessor(packet))).toEqual([true, false]);
 });

@@ -33,9 +33,9 @@ test('authorize decides: yes, no, why not, under which id, later, or by failing'
   await soon(() => expect(id?.welcome).toBe(other));
   expect(member.member(other)?.tags).toEqual(['named']);
   await soon(() => expect(no?.bye).toBe('refused: buy a ticket'));
-  await soon(() => expect(bad?.bye).toContain('no UUID'));
-  await soon(() => expect(failing?.bye).toBe('refused: authorizing failed'));
-  await soon(() => expect(misspelt?.bye).toBe('refused: authorizing failed'));
+  await soon(() => expect(bad?.bye).toContain('not a UUID'));
+  await soon(() => expect(failing?.bye).toBe('refused: authorization failed'));
+  await soon(() => expect(misspelt?.bye).toBe('refused: authorization failed'));
   await soon(() => expect([no, bad, failing].map((one) => one?.closed)).toEqual([4003, 4003, 4003]));
   expect(member.stats()).toMatchObject({ leavesRefused: 4, authorizeFailed: 2, members: 4 });
 });
@@ -55,8 +55,8 @@ test('pages of other origins are not let in, programs without one are', async ()
 
 test('an id in use is taken over by whoever can prove it, and by nobody else', async () => {
   const { gateway, member } = await gatewayWith();
-  const { id, proof } = await provableId();
-  expect(await idOfProof(proof)).toBe(id);
+  const { id, proof } = provableId();
+  expect(idOfProof(proof)).toBe(id);
   const owner = new Stranger(gateway);
   owner.attach(id, proof);
   await soon(() => expect(owner.welcome).toBe(id));

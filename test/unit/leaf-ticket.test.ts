@@ -61,5 +61,5 @@ test('a ticket that is refused at once says why, and the next attempt asks again
   await harness.within(leaf.join(), 5000);
   expect(leaves()).toEqual([0, 1]);
   expect(seen).toEqual(['ticket 1']);
-  expect(lines.filter((line) => line.includes('no ticket: log in first'))).toHaveLength(1);
+  expect(lines.filter((line) => line.includes('the ticket function failed: log in first'))).toHaveLength(1);
 });

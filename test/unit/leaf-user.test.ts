@@ -44,8 +44,10 @@ test('who gives two tabs the same id is told what happens, and what to give', as
   await h.within(two.join(), 5000);
   await h.clock.advance(1000);
   expect(member.stats().leafIdsTaken).toBe(1);
-  expect(JSON.stringify(logger.fields)).toContain('give user, and no id');
-  expect(pages[0]?.lines.join('\n')).toMatch(/warn: .*another connection has this id now.* let authorize return user/);
+  expect(JSON.stringify(logger.fields)).toContain('return user instead of id');
+  expect(pages[0]?.lines.join('\n')).toMatch(
+    /warn: .*another connection took over this id.* return user instead of id/,
+  );
 });
 
 test('a user that other members could not be told of is not let in', async () => {

@@ -11,17 +11,17 @@ afterEach(() => {
 });
 
 /** A page that is watched for a leaf, and what the leaf is told. */
-function play(visibilityState: 'visible' | 'hidden' = 'visible') {
+function play(visibilityState: 'visible' | 'hidden' = 'visible', more = {}, end = new AbortController()) {
   const told: string[] = [];
   const cluster = {
     input: ({ type: _, ...input }: { type: string }) => told.push(JSON.stringify(input)),
     leave: async () => told.push('leave'),
+    ...more,
   };
   const window = new EventTarget();
   const document = Object.assign(new EventTarget(), { visibilityState });
   vi.stubGlobal('document', document);
   vi.stubGlobal('addEventListener', window.addEventListener.bind(window));
-  const end = new AbortController();
   ends.add(end);
   watchPage(cluster as unknown as Cluster, end.signal);
   const fire = (on: EventTarget, type: string, more = {}) => {
@@ -83,6 +83,20 @@ test('a page that goes into the back-forward cache sleeps; one that comes out of
 
 test('a page that is not kept leaves', () => {
   expect(play().onWindow('pagehide', false)).toEqual(['leave']);
+});
+
+test('logs a failure to leave when the page closes', async () => {
+  const error = vi.fn();
+  play('visible', { leave: () => Promise.reject(new Error('stuck')), logger: { error } }).onWindow('pagehide', false);
+  await vi.waitFor(() => expect(error).toHaveBeenCalledWith('failed to leave the cluster', { error: 'stuck' }));
+});
+
+test('starts no timer for a leaf that is already closed', () => {
+  vi.useFakeTimers();
+  const end = new AbortController();
+  end.abort();
+  play('visible', {}, end);
+  expect(vi.getTimerCount()).toBe(0);
 });
 
 test('a page looks at the clock every second', () => {

@@ -78,10 +78,17 @@ export class Stranger {
     this.bytes(encodeNativeFrame(packet, env) as Uint8Array<ArrayBuffer>);
   }
 
-  attach(id: string, proof: Uint8Array = new Uint8Array(), ticket = '', from = id): void {
+  attach(
+    id: string,
+    proof: Uint8Array = new Uint8Array(),
+    ticket = '',
+    from = id,
+    more: Partial<MemberRecord> = {},
+  ): void {
     const record = {
       ...{ id, incarnation: 0n, version: 0n, state: 'alive', dialect: 'native', bilingual: false, address: '' },
       ...{ tags: [], protocolVersion: 1, applicationVersion: '', metadata: {}, metadataBytes: 0 },
+      ...more,
     } as MemberRecord;
     this.say({ type: 'attach', from, record, hidden: false, fingerprint: 0, members: 0, proof, ticket });
   }

@@ -1,6 +1,8 @@
 /** Identities nobody chose. */
-import { expect, test } from 'vitest';
-import { randomSeed, uuidV7 } from '../../src/cluster/uuid.js';
+import { createHash } from 'node:crypto';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { sha256 } from '../../src/cluster/sha256.js';
+import { idOfProof, provableId, randomSeed, uuidV7 } from '../../src/cluster/uuid.js';
 import { isMemberId } from '../../src/protocol/member-id.js';
 
 test('a UUIDv7 carries its time, version and variant, and never comes twice', () => {
@@ -14,6 +16,26 @@ test('a UUIDv7 carries its time, version and variant, and never comes twice', ()
       !(isMemberId(id) && id[14] === '7' && /[89ab]/.test(id[19] ?? '') && unixMs(id) >= before && unixMs(id) <= after),
   );
   expect(wrong).toEqual([]);
+});
+
+test('sha256 matches Node for every supported length', () => {
+  for (let length = 0; length <= 55; length++) {
+    const input = Uint8Array.from({ length }, (_, at) => at * 37 + length * 101);
+    expect(Buffer.from(sha256(input))).toEqual(createHash('sha256').update(input).digest());
+  }
+});
+
+test('ids and seeds need only a basic getRandomValues', () => {
+  const platform = crypto;
+  const getRandomValues = (array: Uint8Array<ArrayBuffer> | BigUint64Array) => {
+    if (array instanceof BigUint64Array) throw new TypeError('unsupported array');
+    return platform.getRandomValues(array);
+  };
+  vi.stubGlobal('crypto', { getRandomValues });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const { id, proof } = provableId();
+  expect(idOfProof(proof)).toBe(id);
+  expect(Number.isSafeInteger(randomSeed())).toBe(true);
 });
 
 test('a seed is an integer of 52 bits', () => {

@@ -9,23 +9,32 @@ import type { LeafRecord } from './leaf-host.js';
 const AHEAD_SHARE = 0.5;
 
 /** @returns why a member may not be a leaf, if so. The application's `authorize` has been asked before. */
-export function refusalOf(record: LeafRecord, { config, members, self }: GatewayContext): string | undefined {
+export function refusalOf(record: LeafRecord, { config, limits, members, self }: GatewayContext): string | undefined {
   const { id, protocolVersion, applicationVersion } = record;
   const row = members.get(id);
   // A member that can be dialled may be back, also when it is dead.
-  if (row && !row.via) return 'its id is that of another member';
+  if (row && !row.via) return 'the requested id belongs to a full member';
   if (protocolVersion !== PROTOCOL_VERSION) {
     return `incompatible protocol version: ${protocolVersion} != ${PROTOCOL_VERSION}`;
   }
   const other = otherCluster(self, { ...record, dialect: 'native' });
   if (other !== undefined) return other;
-  if (!row && !members.hasRoom) return 'full (limits.membersMax)';
+  // The cluster name is sent as a tag, too. Other members cannot decode a record with too many.
+  const tags = record.tags.length + (self.cluster ? 1 : 0);
+  if (tags > limits.tagsMax)
+    return `${tags} tags, counting user and clusterName, exceed limits.tagsMax (${limits.tagsMax})`;
+  if (!row && !members.hasRoom) return 'the cluster is full (limits.membersMax)';
   return config.refuseVersion(applicationVersion);
+}
+
+/** Whether a leaf has the secret of the leaf that is known under its id. */
+export function hasKeyOf({ key }: LeafRecord, { address }: MemberRecord): boolean {
+  return key !== undefined && address.endsWith(`.${key}`);
 }
 
 /** Makes a leaf's record at this gateway, newer than all earlier records of the leaf. @param url - at which leaves dial the gateway. */
 export function claimOf(
-  record: LeafRecord,
+  { key, ...record }: LeafRecord,
   url: string,
   { config, hlc, members, nowMs, self }: GatewayContext,
 ): MemberRecord {
@@ -39,5 +48,5 @@ export function claimOf(
   // Older pages do not name their cluster.
   const { cluster } = self;
   const ours = { state: 'alive', dialect: 'native', bilingual: false, via: self.id, cluster } as const;
-  return { ...record, ...ours, address: `${url}#${id}`, incarnation: now, version: now };
+  return { ...record, ...ours, address: `${url}#${id}${key ? `.${key}` : ''}`, incarnation: now, version: now };
 }

@@ -56,9 +56,12 @@ export class Forwarding {
       else this.#lost(leaf, packet);
     } else if (row.dialect === 'v1') {
       goRules?.pass(row, packet, (answer) => {
-        if ('payload' in answer) this.#answer(leaf, packet, 'ok', answer.payload);
-        // The leaf knows its own deadline best.
-        else if (answer.error.code !== 'ERR_TIMEOUT') this.#answer(leaf, packet, 'unreachable');
+        if ('payload' in answer) {
+          if (leaf.sees?.(row.id) ?? true) this.#answer(leaf, packet, 'ok', answer.payload);
+        } else if (answer.error.code !== 'ERR_TIMEOUT') {
+          // On a timeout the leaf's own deadline ends the request.
+          this.#answer(leaf, packet, 'unreachable');
+        }
       });
     } else {
       const at = row.via ?? row.id;

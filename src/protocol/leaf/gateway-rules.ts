@@ -2,6 +2,7 @@
  * The rules of a gateway. It alone watches its leaves. It tells them what changes in the membership, and passes on messages from them and
  * for them. `src/gateway/` has the connections, which are numbers here: it admits leaves, and checks what they send.
  */
+import { errorMessage } from '../../errors.js';
 import type {
   AddressedPacket,
   BroadcastMessage,
@@ -12,7 +13,7 @@ import type {
 } from '../../wire/packet.js';
 import type { MemberId } from '../member-id.js';
 import { isActive, type MemberRow, toRecord } from '../membership/row.js';
-import { claimOf, refusalOf } from './attaching.js';
+import { claimOf, hasKeyOf, refusalOf } from './attaching.js';
 import { isFor, receives } from './audience.js';
 import { Forwarding } from './forwarding.js';
 import type { GatewayContext, Leaf as KnownLeaf } from './gateway-context.js';
@@ -56,8 +57,11 @@ const AWAY_MAX_MS = 0xffffffff;
 /** Leaves are pinged at once when our clock is set by more than this. Without it others refuse what leaves say in the next 2.4 s. */
 const APART_MS = 1000;
 
-const TWICE = 'another connection has this id now; for a person in several tabs let authorize return user, and no id';
-const LEAVING = { why: 'closing', reason: 'the gateway leaves' } as const;
+const TWICE =
+  'another connection took over this id; to allow several tabs per person, return user instead of id from authorize';
+/** Leaves look for "id is in use" in this reason: see `leaf-core.ts`. */
+const IN_USE = 'the requested id is in use by another leaf';
+const LEAVING = { why: 'closing', reason: 'the gateway is shutting down' } as const;
 
 type Attach = Extract<LeafEvent, { kind: 'attach' }>;
 
@@ -78,6 +82,9 @@ interface Leaf extends KnownLeaf {
   readonly inbox: Inbox;
   /** The leaf's new record, until this gateway tells others that the leaf is here. */
   minted?: MemberRecord | undefined;
+  readonly pending: Attach['pending'];
+  /** The leaf took the id of a dead leaf without proving to be it, so it must not get that leaf's inbox. */
+  readonly isSuccessor: boolean;
 }
 
 export class GatewayRules implements LeafHost {
@@ -100,7 +107,7 @@ export class GatewayRules implements LeafHost {
     private readonly config: GatewayConfig,
   ) {
     this.#news = new LeafNews(core, config.batchMs, this.#sessions, (leaf) => {
-      this.#part(leaf as Leaf, 'slow', 'more has changed than can wait');
+      this.#part(leaf as Leaf, 'slow', 'too many membership updates are queued for the leaf');
     });
     this.#forwarding = new Forwarding(core, (leaf, packet) => this.#sendTo(leaf as Leaf, packet));
     this.#transfer = new InboxTransfer(
@@ -139,7 +146,7 @@ export class GatewayRules implements LeafHost {
     if (event.kind === 'packet' && event.packet.from === leaf.id) this.#packet(leaf, event.packet);
     else if (event.kind === 'packet') {
       // A leaf that got a new id may repeat what it said under the old one. Others would take that for another member's.
-      core.drop('leafPacketsRefused', `${event.packet.type} of ${leaf.id} in the name of ${event.packet.from}`);
+      core.drop('leafPacketsRefused', `leaf ${leaf.id} sent a ${event.packet.type} packet as ${event.packet.from}`);
       this.#forwarding.refuse(leaf, event.packet);
     } else if (event.kind === 'refused') this.#forwarding.refuse(leaf, event.packet);
     else if (event.kind === 'slow') this.#news.slow(leaf, event.slow);
@@ -160,19 +167,27 @@ export class GatewayRules implements LeafHost {
     const { core } = this;
     const { session, record } = event;
     if (core.self.state === 'dead' || this.#leaving) {
-      this.#bye(session, LEAVING.why, this.#leaving ? LEAVING.reason : 'the gateway’s own link may be at fault');
+      this.#bye(
+        session,
+        LEAVING.why,
+        this.#leaving ? LEAVING.reason : 'the gateway may be disconnected from the cluster',
+      );
       return;
     }
-    const refusal = refusalOf(record, core);
+    const before = this.#leaves.get(record.id);
+    const holder = before?.minted ?? core.members.get(record.id);
+    const isOthers = holder !== undefined && !event.isProven && !hasKeyOf(record, holder);
+    const refusal = refusalOf(record, core) ?? (isOthers && isActive(holder) ? IN_USE : undefined);
     if (refusal !== undefined) {
       core.drop('leavesRefused', `${record.id}: ${refusal}`);
       this.#bye(session, 'refused', refusal);
       return;
     }
-    const before = this.#leaves.get(record.id);
     if (before) this.#part(before, 'moved', TWICE);
     const isNew = record.version === 0n || record.via === undefined;
-    if (isNew) before?.inbox.drop();
+    const isSuccessor = isOthers && holder.state === 'dead';
+    const inbox = isNew || isSuccessor ? undefined : before?.inbox;
+    if (!inbox) before?.inbox.drop();
     const leaf: Leaf = {
       id: record.id,
       record,
@@ -183,18 +198,22 @@ export class GatewayRules implements LeafHost {
       heardMs: core.nowMs,
       pingedMs: core.nowMs,
       hidden: event.hidden,
-      sees: event.sees,
+      sees: event.sees && this.#guarded(event.sees),
+      pending: event.pending,
+      isSuccessor,
       receives: event.receives,
       fresh: [event.fingerprint, event.members],
       behind: undefined,
       isOver: false,
       origin: isNew ? 'new' : before ? 'here' : 'elsewhere',
-      inbox: (!isNew && before?.inbox) || new Inbox(core, this.#waiting, isNew ? core.nowMs : undefined),
+      inbox: inbox ?? new Inbox(core, this.#waiting, isNew ? core.nowMs : undefined),
       receipts: event.terms && { said: 0, confirmed: 0, open: new Set() },
     };
+    if (isSuccessor && !isNew) leaf.inbox.lostMs = core.nowMs;
     this.#leaves.set(leaf.id, leaf);
     this.#sessions.set(session, leaf);
     leaf.minted = claimOf(record, this.config.url, core);
+    leaf.pending?.(leaf.minted);
     core.count('leavesAttached');
     const row = core.members.get(leaf.id);
     // The leaf may be at another gateway by now. Its first packet after the welcome shows that it is here. Older leaves may send none.
@@ -202,6 +221,18 @@ export class GatewayRules implements LeafHost {
     if (!event.terms || !mayBeElsewhere) this.#announce(leaf);
     this.#letIn(leaf, event);
     this.#news.arm();
+  }
+
+  /** A policy that throws denies access. */
+  #guarded(sees: (id: MemberId) => boolean): (id: MemberId) => boolean {
+    return (id) => {
+      try {
+        return sees(id);
+      } catch (error) {
+        this.core.drop('policiesFailed', errorMessage(error));
+        return false;
+      }
+    };
   }
 
   /** Lets a leaf in, and repeats what it has missed. */
@@ -240,11 +271,20 @@ export class GatewayRules implements LeafHost {
     leaf.minted = undefined;
     const cameFrom = core.members.get(id)?.via;
     this.#claim(leaf);
+    leaf.pending?.(undefined);
     // The former gateway hears it first, and sends the inbox. Source: simulation, 100 runs with random faults; without this a gateway that had stood
     // still took a leaf for dead in one of them.
     for (const where of [cameFrom, record.via]) if (where) this.#forwarding.introduce(leaf, where);
     const former = leaf.origin === 'new' ? cameFrom : record.via;
-    if (this.config.resumeMs > 0 && leaf.receipts && leaf.origin !== 'here' && former && former !== core.self.id) {
+    if (leaf.isSuccessor) {
+      if (cameFrom !== core.self.id) this.#transfer.expect(leaf, 0, this.#row(leaf)?.incarnation);
+    } else if (
+      this.config.resumeMs > 0 &&
+      leaf.receipts &&
+      leaf.origin !== 'here' &&
+      former &&
+      former !== core.self.id
+    ) {
       this.#transfer.expect(leaf, awayMs(record), leaf.origin === 'new' ? this.#row(leaf)?.incarnation : undefined);
     }
     core.goRules?.leafChanged(core.members.get(id) as MemberRow, false);
@@ -269,7 +309,8 @@ export class GatewayRules implements LeafHost {
     else if (packet.type === 'pull') this.#news.again(leaf, packet.ids[0]);
     // The leaf sends its whole queue after the goodbye, and then closes the connection.
     else if (packet.type === 'bye') leaf.goes = true;
-    else if (packet.type !== 'state') core.drop('leafPacketsRefused', `${packet.type} of ${leaf.id}`);
+    else if (packet.type !== 'state')
+      core.drop('leafPacketsRefused', `leaf ${leaf.id} may not send a ${packet.type} packet`);
     // This member stood still, and reads old packets now: the leaf may be at another gateway already.
     else if (core.nowMs < core.pausedUntilMs)
       core.schedule(LATE_MS, () => leaf.session !== undefined && this.#says(leaf, packet.records));
@@ -295,8 +336,12 @@ export class GatewayRules implements LeafHost {
     const waits = leaf?.receipts !== undefined && packet.type !== 'request';
     if (!leaf || (leaf.session === undefined && !waits) || !(leaf.sees?.(packet.from) ?? true)) return 'unreachable';
     if ('messageType' in packet && !receives(core, packet.from, packet.messageType)(leaf)) return 'refused';
-    if (packet.type === 'reply' && packet.messageId === 0n) this.#transfer.ended(leaf, packet.status === 'ok');
-    else for (const one of leaf.receipts ? leaf.inbox.add(packet) : [packet]) this.#hand(leaf, one);
+    if (packet.type === 'reply' && packet.messageId === 0n) {
+      // The former gateway sends this under the leaf's own id, which no other leaf can use.
+      if (packet.from === leaf.id) this.#transfer.ended(leaf, packet.status === 'ok');
+    } else if (!leaf.inbox.isForPredecessor(packet)) {
+      for (const one of leaf.receipts ? leaf.inbox.add(packet) : [packet]) this.#hand(leaf, one);
+    }
     return undefined;
   }
 
@@ -337,7 +382,7 @@ export class GatewayRules implements LeafHost {
       const state = asleep ? 'alive' : this.#judge(leaf);
       if (leaf.goes && !asleep && core.nowMs - leaf.heardMs >= REST_MS) this.#part(leaf, 'left', '');
       else if (state === 'dead') {
-        this.#part(leaf, 'slow', 'nothing was heard from it');
+        this.#part(leaf, 'slow', 'the leaf did not respond to pings');
         this.#end(leaf, 'dead');
       } else {
         if (state === 'suspect') this.#setState(leaf, state);
@@ -400,7 +445,7 @@ export class GatewayRules implements LeafHost {
       return true;
     }
     // When the gateway closes, the leaf ends this connection itself, after it has got what was on its way.
-    if (!this.#leaving) this.#part(leaf, 'moved', 'it is at another gateway now');
+    if (!this.#leaving) this.#part(leaf, 'moved', 'the leaf is now connected to another gateway');
     if (row.via !== core.self.id) this.#transfer.send(leaf, row);
     this.#forget(leaf);
     core.goRules?.leafChanged(row, true);
@@ -443,6 +488,8 @@ export class GatewayRules implements LeafHost {
     if (leaf.session !== undefined) this.#sessions.delete(leaf.session);
     leaf.session = undefined;
     leaf.behind = undefined;
+    // Otherwise `review` would never forget the leaf.
+    leaf.minted = undefined;
     leaf.receipts?.open.clear();
     if (leaf.goes) this.#end(leaf, 'leaving');
   }

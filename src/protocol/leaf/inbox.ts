@@ -44,10 +44,14 @@ export class Inbox {
     return [...this.#packets.values()];
   }
 
+  /** Whether a packet was sent to an earlier leaf with the same id. */
+  isForPredecessor({ messageId }: AddressedPacket): boolean {
+    return messageId < (this.transfer?.bornId ?? 0n);
+  }
+
   /** Keeps a packet. @returns what is to be sent to the leaf now. */
   add(packet: AddressedPacket): AddressedPacket[] {
     const { context, transfer } = this;
-    if (transfer?.bornId !== undefined && packet.messageId < transfer.bornId) return [];
     // A full inbox drops its oldest packets. So the leaf first gets the messages that were held back.
     const released = this.#isOver(1, HEAD_BYTES + packet.payload.length) ? this.release() : [];
     const name = `${packet.type} ${packet.from} ${packet.messageId}`;

@@ -21,6 +21,12 @@ const RETRY_MS = 500;
 const RETRY_MAX_MS = 15_000;
 /** The most when all gateways have failed and the last one refused: a later ticket may be a better one. Source: guess. */
 const REFUSED_RETRY_MS = 60_000;
+/**
+ * The most while another leaf has the id, which is free within about 9 s if that leaf has crashed.
+ * Gateways of all versions have the phrase in their reason.
+ */
+const IN_USE_RETRY_MS = 3000;
+const IN_USE = 'id is in use';
 /** The application is asked for another ticket after this time. Source: guess, above the time that a busy login server takes. */
 const TICKET_TIMEOUT_MS = 60_000;
 /** The leaf looks at its connection this often. Source: guess, so that a leaf is current 2 s after a pause. */
@@ -108,7 +114,7 @@ export class LeafCore extends Machine {
       else this.drop('packetsMisplaced', packet.dialect ?? packet.type);
     },
     'send-failed': ({ address, error }) => this.#closed(address, error.message),
-    disconnected: ({ address }) => this.#closed(address, 'the connection ended'),
+    disconnected: ({ address }) => this.#closed(address, 'the connection closed'),
     join: ({ addresses, ref }) => {
       this.#addGateways(addresses);
       this.#joins.push(ref);
@@ -266,7 +272,9 @@ export class LeafCore extends Machine {
     }
     this.#phase = 'ticket';
     this.emit({ type: 'ticket', attempt: ++this.#attempt });
-    this.#later(TICKET_TIMEOUT_MS, () => this.#lost('there is no ticket yet'));
+    this.#later(TICKET_TIMEOUT_MS, () =>
+      this.#lost(`the ticket function did not return within ${TICKET_TIMEOUT_MS} ms`),
+    );
   }
 
   #attach(ticket: string): void {
@@ -291,7 +299,7 @@ export class LeafCore extends Machine {
     // Each further attempt has twice the time: at 3 s of round trip TCP, TLS, the WebSocket and the answer take 12 s. A leaf that has just lost its
     // gateway begins with half: if this one hangs as well, there is time for a third one before the leaf is declared dead.
     const timeoutMs = this.config.timing.joinTimeoutMs * Math.min(4, 2 ** (this.#failures - Number(this.#isAway)));
-    this.#later(timeoutMs, () => this.#lost('it does not answer'));
+    this.#later(timeoutMs, () => this.#lost(`no response within ${timeoutMs} ms`));
   }
 
   /** Gives up the gateway or the attempt. The next gateway is tried after a pause. */
@@ -302,12 +310,15 @@ export class LeafCore extends Machine {
     this.#disconnect();
     const triedAll = this.#failures >= this.#gateways.length;
     const refusedByAll = refused && triedAll;
-    this.emit({ type: 'log', level: refusedByAll ? 'warn' : 'info', message: `gateway ${url}: ${why}` });
+    const isInUse = refused && why.includes(IN_USE);
+    const warns = refusedByAll && !(isInUse && this.#failures > this.#gateways.length);
+    this.emit({ type: 'log', level: warns ? 'warn' : 'info', message: `gateway ${url}: ${why}` });
     if (triedAll) {
       this.#settleJoins({ error: joinFailure(refused ? why : `no gateway could be reached: ${why}`, refused) });
       this.#leaveFormer();
     }
-    const mostMs = refusedByAll ? REFUSED_RETRY_MS : Math.min(RETRY_MAX_MS, RETRY_MS * 2 ** this.#failures);
+    const backoffMs = Math.min(isInUse ? IN_USE_RETRY_MS : RETRY_MAX_MS, RETRY_MS * 2 ** this.#failures);
+    const mostMs = refusedByAll && !isInUse ? REFUSED_RETRY_MS : backoffMs;
     // The timers of a hidden page may be late by a minute.
     this.#later(this.#hidden && this.#failures === 0 ? 0 : this.random.unit() * mostMs, () => this.#try());
   }
@@ -363,7 +374,7 @@ export class LeafCore extends Machine {
     const overdueInMs = this.#pingedMs + this.#pingIntervalMs * SILENT_INTERVALS - this.nowMs;
     this.#later(answerMs || Math.max(1, Math.min(LOOK_MS, overdueInMs)), () => {
       this.#silentLooks++;
-      if (this.#pingOpen && this.#silentLooks > 2) this.#lost('it does not answer');
+      if (this.#pingOpen && this.#silentLooks > 2) this.#lost('no response to a ping');
       else if (this.#pingOpen) this.#look(answerMs);
       else if (this.nowMs - this.#pingedMs >= this.#pingIntervalMs * SILENT_INTERVALS)
         this.#ping(this.#pingIntervalMs * PATIENT_INTERVALS);

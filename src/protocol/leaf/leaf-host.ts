@@ -14,7 +14,10 @@ import type { MemberRow } from '../membership/row.js';
  * What an admitted leaf says about itself. `via` is its last gateway, which minted the incarnation. In `version` it says for how many
  * milliseconds it may have missed messages; 0: it is new. A leaf that knows no terms has there the version that its gateway minted.
  */
-export type LeafRecord = Omit<MemberRecord, 'state' | 'dialect' | 'bilingual' | 'address'>;
+export type LeafRecord = Omit<MemberRecord, 'state' | 'dialect' | 'bilingual' | 'address'> & {
+  /** The hash of the leaf's secret, if its id is not derived from the secret. It is published in the leaf's address. */
+  readonly key?: string;
+};
 
 /** What happens to the connections of leaves at their gateway. Each has a number, its `session`. */
 export type LeafEvent =
@@ -22,12 +25,16 @@ export type LeafEvent =
       kind: 'attach';
       session: number;
       record: LeafRecord;
+      /** `authorize` assigned the id, or the id is derived from the leaf's secret. */
+      isProven: boolean;
       hidden: boolean;
       /** Of the members that the leaf knows, without itself. */
       fingerprint: number;
       members: number;
-      /** Whether the leaf may see a member; absent: it sees all. */
+      /** Whether the leaf may see a member; absent: it sees all. May throw. */
       sees?: ((id: MemberId) => boolean) | undefined;
+      /** Called with the leaf's new record, and with `undefined` once the member table has it. */
+      pending?: ((record: MemberRecord | undefined) => void) | undefined;
       /** The types of messages that it is sent; absent: see {@link LeafHost.send}. */
       receives?: ReadonlySet<number> | undefined;
       /** The limits that the leaf is told; absent for an older leaf, to which nothing is confirmed. */

@@ -138,12 +138,10 @@ export class LeafNews {
       bytes = 0;
     };
     for (const [id, whole] of changes) {
-      if (sees && !sees(id)) continue;
       const row = core.members.get(id);
-      if (!row) {
-        gone.push(id);
-        continue;
-      }
+      // Only the id of a removed member is sent, to every leaf: any of them may have seen it earlier.
+      if (!row) gone.push(id);
+      if (!row || (sees && !sees(id))) continue;
       const piece: News = whole ? { kind: 'record', record: toRecord(row, true) } : stateNews(row, row.id);
       const more = newsBytes(piece);
       if (news.length >= BATCH_MAX || (bytes > 0 && bytes + more > bytesMax)) flush();

@@ -67,8 +67,8 @@ export class LeafTable {
   /** Takes a part of the view of all members. A whole view has everybody who is still a member. */
   takeView({ records, last, whole }: Extract<NativePacket, { type: 'state' }>): void {
     for (const record of records) {
-      this.view.add(record.id);
       this.take(record);
+      if (this.#rows.has(record.id)) this.view.add(record.id);
     }
     if (!last) return;
     if (whole) for (const id of [...this.#rows.keys()]) if (!this.view.has(id)) this.remove(id);
@@ -103,6 +103,7 @@ export class LeafTable {
     const row = this.#rows.get(id);
     if (!row || row === this.self) return;
     this.#rows.delete(id);
+    this.view.delete(id);
     this.core.emitState(row, 'removed', row.state);
   }
 }

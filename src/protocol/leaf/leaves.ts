@@ -99,6 +99,9 @@ export class Leaves {
 
 function errorOf(id: MemberId, why: NotHandedOver): GossipError {
   return why === 'refused'
-    ? new GossipError('ERR_REFUSED', `the gateway of ${id} does not send it messages of this type`)
-    : new GossipError('ERR_UNREACHABLE', `${id} could not be reached by a gateway`);
+    ? new GossipError(
+        'ERR_REFUSED',
+        `leaf ${id} may not receive this message type (limits.receiveTypes of its gateway)`,
+      )
+    : new GossipError('ERR_UNREACHABLE', `leaf ${id} is not reachable through a gateway`);
 }

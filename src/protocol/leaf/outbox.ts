@@ -16,7 +16,7 @@ interface OutboxContext extends RequestContext {
 type Call = Extract<Input, { type: 'broadcast' | 'send' | 'request' | 'reply' }>;
 
 interface Item {
-  readonly call: Call;
+  call: Call;
   readonly sinceMs: number;
   /** Made when a gateway first has room: ids are times of the cluster, which only a gateway shows. */
   packet?: Packet | undefined;
@@ -28,6 +28,8 @@ interface Item {
 
 /** Calls that wait for room at a gateway. Source: guess, what a page calls in a minute without a network. */
 const WAITING_MAX = 256;
+/** Their payloads may have this many times `limits.sendQueueBytesMax`: 64 MiB by default. */
+const WAITING_QUEUES = 4;
 /** Members refuse ids older than 120 s. So a packet must be confirmed within this time. Source: that, and time to travel. */
 const CONFIRMED_MS = 90_000;
 /** The size of a packet beside its payload, rounded up. */
@@ -60,15 +62,41 @@ export class Outbox {
 
   /** Sends a call, or lets it wait for the gateway. A request waits until its deadline at most. */
   add(call: Call): void {
-    const item: Item = { call, sinceMs: this.core.nowMs };
-    if (this.#items.filter(({ place }) => !place).length >= WAITING_MAX) {
-      this.core.drop('waitingOverLimit', call.type);
-      this.#end(item, 'ERR_OVERLOADED', 'too many calls wait for the gateway; await what you send');
-      return;
+    const { core } = this;
+    const { payload } = call;
+    // A view would retain the whole buffer that the codec returned it from.
+    const own = payload.length < payload.buffer.byteLength ? new Uint8Array(payload) : payload;
+    const item: Item = { call: { ...call, payload: own }, sinceMs: core.nowMs };
+    const waiting = this.#items.filter(({ place }) => !place);
+    const bytes = waiting.reduce((sum, one) => sum + one.call.payload.length, payload.length);
+    // The number of responses is bounded by `limits.incomingRequestsMax`.
+    const isTooMany = waiting.length >= WAITING_MAX && call.type !== 'reply';
+    if (isTooMany || (waiting.length > 0 && bytes > WAITING_QUEUES * core.limits.sendQueueBytesMax)) {
+      core.drop('waitingOverLimit', call.type);
+      const why = 'too many messages or bytes are queued for the gateway; await each call before sending more';
+      if (!this.#reject(item, 'ERR_OVERLOADED', why)) return;
     }
     this.#items.push(item);
-    if (call.type === 'request') this.#endAfter(item, call.timeoutMs, 'there was no gateway in time');
+    if (call.type === 'request') {
+      this.#endAfter(item, call.timeoutMs, `the request could not be sent to a gateway within ${call.timeoutMs} ms`);
+    }
     this.flow();
+  }
+
+  /**
+   * Fails a call. A response is replaced by an empty error response, which ends the request on both sides.
+   * @returns whether the item must still be sent.
+   */
+  #reject(item: Item, code: GossipErrorCode, why: string): boolean {
+    const { call, packet } = item;
+    if (call.type !== 'reply') {
+      this.#end(item, code, why);
+      return false;
+    }
+    const failure = { status: 'failed', payload: new Uint8Array() } as const;
+    item.call = { ...call, ...failure };
+    if (packet?.type === 'reply') item.packet = { ...packet, ...failure };
+    return true;
   }
 
   /** The application cancels a call. What was sent cannot be taken back. */
@@ -99,15 +127,16 @@ export class Outbox {
       const item = this.#items[sent.length];
       if (!item) return;
       const { payload } = item.call;
-      if (terms && item.call.type !== 'reply' && payload.length > terms.payloadBytesMax) {
-        this.#end(item, 'ERR_TOO_LARGE', `${payload.length} bytes; the gateway takes ${terms.payloadBytesMax}`);
+      if (terms && payload.length > terms.payloadBytesMax) {
+        const why = `${item.call.type} of ${payload.length} bytes exceeds the gateway's limit of ${terms.payloadBytesMax} bytes`;
+        if (this.#reject(item, 'ERR_TOO_LARGE', why)) core.drop('messagesNotSent', why);
         continue;
       }
       const bytes = [...sent, item].reduce((sum, { call }) => sum + call.payload.length + HEAD_BYTES, 0);
       if (terms && sent.length > 0 && (sent.length >= terms.messages || bytes > terms.bytes)) return;
       if (!item.packet) {
         item.packet = this.#packetOf(item);
-        this.#endAfter(item, CONFIRMED_MS, 'no other member has confirmed it');
+        this.#endAfter(item, CONFIRMED_MS, `no member confirmed the message within ${CONFIRMED_MS} ms`);
       }
       if (item.packet) {
         item.place = ++this.#sent;
@@ -122,7 +151,6 @@ export class Outbox {
   #packetOf({ call, sinceMs }: Item): Packet | undefined {
     const { core } = this;
     const { requests, self } = core;
-    this.made = undefined;
     if (call.type === 'request') requests.request({ ...call, timeoutMs: sinceMs + call.timeoutMs - core.nowMs });
     else if (call.type === 'reply') requests.reply(call.exchange, call.status, call.payload);
     else if (call.type === 'send') requests.send(call);
@@ -130,7 +158,9 @@ export class Outbox {
       core.count('broadcastsSent');
       return { ...call, from: self.id, origin: self.id, messageId: core.mint(), hops: 0 };
     }
-    return this.made;
+    const { made } = this;
+    this.made = undefined;
+    return made;
   }
 
   /** Other members have the first packets of this connection. */
@@ -146,7 +176,7 @@ export class Outbox {
     const item = this.#items.find(({ packet }) => packet && 'messageId' in packet && packet.messageId === messageId);
     if (status === 'ok' || !item || refOf(item) === undefined) return false;
     const [code, why] = FAILURES[status];
-    this.#end(item, code, `who should get it ${why}`);
+    this.#end(item, code, `the recipient ${why}`);
     return true;
   }
 
