@@ -27,6 +27,7 @@ const {
   scale = [],
 } = figures;
 const own = 'isogossip';
+const RATIO = 'isogossip ÷ library';
 
 const number = (value, digits = 0) =>
   value.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits });
@@ -48,8 +49,8 @@ const ours = (rows, row) =>
 function detection() {
   const all = (row) => row.allS ?? capS;
   const plots = sizes(detect).map((members) =>
-    draw(`detect-${members}`, `Until all survivors know, ${members} members`, {
-      title: `Seconds until all survivors know, ${members} members (logarithmic)`,
+    draw(`detect-${members}`, `Time until all members detect a failure, ${members} members`, {
+      title: `Seconds until all members detect a failure, ${members} members (logarithmic)`,
       log: true,
       from: 0.005,
       rows: detect
@@ -73,21 +74,30 @@ function detection() {
     row.kind === own ? '' : times(ours(detect, row)?.allS, row.allS),
     row.wrong,
   ]);
-  const head = ['', 'members', 'fault', 'first knows', 'all know', 'worst round', 'ours ÷ it', 'others given up'];
+  const head = [
+    'library',
+    'members',
+    'fault',
+    'first member detects',
+    'all members detect',
+    'worst round',
+    RATIO,
+    'false positives',
+  ];
   return paragraphs(...plots, table(head, rows), older(detect, taken));
 }
 
 function broadcasts() {
   const flooded = broadcast.filter((row) => row.flood);
   const best = (kind) => Math.max(...flooded.filter((row) => row.kind === kind).map(({ flood }) => flood.perSecond));
-  const plot = draw('throughput', 'Broadcasts a second at the slowest of 3 members', {
-    title: 'Broadcasts of 100 bytes a second at the slowest receiver, 3 members (logarithmic)',
+  const plot = draw('throughput', 'Broadcasts per second at the slowest of 3 members', {
+    title: '100-byte broadcasts per second at the slowest receiver, 3 members (logarithmic)',
     log: true,
     from: 10,
     rows: flooded.map(({ kind, mode, flood }) => ({
       label: `${kind} ${mode}`.trim(),
       value: flood.perSecond,
-      text: `${number(flood.perSecond)}${flood.share < 0.9995 ? ` (${percent(flood.share)} of them)` : ''}`,
+      text: `${number(flood.perSecond)}${flood.share < 0.9995 ? ` (${percent(flood.share)} delivered)` : ''}`,
       own: kind === own,
     })),
   });
@@ -109,11 +119,24 @@ function broadcasts() {
     kind === own ? '' : times(best(own), flood.perSecond),
   ]);
   return paragraphs(
-    'Twenty a second; among 3 members also 400 a second, two of them every 5 ms. The lines of one library are of the same processes, whose code is warm from the second line on. 30 members have carried 3,600 broadcasts before, and `new` is their p50 in the first 15 s.',
-    table(['', 'members', 'delivered', 'duplicates each', 'p50', 'p99', 'new', 'p50 at 400/s', 'p99 at 400/s'], quiet),
-    'As fast as the sender takes them, 3 members; `our best ÷ it` above 1: we carry more.',
+    'One member sends 20 broadcasts of 100 bytes per second, and the table shows their delivery latency. Clusters of 3 members are also measured at 400 broadcasts per second, sent in pairs every 5 ms. All rows of one library reuse the same processes, so later rows benefit from JIT warm-up. Clusters of 30 members warm up with 3,600 broadcasts, and "cold p50" is their median latency in the first 15 s.',
+    table(
+      [
+        'library',
+        'members',
+        'delivered',
+        'duplicates per message',
+        'p50',
+        'p99',
+        'cold p50',
+        'p50 at 400/s',
+        'p99 at 400/s',
+      ],
+      quiet,
+    ),
+    'For maximum throughput, one of 3 members broadcasts as fast as its library accepts messages. A throughput ratio above 1 means that isogossip is faster.',
     plot,
-    table(['', 'a second, at the slowest', 'of what was sent', 'p99', 'our best ÷ it'], loud),
+    table(['library', 'messages/s at the slowest receiver', 'delivered', 'p99', `best ${RATIO}`], loud),
     older(broadcast, taken),
   );
 }
@@ -130,7 +153,15 @@ function asked() {
     `${significant(row.p50Ms)} ms`,
     `${number(row.cpuUs)} µs`,
   ]);
-  const head = ['', 'alone: p50', 'a second', `${rows[0]?.atOnce} at once: a second`, '÷ net', 'p50', 'CPU each'];
+  const head = [
+    'library',
+    'sequential p50',
+    'sequential requests/s',
+    'concurrent requests/s',
+    'library ÷ net',
+    'concurrent p50',
+    'CPU per request',
+  ];
   return paragraphs(table(head, body), older(requests, taken));
 }
 
@@ -160,13 +191,13 @@ function idleCost() {
       against('rss'),
     ];
   });
-  const head = ['', 'members', 'packets/s', 'bytes/s', 'ours ÷ it', 'CPU/s', 'ours ÷ it', 'resident', 'ours ÷ it'];
+  const head = ['library', 'members', 'packets/s', 'bytes/s', RATIO, 'CPU/s', RATIO, 'resident memory', RATIO];
   return paragraphs(
-    picture(largest, 'bytes', 'Bytes a second that an idle member sends', (row) => row.bytes, number),
+    picture(largest, 'bytes', 'Bytes per second that an idle member sends', (row) => row.bytes, number),
     picture(
       smallest,
       'cpu',
-      'Processor time of an idle member, ms a second',
+      'CPU time of an idle member, ms per second',
       (row) => row.cpuMs,
       (value) => number(value, 2),
     ),
@@ -189,7 +220,16 @@ function knownMembers() {
     megabytes(looked),
     bytes(each?.looked),
   ]);
-  const head = ['others', 'metadata', 'heap', 'each', 'process', 'each', 'heap after `members()`', 'each'];
+  const head = [
+    'other members',
+    'metadata',
+    'heap',
+    'per member',
+    'resident memory',
+    'per member',
+    'heap after `members()`',
+    'per member',
+  ];
   return paragraphs(table(head, rows), older(memory, taken));
 }
 
@@ -203,9 +243,17 @@ function frames() {
     `${significant(ratio.decode)} ×`,
     `${number(peer.encode)}, ${number(peer.decode)}`,
   ]);
-  const head = ['ours', 'Go codec', 'encode/s', 'ours ÷ Go', 'decode/s', 'ours ÷ Go', 'Go: encode/s, decode/s'];
+  const head = [
+    'isogossip format',
+    'Go codec',
+    'encode/s',
+    'isogossip ÷ Go',
+    'decode/s',
+    'isogossip ÷ Go',
+    'Go: encode/s, decode/s',
+  ];
   const method =
-    'A chat line of six fields, payload and frame, in processor time; Go has one core too and writes the same v1 frames. `library msgpack` is the payload alone by `@msgpack/msgpack`, without a check or a frame of ours: what is left to gain around it.';
+    'The benchmark encodes and decodes a chat message with six fields, including its packet header, on one core. The `v1` rows use the wire format of the Go library, and the `native` rows use the format of isogossip. The `library msgpack` row is an upper bound: `@msgpack/msgpack` alone, without headers or validation. A ratio above 1 means that isogossip is faster than Go.';
   return paragraphs(method, table(head, rows), older(codec, taken));
 }
 
@@ -217,17 +265,17 @@ function toldInOneTurn() {
     `${number(cpuMs, 1)} ms`,
     `${significant(ratio)} ×`,
   ]);
-  const about = `Processor time of the server that tells ${number(fanOut[0].receivers)} WebSockets something, so many messages in one turn of the event loop. \`ws\` is a plain server in the same process, and \`ws ÷ it\` above 1: we take less.`;
-  const head = ['', 'messages', 'CPU', 'ws ÷ it'];
-  return paragraphs('## A gateway and its leaves', about, table(head, rows), older(fanOut, taken));
+  const about = `The table shows the CPU time that a server needs to send a batch of messages to ${number(fanOut[0].receivers)} WebSocket clients. The baseline is a plain \`ws\` server in the same process. A ratio above 1 means that the isogossip gateway uses less CPU than the baseline.`;
+  const head = ['server', 'messages per batch', 'CPU', 'ws ÷ server'];
+  return paragraphs('## Gateway fan-out', about, table(head, rows), older(fanOut, taken));
 }
 
 function started() {
   if (start.length === 0) return '';
   const rows = start.map(({ kind, cpuMs, ms }) => [kind, `${number(cpuMs, 1)} ms`, `${number(ms, 1)} ms`]);
   const about =
-    'From the first import to a member that listens by UDP and TCP, in a new process; beside it what Node takes to import an empty module, to import five such files and listen by the same two sockets, and to import the msgpack library alone.';
-  return paragraphs('## Start of a member', about, table(['', 'CPU', 'time'], rows), older(start, taken));
+    'Startup time runs from the first import in a new process until the member listens on UDP and TCP. The other rows are baselines: importing an empty module, importing five empty files and opening two sockets, and importing only the msgpack library.';
+  return paragraphs('## Startup time', about, table(['program', 'CPU', 'elapsed'], rows), older(start, taken));
 }
 
 /** Rows of figures, a column for each size of the cluster. */
@@ -261,17 +309,17 @@ function grown() {
   ]);
   rows.push(
     [
-      'heap a member',
+      'heap per member',
       ...each(
         (one) => one.heapBytes,
         (value) => `${number(value / 1024)} kB`,
       ),
     ],
-    ['all know of a crash after, at most', ...each((one) => one.deathMs, s)],
-    ['broadcasts: share that arrived', ...each((one) => one.delivered, percent)],
-    ['all see all, after the partition', ...each((one) => one.wholeMs, s)],
+    ['longest time until all members detect a crash', ...each((one) => one.deathMs, s)],
+    ['broadcasts delivered', ...each((one) => one.delivered, percent)],
+    ['time to recover after the partition', ...each((one) => one.wholeMs, s)],
   );
-  const about = `Whole clusters in the simulator, to which the same happens, however large they are. ${growth[0].schedule} Bytes, packets and processor time are those of one member in one second. \`CPU\` includes the simulated network, and \`heap\` what the simulated members share.`;
+  const about = `The simulator runs the same four phases on clusters of each size. ${growth[0].schedule} Bytes, packets and CPU time are per member and per second. CPU time includes the simulated network, and heap includes memory that the simulated members share.`;
   const head = ['members', ...growth.map(({ members }) => number(members))];
   return paragraphs(about, table(head, rows), older(growth, taken));
 }
@@ -288,25 +336,29 @@ function larger() {
     `${significant(ratio)} ×`,
   ]);
   const about =
-    'Tables of the usual size, and ten times that: processor time and heap. Of all entries together 10 × is linear, and of one 1 × is flat.';
-  return paragraphs(about, table(['', 'size', '', 'ten times', '', 'growth'], rows), older(scale, taken));
+    'The next table shows how CPU time and heap grow when a data structure becomes ten times larger. For an operation on all entries, a growth of 10 × is linear. For an operation on one entry, a growth of 1 × is constant.';
+  return paragraphs(
+    about,
+    table(['measurement', 'entries', 'cost', 'entries × 10', 'cost', 'growth'], rows),
+    older(scale, taken),
+  );
 }
 
 const versions = kinds.map(({ name, version }) => `${name} ${version}`).join(', ');
 const load = Object.entries(loads).map(([part, value]) => `${part} ${value.toFixed(1)}`);
 const page = `# Performance
 
-Written by \`node bench/page.mjs\` from the figures that \`npm run bench\` took; nothing on this page is typed by hand but its words. What each figure is and how it is taken:
-[bench/README.md](../bench/README.md).
+\`npm run bench\` measures these figures, and \`node bench/page.mjs\` generates this page. [bench/README.md](../bench/README.md) describes each benchmark.
 
-${taken}: ${versions}.
-The machine's load average when each part ended: ${load.join(', ')}. ${process.env.PAGE_NOTE ?? 'Other programs ran at the same time and made the figures worse.'}
+- Date and host: ${taken}.
+- Versions: ${versions}. "gossip" is the Go library github.com/paularlott/gossip.
+- Load average at the end of each benchmark: ${load.join(', ')}. ${process.env.PAGE_NOTE ?? 'Other programs shared the host, which made the results worse.'}
 
-Every library runs by its defaults, each member in a process of its own. \`ours ÷ it\` below 1: we take less.
+Every library runs with its default options, with one process per member. For times and costs, an "${RATIO}" ratio below 1 means that isogossip needs less.
 
-## A member that is gone
+## Failure detection
 
-Killed (\`crash\`) or stopped without a word (\`freeze\`); medians of ${detect[0]?.rounds} rounds. \`others given up\` should be 0.
+One member is killed with SIGKILL (\`crash\`) or paused with SIGSTOP (\`freeze\`). The detection times are medians of ${detect[0]?.rounds} rounds. A false positive is a healthy member that was declared dead.
 
 ${detection()}
 
@@ -316,27 +368,27 @@ ${broadcasts()}
 
 ## Requests
 
-From one process to another and back, a map of three short values; one after another, and 64 at a time. \`net\` is Node's own, with msgpack and nothing else.
-\`÷ net\` above 1: faster than that, in the same turn. \`CPU each\`: processor time of one request of the 64, of both processes.
+One process sends requests with three short fields to another process, first sequentially and then 64 at a time. The \`net\` baseline uses only \`node:net\` and msgpack.
+The "library ÷ net" column compares concurrent throughput within the same round, so higher is better. CPU per request covers both processes in the concurrent run.
 
 ${asked()}
 
-## At idle
+## Idle cost
 
-Per member, in the 21st minute after the start; bytes are whole IP packets, counted by the kernel.
+The idle figures are per member, measured 20 minutes after startup. Byte counts come from the kernel and include IP headers.
 
 ${idleCost()}
 
-## Memory for each known member
+## Memory per known member
 
-A real member joins one that knows so many others, all of them well, and is left in peace; its application listens for nothing. After a collection; \`each\`: what
-each other more than in the line before has added. The first lines have in them what comes once, such as code that is compiled then.
+One real member joins a cluster of healthy members and stays idle, without event listeners. Memory is measured after garbage collection.
+Each "per member" column is the extra memory per additional member, compared with the previous row. The smaller clusters include one-time costs such as compiled code.
 
 ${knownMembers()}
 
 ${paragraphs(growth.length + scale.length > 0 && '## Scale', grown(), larger())}
 
-## Frames a second, one core
+## Encoding speed
 
 ${paragraphs(frames(), toldInOneTurn(), started())}
 `;

@@ -104,9 +104,9 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
       while (other.stats().members < size + 2) await sleep(1);
     });
     return {
-      'memory of each, B': bytes,
-      'a newcomer is told of all, ms': joined,
-      'one changes, µs': await eachUs((i) => change(one, i % size)),
+      'memory per entry, B': bytes,
+      'send the list to a new member, ms': joined,
+      'update one member, µs': await eachUs((i) => change(one, i % size)),
       '`member(id)`, µs': await eachUs((i) => one.member(idOf(i % size))),
       '`members()`, µs': await eachUs(() => one.members()),
     };
@@ -143,12 +143,12 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
       await store.close();
       const opened = await cpuMs(async () => whole(await open(one, { persistence: persistence() })));
       return {
-        'memory of each, B': bytes,
-        'all are written, ms': filled,
-        'a newcomer gets all, ms': caughtUp,
-        'its file is opened, ms': opened,
-        'one is written, µs': written,
-        'one expires, µs': (expired / TIMES) * 1000,
+        'memory per entry, B': bytes,
+        'write all keys, ms': filled,
+        'sync a new replica, ms': caughtUp,
+        'open the file, ms': opened,
+        'write one key, µs': written,
+        'expire one key, µs': (expired / TIMES) * 1000,
       };
     } finally {
       rmSync(folder, { recursive: true });
@@ -176,7 +176,7 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
       await lock.release();
     });
     if (held.some(({ signal }) => signal.aborted)) throw new Error('locks were lost');
-    return { 'memory of each, B': bytes, 'all are granted, ms': filled, 'one is granted and released, µs': granted };
+    return { 'memory per entry, B': bytes, 'grant all locks, ms': filled, 'grant and release one lock, µs': granted };
   },
 
   async groups(size) {
@@ -189,7 +189,7 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
     const changed = await eachUs((i) => change(cluster, i % size, [`tag-${(i + 1) % GROUPS}`]));
     const members = groups.reduce((sum, group) => sum + group.size, 0);
     if (members !== size) throw new Error(`${members} of ${size} members are in the groups`);
-    return { 'ten are made, ms': made, 'a member changes its group, µs': changed };
+    return { 'create ten groups, ms': made, 'move one member between groups, µs': changed };
   },
 };
 

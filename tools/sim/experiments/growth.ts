@@ -29,10 +29,11 @@ const AWAY_S = 5;
 const CUT_OFF = 10;
 
 const SCHEDULE = [
-  `\`rest\`: nothing, for ${lasts('rest')}.`,
-  `\`churn\`: for ${lasts('churn')} a broadcast of 100 bytes each ${BROADCAST_EVERY_S} s, and each ${CHURN_EVERY_S} s in turn a machine that`,
-  `goes silent, a process that is killed, and a member that leaves and joins again ${AWAY_S} s later. \`partition\`: ${CUT_OFF} members are`,
-  `cut off from all others for ${lasts('partition')}. \`reunion\`: the ${lasts('reunion')} after that.`,
+  `In \`rest\`, the cluster is idle for ${lasts('rest')}.`,
+  `In \`churn\` (${lasts('churn')}), a member broadcasts 100 bytes every ${BROADCAST_EVERY_S} s, and one member fails every ${CHURN_EVERY_S} s.`,
+  `The failures rotate between a silent host, a killed process, and a member that leaves for ${AWAY_S} s.`,
+  `In \`partition\`, ${CUT_OFF} members are cut off for ${lasts('partition')}.`,
+  `\`reunion\` is the ${lasts('reunion')} after the partition ends.`,
 ].join(' ');
 
 /** What one member costs in one second of one part. */
