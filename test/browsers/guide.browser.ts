@@ -24,7 +24,7 @@ afterAll(async () => {
 test.skipIf(inject('goPeer') === '')(
   'Ada, Ben and Eve in Node, Cyd in Go and a tab know of each other and chat',
   async () => {
-    const folder = saveFiles(PAGE);
+    const folder = saveFiles(PAGE, true);
     // The versions of our live Go peers: what `go get` would fetch is not always to be had.
     for (const file of ['go.mod', 'go.sum']) copyFileSync(`${ROOT}test/interop/go-peer/${file}`, folder + file);
     goBuild(`${folder}hello`, ['.'], folder);
@@ -40,12 +40,12 @@ test.skipIf(inject('goPeer') === '')(
       const words = rest.split(' ');
       if (how === 'node') {
         const [file = '', name = ''] = words;
-        const program = new Program(process.execPath, [folder + file, ...words.slice(1)], { PORT: String(web) });
+        const program = new Program(process.execPath, [file, ...words.slice(1)], { PORT: String(web) }, folder);
         await program.prints(new RegExp(`^${name} is at`, 'm'));
         programs.set(name, program);
-      } else programs.set(words[0] as string, new Program(`${folder}hello`, words));
+      } else programs.set(words[0] as string, new Program(`${folder}hello`, words, {}, folder));
     }
-    expect([...programs.keys()]).toEqual(['Ada', 'Ben', 'Cyd', 'Eve']);
+    expect([...programs.keys()]).toEqual(['Ada', 'Ben', 'Eve', 'Cyd']);
     await programs.get('Eve')?.prints(/open http/);
     const page: Page = await browser.newPage();
     await page.goto(`http://127.0.0.1:${web}/`);

@@ -1,5 +1,5 @@
-/** The examples in the docstrings of public functions, and of the methods of public classes. */
-import type { Symbol as Named, Node } from 'typescript';
+/** The public API as the compiler sees it: docstring examples, error codes and event names. */
+import type { Symbol as Named, Node, Type } from 'typescript';
 import { importable } from '../../tools/entries.mjs';
 import { ts } from '../typescript.js';
 import { ROOT } from './docs.js';
@@ -47,6 +47,43 @@ function isFunction(node: Node | undefined): boolean {
   return node !== undefined && (ts.isFunctionDeclaration(node) || ts.isMethodDeclaration(node));
 }
 
+/** Every export of every entry, with aliases resolved. */
+function publicSymbols(): { name: string; symbol: Named }[] {
+  return importable.flatMap((path) => {
+    const file = program.getSourceFile(ROOT + path);
+    const module = file && checker.getSymbolAtLocation(file);
+    return (module ? checker.getExportsOfModule(module) : []).map((one) => ({
+      name: one.name,
+      symbol: one.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(one) : one,
+    }));
+  });
+}
+
+/** The string literals that a type, or the constraint of a type parameter, allows. */
+function stringsOf(type: Type): string[] {
+  const allowed = checker.getBaseConstraintOfType(type) ?? type;
+  return (allowed.isUnion() ? allowed.types : [allowed]).flatMap((one) => (one.isStringLiteral() ? [one.value] : []));
+}
+
+/** The values of `GossipErrorCode`. */
+export function errorCodes(): string[] {
+  const codes = publicSymbols().find(({ name }) => name === 'GossipErrorCode');
+  return codes ? stringsOf(checker.getDeclaredTypeOfSymbol(codes.symbol)) : [];
+}
+
+/** The event names that `on` accepts, by the public class or interface that declares `on`. */
+export function eventNames(): Map<string, string[]> {
+  const found = new Map<string, string[]>();
+  for (const { name, symbol } of publicSymbols()) {
+    const on = [...(symbol.members?.values() ?? [])].find((member) => member.name === 'on');
+    const events = (on ? checker.getTypeOfSymbol(on).getCallSignatures() : []).flatMap(({ parameters: [first] }) =>
+      first ? stringsOf(checker.getTypeOfSymbol(first)) : [],
+    );
+    if (events.length > 0) found.set(name, events);
+  }
+  return found;
+}
+
 /** All of them by their names. A function with a variant for a platform is one: any variant may have the example. */
 export function documented(): Documented[] {
   const found = new Map<string, Documented>();
@@ -54,17 +91,12 @@ export function documented(): Documented[] {
     const example = found.get(name)?.example ?? exampleOf(symbol);
     found.set(name, { name, isMethod, example });
   };
-  for (const path of importable) {
-    const file = program.getSourceFile(ROOT + path);
-    const module = file && checker.getSymbolAtLocation(file);
-    for (const exported of module ? checker.getExportsOfModule(module) : []) {
-      const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
-      const [declaration] = symbol.declarations ?? [];
-      if (isFunction(declaration)) add(exported.name, symbol, false);
-      if (!declaration || !ts.isClassDeclaration(declaration)) continue;
-      for (const member of symbol.members?.values() ?? [])
-        if (isFunction(member.declarations?.[0])) add(`${exported.name}.${member.name}`, member, true);
-    }
+  for (const { name, symbol } of publicSymbols()) {
+    const [declaration] = symbol.declarations ?? [];
+    if (isFunction(declaration)) add(name, symbol, false);
+    if (!declaration || !ts.isClassDeclaration(declaration)) continue;
+    for (const member of symbol.members?.values() ?? [])
+      if (isFunction(member.declarations?.[0])) add(`${name}.${member.name}`, member, true);
   }
   return [...found.values()];
 }

@@ -33,6 +33,7 @@ describe('code', () => {
       text: 'compared below',
       toml: 'settings of the example at the edge, which the test of that example passes by hand',
       go: 'built and run by test/browsers/guide.browser.ts',
+      diff: 'applied and run by test/browsers/guide.browser.ts',
       html: 'opened by test/browsers/guide.browser.ts',
     };
     expect(blocks.filter(({ language }) => !(language in read))).toEqual([]);
@@ -159,15 +160,13 @@ describe('commands', () => {
 
   test('the members of the guide find each other, chat and leave', async () => {
     const page = 'docs/guide/start.md';
-    saveFiles(page);
+    const folder = saveFiles(page);
     const ports = new Map<string, number>();
     const started: Program[] = [];
     for (const command of commandsOf(page).filter((one) => one.startsWith('node '))) {
       for (const [port] of command.matchAll(/\b80\d\d\b/g)) if (!ports.has(port)) ports.set(port, await freePort());
       const [, file = '', ...words] = command.replaceAll(/\b80\d\d\b/g, (port) => String(ports.get(port))).split(' ');
-      const program = new Program(process.execPath, [`dist.guide/${file}`, ...words], {
-        PORT: String(await freePort()),
-      });
+      const program = new Program(process.execPath, [file, ...words], { PORT: String(await freePort()) }, folder);
       await program.prints(new RegExp(`${words[0]} is at`));
       started.push(program);
     }
@@ -188,6 +187,20 @@ describe('commands', () => {
     expect(await ben.ended).toBe(0);
     eve.kill();
     await ada.prints(/Eve is dead/);
+  });
+});
+
+describe('user pages', () => {
+  const forContributors = /^(CONTRIBUTING|bench\/|docs\/(architecture|protocol|decisions\/))/;
+  const matching = (pattern: RegExp) =>
+    pages.filter((page) => !forContributors.test(page) && pattern.test(textOf(page)));
+
+  test('only the upgrade guide names commits', () => {
+    expect(matching(/\b(?=[a-f]*\d)(?=\d*[a-f])[\da-f]{7}\b/)).toEqual(['docs/upgrading.md']);
+  });
+
+  test('no page has source notes or raw test titles', () => {
+    expect(matching(/Source: guess|\[[^\]\n]*(%s|\$\{?[a-z])[^\]\n]*\]\([./]*test\//)).toEqual([]);
   });
 });
 
@@ -227,6 +240,7 @@ describe('references', () => {
     const ours = ['src', 'test', 'tools', 'examples'].flatMap((folder) =>
       readdirSync(ROOT + folder, { recursive: true, encoding: 'utf8' }).map((path) => `/${folder}/${path}`),
     );
+    ours.push(...readdirSync(ROOT).map((name) => `/${name}`));
     const named = pages.flatMap((page) =>
       [...textOf(page).matchAll(/`([\w./-]+\.ts)`/g)].map(([, path = '']) => ({ page, path })),
     );

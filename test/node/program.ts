@@ -28,8 +28,8 @@ export class Program {
   readonly #child: ChildProcess;
   #wake = () => {};
 
-  constructor(command: string, args: readonly string[], env: Record<string, string> = {}) {
-    this.#child = spawn(command, args, { cwd: ROOT, env: { ...process.env, ...env } });
+  constructor(command: string, args: readonly string[], env: Record<string, string> = {}, cwd = ROOT) {
+    this.#child = spawn(command, args, { cwd, env: { ...process.env, ...env } });
     running.add(this.#child);
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       stream?.setEncoding('utf8').on('data', (text: string) => {

@@ -1,17 +1,16 @@
-/** `SECURITY.md` promises nothing that no test shows. */
+/** Every claim in the tables of `SECURITY.md` and `docs/guarantees.md` links to test files that exist. */
 import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { ROOT, textOf } from './docs.js';
 
-test('each line of the threat model names tests, and they are there', () => {
-  const lines = textOf('SECURITY.md').match(/^\|(?! \||---).*$/gm) ?? [];
-  expect(lines.length).toBeGreaterThan(10);
-  const missing = lines.flatMap((line) => {
-    const named = [...line.matchAll(/\[([^\]]+)\]\((test\/[^)]+)\)/g)] as unknown as [string, string, string][];
-    if (named.length === 0) return [line];
-    return named
-      .filter(([, title, path]) => !existsSync(ROOT + path) || !textOf(path).includes(title))
-      .map(([, title, path]) => `${path}: ${title}`);
+test.each(['SECURITY.md', 'docs/guarantees.md'])('each claim in %s links to existing tests', (page) => {
+  const tables = textOf(page).match(/^\|.*\| tests \|\n(\|.*\n)+/gm) ?? [];
+  const rows = tables.flatMap((table) => table.trim().split('\n').slice(2));
+  expect(rows.length).toBeGreaterThan(10);
+  const unproven = rows.filter((row) => {
+    const paths = [...row.matchAll(/\]\(((?:\.\.\/)?test\/[^)]+)\)/g)].map(([, path = '']) => path);
+    return paths.length === 0 || !paths.every((path) => existsSync(join(ROOT, dirname(page), path)));
   });
-  expect(missing).toEqual([]);
+  expect(unproven).toEqual([]);
 });

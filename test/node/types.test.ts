@@ -29,7 +29,8 @@ const GIVEN = `
     var storage: QuorumStorage;
     var transport: Transport;
     var server: Server;
-    var sessions: { find(cookie: string | undefined): Promise<{ id: string } | undefined> };
+    var sessions: { find(cookie: string | undefined): Promise<{ id: string; tenant: string } | undefined> };
+    var access: Pick<gateways.GatewayOptions, 'authorize' | 'limits' | 'policy'>;
     var createGateway: typeof gateways.createGateway;
     var webSocketListener: typeof listeners.webSocketListener;
     var Bun: { serve(options: object): unknown };
@@ -37,6 +38,19 @@ const GIVEN = `
       serve(options: object, handler: (request: Request) => Response): unknown;
       upgradeWebSocket(request: Request): { socket: WebSocket; response: Response };
     };
+  }`;
+
+/** The React hooks that the pages import. React itself is not a dependency. */
+const REACT = `
+  declare module 'react' {
+    export function useCallback<T extends Function>(callback: T, deps: readonly unknown[]): T;
+    export function useEffect(effect: () => void | (() => void), deps?: readonly unknown[]): void;
+    export function useState<S>(): [S | undefined, (value: S | undefined) => void];
+    export function useSyncExternalStore<T>(
+      subscribe: (notify: () => void) => () => void,
+      getSnapshot: () => T,
+      getServerSnapshot: () => T,
+    ): T;
   }`;
 
 /** A file for each block that is saved as one; the others of a section belong together. */
@@ -58,7 +72,10 @@ function programs(): Map<string, { code: string; title: string }> {
 }
 
 const files = programs();
-const given = `${ROOT}dist.docs/given.d.ts`;
+const given = new Map([
+  [`${ROOT}dist.docs/given.d.ts`, GIVEN],
+  [`${ROOT}dist.docs/react.d.ts`, REACT],
+]);
 const ours = readdirSync(`${ROOT}test/types`)
   .filter((name) => name.endsWith('.test-d.ts'))
   .map((name) => `${ROOT}test/types/${name}`);
@@ -68,7 +85,7 @@ const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], file
 const read = new Map<string, SourceFile | undefined>();
 const host = ts.createCompilerHost(options);
 const { fileExists, readFile, getSourceFile } = host;
-const written = (path: string) => (path === given ? GIVEN : files.get(path)?.code);
+const written = (path: string) => given.get(path) ?? files.get(path)?.code;
 host.fileExists = (path) => written(path) !== undefined || fileExists(path);
 host.readFile = (path) => written(path) ?? readFile(path);
 host.directoryExists = undefined as never;
@@ -80,7 +97,7 @@ host.getSourceFile = (path, ...more) => {
 
 /** Compiles files together. @returns what the compiler objects to in each. */
 function compiler(paths: readonly string[], more: CompilerOptions = {}): (path: string) => string[] {
-  const program = ts.createProgram([...paths, given], { ...options, ...more }, host);
+  const program = ts.createProgram([...paths, ...given.keys()], { ...options, ...more }, host);
   return (path) =>
     ts.getPreEmitDiagnostics(program, program.getSourceFile(path)).map(({ messageText, file, start = 0 }) => {
       const line = (file?.getLineAndCharacterOfPosition(start).line ?? 0) + 1;

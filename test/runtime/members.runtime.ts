@@ -2,10 +2,12 @@
  * Full members in Deno, Bun and workerd beside members in Node: they join and are joined, talk both ways, are on WebSocket
  * beside members that are on sockets too, and leave.
  */
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
 import Client from 'ws';
+import { aesGcm } from '../../src/cipher/aes-gcm.js';
 import { type Cluster, createCluster } from '../../src/index.js';
 import { createLocks } from '../../src/lock/index.js';
 import { createStore } from '../../src/store/store.js';
@@ -269,8 +271,11 @@ test.each([
   ['workerd', runInWorkerd, 2],
 ])('the program for %s in the documentation is a member that can be joined', async (_name, run, index) => {
   const port = await freePort();
-  await run((programs[index] as string).replaceAll('8000', `${port}`), port);
-  const node = await inNode(overWebSocket());
+  const key = randomBytes(32);
+  const program = (programs[index] as string).replace(/(process\.)?env\.CLUSTER_KEY/, `'${key.toString('hex')}'`);
+  await run(program.replaceAll('8000', `${port}`), port);
+  const node = await createCluster({ transport: overWebSocket(), preset: 'local', cipher: aesGcm([key]) });
+  after(() => node.close());
   await vi.waitFor(() => node.join(`ws://127.0.0.1:${port}/`), { timeout: 15_000, interval: 200 });
   await peerOf(node, `ws://127.0.0.1:${port}/`);
 });
