@@ -165,8 +165,14 @@ function bracketed(host: string): string {
 
 /** How to write a host with a port. Of `::1:8000` nobody knows whether its end is one. */
 export function withPort(host: string): string {
-  const [, address = '', port] = (isIpv6(host) && /^(.*[^:]):(\d{4,5})$/.exec(host)) || [];
-  return port && isIpv6(address) ? `[${address}]:${port}, or [${host}]:PORT` : `${bracketed(host)}:PORT`;
+  const split = asIpv6AndPort(host);
+  return split ? `${split}, or [${host}]:PORT` : `${bracketed(host)}:PORT`;
+}
+
+/** Reads `::1:8000` as `[::1]:8000`. Returns `undefined` unless the input can be read both ways. */
+export function asIpv6AndPort(text: string): string | undefined {
+  const [, address = '', port] = (isIpv6(text) && /^(.*[^:]):(\d{4,5})$/.exec(text)) || [];
+  return port && isIpv6(address) ? `[${address}]:${port}` : undefined;
 }
 
 function checkFilled(text: string, bytesMax?: number): void {

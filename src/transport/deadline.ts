@@ -4,6 +4,9 @@
  */
 import { GossipError } from '../errors.js';
 
+/** A longer timer, such as one of `Infinity`, would fire at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
 /** Something to give up on. Call `done()` when the operation has ended, however it ended. */
 export interface Deadline {
   /** Aborts with a `GossipError` as its reason: `ERR_TIMEOUT`, `ERR_ABORTED`, or what `cancel` was given. */
@@ -33,9 +36,12 @@ export function createDeadline(timeoutMs: number, what: string, callerSignal?: A
       cause instanceof GossipError ? cause : new GossipError('ERR_ABORTED', `aborted: ${what}`, { cause }),
     );
   };
-  const timer = setTimeout(() => {
-    controller.abort(new GossipError('ERR_TIMEOUT', `${what} within ${timeoutMs} ms`));
-  }, timeoutMs);
+  const timer = setTimeout(
+    () => {
+      controller.abort(new GossipError('ERR_TIMEOUT', `${what} within ${timeoutMs} ms`));
+    },
+    Math.min(timeoutMs, TIMER_MS_MAX),
+  );
   if (callerSignal?.aborted) onAbort();
   else callerSignal?.addEventListener('abort', onAbort, { once: true });
   const done = () => {

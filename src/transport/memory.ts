@@ -6,6 +6,7 @@ import { GossipError } from '../errors.js';
 import { DEFAULT_LIMITS } from '../limits.js';
 import { readOptions } from '../read-options.js';
 import { createDeadline } from './deadline.js';
+import { SendQueues } from './send-queues.js';
 import type { FrameSource, Transport, TransportHost } from './transport.js';
 
 /** Options of one member's transport on a memory network. */
@@ -26,6 +27,8 @@ interface Station {
   host: TransportHost;
   /** Addresses this station holds a shared connection to. */
   connected: Set<string>;
+  /** Frames that this station has sent and that are not delivered yet. */
+  queues: SendQueues;
   /** Frames that `host.receive` is still at work on. */
   open: number;
   closed: boolean;
@@ -59,9 +62,13 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
   let station: Station | undefined;
   const waiting = new Set<(error: GossipError) => void>();
 
+  const running = (): Station => {
+    if (station) return station;
+    throw new GossipError('ERR_CLOSED', `the memory transport ${own} is not running`);
+  };
+
   const target = (address: string, frame: Uint8Array): Station => {
-    if (!station) throw new GossipError('ERR_CLOSED', `the memory transport ${own} is not running`);
-    const { frameBytesMax } = station.host.limits;
+    const { frameBytesMax } = running().host.limits;
     if (frame.length > frameBytesMax) {
       throw new GossipError(
         'ERR_TOO_LARGE',
@@ -77,20 +84,27 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
     return found;
   };
 
-  const deliver = async (to: Station, frame: Uint8Array, source: FrameSource): Promise<Uint8Array | undefined> => {
+  /** Hands over a copy of a frame, never inside the sender's call, as on a real network. */
+  const deliver = async (
+    to: Station,
+    frame: Uint8Array,
+    source: FrameSource,
+  ): Promise<{ answer?: Promise<Uint8Array | undefined> }> => {
+    const copy = new Uint8Array(frame);
+    await undefined;
+    if (to.closed) return {};
     if (to.open >= to.host.limits.incomingRequestsMax) {
       to.host.count('busy');
-      throw new GossipError('ERR_OVERLOADED', 'the peer is working on as many frames as it may');
+      // A datagram is lost without an error.
+      if (!source.reliable) return {};
+      throw new GossipError('ERR_OVERLOADED', 'the peer is handling too many frames (limits.incomingRequestsMax)');
     }
-    const copy = frame.slice();
+    const answer = to.host.receive(copy, source);
+    if (!answer) return {};
     to.open++;
-    try {
-      // Never inside the sender's call, as on a real network.
-      await undefined;
-      return to.closed ? undefined : await to.host.receive(copy, source);
-    } finally {
-      to.open--;
-    }
+    const done = () => to.open--;
+    answer.then(done, done);
+    return { answer };
   };
 
   return {
@@ -99,7 +113,7 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
     datagramBytesMax,
     async start(host) {
       if (stations.has(own)) throw new GossipError('ERR_ADDRESS_IN_USE', `the memory address ${own} is taken`);
-      station = { host, connected: new Set(), open: 0, closed: false };
+      station = { host, connected: new Set(), queues: new SendQueues(host), open: 0, closed: false };
       stations.set(own, station);
       return own;
     },
@@ -107,15 +121,16 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
       const to = target(address, frame);
       const datagram = !reliable && frame.length <= datagramBytesMax;
       if (!datagram && connection === 'shared') station?.connected.add(address);
-      void deliver(to, frame, datagram ? { address: own, reliable: false } : { reliable: true }).catch(() => {});
-      await undefined;
+      const source = datagram ? { address: own, reliable: false } : { reliable: true };
+      await running().queues.add(address, frame, async (queued) => void (await deliver(to, queued, source)));
     },
     async request(address, frame, { timeoutMs, signal }) {
       const deadline = createDeadline(timeoutMs, `no answer from ${address}`, signal);
       waiting.add(deadline.cancel);
       try {
-        const answer = await deadline.race(deliver(target(address, frame), frame, { reliable: true }));
-        if (answer) return answer.slice();
+        const delivered = deliver(target(address, frame), frame, { reliable: true });
+        const answer = await deadline.race(delivered.then((one) => one.answer));
+        if (answer) return new Uint8Array(answer);
         throw new GossipError('ERR_TIMEOUT', `${address} had no answer`);
       } finally {
         waiting.delete(deadline.cancel);

@@ -2,6 +2,7 @@
  * What waits for peers that are sent to by one exchange after the other: while one is under way, the frames that come
  * meanwhile wait, and go together by the next. So a hundred frames at once are a few exchanges and not a hundred.
  */
+import { Backlog, unpinned } from './send-queues.js';
 
 /** Bytes of frames that go together, with four for the length of each. Source: guess, far below the usual `frameBytesMax`. */
 const BATCH_BYTES_MAX = 262_144;
@@ -17,7 +18,7 @@ interface Waiting {
 
 /** Frames on their way to one peer, in order. */
 interface Box {
-  bytes: number;
+  backlog: Backlog;
   waiting: Waiting[];
 }
 
@@ -27,9 +28,9 @@ export class Outbox {
   /** @param post - carries frames to a peer. What it rejects with has become of all of them. */
   constructor(private readonly post: (peer: string, frames: readonly Uint8Array[]) => Promise<unknown>) {}
 
-  /** Bytes that wait for a peer, or are under way to it. */
+  /** Bytes that wait for a peer, or are under way to it, as {@link Backlog} counts them. */
   bytes(peer: string): number {
-    return this.#boxes.get(peer)?.bytes ?? 0;
+    return this.#boxes.get(peer)?.backlog.bytes ?? 0;
   }
 
   /**
@@ -39,9 +40,9 @@ export class Outbox {
   send(peer: string, frame: Uint8Array, bytesMax: number): Promise<void> {
     return new Promise((taken, failed) => {
       const known = this.#boxes.get(peer);
-      const box = known ?? { bytes: 0, waiting: [] };
-      box.bytes += frame.length;
-      box.waiting.push({ frame, taken, failed });
+      const box = known ?? { backlog: new Backlog(), waiting: [] };
+      box.backlog.add(frame.length);
+      box.waiting.push({ frame: unpinned(frame), taken, failed });
       if (known) return;
       this.#boxes.set(peer, box);
       void this.#empty(peer, box, Math.min(bytesMax, BATCH_BYTES_MAX));
@@ -60,7 +61,7 @@ export class Outbox {
       } catch (error) {
         for (const { failed } of batch) failed(error);
       }
-      for (const { frame } of batch) box.bytes -= frame.length;
+      for (const { frame } of batch) box.backlog.remove(frame.length);
     }
     this.#boxes.delete(peer);
   }
@@ -99,7 +100,7 @@ export function unpackFrames(body: Uint8Array): Uint8Array[] | undefined {
     at = start + view.getUint32(at, true);
     if (at > body.length) return undefined;
     // Its own bytes, because it may live longer than the others.
-    frames.push(body.slice(start, at));
+    frames.push(new Uint8Array(body.subarray(start, at)));
   }
   return frames;
 }

@@ -138,7 +138,8 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
   return {
     srv,
     async behind(key, address) {
-      if (address.kind === 'ip') return [key];
+      // With its port, so that it can be compared with the addresses of members.
+      if (address.kind === 'ip') return [formatAddress(address)];
       endpointCache.delete(key);
       srvCache.delete(address.kind === 'srv' ? address.name : address.host);
       if (address.kind === 'url') return behindUrl(key, address);

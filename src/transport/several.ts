@@ -28,11 +28,15 @@ export function several(transports: readonly Transport[]): Transport {
   const all = [...transports];
   let closing: Promise<void> | undefined;
   const close = () => {
-    closing ??= Promise.all(all.map((one) => one.close())).then(() => {});
+    // One transport that fails to close must not keep the others open.
+    closing ??= Promise.allSettled(all.map(async (one) => one.close())).then((results) => {
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
+    });
     return closing;
   };
+  const find = (address: string) => all.find((one) => one.carriage(address) !== undefined);
   const pick = (address: string): Transport => {
-    const found = all.find((one) => one.carriage(address) !== undefined);
+    const found = find(address);
     if (found) return found;
     const names = all.map(({ name }) => name).join(' nor ');
     throw new GossipError('ERR_ADDRESS', `neither ${names} can dial ${JSON.stringify(address)}`);
@@ -42,7 +46,8 @@ export function several(transports: readonly Transport[]): Transport {
     get datagramBytesMax() {
       return Math.max(...all.map((one) => one.datagramBytesMax));
     },
-    carriage: (address) => all.find((one) => one.carriage(address) !== undefined)?.carriage(address),
+    tcpOnly: all.some((one) => one.tcpOnly),
+    carriage: (address) => find(address)?.carriage(address),
     check: (address) => pick(address).check?.(address),
     lookup: async (address) => (await pick(address).lookup?.(address)) ?? [address],
     async start(host) {
@@ -61,13 +66,13 @@ export function several(transports: readonly Transport[]): Transport {
         if (list.length <= host.limits.stringBytesMax) return list;
         throw new GossipError('ERR_OPTION', `the addresses ${list} are longer than limits.stringBytesMax`);
       } catch (error) {
-        await close();
+        await close().catch(() => {});
         throw error;
       }
     },
     send: async (address, frame, options) => pick(address).send(address, frame, options),
     request: async (address, frame, options) => pick(address).request(address, frame, options),
-    renew: (address) => pick(address).renew?.(address),
+    renew: (address) => find(address)?.renew?.(address),
     close,
   };
 }

@@ -95,6 +95,8 @@ export interface ListenContext {
   count(name: string, detail?: string): void;
   /** Others dial what an option names: a listener on all interfaces need not find an address of this machine. */
   advertised?: boolean;
+  /** `true` if the advertised address is IPv6. A listener bound to `:port` must then accept IPv6. */
+  advertisedIPv6?: boolean;
   /** Called when this machine has another address, with what the listener would report now. */
   moved?(address: string): void;
 }
@@ -112,6 +114,8 @@ export interface Transport {
   readonly name: string;
   /** The largest frame that may go as a datagram; 0 when this transport has none. */
   readonly datagramBytesMax: number;
+  /** `true` if this member has a `host:port` address but no UDP socket. Peers then send it no datagrams. */
+  readonly tcpOnly?: boolean;
   /** Present when nobody can dial us: the member is a leaf of one of these gateways. */
   readonly gateways?: GatewayList;
   /**

@@ -24,6 +24,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/codec/json': /outside the years 0 to 9999 in JSON/,
   'isogossip/cipher/aes-gcm': /AES-GCM/,
   'isogossip/cipher/secretbox': /secretbox/,
+  'isogossip/cipher/key-file': /is not a hexadecimal digit/,
   'isogossip/compressor/snappy': /snappy: the block/,
   'isogossip/compressor/deflate': /deflate: the block/,
   'isogossip/transport/shared-tabs': /this runtime has no WebSocket of its own/,

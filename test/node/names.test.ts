@@ -1,5 +1,5 @@
 /** Names with several members behind them, as Kubernetes and DNS give them, by each carrier. */
-import { afterEach, assert, describe, test, vi } from 'vitest';
+import { afterEach, assert, beforeEach, describe, test, vi } from 'vitest';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import { httpTransport } from '../../src/transport/node/http.js';
@@ -10,6 +10,9 @@ import { webSocketListener } from '../../src/transport/node/websocket-listener.j
 import type { Resolver } from '../../src/transport/resolver.js';
 import type { Transport } from '../../src/transport/transport.js';
 import { freePort } from '../free-port.js';
+import { needsLoopbackRange } from './loopback.js';
+
+beforeEach(needsLoopbackRange);
 
 const open: Cluster[] = [];
 afterEach(async () => {

@@ -36,11 +36,29 @@ test('a connection without an answer is begun anew every two seconds', async () 
   vi.advanceTimersByTime(1900);
   expect(begun).toHaveLength(1);
   vi.advanceTimersByTime(2200);
-  expect(begun.map(({ destroyed }) => destroyed)).toEqual([true, true, false]);
+  expect(begun.map(({ destroyed }) => destroyed)).toEqual([false, true, false]);
   begun[2]?.emit('connect');
   expect(await dialled).toBe(begun[2]);
   vi.advanceTimersByTime(10_000);
   expect(begun.map(({ destroyed }) => destroyed)).toEqual([true, true, false]);
+});
+
+test('a refusal that takes over two seconds is reported', async () => {
+  const dialled = dialTcp(HERE, new AbortController().signal);
+  vi.advanceTimersByTime(2050);
+  expect(begun.map(({ destroyed }) => destroyed)).toEqual([false, false]);
+  begun[0]?.emit('error', new Error('refused'));
+  await expect(dialled).rejects.toThrow('refused');
+  expect(begun.map(({ destroyed }) => destroyed)).toEqual([true, true]);
+});
+
+test('a connect that throws in the timer rejects the dial', async () => {
+  const dialled = dialTcp(HERE, new AbortController().signal);
+  vi.mocked(connect).mockImplementation(() => {
+    throw new Error('no descriptor');
+  });
+  vi.advanceTimersByTime(2000);
+  await expect(dialled).rejects.toThrow('no descriptor');
 });
 
 test('one that is refused, or that nobody waits for any more, is not begun anew', async () => {

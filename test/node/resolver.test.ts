@@ -7,6 +7,7 @@ import { createLookup } from '../../src/transport/resolver.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { freePort } from '../free-port.js';
 import { startDnsServer } from './dns-server.js';
+import { needsLoopbackRange } from './loopback.js';
 
 const SHARED = { reliable: true, connection: 'shared' } as const;
 const BEST_EFFORT = { reliable: false, connection: 'shared' } as const;
@@ -43,6 +44,15 @@ test('localhost is found though DNS does not know it, with and without own serve
   } finally {
     await dns.close();
   }
+});
+
+test('an unknown SRV name asks for the full name', async () => {
+  const dns = await startDnsServer([]);
+  const error = await systemResolver({ servers: [dns.address] })
+    .lookupSrv('_g._tcp.shop')
+    .catch((reason) => reason);
+  await dns.close();
+  assert.match(error.message, /_g\._tcp\.shop.*search domains do not apply.*full name/);
 });
 
 test('a server that is no IP address is refused', () => {
@@ -100,7 +110,8 @@ test('members find each other by SRV: the first target refuses, the second answe
   }
 });
 
-test('a name with several A records is tried in turn until one answers', async () => {
+test('a name with several A records is tried in turn until one answers', async (context) => {
+  await needsLoopbackRange(context);
   const host = createFakeHost();
   // Every 127.x.y.z is this machine; only 127.0.0.1 listens.
   const b = socketTransport({ bind: '127.0.0.1:0' });

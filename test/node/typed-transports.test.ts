@@ -131,10 +131,10 @@ describe('a mistake names the option and the way out', () => {
     await using a = await started(socketTransport({ bind }));
     const send = (address: string) => a.transport.send(address, new Uint8Array([1, 2]), SHARED);
     await expect(send('wss://a/gossip')).rejects.toThrow(
-      'for URLs pass webSocketTransport(), or to the command --transport ws',
+      'for URLs use webSocketTransport(), or --transport ws in the CLI',
     );
     await expect(send('https://a/gossip')).rejects.toThrow(
-      'for URLs pass httpTransport(), or to the command --transport http',
+      'for URLs use httpTransport(), or --transport http in the CLI',
     );
   });
 });

@@ -52,7 +52,9 @@ test('a member at its limit of frames in work takes no more, and counts them', a
   host.answer = () => new Promise(() => {});
   await a.start(createFakeHost());
   const address = await b.start(host);
-  for (let i = 0; i < 5; i++) await a.send(address, new Uint8Array(4), { reliable: true, connection: 'shared' });
+  const send = (reliable: boolean) => a.send(address, new Uint8Array(4), { reliable, connection: 'shared' });
+  for (const reliable of [true, true, false, false]) await send(reliable);
+  assert.equal(await send(true).catch((error) => error.code), 'ERR_OVERLOADED');
   const outcome = await a.request(address, new Uint8Array(4), { timeoutMs: 1_000 }).catch((error) => error.code);
   assert.equal(outcome, 'ERR_OVERLOADED');
   assert.equal(host.received.length, 2);

@@ -1,7 +1,7 @@
 /** The error of a port that cannot be bound. */
 import nodeCluster from 'node:cluster';
 import { errorMessage, GossipError } from '../../errors.js';
-import { type BindAddress, formatHostPort, withPort } from '../address.js';
+import { asIpv6AndPort, type BindAddress, formatHostPort, withPort } from '../address.js';
 
 /**
  * Says which address cannot be bound, why, and what a worker of `node:cluster` can do.
@@ -10,8 +10,8 @@ import { type BindAddress, formatHostPort, withPort } from '../address.js';
  */
 export function bindError({ host, port }: BindAddress, carrier: 'TCP' | 'UDP', cause: unknown): GossipError {
   const address = formatHostPort(host, port);
-  if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') {
-    const hint = withPort(host).includes(', or ') ? `; write ${withPort(host)}` : '';
+  if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EADDRINUSE') {
+    const hint = asIpv6AndPort(host) ? `; write ${withPort(host)}` : '';
     return new GossipError('ERR_ADDRESS', `cannot bind ${address}: ${errorMessage(cause)}${hint}`, { cause });
   }
   const workers = nodeCluster.isWorker

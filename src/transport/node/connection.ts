@@ -96,14 +96,21 @@ export class Connection {
       this.#error ??= error;
     });
     stream.on('close', () => this.#onClose());
+    // An application's dial or listen function may hand over a stream that has closed already.
+    if (stream.destroyed) process.nextTick(() => this.#onClose());
     stream.on('end', () => {
       this.#peerEnded = true;
       this.#endWhenAnswered();
     });
-    stream.on('data', (chunk: Uint8Array) => {
+    stream.on('data', (chunk: unknown) => {
       if (this.#endSinceMs !== undefined) return;
+      if (!ArrayBuffer.isView(chunk)) {
+        options.count('badFrames', 'the stream must emit bytes, not strings or objects');
+        this.destroy();
+        return;
+      }
       this.#activeMs = performance.now();
-      this.#reader.push(chunk);
+      this.#reader.push(chunk as Uint8Array);
       this.#read();
     });
   }
@@ -153,7 +160,7 @@ export class Connection {
     const waiting = this.#waiting;
     this.#waiting = undefined;
     if (!waiting || this.#closed) return;
-    this.#stream.write(withLength(...waiting.frames), (error) => {
+    const written = (error?: Error | null) => {
       this.#queuedBytes -= waiting.bytes;
       this.#activeMs = performance.now();
       this.#flow.add(waiting.bytes, this.#activeMs);
@@ -167,7 +174,13 @@ export class Connection {
         setImmediate(waiting.resolve);
       } else if (!error) waiting.resolve();
       else waiting.reject(new GossipError('ERR_UNREACHABLE', errorMessage(error), { cause: this.#error ?? error }));
-    });
+    };
+    try {
+      this.#stream.write(withLength(...waiting.frames.splice(0)), written);
+    } catch (error) {
+      // The stream may be an application's, whose write() throws.
+      this.#fail(error as Error);
+    }
   }
 
   /** Ends our side after what has been written; what the peer still asks for is not read any more. */
@@ -267,14 +280,15 @@ export class Connection {
     const answer = this.#options.onFrame(frame);
     if (!answer) return;
     this.#unanswered++;
-    this.#unansweredBytes += frame.length;
+    const { length } = frame;
+    this.#unansweredBytes += length;
     answer
       .then((reply) => (reply ? this.#reply(reply) : undefined))
       // The peer went away before its answer: its own affair.
       .catch(() => {})
       .finally(() => {
         this.#unanswered--;
-        this.#unansweredBytes -= frame.length;
+        this.#unansweredBytes -= length;
         this.#activeMs = performance.now();
         if (!this.#closed) this.#read();
         this.#endWhenAnswered();

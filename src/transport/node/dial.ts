@@ -20,47 +20,59 @@ export interface Listening {
   close(): Promise<void> | void;
 }
 
-/** Accepts connections on `host` and `port` (0: any) and hands over each; rejects when it cannot bind. */
-export type ListenFunction = (host: string, port: number, onConnection: (stream: Duplex) => void) => Promise<Listening>;
+/**
+ * Listens on `host` and `port` (0 picks a free port) and passes each accepted connection to
+ * `onConnection`. Rejects if it cannot bind. Later errors can be reported to `onError`.
+ */
+export type ListenFunction = (
+  host: string,
+  port: number,
+  onConnection: (stream: Duplex) => void,
+  onError?: (error: Error) => void,
+) => Promise<Listening>;
 
 // A connection without an answer is begun anew after this long. TCP repeats its first packet after 1, 3, 7 and 15 s: one begun in an
 // outage may wait for seconds when that is over. Source: guess, far above a round trip.
+// The first attempt stays open beside the latest one: Windows takes just over 2 s to report a refusal.
 const RECONNECT_MS = 2_000;
 
 /** The default {@link DialFunction}: TCP, without Nagle's delay. */
 export const dialTcp: DialFunction = ({ host, port }, signal) =>
   new Promise((resolve, reject) => {
-    let socket: Socket;
-    const settle = () => {
+    /** The first attempt, and the latest one. */
+    const attempts: Socket[] = [];
+    const settle = (connected?: Socket) => {
       clearInterval(again);
       signal.removeEventListener('abort', onAbort);
+      for (const socket of attempts.splice(0)) if (socket !== connected) socket.destroy();
+    };
+    const fail = (error: unknown) => {
+      settle();
+      reject(error);
     };
     const begin = () => {
-      const begun = connect({ host, port, noDelay: true });
-      const onError = (error: Error) => {
-        settle();
-        reject(error);
-      };
-      begun.once('error', onError);
-      begun.once('connect', () => {
-        settle();
-        begun.removeListener('error', onError);
-        resolve(begun);
-      });
-      socket = begun;
+      if (attempts.length > 1) attempts.pop()?.destroy();
+      try {
+        const socket = connect({ host, port, noDelay: true });
+        attempts.push(socket);
+        socket.on('error', (error) => attempts.includes(socket) && fail(error));
+        socket.once('connect', () => {
+          settle(socket);
+          resolve(socket);
+        });
+      } catch (error) {
+        fail(error);
+      }
     };
-    const again = setInterval(() => {
-      socket.destroy();
-      begin();
-    }, RECONNECT_MS);
-    const onAbort = () => socket.destroy(signal.reason as Error);
-    begin();
+    const again = setInterval(begin, RECONNECT_MS);
+    const onAbort = () => fail(signal.reason);
+    signal.addEventListener('abort', onAbort, { once: true });
     if (signal.aborted) onAbort();
-    else signal.addEventListener('abort', onAbort, { once: true });
+    else begin();
   });
 
 /** The default {@link ListenFunction}: TCP, without Nagle's delay. */
-export const listenTcp: ListenFunction = (host, port, onConnection) =>
+export const listenTcp: ListenFunction = (host, port, onConnection, onError = () => {}) =>
   new Promise((resolve, reject) => {
     // Half-open, so that a peer may end its side and still get its answer.
     const server = createServer({ allowHalfOpen: true, noDelay: true }, onConnection);
@@ -69,7 +81,7 @@ export const listenTcp: ListenFunction = (host, port, onConnection) =>
     server.listen({ host, port, exclusive: true }, () => {
       server.removeListener('error', reject);
       // Accepting can fail later (no descriptors left); the next one may work.
-      server.on('error', () => {});
+      server.on('error', onError);
       const address = server.address();
       resolve({
         port: typeof address === 'object' && address ? address.port : port,
@@ -82,6 +94,7 @@ export const listenTcp: ListenFunction = (host, port, onConnection) =>
  * Dials endpoints in turn until one answers. Each gets an equal share of the time left, so that one that swallows
  * packets does not keep the others from being tried.
  * @throws {GossipError} the deadline's reason, or `ERR_UNREACHABLE` with the last failure as cause.
+ *   `ERR_OVERLOADED` if this process is out of file descriptors, which is not the peer's fault.
  */
 export async function dialFirst(
   dial: DialFunction,
@@ -107,7 +120,9 @@ export async function dialFirst(
   const reason: unknown = deadline.signal.reason;
   if (reason instanceof GossipError && reason.code !== 'ERR_TIMEOUT') throw reason;
   const why = failures.join('; ') || errorMessage(reason);
-  throw new GossipError('ERR_UNREACHABLE', `cannot connect to ${address} (${why})`, { cause: cause ?? reason });
+  const errno = (cause as NodeJS.ErrnoException | undefined)?.code;
+  const code = errno === 'EMFILE' || errno === 'ENFILE' ? 'ERR_OVERLOADED' : 'ERR_UNREACHABLE';
+  throw new GossipError(code, `cannot connect to ${address} (${why})`, { cause: cause ?? reason });
 }
 
 async function dialOne(dial: DialFunction, endpoint: Endpoint, attempt: Deadline): Promise<Duplex> {
@@ -116,7 +131,7 @@ async function dialOne(dial: DialFunction, endpoint: Endpoint, attempt: Deadline
     return await attempt.race(dialling);
   } catch (error) {
     // A dialler that does not heed the signal may still succeed: nobody waits for that connection.
-    dialling.then((stream) => stream.destroy()).catch(() => {});
+    dialling.then((stream) => stream.on('error', () => {}).destroy()).catch(() => {});
     throw error;
   }
 }

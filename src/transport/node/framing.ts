@@ -76,7 +76,7 @@ export class FrameReader {
         // Most frames arrive whole.
         const whole = new Uint8Array(end - PREFIX_BYTES);
         whole.set(input.subarray(PREFIX_BYTES, end));
-        this.#input = end === input.length ? NOTHING : input.subarray(end);
+        this.#skip(end);
         return whole;
       }
     }
@@ -86,7 +86,7 @@ export class FrameReader {
     this.#reserve(this.#have + part.length);
     this.#frame.set(part, this.#have);
     this.#have += part.length;
-    this.#input = this.#input.subarray(part.length);
+    this.#skip(part.length);
     if (this.#have < this.#length) return undefined;
     const frame = this.#frame;
     this.#frame = NOTHING;
@@ -96,11 +96,16 @@ export class FrameReader {
     return frame;
   }
 
+  /** Consumes input. An empty view would keep the whole chunk in memory. */
+  #skip(bytes: number): void {
+    this.#input = bytes === this.#input.length ? NOTHING : this.#input.subarray(bytes);
+  }
+
   #readPrefix(): boolean {
     const part = this.#input.subarray(0, PREFIX_BYTES - this.#prefixHave);
     this.#prefix.set(part, this.#prefixHave);
     this.#prefixHave += part.length;
-    this.#input = this.#input.subarray(part.length);
+    this.#skip(part.length);
     if (this.#prefixHave < PREFIX_BYTES) return false;
     this.#length = this.#check(this.#prefix);
     return true;

@@ -31,22 +31,22 @@ export interface SystemResolverOptions {
  */
 export function systemResolver(options: SystemResolverOptions = {}): Resolver {
   const { servers, timeoutMs = 2_000 } = readOptions(options, { servers: 'texts', timeoutMs: 'positive' });
-  const dns = new DnsResolver({ timeout: timeoutMs, tries: 2 });
-  if (servers) {
-    try {
-      dns.setServers(servers);
-    } catch (cause) {
-      throw new GossipError(
-        'ERR_OPTION',
-        `servers: ${servers.join(', ')}: each must be an IP, with a port if need be`,
-        {
-          cause,
-        },
-      );
-    }
+  // A client reads the system's configuration once. One that was made while the process had no file
+  // descriptor left would use a wrong server for ever, so each lookup has its own.
+  const client = () => {
+    const dns = new DnsResolver({ timeout: timeoutMs, tries: 2 });
+    if (servers) dns.setServers(servers);
+    return dns;
+  };
+  try {
+    if (servers) client();
+  } catch (cause) {
+    const message = `servers: ${servers?.join(', ')}: each must be an IP, with a port if need be`;
+    throw new GossipError('ERR_OPTION', message, { cause });
   }
   const bySystem = async (host: string) => (await lookup(host, { all: true })).map(({ address }) => address);
   const byServers = async (host: string) => {
+    const dns = client();
     const answers = await Promise.allSettled([dns.resolve4(host), dns.resolve6(host)]);
     return answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
   };
@@ -57,7 +57,15 @@ export function systemResolver(options: SystemResolverOptions = {}): Resolver {
       return found.length > 0 ? found : bySystem(host);
     },
     async lookupSrv(name) {
-      const records = await dns.resolveSrv(name);
+      const records = await client()
+        .resolveSrv(name)
+        .catch((cause: NodeJS.ErrnoException) => {
+          if (cause.code !== 'ENOTFOUND' && cause.code !== 'ESERVFAIL') throw cause;
+          const hint =
+            'search domains do not apply to SRV names, so write the full name, such as _gossip._tcp.shop.default.svc.cluster.local';
+          cause.message += `; ${hint}`;
+          throw cause;
+        });
       return records.map(({ name: host, port, priority, weight }) => ({ host, port, priority, weight }));
     },
   };

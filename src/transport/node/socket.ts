@@ -1,42 +1,72 @@
 /**
- * The usual transport on Node: UDP and TCP on one port. Small best-effort frames go as datagrams, everything else over
- * TCP, either on a lasting connection or on one per frame as the Go library does.
+ * The standard transport for Node, Deno and Bun: UDP and TCP on the same port. Small best-effort
+ * frames are sent as UDP datagrams, and everything else over TCP.
  */
 import { errorMessage, GossipError } from '../../errors.js';
 import { DEFAULT_LIMITS } from '../../limits.js';
 import { type Kinds, readOptions } from '../../read-options.js';
-import { type BindAddress, formatHostPort, isIp, parseAddress, parseBind } from '../address.js';
+import {
+  type Address,
+  asIpv6AndPort,
+  type BindAddress,
+  formatHostPort,
+  isIp,
+  isIpv6,
+  parseAddress,
+  parseBind,
+} from '../address.js';
+import { createDeadline, type Deadline } from '../deadline.js';
 import { createLookup, type Endpoint, type Lookup, type Resolver } from '../resolver.js';
-import type { Transport, TransportHost } from '../transport.js';
+import { SendQueues } from '../send-queues.js';
+import type { SendOptions, Transport, TransportHost } from '../transport.js';
 import { invalid } from '../url-address.js';
 import { bindError } from './bind-error.js';
 import { type DialFunction, dialTcp, type ListenFunction, type Listening, listenTcp } from './dial.js';
-import { dialableHost, followAddress, readBind } from './interfaces.js';
-import { lateResolver } from './late-resolver.js';
-import { createTcp, type Tcp } from './tcp.js';
+import { guardHost } from './guard-host.js';
+import { dialableHost, followAddress, hasIPv6, wildcardHost } from './interfaces.js';
+import { systemResolver } from './resolver.js';
+import { createTcp, stopListening, type Tcp } from './tcp.js';
 import { bindUdp, type Udp } from './udp.js';
 
 export type { DialFunction, ListenFunction, Listening } from './dial.js';
 
 /** Options of {@link socketTransport}. */
 export interface SocketTransportOptions {
-  /** Where to listen: `ip:port`, `[v6]:port`, `name:port`, `:port` or `port`. Port 0 picks a free one. */
+  /**
+   * The address to listen on: `ip:port`, `[ipv6]:port`, `name:port`, or `:port` or `port` for all
+   * interfaces. Port 0 picks a free port. `:port` listens on IPv4 only, unless the host or the
+   * advertised address has only IPv6, or `preferIPv6` is set.
+   */
   bind: string;
-  /** What peers dial: any address form but a URL. Without a port, or with port 0: the bound one. Default: the bound address. */
+  /**
+   * The address that peers connect to, in any form except a URL. A missing port or port 0 means the
+   * bound port. Default: the bound address.
+   */
   advertise?: string;
-  /** Port of addresses that name none. Default: none, such an address is an error. */
+  /**
+   * The port for addresses without one, such as `join: 'shop-members'`. Default: this member's own
+   * port, as advertised.
+   */
   defaultPort?: number;
-  /** Opens connections in place of TCP. */
+  /**
+   * Opens no UDP socket and sends everything over TCP, for networks that block UDP. The member keeps
+   * a connection to each peer that it probes. Default: `false`.
+   */
+  tcpOnly?: boolean;
+  /** Opens outgoing connections instead of `net.connect`, for example through a VPN library. */
   dial?: DialFunction;
-  /** Accepts connections in place of TCP. Implies that there are no datagrams. */
+  /** Accepts incoming connections instead of a TCP server. No UDP socket is opened then. */
   listen?: ListenFunction;
-  /** Looks up names of hosts. Default: `systemResolver()` of `isogossip/transport/resolver`. */
+  /** Resolves host names. Default: `systemResolver()` from `isogossip/transport/resolver`. */
   resolver?: Resolver;
-  /** Try IPv6 addresses of a name first. Default: `false`. */
+  /** Prefers IPv6 when binding `:port`, advertising, and connecting to a name. Default: `false`. */
   preferIPv6?: boolean;
-  /** A shared connection without traffic ends after this. Default: 300,000 ms. Source: guess, above the pause at which a member uses those to its neighbours. */
+  /** Closes a persistent connection after this long without traffic. Default: 300,000 ms. */
   idleTimeoutMs?: number;
-  /** A connection must be open, and a frame complete, within this. Default: 10,000 ms. Source: TCPTimeout of memberlist. */
+  /**
+   * The timeout for opening a connection, and for sending or receiving one frame. Default: 10,000 ms,
+   * like memberlist's `TCPTimeout`.
+   */
   timeoutMs?: number;
 }
 
@@ -44,6 +74,7 @@ const KINDS: Kinds<SocketTransportOptions> = {
   bind: 'address',
   advertise: 'address',
   defaultPort: 'number',
+  tcpOnly: 'flag',
   dial: 'function',
   listen: 'function',
   resolver: 'object',
@@ -56,6 +87,8 @@ const KINDS: Kinds<SocketTransportOptions> = {
 const BIND_TRIES = 20;
 // Literal addresses remembered. Source: guess.
 const KNOWN_MAX = 4096;
+// The start waits this long for the addresses of the advertised name.
+const OWN_LOOKUP_MS = 2_000;
 
 /** Everything that exists between start and close. */
 interface Running {
@@ -64,11 +97,13 @@ interface Running {
   tcp: Tcp;
   udp: Udp | undefined;
   listening: Listening;
+  /** Datagrams that wait for a lookup or for the kernel. */
+  datagrams: SendQueues;
 }
 
 /**
- * Makes the transport; nothing is opened before `start`.
- * @throws {GossipError} `ERR_ADDRESS`, `ERR_OPTION` when an option cannot work.
+ * Creates a UDP and TCP transport. It opens no socket until the member starts.
+ * @throws {GossipError} `ERR_ADDRESS` or `ERR_OPTION` if an option is invalid.
  * @example
  * ```ts
  * import { socketTransport } from 'isogossip/transport/socket';
@@ -83,13 +118,41 @@ export function socketTransport(given: SocketTransportOptions): Transport {
   if (defaultPort !== undefined && !(Number.isInteger(defaultPort) && defaultPort > 0 && defaultPort < 65_536)) {
     throw new GossipError('ERR_OPTION', `defaultPort must be a port from 1 to 65535, not ${defaultPort}`);
   }
-  const bind = readBind(options.bind, preferIPv6);
+  const bind = parseBind(options.bind, '');
   if (options.advertise !== undefined) advertised(options.advertise, 1);
+  const hasUdp = !options.tcpOnly && !options.listen;
+  /** Until the port is bound, any port will do to validate addresses. */
+  let ownPort = 1;
   let running: Running | undefined;
   let closing: Promise<void> | undefined;
   let unfollow = () => {};
   /** Endpoints by their literal addresses, which are read once and not for each datagram. */
   const known = new Map<string, Endpoint>();
+  /** Lookups that datagrams wait for, by address. */
+  const resolving = new Map<string, { deadline: Deadline; endpoints: Promise<Endpoint[]> }>();
+
+  const parse = (address: string): Address =>
+    parseAddress(address, {
+      // The end of `::1:8000` may be meant as a port, so it gets an error rather than a guess.
+      defaultPort: defaultPort ?? (asIpv6AndPort(address) ? undefined : ownPort),
+      stringBytesMax: running?.host.limits.stringBytesMax,
+    });
+
+  /** Looks up the target of a datagram. All datagrams for one name share a deadline. */
+  const resolve = (lookup: Lookup, address: string, parsed: Address): Promise<Endpoint[]> => {
+    if (parsed.kind === 'ip') return lookup.endpoints(address, parsed);
+    let entry = resolving.get(address);
+    if (!entry) {
+      const deadline = createDeadline(timeoutMs, `${address} was not resolved`);
+      const endpoints = deadline.race(lookup.endpoints(address, parsed)).finally(() => {
+        deadline.done();
+        resolving.delete(address);
+      });
+      entry = { deadline, endpoints };
+      resolving.set(address, entry);
+    }
+    return entry.endpoints;
+  };
 
   const use = (address: string, frame: Uint8Array): Running => {
     if (!running || closing) throw new GossipError('ERR_CLOSED', 'the socket transport is not running');
@@ -97,24 +160,23 @@ export function socketTransport(given: SocketTransportOptions): Transport {
       const [name, command] = /^(srv\+)?http/i.test(address) ? ['httpTransport', 'http'] : ['webSocketTransport', 'ws'];
       throw invalid(
         address,
-        `sockets dial host:port; for URLs pass ${name}(), or to the command --transport ${command}`,
+        `the socket transport connects to host:port; for URLs use ${name}(), or --transport ${command} in the CLI`,
       );
     }
     const { frameBytesMax } = running.host.limits;
     if (frame.length > frameBytesMax) {
       throw new GossipError(
         'ERR_TOO_LARGE',
-        `a frame of ${frame.length} bytes is above frameBytesMax, ${frameBytesMax}`,
+        `a frame of ${frame.length} bytes exceeds limits.frameBytesMax (${frameBytesMax})`,
       );
     }
     return running;
   };
 
   /** Sends by UDP; false when no endpoint is of this socket's IP family. */
-  const sendDatagram = async ({ host, lookup, udp }: Running, address: string, frame: Uint8Array): Promise<boolean> => {
-    if (!udp) return false;
-    const parsed = parseAddress(address, { defaultPort, stringBytesMax: host.limits.stringBytesMax });
-    const endpoints = await lookup.endpoints(address, parsed);
+  const sendDatagram = async (lookup: Lookup, udp: Udp, address: string, frame: Uint8Array): Promise<boolean> => {
+    const parsed = parse(address);
+    const endpoints = await resolve(lookup, address, parsed);
     let failure: unknown;
     for (const endpoint of endpoints) {
       const reachable = udp.reachable(endpoint);
@@ -134,53 +196,65 @@ export function socketTransport(given: SocketTransportOptions): Transport {
     return false;
   };
 
-  /** Sends by UDP what fits, and the rest as if it were reliable. */
-  const send: Transport['send'] = async (address, frame, { connection }) => {
-    const now = use(address, frame);
-    if (frame.length < now.host.limits.datagramBytesMax && (await sendDatagram(now, address, frame))) return;
-    await (connection === 'shared' ? now.tcp.sendShared(address, frame) : now.tcp.sendSingle(address, frame));
-  };
+  const sendOverTcp = (tcp: Tcp, address: string, frame: Uint8Array, { connection }: SendOptions) =>
+    connection === 'shared' ? tcp.sendShared(address, frame) : tcp.sendSingle(address, frame);
+
   return {
     name: 'socket',
+    tcpOnly: options.tcpOnly ?? false,
     carriage: (address) => (address.includes('://') ? undefined : 'v1'),
     get datagramBytesMax() {
-      if (options.listen) return 0;
+      if (!hasUdp) return 0;
       return (running?.host.limits ?? DEFAULT_LIMITS).datagramBytesMax - 1;
     },
 
-    check: (address) => void parseAddress(address, { defaultPort }),
+    check: (address) => void parse(address),
 
     async lookup(address) {
       if (!running || closing) throw new GossipError('ERR_CLOSED', 'the socket transport is not running');
-      return running.lookup.behind(address, parseAddress(address, { defaultPort }));
+      return running.lookup.behind(address, parse(address));
     },
 
-    async start(host) {
-      if (running || closing) throw new GossipError('ERR_OPTION', 'a transport is started once, by one cluster');
-      const resolver = options.resolver ?? lateResolver();
+    async start(owner) {
+      if (running || closing)
+        throw new GossipError('ERR_OPTION', 'this transport was already started; create a new one for each member');
+      const host = guardHost(owner);
+      const resolver = options.resolver ?? systemResolver();
       const lookup = createLookup({ resolver, preferIPv6 });
-      const at = await literal(bind, lookup);
+      const at = bind.host
+        ? await literal(bind, lookup)
+        : { ...bind, host: wildcardHost(preferIPv6 || (await isReachedByIPv6(options.advertise, lookup))) };
       // Found out before anything is bound, so that a failure leaves nothing open.
       const outerHost = options.advertise === undefined ? dialableHost(at.host, preferIPv6) : '';
       const tcp = createTcp({
         host,
         lookup,
         dial: options.dial ?? dialTcp,
-        defaultPort,
+        parse,
         idleTimeoutMs,
         timeoutMs,
-        datagrams: !options.listen,
+        datagrams: hasUdp,
       });
       try {
-        const bound = await bindBoth(host, at, options.listen, tcp);
+        const bound = await bindBoth(host, at, options.listen ?? listenTcp, tcp, hasUdp);
         if (closing) {
           await bound.udp?.close();
           await tcp.close(bound.listening);
           throw new GossipError('ERR_CLOSED', 'the socket transport was closed while it started');
         }
-        running = { host, lookup, tcp, ...bound };
+        running = { host, lookup, tcp, ...bound, datagrams: new SendQueues(host) };
         const { port } = bound.listening;
-        if (options.advertise !== undefined) return advertised(options.advertise, port);
+        ownPort = port;
+        if (options.advertise !== undefined) {
+          const address = advertised(options.advertise, port);
+          const own = parseAddress(address);
+          if (own.kind !== 'srv') ownPort = own.port ?? port;
+          if (own.kind === 'ip' && isIpv6(own.host) && !isIpv6(at.host) && !options.listen) {
+            const fix = `bind :${port} unless a proxy translates between them`;
+            host.logger.warn(`this member advertises the IPv6 address ${address} but listens on IPv4 only; ${fix}`);
+          }
+          return address;
+        }
         unfollow = followAddress(at.host, preferIPv6, outerHost, (now) => host.moved?.(formatHostPort(now, port)));
         return formatHostPort(outerHost, port);
       } catch (error) {
@@ -194,10 +268,14 @@ export function socketTransport(given: SocketTransportOptions): Transport {
       const endpoint = options.reliable || closing ? undefined : known.get(address);
       if (endpoint && running?.udp && frame.length < running.host.limits.datagramBytesMax)
         return running.udp.send(endpoint, frame);
-      if (!options.reliable) return send(address, frame, options);
       try {
-        const { tcp } = use(address, frame);
-        return options.connection === 'shared' ? tcp.sendShared(address, frame) : tcp.sendSingle(address, frame);
+        const { host, lookup, tcp, udp, datagrams } = use(address, frame);
+        if (options.reliable || !udp || frame.length >= host.limits.datagramBytesMax) {
+          return sendOverTcp(tcp, address, frame, options);
+        }
+        return datagrams.add(address, frame, async (queued) => {
+          if (!(await sendDatagram(lookup, udp, address, queued))) await sendOverTcp(tcp, address, queued, options);
+        });
       } catch (error) {
         return Promise.reject(error);
       }
@@ -211,6 +289,9 @@ export function socketTransport(given: SocketTransportOptions): Transport {
 
     close() {
       unfollow();
+      for (const { deadline } of resolving.values()) {
+        deadline.cancel(new GossipError('ERR_CLOSED', 'the socket transport was closed'));
+      }
       closing ??= (async () => {
         await running?.tcp.close(running.listening);
         await running?.udp?.close();
@@ -224,16 +305,17 @@ export function socketTransport(given: SocketTransportOptions): Transport {
 async function bindBoth(
   host: TransportHost,
   { host: bindHost, port }: BindAddress,
-  listen: ListenFunction | undefined,
+  listen: ListenFunction,
   tcp: Tcp,
+  hasUdp: boolean,
 ): Promise<{ listening: Listening; udp: Udp | undefined }> {
   for (let attempt = 1; ; attempt++) {
     let listening: Listening | undefined;
     try {
-      listening = await (listen ?? listenTcp)(bindHost, port, tcp.accept);
-      return { listening, udp: listen ? undefined : await bindUdp(host, bindHost, listening.port) };
+      listening = await listen(bindHost, port, tcp.accept, (error) => host.count('socketErrors', errorMessage(error)));
+      return { listening, udp: hasUdp ? await bindUdp(host, bindHost, listening.port) : undefined };
     } catch (cause) {
-      await listening?.close();
+      await stopListening(listening, host);
       const error = bindError({ host: bindHost, port }, listening ? 'UDP' : 'TCP', cause);
       if (error.code === 'ERR_ADDRESS_IN_USE' && port === 0 && attempt < BIND_TRIES) continue;
       throw error;
@@ -247,6 +329,23 @@ async function literal({ host, port }: BindAddress, lookup: Lookup): Promise<Bin
   return { host: first?.host ?? host, port };
 }
 
+/** Whether peers may find only IPv6 addresses behind `advertise`. */
+async function isReachedByIPv6(advertise: string | undefined, lookup: Lookup): Promise<boolean> {
+  if (advertise === undefined) return false;
+  const own = parseAddress(advertised(advertise, 1));
+  if (own.kind === 'ip') return isIpv6(own.host);
+  const deadline = createDeadline(OWN_LOOKUP_MS, 'no answer');
+  try {
+    const endpoints = await deadline.race(lookup.endpoints(`advertise ${advertise}`, own));
+    return endpoints.every(({ host }) => isIpv6(host));
+  } catch {
+    // A pod's name may not resolve yet. Listening on both families is right for any answer.
+    return hasIPv6();
+  } finally {
+    deadline.done();
+  }
+}
+
 /** Completes `advertise` with the bound port. */
 function advertised(text: string, boundPort: number): string {
   if (/^srv\+/i.test(text) && !text.includes('://')) {
@@ -254,7 +353,7 @@ function advertised(text: string, boundPort: number): string {
     return text;
   }
   if (text.includes('://'))
-    throw new GossipError('ERR_OPTION', `advertise: a socket cannot be reached by the URL ${text}`);
+    throw new GossipError('ERR_OPTION', `advertise: the socket transport needs host:port, not the URL ${text}`);
   const { host, port } = parseBind(text, '');
   try {
     return formatHostPort(dialableOption(host), port === 0 ? boundPort : port);
@@ -265,5 +364,5 @@ function advertised(text: string, boundPort: number): string {
 
 function dialableOption(host: string): string {
   if (host !== '' && host !== '0.0.0.0' && host !== '::') return host;
-  throw new Error('nobody can dial a wildcard; name a host or leave the option out');
+  throw new Error('peers cannot connect to a wildcard address; name a host or omit the option');
 }

@@ -3,10 +3,11 @@
  * ones for peers that expect one packet a connection. It counts them all against one limit.
  */
 import type { Duplex } from 'node:stream';
-import { GossipError } from '../../errors.js';
-import { type Address, parseAddress } from '../address.js';
+import { errorMessage, GossipError, isRefused } from '../../errors.js';
+import type { Address } from '../address.js';
 import { createDeadline, type Deadline } from '../deadline.js';
 import type { Lookup } from '../resolver.js';
+import { SendQueues } from '../send-queues.js';
 import type { FrameSource, RequestOptions, TransportHost } from '../transport.js';
 import { Connection, type ConnectionOptions } from './connection.js';
 import { type DialFunction, dialFirst, type Listening } from './dial.js';
@@ -19,9 +20,9 @@ const ACCEPTED_PATIENCE = 2;
 // Dials that are to replace a silent connection begin at least this far apart: TCP repeats its first packet after 1, 3 and 7 s. Source: guess.
 const REDIAL_MS = 1_500;
 // A name that has not answered after this long is looked up anew and dialled again, then after twice as long, up to the most. Source: guess,
-// above most round trips, and above that of a link that is full.
+// above most round trips, and above that of a link that is full. The longest try outlasts the 2 s that Windows takes to report a refusal.
 const KNOWN_MS = 250;
-const TRY_MS_MAX = 2_000;
+const TRY_MS_MAX = 2_500;
 // Whatever fails this soon was refused. Source: guess, above a lookup and a round trip in a LAN.
 const AT_ONCE_MS = 25;
 // Connections that wait for nothing are looked at this often, in case they were unused for too long. Source: guess, a fifth of `idleTimeoutMs`.
@@ -34,7 +35,8 @@ export interface TcpOptions {
   host: TransportHost;
   lookup: Lookup;
   dial: DialFunction;
-  defaultPort: number | undefined;
+  /** Parses an address, and completes it with the default port. */
+  parse(address: string): Address;
   idleTimeoutMs: number;
   timeoutMs: number;
   /** There are datagrams beside it, for what must not wait. */
@@ -68,7 +70,7 @@ interface Shared {
 }
 
 /** Makes the carrier; it opens nothing by itself. */
-export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, timeoutMs, datagrams }: TcpOptions): Tcp {
+export function createTcp({ host, lookup, dial, parse, idleTimeoutMs, timeoutMs, datagrams }: TcpOptions): Tcp {
   const { limits } = host;
   const source = { reliable: true, mayWait: datagrams };
   const incoming = new Set<Connection>();
@@ -78,11 +80,9 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
   const shared = new Map<string, Shared>();
   /** When a connection was last dialled that is to replace the one to an address. */
   const renewedMs = new Map<string, number>();
-  const queuedBytes = new Map<string, number>();
+  const queues = new SendQueues(host);
   const sends = new Set<Deadline>();
   const requests = new Set<Deadline>();
-  let sending = 0;
-  let onSent = () => {};
   let dialling = 0;
   let closed = false;
   let onEmpty = () => {};
@@ -106,7 +106,7 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
     isCalm = !all.some(({ waits }) => waits);
     tickAfter(isCalm ? Math.min(CALM_TICK_MS, Math.max(10, idleTimeoutMs / 4)) : tickMs);
   };
-  const tickMs = Math.max(10, Math.min(timeoutMs, idleTimeoutMs) / 4);
+  const tickMs = Math.min(CALM_TICK_MS, Math.max(10, Math.min(timeoutMs, idleTimeoutMs) / 4));
   const tickSoon = () => {
     if (tick && !isCalm) return;
     isCalm = false;
@@ -169,7 +169,7 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
       return;
     }
     for (const [address, { connection }] of shared) {
-      if (connection?.quiet && !queuedBytes.has(address)) {
+      if (connection?.quiet && !queues.has(address)) {
         shared.delete(address);
         connection.end();
         return;
@@ -205,15 +205,15 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
         return await dialOnce(address, parsed, deadline, tryMs);
       } catch (error) {
         const isUnknown = error instanceof GossipError && error.code === 'ERR_RESOLVE';
-        if (isUnknown || performance.now() - startedMs < AT_ONCE_MS) failures++;
-        // Refused at once, or unknown, for the second time: a third lookup would find the same.
+        if (isUnknown || isRefused(error) || performance.now() - startedMs < AT_ONCE_MS) failures++;
+        // Refused, or unknown, for the second time: a third lookup would find the same.
         if (failures === 2 || deadline.signal.aborted) throw error;
       }
     }
   };
 
   const open = async (address: string, deadline: Deadline): Promise<Duplex> => {
-    const parsed = parseAddress(address, { defaultPort, stringBytesMax: limits.stringBytesMax });
+    const parsed = parse(address);
     if (total() >= limits.connectionsMax) evict();
     dialling++;
     try {
@@ -250,27 +250,6 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
       }),
     };
     return entry;
-  };
-
-  /** Keeps the bytes queued toward one address within the limit while `work` is under way. */
-  const queued = (address: string, frame: Uint8Array, work: () => Promise<void>): Promise<void> => {
-    const before = queuedBytes.get(address) ?? 0;
-    if (before + frame.length > limits.sendQueueBytesMax) {
-      host.count('sendQueueFull', address);
-      const why = `${before} bytes are queued for ${address}; the limit is sendQueueBytesMax`;
-      return Promise.reject(new GossipError('ERR_OVERLOADED', why));
-    }
-    queuedBytes.set(address, before + frame.length);
-    const sent = work();
-    sending++;
-    const done = () => {
-      if (--sending === 0) onSent();
-      const left = (queuedBytes.get(address) ?? 0) - frame.length;
-      if (left > 0) queuedBytes.set(address, left);
-      else queuedBytes.delete(address);
-    };
-    sent.then(done, done);
-    return sent;
   };
 
   const renew = (address: string): void => {
@@ -332,8 +311,8 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
       strangers.add(connection);
     },
 
-    sendShared: (address, frame) =>
-      queued(address, frame, () => {
+    sendShared: (address, given) =>
+      queues.add(address, given, (frame) => {
         let entry = shared.get(address);
         if (!entry || (entry.connection && !entry.connection.usable)) entry = connectShared(address);
         // The path may be open again since the last dial failed.
@@ -349,8 +328,8 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
         });
       }),
 
-    sendSingle: (address, frame) =>
-      queued(address, frame, () =>
+    sendSingle: (address, given) =>
+      queues.add(address, given, (frame) =>
         withDeadline(sends, timeoutMs, `${address} took nothing`, undefined, async (deadline) => {
           const stream = await open(address, deadline);
           const connection = adopt(outgoing, stream, {
@@ -393,14 +372,10 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
     async close(listening) {
       closed = true;
       for (const deadline of requests) deadline.cancel(closedError());
-      const released = Promise.resolve(listening?.close()).catch(() => {});
+      const released = stopListening(listening, host);
       const limit = createDeadline(FLUSH_MS, 'not flushed');
       try {
-        const sent = new Promise<void>((resolve) => {
-          onSent = resolve;
-          if (sending === 0) resolve();
-        });
-        await limit.race(sent);
+        await limit.race(queues.emptied());
         const empty = new Promise<void>((resolve) => {
           onEmpty = resolve;
           if (incoming.size + outgoing.size === 0) resolve();
@@ -417,6 +392,15 @@ export function createTcp({ host, lookup, dial, defaultPort, idleTimeoutMs, time
       clearTimeout(tick);
     },
   };
+}
+
+/** Closes a listener, which may be the application's. Never rejects. */
+export async function stopListening(listening: Listening | undefined, host: TransportHost): Promise<void> {
+  try {
+    await listening?.close();
+  } catch (error) {
+    host.count('socketErrors', `cannot close the listener: ${errorMessage(error)}`);
+  }
 }
 
 function withoutAnswer(address: string, error: Error | undefined): GossipError {

@@ -6,6 +6,7 @@ import { setImmediate } from 'node:timers';
 import { errorMessage, GossipError } from '../../errors.js';
 import { formatHostPort, isIpv6 } from '../address.js';
 import type { Endpoint } from '../resolver.js';
+import { Backlog, unpinned } from '../send-queues.js';
 import type { TransportHost } from '../transport.js';
 
 // Asked of the kernel, which may give less. Source: guess; a burst of 700 full datagrams waits rather than being lost.
@@ -13,6 +14,16 @@ const RECEIVE_BUFFER_BYTES = 1024 * 1024;
 // After so many datagrams whoever waits goes on only when timers have run and sockets have been read. Source: guess, as of connections.
 const TURN_AFTER = 32;
 const MAPPED = '::ffff:';
+// Bun reports the ICMP error of an earlier datagram as the error of the next send, which then does
+// not leave. Each failure consumes one such error, so a burst of n datagrams needs log2(n) tries.
+const ICMP_ERRORS: ReadonlySet<unknown> = new Set([
+  'ECONNREFUSED',
+  'ECONNRESET',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'EHOSTDOWN',
+]);
+const SEND_TRIES = 16;
 
 /** The best-effort carrier. */
 export interface Udp {
@@ -36,12 +47,15 @@ export function bindUdp(host: TransportHost, bindHost: string, port: number): Pr
   });
   return new Promise((resolve, reject) => {
     socket.once('error', (error) => {
-      socket.close();
       reject(error);
+      socket.on('error', () => {});
+      void closeSocket(socket);
     });
     socket.bind({ address: bindHost, port, exclusive: true }, () => {
       socket.removeAllListeners('error');
-      socket.on('error', (error) => host.count('socketErrors', errorMessage(error)));
+      socket.on('error', (error: NodeJS.ErrnoException) => {
+        if (!ICMP_ERRORS.has(error.code)) host.count('socketErrors', errorMessage(error));
+      });
       try {
         socket.setRecvBufferSize(RECEIVE_BUFFER_BYTES);
       } catch {
@@ -50,6 +64,17 @@ export function bindUdp(host: TransportHost, bindHost: string, port: number): Pr
       receive(host, socket, v6);
       resolve(createUdp(host, socket, v6, bindHost === '::'));
     });
+  });
+}
+
+function closeSocket(socket: Socket): Promise<void> {
+  return new Promise((resolve) => {
+    try {
+      socket.close(() => resolve());
+    } catch {
+      // It is closed already.
+      resolve();
+    }
   });
 }
 
@@ -79,44 +104,55 @@ function receive(host: TransportHost, socket: Socket, v6: boolean): void {
 function createUdp(host: TransportHost, socket: Socket, v6: boolean, dualStack: boolean): Udp {
   let closing: Promise<void> | undefined;
   // Counted here: Deno's socket cannot be asked.
-  let queuedBytes = 0;
+  const backlog = new Backlog();
   let sent = 0;
+  const transmit = (to: Endpoint, frame: Uint8Array, done: (error: unknown) => void, tries = SEND_TRIES) => {
+    try {
+      socket.send(frame, to.port, to.host, (error: NodeJS.ErrnoException | null) => {
+        if (ICMP_ERRORS.has(error?.code) && tries > 1 && !closing) transmit(to, frame, done, tries - 1);
+        else done(error);
+      });
+    } catch (error) {
+      done(error);
+    }
+  };
   return {
     reachable(endpoint) {
       if (isIpv6(endpoint.host) === v6) return endpoint;
       return dualStack ? { ...endpoint, host: MAPPED + endpoint.host } : undefined;
     },
-    send({ host: to, port }, frame) {
+    send(to, given) {
+      const frame = unpinned(given);
       return new Promise((resolve, reject) => {
         if (closing) {
           reject(new GossipError('ERR_CLOSED', 'the socket transport was closed'));
           return;
         }
-        if (queuedBytes + frame.length > host.limits.sendQueueBytesMax) {
+        if (backlog.bytes + frame.length > host.limits.sendQueueBytesMax) {
           host.count('sendQueueFull');
-          reject(
-            new GossipError('ERR_OVERLOADED', 'the datagrams the kernel has not taken yet fill sendQueueBytesMax'),
-          );
+          reject(new GossipError('ERR_OVERLOADED', 'the UDP send queue is full (limits.sendQueueBytesMax)'));
           return;
         }
-        queuedBytes += frame.length;
-        socket.send(frame, port, to, (error) => {
-          queuedBytes -= frame.length;
+        backlog.add(frame.length);
+        transmit(to, frame, (error) => {
+          backlog.remove(frame.length);
           if (!error) {
             // The kernel takes it at once. Whoever awaits each would go on for ever in the same turn of the event loop.
             if (++sent % TURN_AFTER === 0) setImmediate(resolve);
             else resolve();
             return;
           }
-          const code = (error as NodeJS.ErrnoException).code === 'EMSGSIZE' ? 'ERR_TOO_LARGE' : 'ERR_UNREACHABLE';
+          const { code: errno } = error as NodeJS.ErrnoException;
+          const code = errno === 'EMSGSIZE' ? 'ERR_TOO_LARGE' : 'ERR_UNREACHABLE';
           if (code === 'ERR_TOO_LARGE') host.count('oversizedDatagrams');
-          const message = `cannot send to ${formatHostPort(to, port)} by UDP: ${errorMessage(error)}`;
-          reject(new GossipError(code, message, { cause: error }));
+          const message = `cannot send to ${formatHostPort(to.host, to.port)} over UDP: ${errorMessage(error)}`;
+          // A refusal as the cause would count as evidence against this peer.
+          reject(new GossipError(code, message, errno === 'ECONNREFUSED' ? {} : { cause: error }));
         });
       });
     },
     close() {
-      closing ??= new Promise((resolve) => socket.close(() => resolve()));
+      closing ??= closeSocket(socket);
       return closing;
     },
   };
