@@ -1,11 +1,8 @@
-/** Members and leaves of the released version beside those of today while one of them leaves. Skipped as `versions.test.ts` is. */
-import { afterEach, describe, expect, test } from 'vitest';
+/** Members and leaves of each release beside those of today while one of them leaves. Skipped as `versions.test.ts` is. */
+import { afterEach, expect, test } from 'vitest';
 import { type Cluster, type ClusterOptions, defineRequest } from '../../src/index.js';
 import { untilEvent } from '../contract/until.js';
-import { loadReleased, today, type Version } from './versions.js';
-
-const found = await loadReleased();
-const released = (typeof found === 'string' ? undefined : found) as Version;
+import { describeReleases, today, type Version } from './versions.js';
 
 const open: Cluster[] = [];
 afterEach(async () => {
@@ -21,7 +18,7 @@ async function start(version: Version, options: Partial<ClusterOptions> = {}): P
   return cluster;
 }
 
-describe.skipIf(!released)('who leaves', () => {
+await describeReleases('who leaves', (released) => {
   const pairs = [
     ['released', 'today'],
     ['today', 'released'],
@@ -48,8 +45,8 @@ describe.skipIf(!released)('who leaves', () => {
     const second = a.request(b.id, work, 2, { timeoutMs: 9000 }).catch((error) => error.code);
     expect(await second).toBe('ERR_UNREACHABLE');
     finish();
-    // A released member answers nobody any more once it leaves.
-    expect(await first).toBe(leaver === 'today' ? 1 : 'ERR_UNREACHABLE');
+    // A member of 6565b9f sends no more responses once it starts to leave.
+    expect(await first).toBe(versionOf(leaver).commit === '6565b9f' ? 'ERR_UNREACHABLE' : 1);
     expect(performance.now() - atMs).toBeLessThan(3000);
     await leaving;
   });

@@ -1,13 +1,10 @@
-/** Members of the released version and of today in one cluster by WebSocket, where each says hello as it always did. Skipped as `versions.test.ts` is. */
-import { afterEach, describe, expect, test } from 'vitest';
+/** Members of each release and of today in one cluster by WebSocket, where each says hello as it always did. Skipped as `versions.test.ts` is. */
+import { afterEach, expect, test } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { type Cluster, defineRequest } from '../../src/index.js';
 import { untilEvent } from '../contract/until.js';
-import { loadReleased, today, type Version } from './versions.js';
+import { describeReleases, today, type Version } from './versions.js';
 import { rawClient } from './websocket-peers.js';
-
-const found = await loadReleased();
-const released = (typeof found === 'string' ? undefined : found) as Version;
 
 const open: Cluster[] = [];
 afterEach(async () => {
@@ -33,7 +30,7 @@ async function allAnswer(asking: readonly Cluster[], all: readonly Cluster[]): P
   expect(answers).toEqual(pairs.map(() => 42));
 }
 
-describe.skipIf(!released)('by WebSocket', () => {
+await describeReleases('by WebSocket', (released) => {
   test.each([
     ['released', 'today', 'released', 'today'],
     ['today', 'released', 'today', 'released'],

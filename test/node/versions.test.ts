@@ -1,11 +1,11 @@
 /**
- * Members of the released version and of today's in one cluster. Without the history of the repository there is nothing to build the
- * released one from, and the tests are skipped.
+ * Members of each release and of today's in one cluster. Without the history of the repository there is nothing to build the
+ * releases from, and the tests are skipped.
  */
 import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, expect, test } from 'vitest';
 import type { Election } from '../../src/election/index.js';
 import { type Cluster, type ClusterOptions, defineMessage, defineRequest } from '../../src/index.js';
 import type { Locks } from '../../src/lock/index.js';
@@ -13,11 +13,7 @@ import type { QuorumStorage } from '../../src/quorum/index.js';
 import type { Store } from '../../src/store/store.js';
 import { untilEvent } from '../contract/until.js';
 import { freePort } from '../free-port.js';
-import { loadReleased, today, type Version } from './versions.js';
-
-const found = await loadReleased();
-const released = (typeof found === 'string' ? undefined : found) as Version;
-if (typeof found === 'string') console.log(`skipped: ${found}`);
+import { describeReleases, today, type Version } from './versions.js';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {
@@ -112,7 +108,7 @@ function fileOf(path: string): QuorumStorage {
   };
 }
 
-describe.skipIf(!released)('a released member and one of today', () => {
+await describeReleases('a released member and one of today', (released) => {
   const O = 'released';
   const N = 'today';
   const orders = [
@@ -184,16 +180,34 @@ describe.skipIf(!released)('a released member and one of today', () => {
     }
     const all = [old, now, ...leaves];
     await together(all);
+    let hasGap = false;
     const gap = new Promise<void>((resolve) => {
-      leaves[0]?.cluster.on('resumed', ({ missedMs }) => missedMs > 0 && resolve());
+      leaves[0]?.cluster.on('resumed', ({ missedMs }) => {
+        hasGap ||= missedMs > 0;
+        if (hasGap) resolve();
+      });
     });
     await first.close();
-    await gap;
+    // A gateway of 6565b9f cannot pass on the messages that wait for a leaf.
+    const losesMessages = released.commit === '6565b9f';
+    if (losesMessages) await gap;
     await untilEvent(clustersOf(all), 'both are at the other gateway', () =>
       all.every(({ cluster }) => leaves.every((leaf) => cluster.member(leaf.cluster.id)?.via === now.cluster.id)),
     );
     await together(all);
     await everybodyTalks(all);
+    expect(hasGap).toBe(losesMessages);
+  });
+
+  // 6565b9f has no cluster names.
+  test.runIf(released.commit !== '6565b9f')('form one cluster only under the same name', async () => {
+    const all = [await start(released, { clusterName: 'shop' }), await start(today, { clusterName: 'shop' })] as const;
+    await all[1].cluster.join(all[0].cluster.address);
+    await together(all);
+    for (const { version, cluster } of all) {
+      const other = await start(version === today ? released : today, { clusterName: 'blog' });
+      await expect(other.cluster.join(cluster.address)).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
+    }
   });
 
   test('are of one cluster with a name only where members without one are let in', async () => {

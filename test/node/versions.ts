@@ -1,11 +1,13 @@
-/** Two versions of the package in one process: today's, and the released one, built from the repository's history. */
+/** Several versions of the package in one process: today's, and each release, built from git history. */
 import { execFile } from 'node:child_process';
-import { access, cp, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { describe, test } from 'vitest';
 import * as election from '../../src/election/index.js';
 import * as gateway from '../../src/gateway/gateway.js';
 import * as group from '../../src/group/index.js';
@@ -16,12 +18,15 @@ import * as store from '../../src/store/store.js';
 import * as socket from '../../src/transport/node/socket.js';
 import * as listener from '../../src/transport/node/websocket-listener.js';
 import * as websocket from '../../src/transport/websocket.js';
+import { exclusively } from '../../tools/exclusively.mjs';
 
-/** The commit whose programs, members and stored files go on working with today's. */
-const RELEASED = '6565b9f';
+/** The commits whose programs, members and stored files must keep working with today's. */
+const RELEASES = ['6565b9f', '5be66b6'] as const;
+type Commit = (typeof RELEASES)[number];
+
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 /** Kept between runs, where `npm ci` removes it: a build takes seconds. */
-const KEPT = join(ROOT, 'node_modules', '.cache', `isogossip-${RELEASED}`);
+const keptAt = (commit: Commit) => join(ROOT, 'node_modules', '.cache', `isogossip-${commit}`);
 
 /** The entries that the tests use, by their names in the `exports` of `package.json`. */
 const TODAY = {
@@ -38,50 +43,62 @@ const TODAY = {
 };
 
 /** What one version offers. */
-export type Version = typeof TODAY & { readonly name: 'today' | 'released' };
+export type Version = typeof TODAY & { readonly name: 'today' | 'released'; readonly commit?: Commit };
 
 /** The version of this work tree. */
 export const today: Version = { ...TODAY, name: 'today' };
 
 const run = promisify(execFile);
 
-/** Builds the released version with its own script. */
-async function build(): Promise<void> {
+/** Builds a release with its own script. */
+async function build(commit: Commit): Promise<void> {
   const scratch = await mkdtemp(join(tmpdir(), 'isogossip-'));
   try {
     const archive = join(scratch, 'released.tar');
-    await run('git', ['archive', `--output=${archive}`, RELEASED], { cwd: ROOT });
-    await run('tar', ['-xf', archive, '-C', scratch]);
-    await symlink(join(ROOT, 'node_modules'), join(scratch, 'node_modules'));
+    await run('git', ['archive', `--output=${archive}`, commit], { cwd: ROOT });
+    // A relative path, because GNU tar takes a Windows drive letter for a host name.
+    await run('tar', ['-xf', 'released.tar'], { cwd: scratch });
+    await symlink(join(ROOT, 'node_modules'), join(scratch, 'node_modules'), 'junction');
     await run(process.execPath, ['build.mjs'], { cwd: scratch });
-    const copy = `${KEPT}.${process.pid}`;
+    const copy = `${keptAt(commit)}.${process.pid}`;
     await mkdir(copy, { recursive: true });
     await cp(join(scratch, 'dist'), join(copy, 'dist'), { recursive: true });
     await cp(join(scratch, 'package.json'), join(copy, 'package.json'));
-    // Another test that runs beside this one may have been faster.
-    await rename(copy, KEPT).catch(() => access(KEPT));
-    await rm(copy, { recursive: true, force: true });
+    await rename(copy, keptAt(commit));
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
 }
 
-/** @returns the released version, or why it cannot be had: its commit is not in a shallow clone, nor in a package. */
-export async function loadReleased(): Promise<Version | string> {
-  try {
-    await access(KEPT);
-  } catch {
+/** @returns a release, or undefined if its commit is missing, as in a shallow clone. */
+async function load(commit: Commit): Promise<Version | undefined> {
+  if (!existsSync(keptAt(commit))) {
     try {
-      await run('git', ['cat-file', '-e', `${RELEASED}^{commit}`], { cwd: ROOT });
+      await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT });
     } catch {
-      return `the history of this repository does not have commit ${RELEASED}`;
+      return undefined;
     }
-    await build();
+    await mkdir(dirname(keptAt(commit)), { recursive: true });
+    await exclusively(`${keptAt(commit)}.lock`, async () => {
+      if (!existsSync(keptAt(commit))) await build(commit);
+    });
   }
-  const { exports } = JSON.parse(await readFile(join(KEPT, 'package.json'), 'utf8'));
+  const { exports } = JSON.parse(await readFile(join(keptAt(commit), 'package.json'), 'utf8'));
   const entries = Object.keys(TODAY).map(async (name) => {
-    const path = join(KEPT, exports[name].node ?? exports[name].default);
+    const path = join(keptAt(commit), exports[name].node ?? exports[name].default);
     return [name, await import(/* @vite-ignore */ pathToFileURL(path).href)] as const;
   });
-  return { ...Object.fromEntries(await Promise.all(entries)), name: 'released' } as Version;
+  return { ...Object.fromEntries(await Promise.all(entries)), name: 'released', commit } as Version;
+}
+
+/** Declares the same tests once for each release. A release that git does not have is skipped, with the reason. */
+export async function describeReleases(title: string, declare: (released: Version) => void): Promise<void> {
+  for (const commit of RELEASES) {
+    const released = await load(commit);
+    if (!released) console.log(`skipped: the history of this repository does not have commit ${commit}`);
+    describe(`${title} (${commit})`, () => {
+      if (released) declare(released);
+      else test('needs the git history', ({ skip }) => skip());
+    });
+  }
 }
