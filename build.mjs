@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { commands, singleFile, sources } from './tools/entries.mjs';
@@ -137,7 +137,8 @@ function together({ inputs }) {
     name: 'together',
     setup({ onLoad }) {
       onLoad({ filter: /\.ts$/ }, async ({ path }) => {
-        const entry = path.slice(root.length);
+        // The metafile's paths have forward slashes on Windows too.
+        const entry = relative(root, path).replaceAll(sep, '/');
         if (!entries.has(entry)) return undefined;
         const all = reach(entry);
         // From the last, as a chunk needs those above it.

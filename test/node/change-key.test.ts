@@ -1,10 +1,12 @@
 /** The change of keys that `docs/guide/keys.md` describes, with members that talk all the time, each of them given the file at another moment. */
+
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
+import { needsPosix } from '../posix.js';
 import { commandsOf } from './docs.js';
 import { endAll, Program } from './program.js';
 
@@ -75,6 +77,7 @@ class Member {
 }
 
 test('a key is changed while members run, and no message is lost', { timeout: 60_000 }, async () => {
+  needsPosix('sh');
   const [begin, ...steps] = commandsOf('docs/guide/keys.md').map((command) =>
     command.replace('openssl rand -hex 32', `echo ${randomBytes(32).toString('hex')}`),
   );

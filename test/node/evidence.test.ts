@@ -3,10 +3,12 @@
  * what. How long it takes is the benchmark's to say; here the preset is so slow that silence alone would take far longer than
  * a test may.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterEach, expect, test, vi } from 'vitest';
 import { type Cluster, createCluster, defineMessage, type Member } from '../../src/index.js';
 import { socketTransport } from '../../src/transport/node/socket.js';
+import { needsPosix } from '../posix.js';
 import { built } from './built.js';
 
 const program = built(new URL('evidence-member.ts', import.meta.url));
@@ -103,6 +105,7 @@ test('one that stands still for a moment is no evidence against itself, and not 
 }, async () => {
   const { clusters, seen, child } = await cluster();
   const before = evidenceOf(clusters);
+  needsPosix('SIGSTOP');
   child.kill('SIGSTOP');
   const failed = () => clusters.some((one) => (one.stats().indirectProbes ?? 0) > 0);
   // Once somebody has asked others because of its silence it may go on.

@@ -2,6 +2,7 @@
  * Locks among real processes: a holder that is killed, one that is killed while it is a voter, and one that is frozen and goes on writing
  * when the lock is somebody else's.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -9,6 +10,7 @@ import { type Cluster, createCluster } from '../../src/index.js';
 import { createLocks, type Locks } from '../../src/lock/index.js';
 import { socketTransport } from '../../src/transport/node/socket.js';
 import { freePort } from '../free-port.js';
+import { needsPosix } from '../posix.js';
 import { built } from './built.js';
 
 const program = built(new URL('locks-member.ts', import.meta.url));
@@ -78,6 +80,7 @@ test('one that was frozen goes on writing, is kept out by its token, and learns 
 }, async () => {
   const { voters, locks } = await here(3, []);
   const { child, lines, token } = await holder('127.0.0.1:0', voters);
+  needsPosix('SIGSTOP');
   child.kill('SIGSTOP');
   const lock = await (locks[0] as Locks).acquire('a', { timeoutMs: 20_000 });
   expect(lock.token).toBeGreaterThan(token);

@@ -1,7 +1,9 @@
 /** A program as a person runs it at a terminal: what it has printed, what is typed into it, how it ends. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { needsPosix } from '../posix.js';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 /** Far above what anything takes, for a busy machine. */
@@ -56,7 +58,9 @@ export class Program {
     this.#child.stdin?.write(`${line}\n`);
   }
 
+  /** On Windows every signal ends a process at once, so any but SIGKILL skips the rest of the test. */
   kill(signal: NodeJS.Signals = 'SIGKILL'): void {
+    if (signal !== 'SIGKILL') needsPosix(signal);
     this.#child.kill(signal);
   }
 
