@@ -8,9 +8,12 @@ import { GossipError } from './errors.js';
 export interface CarriedOptions {
   /** Deepest nesting of lists and maps; also what ends a cycle. */
   readonly depthMax: number;
-  /** Is told about how many bytes each part takes, before that is copied; may throw. */
-  readonly measure?: (bytes: number) => void;
+  /** Called with the approximate encoded size and memory of each part before it is copied. May throw. */
+  readonly measure?: (bytes: number, memory: number) => void;
 }
+
+/** The memory of a value's parts beside their content, in bytes. Measured in 64-bit Node. */
+const MEMORY = { slot: 8, number: 24, string: 32, array: 56, object: 64, key: 32, date: 112, bytes: 208 };
 
 /**
  * Copies a value as others will read it: nothing is shared with whoever gave it, keys of `undefined` and the sign of a zero are left
@@ -19,24 +22,26 @@ export interface CarriedOptions {
  */
 export function carried(value: unknown, options: CarriedOptions): unknown {
   const { depthMax, measure = () => {} } = options;
-  const text = (one: string): string => {
-    measure(5 + utf8Bytes(one));
-    if (!isWhole(one)) throw refuse('half of a character');
-    return one;
+  const text = (one: string, more = 0): string => {
+    const bytes = utf8Bytes(one);
+    // One character beyond Latin-1 makes all of them take two bytes.
+    measure(5 + bytes, more + MEMORY.string + (bytes > one.length ? 2 * one.length : bytes));
+    if (!isWhole(one)) throw refuse('half of a surrogate pair');
+    return detached(one);
   };
   const copy = (one: unknown, levels: number): unknown => {
     switch (typeof one) {
       case 'undefined':
       case 'boolean':
-        measure(1);
+        measure(1, MEMORY.slot);
         return one ?? null;
       case 'number':
-        measure(9);
-        if (!Number.isFinite(one)) throw refuse(`${one}, which JSON has not`);
+        measure(9, one === (one | 0) ? MEMORY.slot : MEMORY.number);
+        if (!Number.isFinite(one)) throw refuse(String(one));
         // A zero without a sign, as those get it whom it is told.
         return one + 0;
       case 'bigint':
-        measure(9);
+        measure(9, MEMORY.number);
         if (BigInt.asIntN(64, one) !== one && BigInt.asUintN(64, one) !== one)
           throw refuse('an integer beyond 64 bits');
         return Number.isSafeInteger(Number(one)) ? Number(one) : one;
@@ -48,17 +53,17 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
         throw refuse(`a ${typeof one}`);
     }
     if (one === null) {
-      measure(1);
+      measure(1, MEMORY.slot);
       return null;
     }
     if (one instanceof Uint8Array) {
-      measure(5 + one.length);
+      measure(5 + one.length, MEMORY.bytes + one.length);
       // Not `slice`, which of a Node `Buffer` is no copy.
       return new Uint8Array(one);
     }
     const name = Object.prototype.toString.call(one).slice(8, -1);
     if (name === 'Date') {
-      measure(15);
+      measure(15, MEMORY.date);
       const at = new Date(Number(one));
       const year = at.getUTCFullYear();
       if (!(year >= 0 && year <= 9999)) throw refuse('an invalid Date, or one outside the years 0 to 9999');
@@ -73,14 +78,15 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
     const isList = Array.isArray(one);
     if (!isList && name !== 'Object') throw refuse(`a ${name}`);
     if (levels === 0) throw refuse(`more than ${depthMax} levels of nesting`);
-    measure(5);
+    measure(5, isList ? MEMORY.array : MEMORY.object);
     // Not `map`, which leaves out what is not there, and so would not measure it.
-    if (isList) return Array.from(one, (item) => copy(item, levels - 1));
+    // `slice` drops the spare capacity.
+    if (isList) return Array.from(one, (item) => copy(item, levels - 1)).slice();
     const entries = Object.entries(one).filter(([, item]) => item !== undefined);
     return Object.fromEntries(
       entries.map(([key, item]) => {
         if (key === '__proto__') throw refuse('the key __proto__');
-        return [text(key), copy(item, levels - 1)];
+        return [text(key, MEMORY.key), copy(item, levels - 1)];
       }),
     );
   };
@@ -88,7 +94,13 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
 }
 
 function refuse(what: string): GossipError {
-  return new GossipError('ERR_CODEC', `not every codec carries ${what}`);
+  return new GossipError('ERR_CODEC', `a value must not contain ${what}, because not every codec can encode it`);
+}
+
+/** Copies a string. A substring would keep the whole string that it was cut from in memory. */
+export function detached(text: string): string {
+  // Engines copy shorter substrings anyway.
+  return text.length < 13 ? text : [text[0], text.slice(1)].join('');
 }
 
 /** Whether a text stays what it is in UTF-8: half of a surrogate pair does not. */

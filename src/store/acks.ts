@@ -5,7 +5,7 @@ import { GossipError } from '../index.js';
 import type { Cell } from './cell.js';
 import type { Electorate } from './electorate.js';
 import type { Effect, ReplicaOptions, Wanted } from './machine.js';
-import { pagesOf, record, tellCells } from './messages.js';
+import { type CellsMessage, pagesOf, record } from './messages.js';
 import type { VersionVectors } from './version-vectors.js';
 
 /**
@@ -16,7 +16,11 @@ const AGAIN_MS = 1000;
 const WAITING_MAX = 10_000;
 
 interface Waiting {
-  readonly pages: readonly (readonly Cell[])[];
+  /** Emptied when the write settles, because requests in flight still refer to it. */
+  readonly pages: (readonly Cell[])[];
+  /** How many of the first pages hold only tombstones below the floor. */
+  readonly oldPages: number;
+  readonly bytes: number;
   readonly untilMs: number;
   againAtMs: number;
   /** By member: the pages that it has confirmed. */
@@ -28,6 +32,7 @@ interface Waiting {
 interface WritingReplica {
   readonly options: ReplicaOptions;
   readonly effects: Effect[];
+  readonly table: { readonly floor: number };
   readonly vectors: VersionVectors;
   readonly electorate: Electorate;
   readonly alive: readonly string[];
@@ -35,11 +40,14 @@ interface WritingReplica {
   readonly isLeaf: boolean;
   readonly isSeeking: boolean;
   nextRef(): number;
+  messageOf(cells: readonly Cell[]): CellsMessage;
 }
 
 export class Acks {
   readonly #waiting = new Set<Waiting>();
   readonly #asked = new Map<number, { readonly waiting: Waiting; readonly page: number }>();
+  /** The size of the cells that wait. The table may have replaced them since. */
+  #bytes = 0;
 
   constructor(private readonly replica: WritingReplica) {}
 
@@ -50,22 +58,29 @@ export class Acks {
   }
 
   want(cells: readonly Cell[], wanted: Wanted, nowMs: number): void {
-    const pages = pagesOf(cells);
+    const { table, options } = this.replica;
+    const isOld = ({ removed, time }: Cell) => removed && time <= table.floor;
+    const old = pagesOf(cells.filter(isOld));
+    // A removal that finds nothing also waits: its acks show that enough members are reachable.
+    const pages = cells.length === 0 ? [[]] : [...old, ...pagesOf(cells.filter((cell) => !isOld(cell)))];
+    const bytes = cells.reduce((sum, cell) => sum + cell.bytes, 0);
     const untilMs = nowMs + wanted.timeoutMs;
-    const waiting: Waiting = { pages, untilMs, againAtMs: nowMs, had: new Map(), wanted };
-    if (pages.length === 0 || this.#isDone(waiting)) {
+    const waiting: Waiting = { pages, oldPages: old.length, bytes, untilMs, againAtMs: nowMs, had: new Map(), wanted };
+    if (this.#isDone(waiting)) {
       this.replica.effects.push({ type: 'settled', ref: wanted.ref, error: undefined });
       return;
     }
-    if (this.#waiting.size >= WAITING_MAX) {
+    const { size } = this.#waiting;
+    if (size >= WAITING_MAX || (size > 0 && this.#bytes + bytes > options.limits.bytesMax)) {
       const error = new GossipError(
         'ERR_OVERLOADED',
-        `${WAITING_MAX} writes wait for acks already; this one was written, but its acks are not counted`,
+        `${size} writes of ${this.#bytes} bytes already wait for acks (the limits are ${WAITING_MAX} writes and limits.bytesMax); this write was applied, but its acks are not awaited`,
       );
       this.replica.effects.push({ type: 'settled', ref: wanted.ref, error });
       return;
     }
     this.#waiting.add(waiting);
+    this.#bytes += bytes;
   }
 
   /**
@@ -93,15 +108,11 @@ export class Acks {
   answered(from: string, message: unknown, ref: number): void {
     const asked = this.#asked.get(ref);
     this.#asked.delete(ref);
-    if (
-      !asked ||
-      message === undefined ||
-      message === null ||
-      record(message).x !== 0 ||
-      !this.#waiting.has(asked.waiting)
-    )
-      return;
+    if (!asked || message === undefined || message === null || !this.#waiting.has(asked.waiting)) return;
     const { waiting, page } = asked;
+    const { x } = record(message);
+    // Older versions count a tombstone that they have already collected as refused.
+    if (x !== 0 && !(page < waiting.oldPages && typeof x === 'number')) return;
     waiting.had.set(from, (waiting.had.get(from) ?? new Set()).add(page));
     if (this.#isDone(waiting)) this.#settle(waiting, undefined);
   }
@@ -119,13 +130,13 @@ export class Acks {
   }
 
   #ask(waiting: Waiting): void {
-    const { alive, options, effects } = this.replica;
+    const { alive, effects } = this.replica;
     for (const to of alive) {
       waiting.pages.forEach((cells, page) => {
         if (waiting.had.get(to)?.has(page)) return;
         const ref = this.replica.nextRef();
         this.#asked.set(ref, { waiting, page });
-        effects.push({ type: 'ask', to, what: 'put', message: tellCells(options.name, cells), ref });
+        effects.push({ type: 'ask', to, what: 'put', message: this.replica.messageOf(cells), ref });
       });
     }
   }
@@ -147,6 +158,8 @@ export class Acks {
 
   #settle(waiting: Waiting, error: GossipError | undefined): void {
     this.#waiting.delete(waiting);
+    this.#bytes -= waiting.bytes;
+    waiting.pages.length = 0;
     this.replica.effects.push({ type: 'settled', ref: waiting.wanted.ref, error });
   }
 }

@@ -10,6 +10,7 @@ import { type Electorate, MISSING_MAX } from './electorate.js';
 import type { Effect, ReplicaOptions } from './machine.js';
 import type { Merge } from './merge.js';
 import {
+  type CellsMessage,
   type CompareAnswer,
   type CompareMessage,
   check,
@@ -63,6 +64,7 @@ interface ComparingReplica {
   count(name: string, times?: number): void;
   readHas(message: unknown): Has;
   read(message: unknown): { cells: Cell[]; refused: number };
+  messageOf(cells: readonly Cell[]): CellsMessage;
   heard(from: string, theirs: Has, missing: readonly string[], former: readonly string[]): string[];
   removeVoter(member: string, successor?: string): void;
   readonly merge: Merge;
@@ -196,14 +198,14 @@ export class AntiEntropy {
         const isOver = this.replica.vectors.allSee ? endOf(cell) <= floor : cell.time <= floor;
         if (held ? compareCells(cell, held) <= 0 : isOver) continue;
         if (bytes + cell.bytes > PAGE_BYTES && cells.length > 0) {
-          return { ...tellCells(options.name, cells), d: done, x: gone };
+          return { ...this.replica.messageOf(cells), d: done, x: gone };
         }
         bytes += cell.bytes;
         cells.push(cell);
       }
       done++;
     }
-    return { ...tellCells(options.name, cells), d: done, x: gone };
+    return { ...this.replica.messageOf(cells), d: done, x: gone };
   }
 
   /** Takes an answer. @returns false when no question of a comparison has this number. @throws GossipError */

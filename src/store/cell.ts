@@ -57,6 +57,8 @@ export const PARTS = 1024;
 
 /** The memory of a cell beside its strings and its value. Source: measured, 100,000 registers with a number in Node. */
 const CELL_BYTES = 280;
+/** The memory of a cell in the index of sets, maps and counters. Source: measured, one key for each. */
+const INDEX_BYTES = 200;
 
 /** Cells with the same id are versions of each other. */
 export function idOf({ kind, key, field, writer }: Pick<CellData, 'kind' | 'key' | 'field' | 'writer'>): string {
@@ -65,11 +67,14 @@ export function idOf({ kind, key, field, writer }: Pick<CellData, 'kind' | 'key'
 
 /** Adds the id, size and hash to a cell. */
 export function makeCell(data: CellData, valueBytes: number): Cell {
-  const { kind, key, field, writer, time, removed, expiresAtMs, value } = data;
+  const { kind, writer, time, removed, expiresAtMs, value } = data;
   const id = idOf(data);
   const [low, high] = hash(id);
   const [hashLow, hashHigh] = hash(`${time}${removed ? '-' : '+'}${writer}`, low, high);
-  const bytes = CELL_BYTES + utf8Bytes(id) + valueBytes;
+  const bytes = CELL_BYTES + (kind === 'register' ? 0 : INDEX_BYTES) + utf8Bytes(id) + valueBytes;
+  // Cut from the id, whose memory they then share. The given strings may be parts of a large one.
+  const key = id.slice(2, 2 + data.key.length);
+  const field = kind === 'register' ? '' : id.slice(3 + key.length, -1 - writer.length);
   // One literal, so that V8 gives all cells one hidden class.
   return {
     kind,

@@ -51,6 +51,8 @@ export class GarbageCollection {
   readonly #ahead: Least;
   /** The wall clock without leaps forward. It may be wrong at all members at once. */
   #soberMs = 0;
+  /** The stable time at the last step. */
+  #lastStable = 0;
 
   constructor(private readonly replica: ForgettingReplica) {
     this.#ahead = new Least(replica.options.tombstoneMs);
@@ -77,6 +79,7 @@ export class GarbageCollection {
     if (table.empty === 0 || this.#nowMs < this.#atMs) return;
     this.#atMs = this.#nowMs + Math.max(EVERY_MS, options.syncIntervalMs);
     const stable = this.#stable(options.tombstoneMs);
+    this.#lastStable = stable;
     const left = table.clear(stable);
     if (left.length > 0) this.replica.save(left, []);
     // A write of a member that has gone may have reached another member late, but not by more than this.
@@ -103,17 +106,18 @@ export class GarbageCollection {
 
   /** @returns how many cells were forgotten. */
   #forget(floor: number, isFull = false): number {
-    const { table, vectors, seen, options } = this.replica;
+    const { table, vectors, seen, options, merge } = this.replica;
     if (!vectors.allSee) seen.raise(floor);
     // New writes are always above the floor, also when this member's clock is behind.
     this.replica.clock.observe(floor);
     // A tombstone shows that the cell existed. Without it, the versions seen of its writer must show that. They do not
     // when the writer had gone before this replica had all of its writes; such a tombstone is kept longer.
     const old = earlier(floor, UNSEEN_TIMES * options.tombstoneMs);
-    const gone = table.collect(
-      floor,
-      ({ writer, time }) => isFull || time <= old || !vectors.allSee || seen.covers(writer, time),
-    );
+    const isKnown = ({ writer, time }: Cell) => time <= old || !vectors.allSee || seen.covers(writer, time);
+    // A retried removal sends its tombstones again, so they stay until all members have them.
+    const isEverywhere = (cell: Cell) => (merge.removedAt.get(cell) ?? 0) <= Math.max(floor, this.#lastStable);
+    const mayForget = !options.isDiskBehind?.();
+    const gone = table.collect(floor, (cell) => mayForget && (isFull || (isKnown(cell) && isEverywhere(cell))));
     this.replica.count('collected', gone.length);
     // The marks replace these tombstones, so they are saved in the same step.
     this.replica.save(seen.marks(), gone);

@@ -5,6 +5,7 @@ import { GossipError } from '../index.js';
 import { checkKind, readOptions } from '../read-options.js';
 import type { Kind } from './cell.js';
 import type { Write } from './machine.js';
+import { checkString } from './value.js';
 import { elementOf, fieldOf, type StoreChange } from './watch.js';
 
 /** Options of a write. */
@@ -66,6 +67,7 @@ export class Register<T> {
 
   /** Calls a handler for each change. @returns a function that removes it. */
   watch(handler: (value: T | undefined, change: StoreChange) => unknown): () => void {
+    checkKind('handler', handler, 'function');
     return this.backing.watchKey('register', this.key, (change) => handler(change.value as T | undefined, change));
   }
 }
@@ -79,7 +81,7 @@ export class StoreSet<T extends string | number> {
   ) {}
 
   has(element: T): boolean {
-    return this.backing.visible('set', this.key, fieldOf(element)) === true;
+    return isElement(element) && this.backing.visible('set', this.key, fieldOf(element)) === true;
   }
 
   /** The elements, in no particular order. */
@@ -93,15 +95,14 @@ export class StoreSet<T extends string | number> {
 
   /** Adds an element. @throws GossipError as {@link Register.set}. */
   add(element: T, options: WriteOptions = {}): Promise<void> {
-    // An object would be saved as the string `[object Object]`.
-    if (typeof element !== 'number') checkKind('element', element, 'text');
-    const field = fieldOf(element);
+    const field = checkedFieldOf(element);
     return this.backing.write({ type: 'put', kind: 'set', key: this.key, field, value: true, ttlMs: 0 }, options);
   }
 
   /** Removes an element. An element that another member adds at the same time stays. */
   delete(element: T, options: WriteOptions = {}): Promise<void> {
-    return this.backing.write({ type: 'remove', kind: 'set', key: this.key, field: fieldOf(element) }, options);
+    const field = element == null ? null : checkedFieldOf(element);
+    return this.backing.write({ type: 'remove', kind: 'set', key: this.key, field }, options);
   }
 
   /** Removes all elements that this member sees. */
@@ -111,6 +112,7 @@ export class StoreSet<T extends string | number> {
 
   /** Calls a handler for each element that is added or removed. @returns a function that removes the handler. */
   watch(handler: (element: T, present: boolean, change: StoreChange) => unknown): () => void {
+    checkKind('handler', handler, 'function');
     return this.backing.watchKey('set', this.key, (change) =>
       handler(change.field as T, change.value === true, change),
     );
@@ -151,12 +153,13 @@ export class StoreMap<V> {
   /** Writes a field. @throws GossipError as {@link Register.set}. */
   set(field: string, value: V, options: WriteOptions = {}): Promise<void> {
     if (value === undefined) throw new GossipError('ERR_OPTION', 'undefined is no value; use delete()');
+    checkString('a field', field);
     return this.backing.write({ type: 'put', kind: 'map', key: this.key, field, value, ttlMs: 0 }, options);
   }
 
   /** Removes a field. A field that another member writes at the same time stays. */
   delete(field: string, options: WriteOptions = {}): Promise<void> {
-    return this.backing.write({ type: 'remove', kind: 'map', key: this.key, field }, options);
+    return this.backing.write({ type: 'remove', kind: 'map', key: this.key, field: field ?? null }, options);
   }
 
   /** Removes all fields that this member sees. */
@@ -166,6 +169,7 @@ export class StoreMap<V> {
 
   /** Calls a handler for each change. @returns a function that removes it. */
   watch(handler: (field: string, value: V | undefined, change: StoreChange) => unknown): () => void {
+    checkKind('handler', handler, 'function');
     return this.backing.watchKey('map', this.key, (change) =>
       handler(change.field as string, change.value as V | undefined, change),
     );
@@ -194,6 +198,7 @@ export class Counter {
 
   /** Subtracts from the sum. */
   decrement(by = 1, options: WriteOptions = {}): Promise<void> {
+    checkKind('by', by, 'number');
     return this.increment(-by, options);
   }
 
@@ -204,8 +209,19 @@ export class Counter {
 
   /** Calls a handler with each new sum. @returns a function that removes it. */
   watch(handler: (value: number, change: StoreChange) => unknown): () => void {
+    checkKind('handler', handler, 'function');
     return this.backing.watchKey('counter', this.key, (change) =>
       handler((change.value as number | undefined) ?? 0, change),
     );
   }
+}
+
+function isElement(element: unknown): boolean {
+  return typeof element === 'string' || typeof element === 'number';
+}
+
+/** @throws GossipError `ERR_OPTION`: any other value would be taken for its string form. */
+function checkedFieldOf(element: string | number): string {
+  if (!isElement(element)) checkKind('element', element, 'text');
+  return fieldOf(element);
 }

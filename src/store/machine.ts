@@ -14,8 +14,8 @@ export type Write =
       readonly value: unknown;
       readonly ttlMs: number;
     }
-  /** Without a field: all fields of the key. */
-  | { readonly type: 'remove'; readonly kind: Kind; readonly key: string; readonly field: string | undefined }
+  /** A field of `undefined` stands for all fields of the key, and `null` for none. */
+  | { readonly type: 'remove'; readonly kind: Kind; readonly key: string; readonly field: string | undefined | null }
   | { readonly type: 'increment'; readonly key: string; readonly by: number };
 
 /** How many members must confirm a write, and within which time. */
@@ -64,8 +64,8 @@ export type Input =
   | { readonly type: 'answered'; readonly from: string; readonly message: unknown; readonly ref: number }
   /** This member was cut off, and may have missed writes. */
   | { readonly type: 'missed' }
-  /** The store closes. Sends the last writes at once. */
-  | { readonly type: 'closing' }
+  /** Sends the batched writes at once. */
+  | { readonly type: 'flush' }
   | { readonly type: 'tick' };
 
 /** A change for watchers. */
@@ -78,6 +78,8 @@ export interface Change {
   readonly value: unknown;
   /** This member wrote it. */
   readonly local: boolean;
+  /** The approximate memory that the change retains. */
+  readonly bytes: number;
 }
 
 export type Effect =
@@ -141,4 +143,6 @@ export interface ReplicaOptions {
   readonly syncIntervalMs: number;
   readonly tombstoneMs: number;
   readonly clockDriftMaxMs: number;
+  /** Whether too many deletions wait for the disk. No tombstones are collected meanwhile. */
+  readonly isDiskBehind?: () => boolean;
 }

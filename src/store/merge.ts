@@ -2,8 +2,8 @@
  * Merges cells into the table, whether they were written here, came from another member or were kept on the disk. It tells the application
  * of each value that changes, and saves each cell that does.
  */
-import type { Cell, CellData, Kind } from './cell.js';
-import type { HybridClock } from './hybrid-clock.js';
+import { type Cell, type CellData, compareCells, type Kind } from './cell.js';
+import { type HybridClock, timeAt } from './hybrid-clock.js';
 import type { Change, Effect } from './machine.js';
 import type { Seen } from './seen.js';
 import type { Table } from './table.js';
@@ -19,8 +19,6 @@ interface MergingReplica {
   readonly vectors: VersionVectors;
   readonly seen: Seen;
   readonly unixMs: number;
-  /** How far a time is beyond what other members accept, in ms. */
-  aheadMs(time: number): number;
   readonly clock: HybridClock;
   /** The time of the latest write here. */
   writtenThrough: number;
@@ -35,6 +33,11 @@ export class Merge {
   #dropped = 0;
   /** Expired cells are searched for no sooner. */
   expireAtMs = 0;
+  /**
+   * When each tombstone of a set, map or counter arrived here. Such a tombstone has the time of the
+   * write that it removes, so its own time does not show whether the other members have it.
+   */
+  readonly removedAt = new WeakMap<Cell, number>();
 
   constructor(private readonly replica: MergingReplica) {}
 
@@ -46,9 +49,16 @@ export class Merge {
       : time <= table.floor;
   }
 
+  /** Whether merging a cell would change the table. */
+  isNewer(cell: Cell): boolean {
+    const held = this.replica.table.get(cell.id);
+    return held ? compareCells(cell, held) > 0 : !this.wasHere(cell);
+  }
+
   /**
    * Merges cells. @param kept - they come from our own disk, so a missing one was not removed.
-   * @returns the cells that have changed the table, and how many were refused or had been removed long ago.
+   * @returns the cells that have changed the table, and how many were refused, and how many live
+   *   cells had been removed long ago.
    */
   take(cells: readonly Cell[], local: boolean, kept = false): { taken: Cell[]; refused: number; collected: number } {
     const { replica } = this;
@@ -56,23 +66,19 @@ export class Merge {
     const taken: Cell[] = [];
     let [refused, collected, late] = [0, 0, 0];
     for (const cell of cells) {
-      if (!local && replica.aheadMs(cell.time) > 0) {
-        replica.count('clockDrift');
-        refused++;
-        continue;
-      }
       const { kind, key, field } = cell;
       const isNew = !table.get(cell.id);
       if (isNew && !kept && this.wasHere(cell)) {
         replica.count('refusedCollected');
-        collected++;
+        if (!cell.removed) collected++;
         continue;
       }
       const before = table.shown(kind, key, field);
-      let merged = table.merge(cell, replica.unixMs);
+      let merged = table.merge(cell, replica.unixMs, kept);
       if (merged === 'full' && replica.makeRoom([cell])) merged = table.merge(cell, replica.unixMs);
       if (merged === 'taken') {
         replica.clock.observe(cell.time);
+        if (cell.removed && kind !== 'register') this.removedAt.set(cell, timeAt(replica.unixMs));
         if (local && cell.writer === replica.vectors.writer) replica.seen.raise(cell.time, cell.writer);
         // Another member may have deleted this key without having seen it. That tombstone is forgotten.
         if (isNew && !local && kind === 'register' && cell.time <= table.floor) late++;
@@ -129,7 +135,17 @@ export class Merge {
     const { effects, table } = this.replica;
     const value = table.shown(kind, key, field);
     if (value === before) return;
-    const change: Change = { kind, key, field, value: table.readOnly.of(value), local };
+    const change: Change = {
+      kind,
+      key,
+      field,
+      local,
+      bytes: table.field(kind, key, field).reduce((most, { bytes }) => Math.max(most, bytes), 0),
+      // A getter, because the read-only copy of bytes stays in memory beside the original.
+      get value() {
+        return table.readOnly.of(value);
+      },
+    };
     effects.push({ type: 'changed', change });
   }
 }

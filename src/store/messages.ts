@@ -2,7 +2,7 @@
  * The messages between replicas, and their readers. A reader checks everything before it makes cells of it. The message
  * types are in the range that the protocol reserves for modules of this package (`docs/protocol.md`).
  */
-import { isWhole, utf8Bytes } from '../carried.js';
+import { detached, isWhole, utf8Bytes } from '../carried.js';
 import { GossipError, type MessageType, type RequestType } from '../index.js';
 import { type Cell, type CellData, KINDS, makeCell } from './cell.js';
 import { MISSING_MAX } from './electorate.js';
@@ -27,6 +27,8 @@ export interface CellsMessage {
    * write has missed nothing.
    */
   readonly b?: number;
+  /** The sender's wall clock in Unix milliseconds. Present if a cell is dated later, by an inherited time. */
+  readonly t?: number;
 }
 
 /**
@@ -235,7 +237,7 @@ export function readNumbers(value: unknown, below: number): number[] {
 export function readMembers(value: unknown = []): string[] {
   const members = list(value);
   check(members.length <= 2 * MISSING_MAX && members.every((one) => typeof one === 'string' && one.length <= 64));
-  return members as string[];
+  return (members as string[]).map(detached);
 }
 
 /** @throws GossipError `ERR_INVALID_DATA`: this is no object. */
@@ -257,7 +259,7 @@ export function number(value: unknown): number {
 
 function writerOf(value: unknown): string {
   check(typeof value === 'string' && /^[0-9a-f]{16}$/.test(value));
-  return value as string;
+  return detached(value as string);
 }
 
 /** @throws GossipError `ERR_INVALID_DATA` when the condition is false. */

@@ -4,7 +4,7 @@ import { type Cell, makeCell, removedCell } from './cell.js';
 import type { ReplicaOptions, Write } from './machine.js';
 import { fits } from './messages.js';
 import type { Table } from './table.js';
-import { keep } from './value.js';
+import { checkString, keep } from './value.js';
 import type { VersionVectors } from './version-vectors.js';
 
 /** The replica at which the application writes. */
@@ -27,7 +27,7 @@ export function newCells(write: Write, replica: WritingReplica): Cell[] {
   const kind = write.type === 'increment' ? 'counter' : write.kind;
   const field = write.type === 'increment' ? '' : write.field;
   for (const text of [key, field ?? '']) {
-    if (typeof text !== 'string') throw new GossipError('ERR_OPTION', `a key must be a string, not ${String(text)}`);
+    checkString('a key or field', text);
     if (!fits(text, limits)) {
       throw new GossipError(
         'ERR_TOO_LARGE',
@@ -49,9 +49,9 @@ export function newCells(write: Write, replica: WritingReplica): Cell[] {
   if (write.type === 'remove') {
     // A new tombstone, so that this removal also wins over earlier writes that have not arrived yet.
     if (kind === 'register') return [own(undefined, 0, true)];
-    const fields = write.field === undefined ? [...table.fields(kind, key)] : [write.field];
-    const held = fields.flatMap((one) => [...table.field(kind, key, one)]).filter(({ removed }) => !removed);
-    return held.map(removedCell);
+    return cellsOf(write, table)
+      .filter(({ removed }) => !removed)
+      .map(removedCell);
   }
   const seen = [...table.field(kind, key, field ?? '')].filter(({ removed }) => !removed);
   if (write.type === 'increment') {
@@ -67,4 +67,20 @@ export function newCells(write: Write, replica: WritingReplica): Cell[] {
   const cell = own(value, bytes, false, expiresAtMs);
   if (kind === 'register') return [cell];
   return [cell, ...seen.filter((one) => one.writer !== writer).map(removedCell)];
+}
+
+/**
+ * The cells that others must confirm for a write. For a removal these include earlier tombstones,
+ * which an attempt that timed out may have left at this member alone.
+ */
+export function cellsToConfirm(write: Write, written: readonly Cell[], table: Table): readonly Cell[] {
+  if (write.type !== 'remove') return written;
+  return [...new Map([...cellsOf(write, table), ...written].map((cell) => [cell.id, cell])).values()];
+}
+
+/** The cells that a removal applies to, including tombstones. */
+function cellsOf({ kind, key, field }: Extract<Write, { type: 'remove' }>, table: Table): Cell[] {
+  if (field === null) return [];
+  const fields = field === undefined ? [...table.fields(kind, key)] : [field];
+  return fields.flatMap((one) => table.field(kind, key, one));
 }

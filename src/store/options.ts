@@ -1,7 +1,7 @@
 /** The options of a store: types, defaults and checks. */
 import { plainClock } from '../clock.js';
 import { type Clock, GossipError, type Member } from '../index.js';
-import { type Kinds, readOptions } from '../read-options.js';
+import { checkKind, type Kinds, readOptions } from '../read-options.js';
 import type { StoreLimits } from './machine.js';
 import type { StorePersistence } from './persistence.js';
 
@@ -77,6 +77,9 @@ export function resolveStoreOptions(given: StoreOptions) {
   const limits = readOptions<Partial<StoreLimits>>(options.limits, LIMIT_KINDS, 'limits.');
   if (name === '' || name.length > 255) {
     throw new GossipError('ERR_OPTION', 'name must be a string of 1 to 255 characters');
+  }
+  for (const method of options.persistence ? (['open', 'save'] as const) : []) {
+    checkKind(`persistence.${method}`, options.persistence?.[method], 'function');
   }
   const { tombstoneMs = 86_400_000, clockDriftMaxMs = 60_000 } = options;
   // After a restart, a member's clock may be behind by this much.

@@ -1,7 +1,7 @@
 /** Sends the writes of this member to all others. Those of a few milliseconds leave together. */
 import type { Cell, CellData } from './cell.js';
-import type { Effect, ReplicaOptions } from './machine.js';
-import { pagesOf, tellCells } from './messages.js';
+import type { Effect } from './machine.js';
+import { type CellsMessage, pagesOf } from './messages.js';
 import type { VersionVectors } from './version-vectors.js';
 
 /**
@@ -11,9 +11,9 @@ const TELL_AFTER_MS = 5;
 
 /** The replica whose writes are sent. */
 interface TellingReplica {
-  readonly options: ReplicaOptions;
   readonly effects: Effect[];
   readonly vectors: VersionVectors;
+  messageOf(cells: readonly Cell[], first?: readonly string[]): CellsMessage;
 }
 
 export class Outbox {
@@ -33,15 +33,14 @@ export class Outbox {
 
   tick(nowMs: number): void {
     if (nowMs < this.atMs) return;
-    const { effects, options, vectors } = this.replica;
-    const { name } = options;
-    const { writer } = vectors;
+    const { replica } = this;
+    const { writer } = replica.vectors;
     for (const page of pagesOf([...this.#cells.values()].sort((a, b) => a.time - b.time))) {
       const last = lastOf(writer, page);
       const b = this.toldThrough;
-      const message = last > b ? { ...tellCells(name, page, true, [writer]), b } : tellCells(name, page);
+      const message = last > b ? { ...replica.messageOf(page, [writer]), b } : replica.messageOf(page);
       this.toldThrough = Math.max(b, last);
-      effects.push({ type: 'tell', message });
+      replica.effects.push({ type: 'tell', message });
     }
     this.#cells.clear();
     this.atMs = Number.POSITIVE_INFINITY;

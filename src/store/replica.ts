@@ -4,7 +4,7 @@
  * `merge.ts` puts cells into the table, `outbox.ts` sends them, `acks.ts` waits for confirmations, `anti-entropy.ts`
  * fetches what was missed, and `garbage-collection.ts` removes old tombstones.
  */
-import { GossipError } from '../index.js';
+import { GossipError, type GossipErrorCode } from '../index.js';
 import { Acks } from './acks.js';
 import { AntiEntropy } from './anti-entropy.js';
 import type { Cell, CellData } from './cell.js';
@@ -13,8 +13,8 @@ import { GarbageCollection } from './garbage-collection.js';
 import { earlier, HybridClock, timeAt, unixMsOf } from './hybrid-clock.js';
 import type { Effect, Input, ReplicaOptions } from './machine.js';
 import { Merge } from './merge.js';
-import { check, number, type PutAnswer, readCells, readHas, record } from './messages.js';
-import { newCells } from './new-cells.js';
+import { type CellsMessage, check, number, type PutAnswer, readCells, readHas, record, tellCells } from './messages.js';
+import { cellsToConfirm, newCells } from './new-cells.js';
 import { lastOf, Outbox } from './outbox.js';
 import { RateLimit } from './rate-limit.js';
 import { isMark, markOf, memberOf, Seen } from './seen.js';
@@ -23,6 +23,7 @@ import { type Has, VersionVectors } from './version-vectors.js';
 
 /** Former members that are sent to others. Source: guess; one is enough if it has met any other member. */
 const FORMER_MAX = 8;
+const NO_LIMITS = { keyBytesMax: Number.POSITIVE_INFINITY, valueBytesMax: Number.POSITIVE_INFINITY };
 
 export class Replica {
   readonly table: Table;
@@ -59,11 +60,14 @@ export class Replica {
   writtenThrough = 0;
   /** The wall clock minus the monotonic clock. */
   #wallAheadMs = 0;
+  /** How far ahead of the wall clock a new write may be dated. */
+  #leadMaxMs: number;
   readonly #written: RateLimit;
   readonly #told: RateLimit;
 
   constructor(readonly options: ReplicaOptions) {
     const { limits } = options;
+    this.#leadMaxMs = options.clockDriftMaxMs;
     this.table = new Table(limits);
     this.vectors = new VersionVectors(options.writer);
     this.merge = new Merge(this);
@@ -96,11 +100,12 @@ export class Replica {
         if (this.aheadMs(this.clock.last) > 0) this.#beginAnew();
         const cells = newCells(input.write, this);
         this.write(cells, nowMs);
-        if (input.wanted) this.#acks.want(cells, input.wanted, nowMs);
+        if (input.wanted) this.#acks.want(cellsToConfirm(input.write, cells, this.table), input.wanted, nowMs);
         break;
       }
       case 'restore':
-        this.#restore(input, nowMs);
+        if (input.told) this.#restoreSnapshot(input.cells, nowMs);
+        else this.#restore(input);
         break;
       case 'members': {
         const { alive, full = input.all, ended = new Map(), isSeeking = false, isLeaf = false } = input;
@@ -144,7 +149,7 @@ export class Replica {
       case 'missed':
         this.#antiEntropy.met(this.alive, nowMs);
         break;
-      case 'closing':
+      case 'flush':
         this.outbox.atMs = nowMs;
         break;
       case 'tick':
@@ -168,18 +173,51 @@ export class Replica {
     return this.clock.mint(this.unixMs);
   }
 
+  /** A message with cells and their values. @param first - writers that come first in `w`. */
+  messageOf(cells: readonly Cell[], first: readonly string[] = []): CellsMessage {
+    const message = tellCells(this.options.name, cells, true, first);
+    const t = Math.floor(this.unixMs);
+    const last = cells.reduce((latest, { time }) => Math.max(latest, time), 0);
+    // Cells from a time when our own clock was wrong get no wider margin.
+    return unixMsOf(last) > t && this.aheadMs(last) <= 0 ? { ...message, t } : message;
+  }
+
   /**
-   * Reads cells of a message, the disk or a snapshot. @returns the cells, and how many were left out. @throws
-   * GossipError; with `stored` also when a single cell is malformed.
+   * Reads the cells of another member's message.
+   * @returns the cells, and how many were left out.
+   * @throws GossipError
    */
-  read(message: unknown, stored = false): { cells: Cell[]; refused: number } {
+  read(message: unknown): { cells: Cell[]; refused: number } {
     let refused = 0;
-    const cells = readCells(message, this.options.limits, (reason) => {
-      check(!stored || reason !== 'cellsMalformed');
+    const refuse = (reason: string) => {
       this.count(reason);
       refused++;
+    };
+    const leadMaxMs = this.#leadAllowedMs(record(message).t);
+    const cells = readCells(message, this.options.limits, refuse).filter(({ time }) => {
+      const leadMs = unixMsOf(time) - this.unixMs;
+      if (leadMs > leadMaxMs) refuse('clockDrift');
+      else this.#allowLead(leadMs);
+      return leadMs <= leadMaxMs;
     });
     return { cells, refused };
+  }
+
+  /**
+   * How far ahead of our wall clock a sender's cells may be dated. A member's hybrid clock follows
+   * the fastest clock that it accepts, so its cells can be ahead although its own clock is correct.
+   * A sender whose wall clock is within the limit therefore gets a wider margin.
+   */
+  #leadAllowedMs(senderMs: unknown): number {
+    const driftMs = this.options.clockDriftMaxMs;
+    const senderLeadMs = senderMs === undefined ? Number.POSITIVE_INFINITY : number(senderMs) - this.unixMs;
+    return senderLeadMs > driftMs ? driftMs : Math.max(0, senderLeadMs) + 2 * driftMs;
+  }
+
+  /** Lets this member overwrite a cell that it has accepted with the wider margin. */
+  #allowLead(leadMs: number): void {
+    const driftMs = this.options.clockDriftMaxMs;
+    if (leadMs > driftMs) this.#leadMaxMs = Math.max(this.#leadMaxMs, leadMs + driftMs);
   }
 
   /** The latest time that another member's clock may show. */
@@ -225,21 +263,38 @@ export class Replica {
     this.raiseFloor(believed);
   }
 
-  /** Takes cells of the disk, or with `told` those of a snapshot, which the others are told. @throws GossipError */
-  #restore(input: Extract<Input, { type: 'restore' }>, nowMs: number): void {
-    const read = this.read(input.cells, true).cells;
+  /** Merges a snapshot and sends it to the others. @throws GossipError: nothing was restored. */
+  #restoreSnapshot(message: CellsMessage, nowMs: number): void {
+    const { limits, clockDriftMaxMs } = this.options;
+    const refuse = (code: GossipErrorCode, why: string): never => {
+      throw new GossipError(code, `${why}; nothing was restored`);
+    };
+    const cells = readCells(message, limits, (reason) => {
+      if (reason === 'cellsMalformed') refuse('ERR_INVALID_DATA', 'the snapshot has a malformed entry');
+      const limit = reason === 'keysTooLong' ? 'keyBytesMax' : 'valueBytesMax';
+      refuse('ERR_TOO_LARGE', `an entry of the snapshot exceeds limits.${limit} (${limits[limit]})`);
+    }).filter((cell) => !isMark(cell));
+    if (cells.some(({ time }) => unixMsOf(time) > this.unixMs + clockDriftMaxMs)) {
+      refuse('ERR_INVALID_DATA', `an entry is dated more than clockDriftMaxMs (${clockDriftMaxMs}) in the future`);
+    }
+    const growth = (cell: Cell) => cell.bytes - (this.table.get(cell.id)?.bytes ?? 0);
+    // Cells that free memory come first, so that each one fits if all fit together.
+    const newer = cells.filter((cell) => this.merge.isNewer(cell)).sort((a, b) => growth(a) - growth(b));
+    if (!this.#garbage.makeRoom(newer)) refuse('ERR_OVERLOADED', `the snapshot does not fit: ${this.#usage()}`);
+    this.outbox.add(this.merge.take(newer, true).taken, nowMs);
+  }
+
+  /** Takes cells of the disk. @throws GossipError */
+  #restore(input: Extract<Input, { type: 'restore' }>): void {
+    // Saved data is read whole even if the limits were lowered. The next compaction would lose the rest.
+    const read = readCells(input.cells, NO_LIMITS, (reason) => {
+      check(reason !== 'cellsMalformed');
+      this.count(reason);
+    });
     const cells = read.filter((cell) => !isMark(cell));
-    if (input.told && cells.some(({ time }) => this.aheadMs(time) > 0)) {
-      throw new GossipError(
-        'ERR_INVALID_DATA',
-        `a cell is dated more than clockDriftMaxMs (${this.options.clockDriftMaxMs}) into the future; nothing was restored`,
-      );
-    }
-    const { taken } = this.merge.take(cells, true, !input.told);
-    if (input.told) {
-      this.outbox.add(taken, nowMs);
-      return;
-    }
+    this.merge.take(cells, true, true);
+    const leadMs = unixMsOf(this.clock.last) - this.unixMs;
+    if (leadMs <= 2 * this.options.clockDriftMaxMs) this.#allowLead(leadMs);
     for (const mark of read.filter(isMark)) {
       const member = memberOf(mark);
       if (!member) this.seen.raise(mark.time, mark.writer);
@@ -275,16 +330,11 @@ export class Replica {
 
   /** Writes new cells and sends them to the others. @throws GossipError `ERR_OVERLOADED`: nothing was written. */
   write(cells: readonly Cell[], nowMs: number): void {
-    const { cellsMax, bytesMax, writesPerSecond } = this.options.limits;
+    const { writesPerSecond } = this.options.limits;
     // Removals need no room, and are always accepted.
     const added = cells.filter(({ removed }) => !removed);
     if (added.length > 0 && !this.#garbage.makeRoom(added)) {
-      const { size, bytes, empty } = this.table;
-      const removed = `${empty} of the cells belong to removed keys, which are remembered for tombstoneMs (${this.options.tombstoneMs})`;
-      throw new GossipError(
-        'ERR_OVERLOADED',
-        `the store is full: ${size} of limits.cellsMax (${cellsMax}), ${bytes} of limits.bytesMax (${bytesMax})${empty > 0 ? `; ${removed}` : ''}`,
-      );
+      throw new GossipError('ERR_OVERLOADED', `the store is full: ${this.#usage()}`);
     }
     if (!this.#written.take(added.length > 0 ? cells.length : 1, nowMs)) {
       throw new GossipError('ERR_OVERLOADED', `more writes than limits.writesPerSecond (${writesPerSecond})`);
@@ -292,6 +342,15 @@ export class Replica {
     this.merge.take(cells, true);
     // Removals are sent even when the table has no room for their tombstones.
     this.outbox.add(cells, nowMs);
+  }
+
+  /** Describes how much of the limits is used, for errors. */
+  #usage(): string {
+    const { size, bytes, empty } = this.table;
+    const { limits, tombstoneMs } = this.options;
+    const used = `${size} of limits.cellsMax (${limits.cellsMax}), ${bytes} of limits.bytesMax (${limits.bytesMax})`;
+    const deleted = `; ${empty} of the entries are deleted keys, which are kept for tombstoneMs (${tombstoneMs})`;
+    return empty > 0 ? used + deleted : used;
   }
 
   /** Raises the floor to a time up to which this replica has everything. */
@@ -338,7 +397,7 @@ export class Replica {
 
   /** How far a time is beyond what other members accept, in ms. */
   aheadMs(time: number): number {
-    return unixMsOf(time) - (this.unixMs + this.options.clockDriftMaxMs);
+    return unixMsOf(time) - (this.unixMs + this.#leadMaxMs);
   }
 
   /** Counts a message that cannot be read. It changes nothing. */

@@ -98,7 +98,8 @@ export class Seen {
   /** The cells that save this: all of them, or those that have changed since the last call. */
   marks(all = false): CellData[] {
     const writers = new Set(all ? [ANYBODY, ...this.#through.keys()] : this.#unsaved);
-    this.#unsaved.clear();
+    // All marks may be for a snapshot, which does not save them.
+    if (!all) this.#unsaved.clear();
     return Array.from(writers, (writer) => ({ ...PLACE, writer, time: this.through(writer), ...REST }));
   }
 }

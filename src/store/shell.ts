@@ -15,6 +15,7 @@ import type { ResolvedStoreOptions } from './options.js';
 import type { StoredCell, StoredChange } from './persistence.js';
 import { Replica } from './replica.js';
 import { receive } from './router.js';
+import { checkString } from './value.js';
 import { closed, type StoreChange, Watchers } from './watch.js';
 import { WriteBehind } from './write-behind.js';
 
@@ -32,6 +33,8 @@ const SEEKING_MS = 5000;
  * guess.
  */
 const MEMBERS_MS = 20;
+/** How long after `beforeunload` writes are sent without delay. The user may cancel the navigation. */
+const UNLOADING_MS = 1000;
 
 export class Shell implements Backing {
   /**
@@ -57,6 +60,7 @@ export class Shell implements Backing {
   /** `SEEKING_MS` have passed. */
   #sought = false;
   #looking = false;
+  #unloadingUntilMs = Number.NEGATIVE_INFINITY;
   /** Whether a broadcast reaches only members that keep the store. */
   #byBroadcast = false;
   /**
@@ -71,7 +75,8 @@ export class Shell implements Backing {
       Math.floor(options.random() * 0x1_0000_0000)
         .toString(16)
         .padStart(8, '0');
-    const replica = new Replica({ ...options, member: cluster.id, writer: digits() + digits() });
+    const isDiskBehind = () => (this.#writeBehind?.dropBytes ?? 0) > options.limits.bytesMax / 4;
+    const replica = new Replica({ ...options, member: cluster.id, writer: digits() + digits(), isDiskBehind });
     this.#replica = replica;
     this.#failures = new Failures(cluster.logger, () => this.#nowMs);
     this.#driver = new Driver<Input, Effect>(
@@ -125,6 +130,7 @@ export class Shell implements Backing {
       throw new GossipError('ERR_STORAGE', why, { cause: error });
     }
     this.#started = true;
+    this.#watchPage();
     const changed = () => this.#lookSoon();
     for (const event of ['joined', 'state', 'left', 'removed', 'metadata', 'status'] as const) {
       this.#stops.push(this.#cluster.on(event, changed));
@@ -143,6 +149,22 @@ export class Shell implements Backing {
     const close = () => this.close().catch((error) => this.#tellOf('closing failed', error));
     this.#stops.push(whenAborted(this.#cluster.closed, () => void close()));
     this.#look();
+  }
+
+  /** Firefox closes a page's WebSockets right after `beforeunload`, so batched writes must leave in that event. */
+  #watchPage(): void {
+    if (!globalThis.document) return;
+    const unloading = () => {
+      this.#unloadingUntilMs = this.#nowMs + UNLOADING_MS;
+      this.#driver.tell({ type: 'flush' });
+    };
+    globalThis.addEventListener?.('beforeunload', unloading, { signal: this.#closing.signal });
+  }
+
+  /** Applies a local change. The application's own `beforeunload` listener may run after ours. */
+  #apply(input: Input): void {
+    this.#driver.ask(input);
+    if (this.#nowMs < this.#unloadingUntilMs) this.#driver.tell({ type: 'flush' });
   }
 
   get #nowMs(): number {
@@ -168,17 +190,18 @@ export class Shell implements Backing {
     this.open();
     const { acks = 0, timeoutMs = 10_000 } = readOptions(options, { acks: 'any', timeoutMs: 'positive' });
     if (acks !== 'majority' && !(Number.isInteger(acks) && acks >= 0)) {
-      throw new GossipError('ERR_OPTION', `acks must be a number of members or "majority", not ${acks}`);
+      const shown = typeof acks === 'string' ? JSON.stringify(acks) : errorMessage(acks);
+      throw new GossipError('ERR_OPTION', `option acks is ${shown}; it must be a non-negative integer or "majority"`);
     }
     if (acks === 0) {
-      this.#driver.ask({ type: 'write', write, wanted: undefined });
+      this.#apply({ type: 'write', write, wanted: undefined });
       return Promise.resolve();
     }
     const ref = ++this.#refs;
     const untilMs = this.#nowMs + timeoutMs;
     const settled = new Promise<void>((resolve, reject) => this.#writes.set(ref, { resolve, reject }));
     try {
-      this.#driver.ask({ type: 'write', write, wanted: { acks, timeoutMs, ref } });
+      this.#apply({ type: 'write', write, wanted: { acks, timeoutMs, ref } });
     } catch (error) {
       this.#writes.delete(ref);
       throw error;
@@ -193,21 +216,13 @@ export class Shell implements Backing {
   }
 
   /** Resolves when this member's disk has everything. @throws GossipError `ERR_TIMEOUT`, `ERR_CLOSED` */
-  #saved(untilMs: number): Promise<void> {
-    const writeBehind = this.#writeBehind;
-    if (!writeBehind) return Promise.resolve();
-    const { clock } = this.#options;
-    return new Promise((resolve, reject) => {
-      const late = () =>
-        reject(
-          new GossipError(
-            'ERR_TIMEOUT',
-            'other members have confirmed the write in time, but the disk of this one has not saved it yet',
-          ),
-        );
-      const cancel = clock.schedule(Math.min(Math.max(0, untilMs - this.#nowMs), WAIT_MS_MAX), late);
-      writeBehind.saved().then(resolve, reject).finally(cancel);
-    });
+  async #saved(untilMs: number): Promise<void> {
+    const timeoutMs = Math.min(Math.max(0, untilMs - this.#nowMs), WAIT_MS_MAX);
+    if (!this.#writeBehind || (await this.#writeBehind.saved(timeoutMs))) return;
+    throw new GossipError(
+      'ERR_TIMEOUT',
+      'other members have confirmed the write in time, but the disk of this one has not saved it yet',
+    );
   }
 
   visible(kind: Kind, key: string, field: string): unknown {
@@ -232,7 +247,7 @@ export class Shell implements Backing {
 
   restore(cells: readonly StoredCell[]): void {
     this.open();
-    this.#driver.ask({ type: 'restore', cells: tellStored(cells), drop: [], floor: 0, told: true });
+    this.#apply({ type: 'restore', cells: tellStored(cells), drop: [], floor: 0, told: true });
   }
 
   /** @returns how many other members have everything that was written here. */
@@ -246,6 +261,7 @@ export class Shell implements Backing {
   /** A member that will not come back no longer counts for a majority. */
   forget(member: string): void {
     this.open();
+    checkString('the id of a member', member);
     this.#ended.set(member, '');
     this.#look();
   }
@@ -270,7 +286,7 @@ export class Shell implements Backing {
   close(): Promise<void> {
     return this.#end.begin(async () => {
       // Sends the last writes.
-      this.#driver.tell({ type: 'closing' });
+      this.#driver.tell({ type: 'flush' });
       this.#driver.stop();
       this.#closing.abort();
       for (const stop of this.#stops) stop();
@@ -322,7 +338,7 @@ export class Shell implements Backing {
     this.#driver.tell({ type: 'asked', from: from.id, what, message, ref });
     this.#answers.delete(ref);
     // An ack promises that the write is on this member's disk.
-    if (what === 'put') await this.#writeBehind?.saved();
+    if (what === 'put' && (await this.#writeBehind?.saved(ANSWER_MS)) === false) return undefined;
     return answer;
   }
 

@@ -8,7 +8,7 @@
 
 import { type Cluster, GossipError, type Member } from '../index.js';
 import { ReadOnly } from '../read-only.js';
-import { readOptions } from '../read-options.js';
+import { checkKind, readOptions } from '../read-options.js';
 import { Counter, Register, type RegisterOptions, StoreMap, StoreSet, type WriteOptions } from './handles.js';
 import { resolveStoreOptions, type StoreOptions } from './options.js';
 import type { StoredCell } from './persistence.js';
@@ -140,7 +140,8 @@ export class Store implements AsyncDisposable {
    */
   watch(what: Watched, handler: (change: StoreChange) => unknown, options: { signal?: AbortSignal } = {}): () => void {
     const { signal } = readOptions(options, { signal: 'signal' });
-    return this.#shell.watchers.add(what, undefined, handler, signal);
+    checkKind('handler', handler, 'function');
+    return this.#shell.watchers.add(what, undefined, (change) => handler(change), signal);
   }
 
   /**
@@ -189,7 +190,7 @@ export class Store implements AsyncDisposable {
    * knows.
    */
   forget(member: Member | string): void {
-    this.#shell.forget(typeof member === 'string' ? member : member.id);
+    this.#shell.forget(typeof member === 'string' ? member : member?.id);
   }
 
   /** Every counter, and the present size of everything that can grow. */

@@ -128,6 +128,7 @@ export class Table {
 
   /** The cells of a field. A register has one; otherwise there is one for each writer. */
   field(kind: Kind, key: string, field: string): readonly Cell[] {
+    if (!isKey(key)) return [];
     if (kind !== 'register') return this.#keys.get(`${kind}\0${key}`)?.get(field) ?? [];
     const cell = this.#cells.get(idOf({ kind, key, field, writer: '' }));
     return cell ? [cell] : [];
@@ -135,6 +136,7 @@ export class Table {
 
   /** The fields of a key, with those whose values were removed. */
   fields(kind: Kind, key: string): Iterable<string> {
+    if (!isKey(key)) return [];
     if (kind === 'register') return [''];
     return this.#keys.get(`${kind}\0${key}`)?.keys() ?? [];
   }
@@ -179,11 +181,14 @@ export class Table {
     return (count === 0 || this.size + count <= cellsMax) && (bytes <= 0 || this.bytes + bytes <= bytesMax);
   }
 
-  /** @param nowMs - the wall clock. A cell that has expired on arrival is never shown. */
-  merge(cell: Cell, nowMs = 0): Merged {
+  /**
+   * @param nowMs - the wall clock. A cell that has expired on arrival is never shown.
+   * @param isSaved - the cell comes from our own disk, and is taken even above the limits.
+   */
+  merge(cell: Cell, nowMs = 0, isSaved = false): Merged {
     const held = this.#cells.get(cell.id);
     if (held && compareCells(held, cell) >= 0) return 'known';
-    if (!this.hasRoom([cell])) return 'full';
+    if (!isSaved && !this.hasRoom([cell])) return 'full';
     this.#put(cell, held, nowMs);
     return 'taken';
   }
@@ -280,8 +285,8 @@ export class Table {
   #index({ kind, key, field, id }: Cell, now: Cell | undefined): void {
     const name = `${kind}\0${key}`;
     const fields = this.#keys.get(name) ?? new Map<string, Cell[]>();
-    const cells = (fields.get(field) ?? []).filter((one) => one.id !== id);
-    if (now) cells.push(now);
+    // Not `push`, which allocates spare capacity for 16 more.
+    const cells = (fields.get(field) ?? []).filter((one) => one.id !== id).concat(now ?? []);
     if (cells.length > 0) fields.set(field, cells);
     else fields.delete(field);
     if (fields.size > 0) this.#keys.set(name, fields);
@@ -295,4 +300,9 @@ export class Table {
     this.root[0] = (this.root[0] ^ low) >>> 0;
     this.root[1] = (this.root[1] ^ high) >>> 0;
   }
+}
+
+/** Without this check, reading `undefined` or `['a']` would find the keys `"undefined"` and `"a"`. */
+function isKey(key: unknown): boolean {
+  return typeof key === 'string' || typeof key === 'number';
 }

@@ -26,7 +26,8 @@ const BEHIND_MAX = 10_000;
 interface Watcher {
   readonly what: Watched;
   readonly kind: Kind | undefined;
-  readonly handler: (change: StoreChange) => unknown;
+  readonly handler: (change: StoreChange, bytes: number) => unknown;
+  stop(): void;
 }
 
 export class Watchers {
@@ -47,19 +48,20 @@ export class Watchers {
   add(what: Watched, kind: Kind | undefined, handler: Watcher['handler'], signal?: AbortSignal): () => void {
     if (this.#closed) throw closed();
     if (typeof what !== 'string') checkKind('prefix', readOptions(what, { prefix: 'text' }).prefix, 'text');
-    const watcher = { what, kind, handler };
     const stop = () => {
       this.#watchers.delete(watcher);
       signal?.removeEventListener('abort', stop);
     };
+    const watcher = { what: typeof what === 'string' ? what : { prefix: what.prefix }, kind, handler, stop };
     if (signal?.aborted) return stop;
     this.#watchers.add(watcher);
     signal?.addEventListener('abort', stop);
     return stop;
   }
 
-  tell({ kind, key, field, value, local }: Change): void {
+  tell(given: Change): void {
     if (this.#watchers.size === 0) return;
+    const { kind, key, field, value, local, bytes } = given;
     const change: StoreChange = Object.freeze({
       kind,
       key,
@@ -77,7 +79,7 @@ export class Watchers {
         this.onFailed(error);
       };
       try {
-        const result = one.handler(change);
+        const result = one.handler(change, bytes);
         if (typeof result === 'object' && result) Promise.resolve(result).catch(failed);
       } catch (error) {
         failed(error);
@@ -107,8 +109,8 @@ export class Watchers {
       end();
       return queue;
     }
-    this.#queues.add(queue);
     stop = this.add(what, undefined, (change) => queue.push(change));
+    this.#queues.add(queue);
     signal?.addEventListener('abort', end);
     return queue;
   }
@@ -116,7 +118,7 @@ export class Watchers {
   close(): void {
     this.#closed = true;
     for (const queue of [...this.#queues]) queue.end();
-    this.#watchers.clear();
+    for (const { stop } of this.#watchers) stop();
   }
 }
 

@@ -10,6 +10,14 @@ import type { StoredCell, StorePersistence } from './persistence.js';
 
 /** The pause after a save that has failed. Source: guess; a full disk stays full for a while. */
 const AGAIN_MS = 1000;
+/** The memory of a waiting deletion beside its id. Source: measured in Node. */
+const DROP_BYTES = 80;
+
+/** A caller that waits for a save. */
+interface Waiter {
+  resolve(): void;
+  reject(error: GossipError): void;
+}
 
 export class WriteBehind {
   #put = new Map<string, StoredCell>();
@@ -17,12 +25,14 @@ export class WriteBehind {
   #floor = 0;
   /** Changes that are being saved. */
   #underWay = 0;
-  #waiting: { resolve(): void; reject(error: GossipError): void }[] = [];
+  readonly #waiting = new Set<Waiter>();
   #running: Promise<void> | undefined;
   /** Ends that pause. */
   #again = () => {};
   #closing = false;
   #isFailing = false;
+  /** The memory of the deletions that are not saved yet. Unlike other changes, the table does not bound them. */
+  dropBytes = 0;
   saves = 0;
   failed = 0;
 
@@ -48,26 +58,41 @@ export class WriteBehind {
       const id = idOf(cell);
       this.#put.delete(id);
       this.#drop.add(id);
+      this.dropBytes += DROP_BYTES + id.length;
     }
     this.#floor = floor;
     this.#running ??= this.#run();
   }
 
-  /** Resolves when all changes up to now are saved. @throws GossipError `ERR_CLOSED`: the store was closed before. */
-  async saved(): Promise<void> {
-    if (this.#running) {
-      await new Promise<void>((resolve, reject) => this.#waiting.push({ resolve, reject }));
-    } else if (this.unsaved > 0) throw unsafe();
+  /**
+   * Waits until all changes up to now are saved.
+   * @returns false if `timeoutMs` passed first.
+   * @throws GossipError `ERR_CLOSED`: the store was closed before.
+   */
+  async saved(timeoutMs?: number): Promise<boolean> {
+    if (!this.#running) {
+      if (this.unsaved > 0) throw unsafe();
+      return true;
+    }
+    let cancel = () => {};
+    return await new Promise<boolean>((resolve, reject) => {
+      const waiter = { resolve: () => resolve(true), reject };
+      this.#waiting.add(waiter);
+      if (timeoutMs === undefined) return;
+      cancel = this.later(timeoutMs, () => {
+        this.#waiting.delete(waiter);
+        resolve(false);
+      });
+    }).finally(() => cancel());
   }
 
   async #run(): Promise<void> {
     // Changes of the same turn are saved together.
     await undefined;
     while (this.unsaved > 0) {
-      const [put, drop, waiting] = [this.#put, this.#drop, this.#waiting];
+      const [put, drop, waiting, dropBytes] = [this.#put, this.#drop, [...this.#waiting], this.dropBytes];
       this.#put = new Map();
       this.#drop = new Set();
-      this.#waiting = [];
       this.#underWay = put.size + drop.size;
       try {
         try {
@@ -77,7 +102,8 @@ export class WriteBehind {
         }
         this.saves++;
         this.#isFailing = false;
-        for (const { resolve } of waiting) resolve();
+        this.dropBytes -= dropBytes;
+        for (const waiter of waiting) if (this.#waiting.delete(waiter)) waiter.resolve();
       } catch (error) {
         this.failed++;
         if (!this.#isFailing) this.onFailure(error);
@@ -85,7 +111,6 @@ export class WriteBehind {
         // A change that came meanwhile is newer.
         for (const [id, cell] of put) if (!this.#put.has(id) && !this.#drop.has(id)) this.#put.set(id, cell);
         for (const id of drop) if (!this.#put.has(id)) this.#drop.add(id);
-        this.#waiting = [...waiting, ...this.#waiting];
         if (this.#closing) break;
         await new Promise<void>((resolve) => {
           const cancel = this.later(AGAIN_MS, resolve);
@@ -97,10 +122,11 @@ export class WriteBehind {
       }
     }
     this.#running = undefined;
-    for (const { resolve, reject } of this.#waiting.splice(0)) {
+    for (const { resolve, reject } of this.#waiting) {
       if (this.unsaved > 0) reject(unsafe());
       else resolve();
     }
+    this.#waiting.clear();
   }
 
   /** Tries once more to save the remaining changes, and closes the persistence. */

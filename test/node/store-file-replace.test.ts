@@ -77,7 +77,7 @@ test.skipIf(process.platform === 'win32')('writes through a symbolic link withou
 });
 
 test('returns unusual keys and values unchanged after a restart', async () => {
-  const marked = `\ufeff${'x'.repeat(30)}`;
+  const marked = `\ufeff${'x'.repeat(300)}`;
   const dates = [new Date('0000-01-01T00:00:00Z'), new Date(-1), new Date('9999-12-31T23:59:59.999Z')];
   const numbers = [2 ** 53, 2 ** 60, -(2 ** 63), 1e300, 5e-324, 0.1, 2n ** 64n - 1n, -(2n ** 63n)];
   const nested = Array.from({ length: 59 }).reduce((inner) => [inner], 1);

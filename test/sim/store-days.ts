@@ -14,7 +14,7 @@ const WEEKS_MS = 40 * 86_400_000;
 /** Ends a process as a deployment does, and begins it anew later under another name. */
 function redeploy(world: World, place: Place): void {
   if (!place.replica || place.asleep) return;
-  world.input(place, { type: 'closing' });
+  world.input(place, { type: 'flush' });
   for (const other of world.places) {
     if (!world.reaches(place, other)) continue;
     other.knows.delete(place.member);

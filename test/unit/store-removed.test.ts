@@ -1,7 +1,8 @@
 /** What becomes of removed and expired cells: who decides it, when it is forgotten, and what it costs while it is not. */
 import { describe, expect, test } from 'vitest';
+import { removedCell } from '../../src/store/cell.js';
 import { timeAt } from '../../src/store/hybrid-clock.js';
-import type { Effect } from '../../src/store/machine.js';
+import type { Effect, Write } from '../../src/store/machine.js';
 import { storedCell, tellCells, tellStored } from '../../src/store/messages.js';
 import { DEFAULT_STORE_LIMITS } from '../../src/store/options.js';
 import { Replica } from '../../src/store/replica.js';
@@ -22,6 +23,8 @@ class Group {
   /** Each hears only those of its own side. */
   sides: number[] = [];
   readonly warnings: string[] = [];
+  /** The outcomes of writes with acks. */
+  readonly settled: string[] = [];
   /** Takes out of messages what released members do not know. */
   released = new Set<number>();
 
@@ -57,7 +60,7 @@ class Group {
 
   #pass(from: number, message: object): object {
     if (!this.released.has(from)) return message;
-    const { s, e, b, ...known } = message as Record<string, unknown>;
+    const { s, e, b, t, ...known } = message as Record<string, unknown>;
     return known;
   }
 
@@ -65,6 +68,7 @@ class Group {
     const effects = (this.all[place] as Replica).handle(input, this.nowMs, this.unixMs(place));
     for (const effect of effects) {
       if (effect.type === 'warn') this.warnings.push(effect.message);
+      if (effect.type === 'settled') this.settled.push(effect.error?.code ?? 'confirmed');
       if (effect.type === 'tell') {
         const message = this.#pass(place, effect.message);
         this.all.forEach((_, other) => {
@@ -187,7 +191,7 @@ describe('a store that is full of removed keys', () => {
       group.delete(0, `k${i}`);
     }
     expect(() => group.set(0, 'one more')).toThrow(
-      /full: 100 of limits\.cellsMax \(100\).*100 of the cells belong to removed keys, .* tombstoneMs \(86400000\)/,
+      /full: 100 of limits\.cellsMax \(100\).*100 of the entries are deleted keys, .* tombstoneMs \(86400000\)/,
     );
   });
 
@@ -317,4 +321,157 @@ describe('what is kept on a disk', () => {
       expect(again.table.size).toBe(isReleased ? 0 : 1);
     },
   );
+});
+
+describe('a tombstone below the floor', () => {
+  const element = { kind: 'set', key: 's', field: 'sx' } as const;
+  const add: Write = { type: 'put', ...element, value: true, ttlMs: 0 };
+  const remove: Write = { type: 'remove', ...element };
+
+  test('stays while earlier writes of its writer are missing', () => {
+    const group = new Group({ tombstoneMs: 70_000 });
+    const [replica] = group.all as [Replica];
+    const version = { kind: 'register', key: 'k', field: '', writer: 'f'.repeat(16), expiresAtMs: 0 } as const;
+    const receive = (time: number, value?: number) => {
+      const message = tellCells('s', [{ ...version, time, removed: value === undefined, value }]);
+      group.handle(0, { type: 'told', from: 'gone', message });
+    };
+    receive(timeAt(START_MS));
+    group.run(300_000);
+    expect(replica.table.floor).toBeGreaterThan(timeAt(START_MS));
+    receive(timeAt(START_MS) - 1, 7);
+    expect(group.get('k')).toEqual([undefined]);
+    group.run(31 * 70_000, 10_000);
+    expect(replica.table.size).toBe(0);
+  });
+
+  /** Two members with an element that is older than `tombstoneMs`. */
+  function withOldElement(): Group {
+    const group = new Group({ tombstoneMs: 70_000 }, { tombstoneMs: 70_000 });
+    group.handle(0, { type: 'write', write: add, wanted: undefined });
+    group.run(300_000);
+    return group;
+  }
+
+  const removeWithAcks = (group: Group) =>
+    group.handle(0, { type: 'write', write: remove, wanted: { acks: 1, timeoutMs: 2000, ref: 1 } });
+
+  test('is sent again when the removal is retried', () => {
+    const group = withOldElement();
+    // Messages are lost, but no member has noticed.
+    group.sides = [0, 1];
+    removeWithAcks(group);
+    group.run(3000);
+    group.sides = [0, 0];
+    removeWithAcks(group);
+    expect(group.settled).toEqual(['ERR_TIMEOUT', 'confirmed']);
+    expect(group.all.map(({ table }) => table.visible('set', 's', 'sx', 0))).toEqual([undefined, undefined]);
+    group.run(60_000);
+    expect(group.all.map(({ table }) => table.size)).toEqual([0, 0]);
+  });
+
+  test('is confirmed by a member that has collected it', () => {
+    const group = withOldElement();
+    const message = tellCells('s', [...(group.all[0] as Replica).table.all()].map(removedCell));
+    removeWithAcks(group);
+    group.run(60_000);
+    const effects = group.handle(1, { type: 'asked', from: '0', what: 'put', message, ref: 1 });
+    expect(effects).toContainEqual({ type: 'answer', ref: 1, message: { x: 0 } });
+  });
+
+  test('is confirmed by an older version that calls it refused', () => {
+    const group = withOldElement();
+    const [replica] = group.all as [Replica];
+    const handle = (input: Parameters<Replica['handle']>[0]) => replica.handle(input, group.nowMs, group.unixMs(0));
+    replica.raiseFloor(timeAt(START_MS + 1000));
+    const asks = handle({ type: 'write', write: remove, wanted: { acks: 1, timeoutMs: 2000, ref: 1 } });
+    const { to, ref } = asks.find((one) => one.type === 'ask' && one.what === 'put') as { to: string; ref: number };
+    const effects = handle({ type: 'answered', from: to, message: { x: 1 }, ref });
+    expect(effects).toContainEqual({ type: 'settled', ref: 1, error: undefined });
+  });
+});
+
+test('taking a snapshot leaves unsaved marks to be saved', () => {
+  const { seen } = new Group({}).all[0] as Replica;
+  seen.raise(5, 'f'.repeat(16));
+  seen.marks(true);
+  expect(seen.marks()).toContainEqual(expect.objectContaining({ writer: 'f'.repeat(16), time: 5 }));
+});
+
+describe('with one clock ahead and another behind', () => {
+  const CORRECT = 0;
+  const SLOW = 1;
+  const FAST = 2;
+
+  function skewed(wrongMs: readonly number[]): Group {
+    const group = new Group(...wrongMs.map(() => ({})));
+    group.wrongMs.splice(0, wrongMs.length, ...wrongMs);
+    return group;
+  }
+
+  test.each([
+    [[0, -2000, 59_900]],
+    [[0, -59_900, 59_900]],
+    [[0, -40_000, 30_000]],
+    [[0, -2000, 90_000]],
+    [[0, -2000, 59_900, 119_000]],
+    [[0, -2000, 59_900, 200_000]],
+  ])('the correct clock is always accepted: %j', (wrongMs) => {
+    const group = skewed(wrongMs);
+    for (let second = 0; second < 200; second++) {
+      for (let fast = FAST; fast < wrongMs.length; fast++) group.set(fast, `fast ${fast} ${second}`);
+      group.run(500, 500);
+      group.set(CORRECT, `correct ${second}`);
+      group.set(SLOW, `slow ${second}`);
+      group.run(500, 500);
+      expect(group.get(`correct ${second}`)).toEqual(wrongMs.map(() => `correct ${second}`));
+      expect(group.get(`slow ${second}`)[CORRECT]).toBe(`slow ${second}`);
+    }
+  });
+
+  test('a write wins over one that its writer has seen', () => {
+    const group = skewed([0, -2000, 59_900]);
+    const valuesAfter = (write: () => void) => {
+      write();
+      group.run(10, 10);
+      return group.get('k');
+    };
+    expect(valuesAfter(() => group.set(FAST, 'k'))).toEqual(['k', undefined, 'k']);
+    expect(valuesAfter(() => group.delete(CORRECT, 'k'))).toEqual([undefined, undefined, undefined]);
+    expect(valuesAfter(() => group.set(CORRECT, 'k'))).toEqual(['k', 'k', 'k']);
+    expect(valuesAfter(() => group.delete(SLOW, 'k'))).toEqual([undefined, undefined, undefined]);
+  });
+
+  test('the slow member confirms writes and catches up', () => {
+    const group = skewed([0, -2000, 59_900]);
+    group.set(FAST, 'fast');
+    group.run(10, 10);
+    const write = { type: 'remove', kind: 'register', key: 'k', field: '' } as const;
+    group.handle(CORRECT, { type: 'write', write, wanted: { acks: 2, timeoutMs: 100, ref: 1 } });
+    expect(group.settled).toEqual(['confirmed']);
+    group.sides = [0, 0, 1];
+    group.look();
+    group.handle(SLOW, { type: 'missed' });
+    expect(group.get('fast')[SLOW]).toBe('fast');
+  });
+
+  test('the slow member can write after a restart', () => {
+    const group = skewed([0, -2000]);
+    group.wrongMs[CORRECT] = 59_900;
+    group.set(CORRECT, 'k');
+    const cells = tellStored([...(group.all[CORRECT] as Replica).table.all()].map(storedCell));
+    group.handle(SLOW, { type: 'restore', cells, drop: [], floor: 0, told: false });
+    group.delete(SLOW, 'k');
+    expect(group.get('k')[SLOW]).toBeUndefined();
+  });
+
+  test('writes of an older version arrive by comparison', () => {
+    const group = skewed([0, -2000, 59_900]);
+    group.released.add(CORRECT);
+    group.set(FAST, 'fast');
+    group.run(10, 10);
+    group.set(CORRECT, 'k');
+    group.run(30_000);
+    expect(group.get('k')).toEqual(['k', 'k', 'k']);
+  });
 });

@@ -434,9 +434,9 @@ test('a delete wins over what was written before it, and comes after it, also wh
     const [one, other, third] = [replica('a'), replica('b', limits), replica('c')];
     write(other, 'l', START_MS);
     write(one, 'k', START_MS);
-    const late = told(one.handle({ type: 'closing' }, START_MS));
+    const late = told(one.handle({ type: 'flush' }, START_MS));
     remove(other, 'k', START_MS + 1);
-    const removal = told(other.handle({ type: 'closing' }, START_MS + 1));
+    const removal = told(other.handle({ type: 'flush' }, START_MS + 1));
     for (const to of [other, third]) to.handle({ type: 'told', from: 'x', message: removal }, START_MS + 2);
     for (const to of [other, third]) to.handle({ type: 'told', from: 'x', message: late }, START_MS + 3);
     one.handle({ type: 'told', from: 'x', message: removal }, START_MS + 3);
@@ -473,7 +473,7 @@ test('something told that was missed before is fetched at once, but not again an
   let compared = 0;
   for (let i = 0; i < 100; i++) {
     write(other, `k${i}`, START_MS + 1000 + i * 40);
-    const [tell] = other.handle({ type: 'closing' }, START_MS + 1000 + i * 40).filter(({ type }) => type === 'tell');
+    const [tell] = other.handle({ type: 'flush' }, START_MS + 1000 + i * 40).filter(({ type }) => type === 'tell');
     // Each second one gets lost.
     if (i % 2 === 0) continue;
     const { message } = tell as Extract<Effect, { type: 'tell' }>;
