@@ -12,6 +12,8 @@ const BYTES_MAX = 1024 * 1024;
 const ALL_BYTES_MAX = 64 * BYTES_MAX;
 /** What a packet is taken to need beside its payload. Source: guess. */
 export const HEAD_BYTES = 256;
+/** The memory of an entry beside its payload. It counts against the limit for all leaves. Source: measured in Node 20. */
+const ENTRY_BYTES = 768;
 
 /** The leaf has come from another gateway, which has not sent all of its inbox yet. */
 interface Transfer {
@@ -53,10 +55,14 @@ export class Inbox {
   add(packet: AddressedPacket): AddressedPacket[] {
     const { context, transfer } = this;
     // A full inbox drops its oldest packets. So the leaf first gets the messages that were held back.
-    const released = this.#isOver(1, HEAD_BYTES + packet.payload.length) ? this.release() : [];
+    const released = this.#isOver(1, packet.payload.length) ? this.release() : [];
     const name = `${packet.type} ${packet.from} ${packet.messageId}`;
     if (!this.#packets.has(name)) {
-      this.#packets.set(name, { packet, atMs: context.nowMs });
+      // A view would retain its whole buffer.
+      const { payload } = packet;
+      const kept =
+        payload.length < payload.buffer.byteLength ? { ...packet, payload: new Uint8Array(payload) } : packet;
+      this.#packets.set(name, { packet: kept, atMs: context.nowMs });
       this.#count(packet, 1);
     }
     for (const [oldest, { packet, atMs }] of this.#packets) {
@@ -98,9 +104,9 @@ export class Inbox {
   }
 
   #isOver(more = 0, moreBytes = 0): boolean {
-    const { all } = this;
-    const bytes = this.#bytes + moreBytes;
-    return this.#packets.size + more > COUNT_MAX || bytes > BYTES_MAX || all.bytes + moreBytes > ALL_BYTES_MAX;
+    const bytes = this.#bytes + more * HEAD_BYTES + moreBytes;
+    const allBytes = this.all.bytes + more * ENTRY_BYTES + moreBytes;
+    return this.#packets.size + more > COUNT_MAX || bytes > BYTES_MAX || allBytes > ALL_BYTES_MAX;
   }
 
   #delete(name: string, packet: AddressedPacket): void {
@@ -109,8 +115,7 @@ export class Inbox {
   }
 
   #count({ payload }: AddressedPacket, sign: 1 | -1): void {
-    const bytes = sign * (HEAD_BYTES + payload.length);
-    this.#bytes += bytes;
-    this.all.bytes += bytes;
+    this.#bytes += sign * (HEAD_BYTES + payload.length);
+    this.all.bytes += sign * (ENTRY_BYTES + payload.length);
   }
 }

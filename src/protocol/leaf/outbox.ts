@@ -63,12 +63,9 @@ export class Outbox {
   /** Sends a call, or lets it wait for the gateway. A request waits until its deadline at most. */
   add(call: Call): void {
     const { core } = this;
-    const { payload } = call;
-    // A view would retain the whole buffer that the codec returned it from.
-    const own = payload.length < payload.buffer.byteLength ? new Uint8Array(payload) : payload;
-    const item: Item = { call: { ...call, payload: own }, sinceMs: core.nowMs };
+    const item: Item = { call, sinceMs: core.nowMs };
     const waiting = this.#items.filter(({ place }) => !place);
-    const bytes = waiting.reduce((sum, one) => sum + one.call.payload.length, payload.length);
+    const bytes = waiting.reduce((sum, one) => sum + one.call.payload.length, call.payload.length);
     // The number of responses is bounded by `limits.incomingRequestsMax`.
     const isTooMany = waiting.length >= WAITING_MAX && call.type !== 'reply';
     if (isTooMany || (waiting.length > 0 && bytes > WAITING_QUEUES * core.limits.sendQueueBytesMax)) {
