@@ -14,7 +14,7 @@ export default {
     'test/types-consumer/app.ts',
     'test/field/member.ts',
     'test/interop/leaf-member.ts',
-    'tools/{metrics,peer-sizes}.mjs',
+    'tools/{lint,metrics,peer-sizes}.mjs',
     'tools/sim/main.ts',
     'test/runtime/{members-{bun,deno,workerd},gateway-workerd}.ts',
   ],
@@ -29,6 +29,14 @@ export default {
     '*.{mjs,js,ts}',
   ],
   // Installed by the packages of tools/.
-  ignoreDependencies: ['@rollup/plugin-node-resolve', 'axe-core', 'miniflare', 'playwright', 'rollup', 'webpack'],
+  ignoreDependencies: [
+    '@rollup/plugin-node-resolve',
+    'axe-core',
+    'miniflare',
+    'playwright',
+    'rollup',
+    'webpack',
+    'workerd',
+  ],
   ignoreBinaries: ['go', 'unshare', 'WebKitWebDriver', 'Xvfb'],
 };
