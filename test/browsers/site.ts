@@ -25,6 +25,9 @@ const asInPages: Plugin = {
   },
 };
 
+/** A name that both browsers resolve to loopback. Unlike `localhost`, it is not a secure context. */
+export const INSECURE_HOST = 'insecure.test';
+
 /** Debian's, and what keeps it off the network. */
 export const CHROMIUM = '/usr/bin/chromium';
 export const CHROMIUM_ARGS = [
@@ -35,7 +38,8 @@ export const CHROMIUM_ARGS = [
   '--disable-background-networking',
   '--disable-component-update',
   '--disable-sync',
-  '--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1 , EXCLUDE localhost',
+  '--no-proxy-server',
+  `--host-resolver-rules=MAP ${INSECURE_HOST} 127.0.0.1 , MAP * ~NOTFOUND , EXCLUDE 127.0.0.1 , EXCLUDE localhost`,
 ];
 
 /** Debian's browsers, kept off the network. Firefox takes preferences. */
@@ -50,7 +54,12 @@ export const browsers: Record<'chromium' | 'firefox', (preferences?: Record<stri
       channel: 'moz-firefox',
       executablePath: '/usr/bin/firefox-esr',
       env: { ...process.env, MOZ_REMOTE_SETTINGS_DEVTOOLS: '1' } as Record<string, string>,
-      firefoxUserPrefs: { 'services.settings.server': 'data:,#remote-settings-dummy/v1', ...preferences },
+      firefoxUserPrefs: {
+        'services.settings.server': 'data:,#remote-settings-dummy/v1',
+        'network.dns.localDomains': INSECURE_HOST,
+        'network.proxy.type': 0,
+        ...preferences,
+      },
     }),
 };
 
