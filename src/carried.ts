@@ -13,7 +13,18 @@ export interface CarriedOptions {
 }
 
 /** The memory of a value's parts beside their content, in bytes. Measured in 64-bit Node. */
-const MEMORY = { slot: 8, number: 24, string: 32, array: 56, object: 64, key: 32, date: 112, bytes: 208 };
+const MEMORY = {
+  slot: 8,
+  number: 24,
+  string: 32,
+  array: 56,
+  object: 64,
+  key: 16,
+  dictionaryKey: 64,
+  date: 112,
+  bytes: 208,
+};
+const RECORD_KEYS_MAX = 16;
 
 /**
  * Copies a value as others will read it: nothing is shared with whoever gave it, keys of `undefined` and the sign of a zero are left
@@ -22,10 +33,10 @@ const MEMORY = { slot: 8, number: 24, string: 32, array: 56, object: 64, key: 32
  */
 export function carried(value: unknown, options: CarriedOptions): unknown {
   const { depthMax, measure = () => {} } = options;
-  const text = (one: string, more = 0): string => {
+  const text = (one: string, overhead = MEMORY.string): string => {
     const bytes = utf8Bytes(one);
     // One character beyond Latin-1 makes all of them take two bytes.
-    measure(5 + bytes, more + MEMORY.string + (bytes > one.length ? 2 * one.length : bytes));
+    measure(5 + bytes, overhead + (bytes > one.length ? 2 * one.length : bytes));
     if (!isWhole(one)) throw refuse('half of a surrogate pair');
     return detached(one);
   };
@@ -83,10 +94,12 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
     // `slice` drops the spare capacity.
     if (isList) return Array.from(one, (item) => copy(item, levels - 1)).slice();
     const entries = Object.entries(one).filter(([, item]) => item !== undefined);
+    // Records share their property names. A larger object is a dictionary, which has its own.
+    const keyOverhead = entries.length <= RECORD_KEYS_MAX ? MEMORY.key : MEMORY.dictionaryKey;
     return Object.fromEntries(
       entries.map(([key, item]) => {
         if (key === '__proto__') throw refuse('the key __proto__');
-        return [text(key, MEMORY.key), copy(item, levels - 1)];
+        return [text(key, keyOverhead), copy(item, levels - 1)];
       }),
     );
   };

@@ -2,9 +2,9 @@
 import { lstat, mkdir, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import process from 'node:process';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { fileStorage } from '../../src/store/file.node.js';
+import { needsPosix } from '../posix.js';
 import { openStoreIn } from './killed-store.js';
 import { cleanups } from './peers.js';
 
@@ -68,7 +68,8 @@ test('keeps appending and warns once when renames keep failing', async () => {
   expect(await readdir(folder)).toEqual(['main.store']);
 });
 
-test.skipIf(process.platform === 'win32')('writes through a symbolic link without replacing it', async () => {
+test('writes through a symbolic link without replacing it', async () => {
+  needsPosix('symbolic links');
   await mkdir(join(folder, 'volume'));
   await symlink(join('volume', 'real.store'), path);
   expect((await saveAndReopen(0)).floors).toEqual([4, 5]);

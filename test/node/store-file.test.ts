@@ -21,6 +21,7 @@ import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { fileStorage } from '../../src/store/file.node.js';
 import type { StoredCell, StoredChange } from '../../src/store/persistence.js';
 import { tries } from '../effort.js';
+import { needsPosix } from '../posix.js';
 import { built } from './built.js';
 import { killTimeAndAgain, openStoreIn } from './killed-store.js';
 import { cleanups } from './peers.js';
@@ -253,6 +254,7 @@ describe('a disk that fails', () => {
 
 describe('written anew', () => {
   test('it may be read by those who might before', async () => {
+    needsPosix('file modes');
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await chmod(path, 0o600);

@@ -69,6 +69,7 @@ const WRITES: Record<string, (store: Store, i: number) => unknown> = {
       `${i}`,
       many(() => null),
     ),
+  dictionaries: (store, i) => store.set(`${i}`, Object.fromEntries(many((at) => [`${i}-${at}`, 1]) as [string, 1][])),
   'distinct property names': (store, i) =>
     store.set(
       `${i}`,
@@ -78,7 +79,7 @@ const WRITES: Record<string, (store: Store, i: number) => unknown> = {
   counters: (store, i) => store.counter(`${i}`).increment(),
 };
 
-test.each(Object.entries(WRITES))('bytesMax bounds a store full of %s', async (_name, write) => {
+test.each(Object.entries(WRITES))('bytesMax bounds a store full of %s', async (name, write) => {
   const { h, a } = await stores(1, { limits, members });
   const retained = await retainedBy(async () => {
     expect(() => {
@@ -86,7 +87,8 @@ test.each(Object.entries(WRITES))('bytesMax bounds a store full of %s', async (_
     }).toThrow(code('ERR_OVERLOADED', /the store is full/));
     await h.clock.advance(100);
   });
-  expect(retained).toBeLessThan(1.8 * BYTES_MAX);
+  // Each distinct property name also costs the engine a hidden class.
+  expect(retained).toBeLessThan((name === 'distinct property names' ? 3 : 1.6) * BYTES_MAX);
 });
 
 test('bytesMax bounds the writes that wait for acks', async () => {
