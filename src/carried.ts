@@ -20,7 +20,7 @@ const MEMORY = {
   array: 56,
   object: 64,
   key: 16,
-  dictionaryKey: 64,
+  dictionaryKey: 104,
   date: 112,
   bytes: 208,
 };
