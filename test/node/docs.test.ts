@@ -69,7 +69,7 @@ describe('commands', () => {
     [/^SEEDS=1000000 .*test\/lock\/histories/, 'test/lock/histories.test.ts plays fewer'],
     [/^SEEDS=100000 .*test\/quorum\/histories/, 'test/quorum/histories.test.ts plays fewer'],
     [/^SEEDS=1000 .*test\/sim\/group/, 'test/sim/group.test.ts plays fewer'],
-    [/^npm run sim -- --soak 5$/, 'five minutes; .ci/run runs it'],
+    [/^npm run sim -- --soak 5$/, 'five minutes; tools/soak.mjs runs it'],
     [
       /^npm run sim -- --replay --plan .*…/,
       'the plan is cut short here; test/sim/sim-command.test.ts replays whole ones',
