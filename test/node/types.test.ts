@@ -36,7 +36,7 @@ const GIVEN = `
     var Bun: { serve(options: object): unknown };
     var Deno: {
       serve(options: object, handler: (request: Request) => Response): unknown;
-      upgradeWebSocket(request: Request): { socket: WebSocket; response: Response };
+      upgradeWebSocket(request: Request, options?: { protocol?: string }): { socket: WebSocket; response: Response };
     };
   }`;
 
