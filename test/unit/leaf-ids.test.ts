@@ -14,8 +14,8 @@ describe.each([
 ])('a leaf with %s and no crypto.subtle', (_name, options) => {
   /** A connected leaf, which all members know. */
   async function connected() {
-    vi.stubGlobal('crypto', { getRandomValues: crypto.getRandomValues.bind(crypto) });
-    onTestFinished(() => void vi.unstubAllGlobals());
+    const subtle = vi.spyOn(crypto, 'subtle', 'get').mockReturnValue(undefined as never);
+    onTestFinished(() => subtle.mockRestore());
     const world = await gatewayWorld();
     const { leaf, link, join } = await world.leaf('', options);
     await join();

@@ -26,13 +26,15 @@ test('sha256 matches Node for every supported length', () => {
 });
 
 test('ids and seeds need only a basic getRandomValues', () => {
-  const platform = crypto;
-  const getRandomValues = (array: Uint8Array<ArrayBuffer> | BigUint64Array) => {
+  const original = crypto.getRandomValues.bind(crypto);
+  const random = vi.spyOn(crypto, 'getRandomValues').mockImplementation((array) => {
     if (array instanceof BigUint64Array) throw new TypeError('unsupported array');
-    return platform.getRandomValues(array);
-  };
-  vi.stubGlobal('crypto', { getRandomValues });
-  onTestFinished(() => void vi.unstubAllGlobals());
+    return original(array);
+  });
+  const subtle = vi.spyOn(crypto, 'subtle', 'get').mockReturnValue(undefined as never);
+  onTestFinished(() => {
+    for (const spy of [random, subtle]) spy.mockRestore();
+  });
   const { id, proof } = provableId();
   expect(idOfProof(proof)).toBe(id);
   expect(Number.isSafeInteger(randomSeed())).toBe(true);

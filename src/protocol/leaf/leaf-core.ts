@@ -141,7 +141,7 @@ export class LeafCore extends Machine {
     },
     'set-metadata': ({ metadata, metadataBytes }) => {
       const bytesMax = this.#outbox.terms?.metadataBytesMax ?? Infinity;
-      checkBytes('metadata', metadataBytes, bytesMax, 'metadataBytesMax of its gateway');
+      checkBytes('metadata', metadataBytes, bytesMax, 'metadataBytesMax of the gateway');
       Object.assign(this.members.self, { metadata, metadataBytes });
       this.emit({ type: 'change', change: { kind: 'metadata', row: this.self } });
       if (this.#isServed) this.#sayMetadata();

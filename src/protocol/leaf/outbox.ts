@@ -173,7 +173,8 @@ export class Outbox {
     const item = this.#items.find(({ packet }) => packet && 'messageId' in packet && packet.messageId === messageId);
     if (status === 'ok' || !item || refOf(item) === undefined) return false;
     const [code, why] = FAILURES[status];
-    this.#end(item, code, `the recipient ${why}`);
+    const refused = 'the gateway rejected the message because of its policy or limits';
+    this.#end(item, code, status === 'refused' ? refused : `the recipient ${why}`);
     return true;
   }
 
