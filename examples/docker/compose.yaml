@@ -5,14 +5,16 @@ services:
     deploy:
       replicas: 3
     environment:
-      # The service's name has the address of each replica.
+      # The service name resolves to the addresses of all replicas.
       SEEDS: shop:8000
       CLUSTER_NAME: shop-development
     secrets:
       - cluster-key
-    # Above the 25 s that a leaving member gives to what is under way.
+    # Longer than the 25 s that a leaving member waits for work in flight.
     stop_grace_period: 30s
 
 secrets:
   cluster-key:
+    # Compose mounts the file with its owner and mode on the host, and the container runs as uid 1000.
+    # If the file has mode 600 and another owner, run: sudo chown 1000 cluster-key
     file: ./cluster-key

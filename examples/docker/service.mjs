@@ -1,36 +1,26 @@
-// A service whose replicas are members of one cluster. What differs between places comes from the environment.
-import { readFileSync, watchFile } from 'node:fs';
+// A service whose replicas are members of one cluster. It is configured through environment variables.
 import { createServer } from 'node:http';
 import { createCluster } from 'isogossip';
 import { aesGcm } from 'isogossip/cipher/aes-gcm';
+import { readKeyFile, watchKeyFile } from 'isogossip/cipher/key-file';
 import { createElection } from 'isogossip/election';
 import { healthHandler } from 'isogossip/health';
 import { socketTransport } from 'isogossip/transport/socket';
 
 const { BIND = ':8000', ADVERTISE, SEEDS = '', VOTERS, CLUSTER_NAME, PORT = '8080' } = process.env;
 const { KEY_FILE = '/run/secrets/cluster-key', PEERS_FILE } = process.env;
-const readKeys = () => {
-  const lines = readFileSync(KEY_FILE, 'utf8').trim().split(/\s+/);
-  return lines.map((hex) => Buffer.from(hex, 'hex'));
-};
-const cipher = aesGcm(readKeys()); // the first key seals, all open
-watchFile(KEY_FILE, { interval: 1000 }, () => {
-  try {
-    cipher.keyring.replace(readKeys());
-  } catch (error) {
-    console.error(`the keys were not changed: ${error.message}`);
-  }
-});
+const cipher = aesGcm(readKeyFile(KEY_FILE)); // the first key encrypts, all keys decrypt
+watchKeyFile(KEY_FILE, (keys) => cipher.keyring.replace(keys)); // rotates keys without a restart
 
 const cluster = await createCluster({
   transport: socketTransport({ bind: BIND, advertise: ADVERTISE }),
   cipher,
   clusterName: CLUSTER_NAME,
-  join: SEEDS, // tried until somebody answers
-  rememberPeers: PEERS_FILE, // where seeds may be gone after a restart
+  join: SEEDS, // retried until a seed responds
+  rememberPeers: PEERS_FILE, // finds the cluster after a restart even if the seeds are gone
   logger: console,
 });
-cluster.on('joined', ({ member }) => console.log(`${cluster.address} has met ${member.address}`));
+cluster.on('joined', ({ member }) => console.log(`${cluster.address} discovered ${member.address}`));
 
 const probe = healthHandler(cluster);
 const server = createServer(async ({ url = '/' }, response) => {
@@ -43,13 +33,14 @@ const server = createServer(async ({ url = '/' }, response) => {
   }
 }).listen(Number(PORT));
 
-// Replicas that keep their address can elect a leader, for what one of them should do. This one is ready when its vote counts.
+// Replicas with stable addresses can elect a leader, for work that only one of them should do.
+// A replica then reports ready only once it has caught up with the other voters.
 const election = VOTERS && (await createElection(cluster, { name: 'shop', voters: VOTERS.split(',') }));
-if (election) election.on('elected', () => console.log(`${cluster.address} leads`));
+if (election) election.on('elected', () => console.log(`${cluster.address} is the leader`));
 
 process.once('SIGTERM', async () => {
   server.close();
-  if (election) await election.close(); // hands over
-  await cluster.leave(); // tells the others, so that nobody looks for this member
+  if (election) await election.close(); // hands over leadership
+  await cluster.leave(); // notifies the other members, so that they do not report a failure
   process.exit(0);
 });

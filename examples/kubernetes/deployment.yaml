@@ -1,12 +1,12 @@
-# Replicas without a name of their own.
+# Interchangeable replicas, without stable names.
 apiVersion: v1
 kind: Service
 metadata:
   name: shop-members
 spec:
-  # Headless: the name has the address of each pod, not one address for all.
+  # A headless service: its name resolves to the address of every pod.
   clusterIP: None
-  # Pods are found while they start, before they are ready.
+  # Lets members find each other before they are ready.
   publishNotReadyAddresses: true
   selector:
     app: shop
@@ -32,7 +32,7 @@ spec:
       labels:
         app: shop
     spec:
-      # Above the 5 s of preStop and the 25 s that a member gives to what is under way.
+      # Longer than preStop (5 s) plus the 25 s that a leaving member waits for work in flight.
       terminationGracePeriodSeconds: 40
       containers:
         - name: shop
@@ -72,7 +72,7 @@ spec:
               port: http
           lifecycle:
             preStop:
-              # Requests still come for a moment after a pod was told to end. SIGTERM follows this pause.
+              # Requests keep arriving briefly after termination starts. SIGTERM follows this pause.
               sleep:
                 seconds: 5
       volumes:

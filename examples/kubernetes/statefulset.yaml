@@ -1,12 +1,12 @@
-# Replicas with a name each, so that they can vote: shop-0, shop-1 and shop-2.
+# Replicas with stable names, so that they can be voters: shop-0, shop-1 and shop-2.
 apiVersion: v1
 kind: Service
 metadata:
   name: shop-members
 spec:
-  # Headless: the name has the address of each pod, not one address for all.
+  # A headless service: its name resolves to the address of every pod.
   clusterIP: None
-  # Pods are found while they start, before they are ready.
+  # Lets members find each other before they are ready.
   publishNotReadyAddresses: true
   selector:
     app: shop
@@ -25,9 +25,9 @@ metadata:
 spec:
   serviceName: shop-members
   replicas: 3
-  # All start at once: it takes two of them to elect a leader.
+  # Start all pods at once, because one pod alone cannot elect a leader and become ready.
   podManagementPolicy: Parallel
-  # An update goes on to the next pod when this one was ready for so long: the voters have taken it back by then.
+  # A rolling update waits this long after each pod is ready, so that it has rejoined the voters.
   minReadySeconds: 10
   selector:
     matchLabels:
@@ -37,7 +37,7 @@ spec:
       labels:
         app: shop
     spec:
-      # Above the 5 s of preStop and the 25 s that a member gives to what is under way.
+      # Longer than preStop (5 s) plus the 25 s that a leaving member waits for work in flight.
       terminationGracePeriodSeconds: 40
       containers:
         - name: shop
@@ -56,7 +56,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # The name stays when the pod starts again at another address.
+            # The name stays the same when the pod restarts with a new IP address. DNS caches may
+            # return the old address for up to 30 s, which delays the new pod's readiness.
             - name: ADVERTISE
               value: $(POD_NAME).shop-members:8000
             - name: VOTERS
@@ -82,7 +83,7 @@ spec:
               port: http
           lifecycle:
             preStop:
-              # Requests still come for a moment after a pod was told to end. SIGTERM follows this pause.
+              # Requests keep arriving briefly after termination starts. SIGTERM follows this pause.
               sleep:
                 seconds: 5
       volumes:
@@ -90,7 +91,7 @@ spec:
           secret:
             secretName: shop-cluster-key
 ---
-# Whoever drains machines takes one voter at a time.
+# Draining nodes evicts only one voter at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

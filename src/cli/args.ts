@@ -19,48 +19,77 @@ interface Option {
 }
 
 const OPTIONS = {
-  bind: { type: 'string', value: 'HOST:PORT', help: 'listen here; port 0 picks one (default 127.0.0.1:0)' },
-  advertise: { type: 'string', value: 'ADDR', help: 'the address that peers dial (default: the bound one)' },
+  bind: {
+    type: 'string',
+    value: 'HOST:PORT',
+    help: 'address to listen on; port 0 picks a free port (default 127.0.0.1:0)',
+  },
+  advertise: { type: 'string', value: 'ADDR', help: 'address that peers connect to (default: the bound address)' },
   join: {
     type: 'string',
     multiple: true,
     value: 'ADDR',
-    help: 'a member to join: host:port, srv+name, https://…, wss://…',
+    help: 'member to join: host[:port], srv+name or a URL; repeatable',
   },
-  id: { type: 'string', value: 'UUID', help: 'default: a new UUIDv7' },
-  'cluster-name': { type: 'string', value: 'NAME', help: 'refuse members with another name or none' },
-  'accept-unnamed': {
-    type: 'boolean',
-    help: 'with --cluster-name: also accept members without a name',
+  'default-port': {
+    type: 'string',
+    value: 'PORT',
+    help: "port for addresses without one (default: this member's port)",
   },
+  id: { type: 'string', value: 'UUID', help: 'member id (default: a new UUIDv7)' },
+  'cluster-name': { type: 'string', value: 'NAME', help: 'reject members that have a different cluster name, or none' },
+  'accept-unnamed': { type: 'boolean', help: 'with --cluster-name: also accept members without a cluster name' },
   transport: { type: 'string', value: 'socket|http|ws', help: 'UDP and TCP (default), HTTP, or WebSocket' },
-  path: { type: 'string', value: 'PATH', help: 'path of the cluster, for http and ws (default /gossip)' },
-  gateway: { type: 'string', value: 'HOST:PORT', help: 'also accept WebSocket leaves here' },
+  'tcp-only': { type: 'boolean', help: 'open no UDP socket and send everything over TCP' },
+  path: { type: 'string', value: 'PATH', help: 'URL path for the http and ws transports (default /gossip)' },
+  gateway: {
+    type: 'string',
+    value: 'HOST:PORT',
+    help: 'also accept leaves (such as browser tabs) over WebSocket here',
+  },
   codec: { type: 'string', value: 'NAME', help: 'msgpack (default), msgpack-raw or json' },
-  cipher: { type: 'string', value: 'NAME', help: 'aes-gcm (default when there is a key) or secretbox' },
-  key: { type: 'string', multiple: true, value: 'HEX', help: 'repeatable; the first encrypts, all decrypt' },
+  cipher: { type: 'string', value: 'NAME', help: 'aes-gcm (default when a key is given) or secretbox' },
+  key: {
+    type: 'string',
+    multiple: true,
+    value: 'HEX',
+    help: 'encryption key; repeatable: the first key encrypts, all keys decrypt',
+  },
   'key-file': {
     type: 'string',
     value: 'FILE',
-    help: `keys, one a line, read again when they change; or set ${KEY_VARIABLE}`,
+    help: `file with one key per line, reloaded on change; or set ${KEY_VARIABLE}`,
   },
-  compressor: { type: 'string', value: 'NAME', help: 'snappy or deflate' },
-  'compress-min': { type: 'string', value: 'BYTES', help: 'smaller payloads are not compressed (default 256)' },
-  bearer: { type: 'string', value: 'TOKEN', help: 'for http: sent to peers, and required from them' },
-  tag: { type: 'string', multiple: true, value: 'T', help: 'a tag that broadcasts can select; repeatable' },
+  compressor: { type: 'string', value: 'NAME', help: 'snappy or deflate (default: no compression)' },
+  'compress-min': {
+    type: 'string',
+    value: 'BYTES',
+    help: 'compress only payloads of at least this size (default 256)',
+  },
+  bearer: { type: 'string', value: 'TOKEN', help: 'bearer token that the http transport sends and requires' },
+  tag: { type: 'string', multiple: true, value: 'T', help: 'tag that broadcasts can target; repeatable' },
   meta: {
     type: 'string',
     multiple: true,
     value: 'KEY=VALUE',
-    help: 'metadata; VALUE is JSON, or else a string, as 1.10; repeatable',
+    help: 'metadata; VALUE is JSON or a string (1.10 is a string); repeatable',
   },
-  'app-version': { type: 'string', value: 'V', help: "the application's version, which other members see" },
-  'accept-app-version': { type: 'string', value: 'RANGE', help: '1.2.3, ^1.2.0, ~1.2, 1.x, ">=1.0 <2" or *' },
-  preset: { type: 'string', value: 'NAME', help: 'timing: local, lan (default) or wan' },
-  echo: { type: 'string', multiple: true, value: 'TYPE', help: 'answer requests of this type with their own data' },
-  json: { type: 'boolean', help: 'JSON lines out, commands as JSON lines in' },
-  help: { type: 'boolean', short: 'h', help: 'show this' },
-  version: { type: 'boolean', help: 'show the version of isogossip' },
+  'app-version': { type: 'string', value: 'V', help: 'application version, visible to other members' },
+  'accept-app-version': {
+    type: 'string',
+    value: 'RANGE',
+    help: 'versions that may join: 1.2.3, ^1.2.0, ~1.2, 1.x, ">=1.0 <2" or *',
+  },
+  preset: { type: 'string', value: 'NAME', help: 'timing preset: local, lan (default) or wan' },
+  echo: {
+    type: 'string',
+    multiple: true,
+    value: 'TYPE',
+    help: 'respond to requests of this type with the request data; repeatable',
+  },
+  json: { type: 'boolean', help: 'write events to stdout and read commands from stdin, as JSON lines' },
+  help: { type: 'boolean', short: 'h', help: 'print this help' },
+  version: { type: 'boolean', help: 'print the isogossip version' },
 } as const satisfies Record<string, Option>;
 
 /** The options of `isogossip member`. Options that were not given are missing. */
@@ -68,6 +97,8 @@ export interface MemberArgs {
   bind: string;
   advertise?: string;
   join: string[];
+  defaultPort?: number;
+  tcpOnly?: boolean;
   id?: string;
   clusterName?: string;
   acceptUnnamed?: boolean;
@@ -106,7 +137,7 @@ export function readArgs(
   if (values.version) return 'version';
   const [command, ...rest] = positionals;
   if (command === undefined) throw bad('no command: try "isogossip member", or "isogossip --help"');
-  if (command !== 'member') throw bad(`unknown command "${command}": there is "isogossip member"`);
+  if (command !== 'member') throw bad(`unknown command "${command}": the only command is "isogossip member"`);
   if (rest.length > 0) throw bad(`unexpected "${rest.join(' ')}" after "member"`);
   for (const name of ['bind', 'advertise', 'gateway', 'id', 'path', 'bearer', 'key-file'] as const) {
     if (values[name]?.trim() === '') throw bad(`--${name} is empty; leave it out or give it a value`);
@@ -121,6 +152,10 @@ export function readArgs(
   if (values['accept-unnamed'] && !values['cluster-name']) throw bad('--accept-unnamed needs --cluster-name');
   if (transport !== 'http' && values.bearer !== undefined) throw bad('--bearer needs --transport http');
   if (transport === 'socket' && values.path !== undefined) throw bad('--path needs --transport http or ws');
+  for (const name of ['tcp-only', 'default-port'] as const) {
+    if (transport !== 'socket' && values[name] !== undefined) throw bad(`--${name} needs --transport socket`);
+  }
+  const defaultPort = integer('default-port', values['default-port']);
   if (values['accept-app-version'] !== undefined) versionRange(values['accept-app-version']);
   const preset = oneOf('preset', values.preset, ['local', 'lan', 'wan'] as const);
   const compressBytesMin = integer('compress-min', values['compress-min']);
@@ -136,6 +171,8 @@ export function readArgs(
     echoTypes: (values.echo ?? []).map((text) => integer('echo', text) as number),
     json: values.json ?? false,
     ...(values.advertise !== undefined && { advertise: values.advertise }),
+    ...(defaultPort !== undefined && { defaultPort }),
+    ...(values['tcp-only'] && { tcpOnly: true }),
     ...(values.id !== undefined && { id: values.id }),
     ...(values['cluster-name'] !== undefined && { clusterName: values['cluster-name'] }),
     ...(values['accept-unnamed'] && { acceptUnnamed: true }),
@@ -159,13 +196,14 @@ export function helpText(): string {
   ]);
   const width = Math.max(...rows.map(([left]) => left.length));
   return [
-    'isogossip member [options]     a member of a gossip cluster, until it is told to leave',
+    'isogossip member [options]     run one cluster member',
     '',
     ...rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`),
     '',
-    'With --json, standard input takes one command a line:',
-    '  {"cmd":"broadcast","type":129,"data":"hello"}   send, request, meta, members, stats, join, leave',
-    'SIGTERM, Ctrl-C and, with --json, the end of the input leave the cluster gracefully.',
+    'With --json, stdin takes one command per line, for example:',
+    '  {"cmd":"broadcast","type":129,"data":"hello"}',
+    'The other commands are send, request, meta, members, stats, join and leave.',
+    'The member leaves gracefully on SIGTERM, on Ctrl-C and, with --json, when stdin ends.',
   ].join('\n');
 }
 
@@ -188,6 +226,7 @@ const NAMES_HERE = new Map(
     bearerToken: '--bearer',
     bind: '--bind',
     clusterName: '--cluster-name',
+    defaultPort: '--default-port',
     id: '--id',
     path: '--path',
     tags: '--tag',
@@ -209,7 +248,7 @@ function bad(message: string): GossipError {
 function oneOf<const T extends string>(name: string, value: string | undefined, choices: readonly T[]): T | undefined {
   if (value === undefined) return undefined;
   const found = choices.find((choice) => choice === value);
-  if (!found) throw bad(`--${name} can be ${choices.join(', ')}; not "${value}"`);
+  if (!found) throw bad(`--${name} must be one of ${choices.join(', ')}, not "${value}"`);
   return found;
 }
 

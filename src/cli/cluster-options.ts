@@ -36,7 +36,7 @@ export async function clusterOptions(args: MemberArgs, logger: Logger): Promise<
   return {
     transport: await transportOf(args),
     codec: CODECS[args.codec](),
-    v1: gossipV1(),
+    v1: gossipV1({ datagrams: !args.tcpOnly }),
     tags: args.tags,
     metadata: args.metadata,
     logger,
@@ -60,9 +60,10 @@ export async function gatewayOptions({ gateway }: MemberArgs): Promise<GatewayOp
   return gateway === undefined ? undefined : { listen: (await webSockets()).webSocketListener({ bind: gateway }) };
 }
 
-async function transportOf({ transport, bind, advertise, path, bearerToken }: MemberArgs): Promise<Transport> {
+async function transportOf(args: MemberArgs): Promise<Transport> {
+  const { transport, bind, advertise, path, bearerToken, tcpOnly, defaultPort } = args;
   const own = advertise === undefined ? {} : { advertise };
-  if (transport === 'socket') return socketTransport({ bind, ...own });
+  if (transport === 'socket') return socketTransport({ bind, tcpOnly, defaultPort, ...own });
   if (transport === 'ws') {
     return webSocketTransport({ listen: (await webSockets()).webSocketListener({ bind, path }), ...own });
   }
@@ -78,5 +79,5 @@ async function transportOf({ transport, bind, advertise, path, bearerToken }: Me
 function acceptVersion(range: string): (version: string) => boolean | string {
   const accepts = versionRange(range);
   return (version) =>
-    accepts(version) || `application version ${version || '(none)'} is not accepted here, only ${range}`;
+    accepts(version) || `application version ${version || '(none)'} is outside the accepted range ${range}`;
 }

@@ -1,5 +1,7 @@
 /** The interface between a running member and its output: `json-lines.ts` for programs, `person.ts` for people. */
+import type { Writable } from 'node:stream';
 import type { Cluster, GossipError, Logger, Member, Message, VisibleState } from '../index.js';
+import { Output } from './output.js';
 
 /** Shows a member, and may also control it. */
 export interface Front {
@@ -25,6 +27,11 @@ export function onMemberChange(cluster: Cluster, handler: (member: Member, previ
   }
 }
 
+/** Standard error, which drops lines when its reader is too slow. */
+export function errorOutput(errors: Writable): Output {
+  return new Output(errors, (count) => `warn: ${count} log lines were dropped because they were read too slowly\n`);
+}
+
 /** A logger for warnings and errors. */
 export function createStderrLogger(write: (line: string) => void): Logger {
   const line = (level: string) => (message: string, fields?: Record<string, unknown>) =>
@@ -43,12 +50,4 @@ function fieldsText(fields: Record<string, unknown>): string {
 /** Replaces control characters, so that text from the network cannot control the terminal. */
 export function printable(text: string): string {
   return text.replace(/[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069]/gu, '\ufffd');
-}
-
-/** Resolves when the operating system has taken all output of a stream, or cannot take it. */
-export function flushed(stream: NodeJS.WritableStream & { writable: boolean }): Promise<void> {
-  return new Promise((resolve) => {
-    if (!stream.writable) resolve();
-    else stream.write('', () => resolve());
-  });
 }

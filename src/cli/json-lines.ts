@@ -6,9 +6,10 @@
 import type { Readable, Writable } from 'node:stream';
 import { type Cluster, defineMessage, defineRequest, GossipError, type Member } from '../index.js';
 import { checkKnown } from '../read-options.js';
-import { createStderrLogger, type Front, flushed, onMemberChange } from './front.js';
-import { type InputLine, readLines } from './input-lines.js';
-import { fromJson, parseJson, toJson } from './values.js';
+import { createStderrLogger, errorOutput, type Front, onMemberChange } from './front.js';
+import { type InputLine, LINE_BYTES_MAX, readLines } from './input-lines.js';
+import { BACKLOG_BYTES_MAX, Output } from './output.js';
+import { fromJson, parsedBytes, parseJson, toJson } from './values.js';
 
 interface Streams {
   input: Readable;
@@ -16,6 +17,7 @@ interface Streams {
   errors: Writable;
 }
 
+type Event = Record<string, unknown>;
 type Command = Readonly<Record<string, unknown>>;
 
 /** The keys of each command, beside `cmd` and `ref`. */
@@ -33,22 +35,45 @@ const KEYS = {
 /** The longest delay that a timer can have. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 
-/** Makes the interface on three streams. */
-export function createJsonFront({ input, output, errors }: Streams): Front {
-  const pending = new Set<Promise<void>>();
-  /** @param ref - as JSON text. */
-  const emit = (event: Record<string, unknown>, ref?: string) => {
-    const text = JSON.stringify(event);
-    output.write(`${ref === undefined ? text : `${text.slice(0, -1)},"ref":${ref}}`}\n`);
-  };
+/**
+ * When output is read too slowly, messages are dropped first. At these larger backlogs membership
+ * events are dropped, then no more commands are read, and last an error replaces each response.
+ */
+const EVENT_BACKLOG_MAX = 1.25 * BACKLOG_BYTES_MAX;
+const COMMAND_BACKLOG_MAX = 1.5 * BACKLOG_BYTES_MAX;
+const RESPONSE_BACKLOG_MAX = 2 * BACKLOG_BYTES_MAX;
+/** No more commands are read while the unanswered ones take this much memory. */
+const PENDING_BYTES_MAX = 12 * 1024 * 1024;
+/** The memory of an unanswered command beside its data: about 6,000 small ones may be in flight. */
+const COMMAND_BYTES = 2048;
+/** A line that would take more memory when parsed is refused. */
+const PARSED_BYTES_MAX = 64 * 1024 * 1024;
 
-  const serve = async ({ text, isUnicode }: InputLine, cluster: Cluster, stop: () => void) => {
+/** Makes the interface on three streams. */
+export function createJsonFront(streams: Streams): Front {
+  const output = new Output(streams.output, (count) => lineOf({ event: 'dropped', count }));
+  const errors = errorOutput(streams.errors);
+  const pending = new Set<Promise<void>>();
+  let pendingBytes = 0;
+  let onAnswered = () => {};
+  /** Writes a line that is never dropped. */
+  const emit = (event: Event, ref?: string) => output.write(() => lineOf(event, ref), Number.POSITIVE_INFINITY);
+
+  const serve = async (line: InputLine, bytes: number, cluster: Cluster, stop: () => void) => {
     let ref: string | undefined;
     try {
-      const command = parseLine(text);
-      ref = refOf(text, command);
-      if (!isUnicode) throw bad('the line is not UTF-8: some of its letters are lost; write it as UTF-8');
-      const answer = await run(command, cluster, stop);
+      if (line.isTooLong || bytes > PARSED_BYTES_MAX) {
+        ref = refAtEdge(line.text);
+        const why = line.isTooLong ? `is longer than ${LINE_BYTES_MAX} bytes` : 'contains too many values';
+        throw new GossipError('ERR_TOO_LARGE', `the line ${why} and was skipped; split the data into several commands`);
+      }
+      const command = parseLine(line.text);
+      ref = refOf(line.text, command);
+      if (!line.isUnicode) throw bad('the line is not UTF-8, so some characters were lost; write it as UTF-8');
+      const answer = await run(command, cluster, stop, output.dropped);
+      if (answer.event === 'response' && output.backlog >= RESPONSE_BACKLOG_MAX) {
+        throw new GossipError('ERR_OVERLOADED', 'the response was dropped because standard output is read too slowly');
+      }
       emit(answer, ref);
     } catch (error) {
       const { code, message } = toGossipError(error);
@@ -56,30 +81,52 @@ export function createJsonFront({ input, output, errors }: Streams): Front {
     }
   };
 
+  const serveAll = async (cluster: Cluster, stop: () => void) => {
+    for await (const line of readLines(streams.input)) {
+      if (!line.isTooLong && line.text.trim() === '') continue;
+      const bytes = COMMAND_BYTES + parsedBytes(line.text);
+      pendingBytes += bytes;
+      const served = serve(line, bytes, cluster, stop).then(() => {
+        pending.delete(served);
+        pendingBytes -= bytes;
+        onAnswered();
+      });
+      pending.add(served);
+      while (pendingBytes >= PENDING_BYTES_MAX) {
+        await new Promise<void>((resolve) => {
+          onAnswered = resolve;
+        });
+      }
+      while (output.backlog >= COMMAND_BACKLOG_MAX) await output.progress();
+    }
+  };
+
+  const logger = createStderrLogger((line) => errors.write(() => `${line.replaceAll('\n', ' ')}\n`));
   return {
-    logger: createStderrLogger((line) => errors.write(`${line.replaceAll('\n', ' ')}\n`)),
+    logger,
     attach(cluster, stop, gateway) {
       emit({ event: 'started', id: cluster.id, address: cluster.address, ...(gateway && { gateway }) });
       onMemberChange(cluster, ({ id, address, state, tags, protocol }, previous) =>
-        emit({ event: 'member', id, address, state, previous, tags, protocol }),
+        output.write(
+          () => lineOf({ event: 'member', id, address, state, previous, tags, protocol }),
+          EVENT_BACKLOG_MAX,
+        ),
       );
-      cluster.on('metadata', ({ member }) => {
-        if (member.id === cluster.id) return;
-        emit({ event: 'metadata', id: member.id, metadata: toJson(member.metadata) });
+      cluster.on('metadata', ({ member: { id, metadata } }) => {
+        if (id === cluster.id) return;
+        output.write(() => lineOf({ event: 'metadata', id, metadata: toJson(metadata) }), EVENT_BACKLOG_MAX);
       });
-      const onLine = (line: InputLine) => {
-        if (line.text.trim() === '') return;
-        const served = serve(line, cluster, stop);
-        pending.add(served);
-        void served.finally(() => pending.delete(served));
-      };
-      readLines(input, onLine, stop);
+      // Commands that came together with `leave` are started before the member leaves.
+      serveAll(cluster, () => void setImmediate(stop))
+        .catch((error) => logger.error(`cannot read standard input: ${toGossipError(error).message}`))
+        .then(stop);
       // The reader has gone, so the member leaves.
-      output.on('error', stop);
-      input.on('error', stop);
+      void output.broken.then(stop);
     },
     message({ type, from, data, tag }) {
-      emit({ event: 'message', type, from: from.id, data: toJson(data ?? null), ...(tag !== '' && { tag }) });
+      output.write(() =>
+        lineOf({ event: 'message', type, from: from.id, data: toJson(data ?? null), ...(tag !== '' && { tag }) }),
+      );
     },
     joinFailed({ code, message }) {
       emit({ event: 'error', code, message });
@@ -87,12 +134,19 @@ export function createJsonFront({ input, output, errors }: Streams): Front {
     async stopped() {
       await Promise.all(pending);
       emit({ event: 'stopped' });
-      await flushed(output);
+      await output.flushed();
     },
   };
 }
 
-async function run(command: Command, cluster: Cluster, stop: () => void): Promise<Record<string, unknown>> {
+/** @param ref - as JSON text. */
+function lineOf(event: Event, ref?: string): string {
+  const text = JSON.stringify(event);
+  return `${ref === undefined ? text : `${text.slice(0, -1)},"ref":${ref}}`}\n`;
+}
+
+/** @param dropped - the lines of output that were dropped so far. */
+async function run(command: Command, cluster: Cluster, stop: () => void, dropped: number): Promise<Event> {
   const { cmd } = command;
   checkKeys(command);
   switch (cmd) {
@@ -112,7 +166,7 @@ async function run(command: Command, cluster: Cluster, stop: () => void): Promis
       const to = idOf(command);
       const timeoutMs = optional(command, 'timeoutMs', 'number');
       if (timeoutMs !== undefined && !(timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX)) {
-        throw bad(`timeoutMs must be above 0 and at most ${TIMEOUT_MS_MAX}`);
+        throw bad(`timeoutMs must be greater than 0 and at most ${TIMEOUT_MS_MAX}`);
       }
       const request = defineRequest(numberOf(command, 'type'));
       const options = timeoutMs === undefined ? {} : { timeoutMs };
@@ -131,7 +185,7 @@ async function run(command: Command, cluster: Cluster, stop: () => void): Promis
       ) {
         throw bad('set must be an object');
       }
-      if (!isStrings(remove)) throw bad('delete must be a list of keys');
+      if (!isStrings(remove)) throw bad('delete must be an array of keys');
       // One call, so that others see one change. A key that is `undefined` is deleted.
       cluster.setMetadata({
         ...(set as Record<string, unknown>),
@@ -141,11 +195,13 @@ async function run(command: Command, cluster: Cluster, stop: () => void): Promis
     }
     case 'members':
       return { event: 'members', members: cluster.members().map(memberLine) };
-    case 'stats':
-      return { event: 'stats', stats: cluster.stats() };
+    case 'stats': {
+      const stats = cluster.stats();
+      return { event: 'stats', stats: { ...stats, eventsDropped: (stats.eventsDropped ?? 0) + dropped } };
+    }
     case 'join': {
       const { addresses } = command;
-      if (!isStrings(addresses)) throw bad('addresses must be a list of strings');
+      if (!isStrings(addresses)) throw bad('addresses must be an array of strings');
       await cluster.join(addresses);
       return { event: 'ok' };
     }
@@ -154,7 +210,7 @@ async function run(command: Command, cluster: Cluster, stop: () => void): Promis
       return { event: 'ok' };
     default:
       throw bad(
-        `unknown command ${JSON.stringify(cmd)}; there are broadcast, send, request, meta, members, stats, join, leave`,
+        `unknown command ${JSON.stringify(cmd)}; the commands are broadcast, send, request, meta, members, stats, join, leave`,
       );
   }
 }
@@ -168,9 +224,9 @@ function parseLine(line: string): Command {
   try {
     value = parseJson(line);
   } catch (error) {
-    throw bad(`not a line of JSON: ${toGossipError(error).message}`);
+    throw bad(`invalid JSON: ${toGossipError(error).message}`);
   }
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw bad('a command is a JSON object');
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw bad('a command must be a JSON object');
   return value as Command;
 }
 
@@ -178,6 +234,23 @@ function parseLine(line: string): Command {
 function refOf(line: string, { ref }: Command): string | undefined {
   const digits = /"ref"\s*:\s*(-?\d{16,})\s*[,}]/.exec(line)?.[1];
   return digits ?? JSON.stringify(ref);
+}
+
+/** The `ref` of a line that is not parsed, if it stands before or after the large value. */
+function refAtEdge(line: string): string | undefined {
+  const EDGE = 1024;
+  const simple = String.raw`\s*(?:"(?:[^"\\]|\\.)*"|[\w.+-]+)\s*`;
+  const pair = `${simple}:${simple}`;
+  const [, ref] =
+    new RegExp(String.raw`^\s*\{(?:${pair},)*\s*"ref"\s*:(${simple}),`).exec(line.slice(0, EDGE)) ??
+    new RegExp(String.raw`,\s*"ref"\s*:(${simple})(?:,${pair})*\}\s*$`).exec(line.slice(-EDGE)) ??
+    [];
+  try {
+    JSON.parse(ref ?? '');
+    return ref?.trim();
+  } catch {
+    return undefined;
+  }
 }
 
 /** A misspelt key would otherwise be ignored. */
@@ -205,13 +278,13 @@ function optional<K extends keyof Kinds>(command: Command, key: string, kind: K)
 
 function numberOf(command: Command, key: string): number {
   const value = optional(command, key, 'number');
-  if (value === undefined) throw bad(`${String(command.cmd)} needs ${key}`);
+  if (value === undefined) throw bad(`${String(command.cmd)} requires "${key}"`);
   return value;
 }
 
 function idOf(command: Command): string {
   const to = optional(command, 'to', 'string');
-  if (to === undefined) throw bad(`${String(command.cmd)} needs to, the id of a member`);
+  if (to === undefined) throw bad(`${String(command.cmd)} requires "to", a member id`);
   return to.toLowerCase();
 }
 

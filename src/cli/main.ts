@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * The command `isogossip`. It reads its options, runs one member until the member is told to leave, and exits with 0.
- * When it cannot start, it prints one line to standard error and exits with 2.
+ * The `isogossip` CLI. It runs one member until the member is told to leave, and exits with 0. If it
+ * cannot start, it prints one line to standard error and exits with 2.
  */
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
@@ -53,7 +53,7 @@ async function member(args: MemberArgs): Promise<void> {
   const cluster = await createCluster(options);
   if (args.keyFile && options.cipher) {
     const read = () => (readArgs(process.argv.slice(2), process.env) as MemberArgs).keys;
-    followKeys(args.keyFile, read, options.cipher.keyring, front.logger);
+    followKeys(args.keyFile, args.cipher, read, options.cipher.keyring, front.logger);
   }
   const gateway = leaves && (await createGateway(cluster, leaves));
   cluster.on('message', (message) => front.message(message));

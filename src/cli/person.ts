@@ -2,9 +2,11 @@
  * The interface for people: one line for each event. On a terminal, a table of the members stands below the lines and
  * is redrawn in place.
  */
+import type { Writable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
 import type { Cluster } from '../index.js';
-import { createStderrLogger, type Front, flushed, onMemberChange, printable } from './front.js';
+import { createStderrLogger, errorOutput, type Front, onMemberChange, printable } from './front.js';
+import { BACKLOG_BYTES_MAX, Output } from './output.js';
 import { aboutText, renderTable, stateText } from './table.js';
 import { toJson } from './values.js';
 
@@ -12,45 +14,49 @@ import { toJson } from './values.js';
 const REDRAW_MS = 50;
 
 /** Makes the interface on standard output. When that is no terminal, log lines go to `errors`. */
-export function createPersonFront(output: WriteStream, errors: NodeJS.WritableStream): Front {
-  const live = output.isTTY === true;
-  const colour = live && output.hasColors();
+export function createPersonFront(stream: WriteStream, errorStream: Writable): Front {
+  const output = new Output(stream, (count) => render(`dropped   ${count} lines, because output was read too slowly`));
+  const errors = errorOutput(errorStream);
+  const live = stream.isTTY === true;
+  const colour = live && stream.hasColors();
   let cluster: Cluster | undefined;
   let drawn = 0;
   let timer: NodeJS.Timeout | undefined;
 
   const erase = () => (drawn > 0 ? `\u001b[${drawn}A\r\u001b[J` : '');
   const table = () => {
+    drawn = 0;
     if (!cluster) return '';
     // A terminal of unknown size reports 0.
-    const space = { columns: output.columns || 80, rows: Math.max(4, (output.rows || 24) - 3), colour };
-    const lines = [...renderTable(cluster.members(), cluster.id, space), 'Ctrl-C leaves'];
+    const space = { columns: stream.columns || 80, rows: Math.max(4, (stream.rows || 24) - 3), colour };
+    const lines = [...renderTable(cluster.members(), cluster.id, space), 'Press Ctrl-C to leave'];
     drawn = lines.length + 1;
     return `\n${lines.join('\n')}\n`;
   };
   const redraw = () => {
     timer = undefined;
-    output.write(erase() + table());
+    // The notice of dropped lines, or the next line, draws the table again.
+    if (output.backlog >= BACKLOG_BYTES_MAX) return;
+    output.write(() => erase() + table());
   };
   const changed = () => {
     if (live) timer ??= setTimeout(redraw, REDRAW_MS);
   };
-  const print = (text: string) => {
-    const time = new Date().toTimeString().slice(0, 8);
-    const line = `${time}  ${text}\n`;
-    if (!live) output.write(line);
-    else output.write(erase() + line + table());
+  const render = (text: string): string => {
+    const line = `${new Date().toTimeString().slice(0, 8)}  ${text}\n`;
+    return live ? erase() + line + table() : line;
   };
+  const print = (text: string) => output.write(() => render(text));
 
   return {
     logger: createStderrLogger((line) => {
       if (live) print(printable(line));
-      else errors.write(`${printable(line)}\n`);
+      else errors.write(() => `${printable(line)}\n`);
     }),
     attach(running, stop, gateway) {
       cluster = running;
       print(`started   ${running.id} at ${running.address}`);
-      if (gateway !== undefined) print(`leaves    at ${gateway}`);
+      if (gateway !== undefined) print(`gateway   listening at ${gateway}`);
       onMemberChange(running, (member, previous) => {
         const about = aboutText(member);
         const was = previous === 'unknown' ? 'new' : `was ${previous}`;
@@ -62,8 +68,8 @@ export function createPersonFront(output: WriteStream, errors: NodeJS.WritableSt
         if (member.id !== running.id) print(`metadata  ${member.id} ${aboutText(member)}`);
         changed();
       });
-      if (live) output.on('resize', redraw);
-      output.on('error', stop);
+      if (live) stream.on('resize', redraw);
+      void output.broken.then(stop);
     },
     message({ type, from, data, tag }) {
       const text = JSON.stringify(toJson(data ?? null));
@@ -71,16 +77,14 @@ export function createPersonFront(output: WriteStream, errors: NodeJS.WritableSt
       print(printable(`message   ${from.id} type ${type}${tag && ` #${tag}`}: ${short}`));
     },
     joinFailed({ code, message }) {
-      const next = code === 'ERR_JOIN_REJECTED' ? '' : '; it is tried again and again';
+      const next = code === 'ERR_JOIN_REJECTED' ? '' : '; retrying in the background';
       print(printable(`not joined: ${message}${next}`));
     },
     async stopped() {
       clearTimeout(timer);
-      if (live) output.write(erase());
-      drawn = 0;
       cluster = undefined;
-      print('stopped');
-      await flushed(output);
+      output.write(() => render('stopped'), Number.POSITIVE_INFINITY);
+      await output.flushed();
     },
   };
 }

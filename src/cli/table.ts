@@ -41,7 +41,7 @@ export function renderTable(members: readonly Member[], selfId: string, space: T
   const alive = members.filter(({ state }) => state === 'alive').length;
   const lines = [
     `${members.length} ${members.length === 1 ? 'member' : 'members'}, ${alive} alive`,
-    `  ${'STATE'.padEnd(9)}  ${'ADDRESS'.padEnd(addressWidth)}  ${'ID'.padEnd(36)}  SPEAKS  TAGS, METADATA`,
+    `  ${'STATE'.padEnd(9)}  ${'ADDRESS'.padEnd(addressWidth)}  ${'ID'.padEnd(36)}  WIRE    TAGS, METADATA`,
   ].map((line) => cut(line, space.columns));
   for (const member of shown) {
     const address = cut(printable(member.address), addressWidth).padEnd(addressWidth);

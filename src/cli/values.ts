@@ -32,6 +32,23 @@ function timeToJson(time: Date & { nanoseconds?: number }): string {
 const LONG_INTEGER = /^-?\d{16,}$/;
 
 /**
+ * Estimates the bytes of memory that a JSON text takes while it is parsed and sent. An empty object
+ * has 2 characters, and takes 56 bytes before {@link fromJson} and as many after it.
+ */
+export function parsedBytes(text: string): number {
+  let bytes = text.length;
+  let isInString = false;
+  for (let at = 0; at < text.length; at++) {
+    const character = text[at];
+    if (character === '"') isInString = !isInString;
+    else if (isInString) at += Number(character === '\\');
+    else if (character === ',') bytes += 8;
+    else if (character === '{' || character === '[') bytes += 112;
+  }
+  return bytes;
+}
+
+/**
  * Parses JSON. Integers that a number would round are marked with `$int`, for {@link fromJson}.
  * @throws SyntaxError
  */
@@ -69,7 +86,7 @@ function bytesOf(text: string): Uint8Array {
 }
 
 function integerOf(text: string): number | bigint {
-  if (!/^-?\d{1,20}$/.test(text)) throw new GossipError('ERR_OPTION', '$int must be a decimal integer of 64 bits');
+  if (!/^-?\d{1,20}$/.test(text)) throw new GossipError('ERR_OPTION', '$int must be a 64-bit decimal integer');
   const exact = BigInt(text);
   return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact;
 }
@@ -84,7 +101,7 @@ function timeOf(text: string): Date {
   const day = new Date(`${date}T00:00Z`);
   const at = new Date(`${date}T${time}${sign ? `${sign}${hours}:${minutes}` : 'Z'}`);
   if (Number.isNaN(at.getTime()) || !day.toISOString().startsWith(date as string)) {
-    const form = 'a time of RFC 3339 with its zone, such as 2026-01-02T03:04:05Z or 2026-01-02T03:04:05+01:00';
+    const form = 'an RFC 3339 timestamp with a time zone, such as 2026-01-02T03:04:05Z or 2026-01-02T03:04:05+01:00';
     throw new GossipError('ERR_OPTION', `$time must be ${form}, not ${JSON.stringify(text)}`);
   }
   const nanoseconds = Number(/\.\d{3}(\d{1,6})/.exec(text)?.[1]?.padEnd(6, '0') ?? 0);

@@ -48,7 +48,7 @@ test('a StatefulSet elects a leader, and one again after each pod of an update',
     for (const stream of [pod.process.stdout, pod.process.stderr]) {
       stream?.setEncoding('utf8').on('data', (text: string) => {
         pod.printed += text;
-        if (/ leads\n/.test(text)) leaders.push(index);
+        if (/ is the leader\n/.test(text)) leaders.push(index);
         field.tell(`${name}: ${text.trimEnd()}`);
       });
     }
@@ -69,7 +69,7 @@ test('a StatefulSet elects a leader, and one again after each pod of an update',
     expect((await ended)[0], old.printed).toBe(0);
     await old.host.remove();
     pods[index] = await start(index);
-    await waitFor(`shop-${index} is back`, () => pods[index]?.printed.match(/has met/g)?.length === 2);
+    await waitFor(`shop-${index} is back`, () => pods[index]?.printed.match(/ discovered /g)?.length === 2);
     if (isLeader) await waitFor('another one leads', () => leaders.length > changes);
     await field.pause(set.spec?.minReadySeconds ?? 0);
   }

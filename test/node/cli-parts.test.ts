@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
 import type { WriteStream } from 'node:tty';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { forShell, helpText, type MemberArgs, readArgs } from '../../src/cli/args.js';
@@ -58,13 +59,15 @@ describe('options', () => {
     ['', /no command/],
     ['dance', /dance/],
     ['member extra', /extra/],
+    ['member --transport ws --tcp-only', /--tcp-only needs --transport socket/],
+    ['member --default-port 70000', /defaultPort must be a port from 1 to 65535/],
     ['member --colour red', /--colour/],
     ['member --bind', /--bind/],
     ['member --json=yes', /--json/],
     ['member --bind 127.0.0.1:99999', /99999/],
     ['member --cipher aes-gcm', /--key/],
-    ['member --cipher aes-gcm --key 00ff', /^--key: it has 4 digits; a key of aes-gcm has 32 or 48 or 64 hexadecimal/],
-    [`member --cipher secretbox --key ${'00'.repeat(16)}`, /it has 32 digits; a key of secretbox has 64/],
+    ['member --cipher aes-gcm --key 00ff', /^--key: it has 4 digits; a key for aes-gcm has 32 or 48 or 64 hexadecimal/],
+    [`member --cipher secretbox --key ${'00'.repeat(16)}`, /it has 32 digits; a key for secretbox has 64/],
     ['member --key 00secret', /^--key: character 3 is not a hexadecimal digit/],
     [
       'member --key-file /nowhere/key',
@@ -150,10 +153,10 @@ describe('keys', () => {
         return (error as Error).message.replace(file, 'FILE');
       }
     };
-    const right = 'a key of aes-gcm has 32 or 48 or 64 hexadecimal digits';
+    const right = 'a key for aes-gcm has 32 or 48 or 64 hexadecimal digits';
     expect(says(`${first}\n${first}0\n`)).toBe(`--key-file FILE, line 2: it has 65 digits; ${right}`);
     expect(says(`${first}\n0123x\n`)).toBe(`--key-file FILE, line 2: character 5 is not a hexadecimal digit; ${right}`);
-    expect(says('\n')).toBe(`--key-file FILE: there is no key; ${right}, as "openssl rand -hex 32" prints them`);
+    expect(says('\n')).toBe(`--key-file FILE: there is no key; ${right}; create one with "openssl rand -hex 32"`);
     expect(() => readArgs(['member'], { ISOGOSSIP_KEY: '' })).toThrow(/^ISOGOSSIP_KEY: there is no key/);
   });
 });
@@ -314,6 +317,7 @@ describe('the screen of a person', () => {
       columns: 100,
       rows: 12,
       writable: true,
+      writableLength: 0,
       hasColors: () => colour,
       on: () => output,
       write(text: string, done?: () => void) {
@@ -335,7 +339,7 @@ describe('the screen of a person', () => {
   test.each([true, false])('the table stands once, below what happened; colour: %s', async (colour) => {
     const network = createMemoryNetwork();
     const terminal = createTerminal(colour);
-    const front = createPersonFront(terminal.output, { write: () => true } as unknown as WriteStream);
+    const front = createPersonFront(terminal.output, new PassThrough());
     const at = (address: string, more = {}) =>
       createCluster({ transport: network.transport({ address }), preset: 'local', ...more });
     const us = await at('us');
@@ -351,7 +355,7 @@ describe('the screen of a person', () => {
 
     const text = terminal.lines.join('\n');
     expect(text).toMatch(new RegExp(`● alive.*${peer.id} at peer \\(new\\)`));
-    expect(text.match(/Ctrl-C leaves/g)).toHaveLength(1);
+    expect(text.match(/Press Ctrl-C to leave/g)).toHaveLength(1);
     expect(text.match(/2 members, 2 alive/g)).toHaveLength(1);
     expect(text.indexOf('2 members')).toBeGreaterThan(text.indexOf('type 129'));
     // Nothing from the network moves the cursor or rings the bell.

@@ -312,7 +312,7 @@ describe('ends', () => {
       let text = '';
       person.child.stdout?.on('data', (chunk: string) => {
         text += chunk;
-        const match = /started .* at (\S+)\n.*leaves .* at (\S+)\n/.exec(text);
+        const match = /started .* at (\S+)\n.*gateway .* at (\S+)\n/.exec(text);
         if (match?.[1] && match[2]) resolve([match[1], match[2]]);
       });
     });

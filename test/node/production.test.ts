@@ -125,13 +125,13 @@ describe('the service', () => {
       }),
     );
     for (const { program, url } of replicas) {
-      await program.prints(/(has met [\s\S]*){2}/);
+      await program.prints(/(discovered [\s\S]*){2}/);
       expect(await (await fetch(url)).text()).toMatch(/knows 3 members/);
       await expect.poll(async () => (await fetch(`${url}/health/ready`)).status, { timeout: 15_000 }).toBe(200);
     }
     // They read it again when it changes.
     await writeFile(keyFile, 'no key\n');
-    for (const { program } of replicas) await program.prints(/the keys were not changed: aes-gcm/);
+    for (const { program } of replicas) await program.prints(/the keys were not changed: key file .*hexadecimal digit/);
     const [first] = replicas;
     first?.program.kill('SIGTERM');
     expect(await first?.program.ended, first?.program.printed).toBe(0);

@@ -61,7 +61,7 @@ test.each([
   ['2026-01-02', undefined],
 ])('$time %s', (text, time) => {
   if (time) expect((fromJson({ $time: text }) as Date).toISOString()).toBe(time);
-  else expect(() => fromJson({ $time: text })).toThrow(`with its zone, such as 2026-01-02T03:04:05Z`);
+  else expect(() => fromJson({ $time: text })).toThrow(`with a time zone, such as 2026-01-02T03:04:05Z`);
 });
 
 describe('JSON lines', () => {
@@ -117,7 +117,7 @@ describe('JSON lines', () => {
     ['{"cmd":"broadcast","type":129,"tags":["web"]}', 'tags of broadcast is unknown; did you mean tag?'],
     ['{"cmd":"broadcast","type":129,"message":"x"}', 'message of broadcast is unknown; there are cmd, ref, type, data'],
     ['{"cmd":"meta","zone":"eu"}', 'zone of meta is unknown; there are cmd, ref, set, delete'],
-    ['{"cmd":"broadcast","type":129,"data":123456789012345678901234}', '$int must be a decimal integer of 64 bits'],
+    ['{"cmd":"broadcast","type":129,"data":123456789012345678901234}', '$int must be a 64-bit decimal integer'],
   ])('%s is refused', async (command, message) => {
     const [answer] = await answers(`${command}\n`);
     expect(JSON.parse(answer as string)).toMatchObject({ event: 'error', message: expect.stringContaining(message) });
