@@ -9,6 +9,7 @@ import Client from 'ws';
 import { createCluster, defineRequest } from '../../src/index.js';
 import { webSocketTransport } from '../../src/transport/websocket.js';
 import { some } from '../effort.js';
+import { needsPosix } from '../posix.js';
 
 const MAIN = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 const DEADLINE_MS = 15_000;
@@ -32,6 +33,11 @@ afterEach(async () => {
   for (const child of children) child.kill('SIGKILL');
   await Promise.all(ended);
 });
+
+function signal(child: ChildProcess, name: NodeJS.Signals): void {
+  needsPosix(name);
+  child.kill(name);
+}
 
 function run(args: readonly string[]): Running {
   const child = spawn(process.execPath, [MAIN, ...args], { stdio: ['pipe', 'pipe', 'pipe'] });
@@ -248,9 +254,9 @@ describe('two members', () => {
 
 describe('ends', () => {
   const ways: [string, (running: Running) => void][] = [
-    ['SIGTERM', ({ child }) => child.kill('SIGTERM')],
+    ['SIGTERM', ({ child }) => signal(child, 'SIGTERM')],
     ['the end of the input', ({ child }) => child.stdin?.end()],
-    ['SIGINT', ({ child }) => child.kill('SIGINT')],
+    ['SIGINT', ({ child }) => signal(child, 'SIGINT')],
     ['leave', ({ child }) => child.stdin?.write('{"cmd":"leave"}\n')],
   ];
   for (const [name, end] of some(ways, 2)) {
@@ -266,6 +272,7 @@ describe('ends', () => {
     const running = await start('--gateway', '127.0.0.1:0');
     const guest = new Client(running.lines[0]?.gateway as string);
     await once(guest, 'open');
+    needsPosix('SIGTERM');
     const again = setInterval(() => running.child.kill('SIGTERM'), 100);
     // Killed by the signal; who leaves to the end ends with 0.
     expect((await running.exited).code).toBe(null);
@@ -297,7 +304,7 @@ describe('ends', () => {
     await other.waitFor((line) => line.event === 'member');
     await other.call({ cmd: 'leave' });
     await other.exited;
-    person.child.kill('SIGINT');
+    signal(person.child, 'SIGINT');
     const { code, stdout, stderr } = await person.exited;
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toContain(`● alive   ${other.id} at ${other.address} (new)`);
@@ -331,7 +338,7 @@ describe('ends', () => {
     expect(await leaf.request(other.id, defineRequest(130), 'from a leaf')).toBe('from a leaf');
     await leaf.leave();
     await other.waitFor((line) => line.event === 'member' && line.id === leaf.id && line.state === 'leaving');
-    person.child.kill('SIGINT');
+    signal(person.child, 'SIGINT');
     expect(await person.exited).toMatchObject({ code: 0, stderr: '' });
   });
 });
