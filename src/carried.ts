@@ -37,7 +37,7 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
     const bytes = utf8Bytes(one);
     // One character beyond Latin-1 makes all of them take two bytes.
     measure(5 + bytes, overhead + (bytes > one.length ? 2 * one.length : bytes));
-    if (!isWhole(one)) throw refuse('half of a surrogate pair');
+    if (!isWhole(one)) throw refuse('an unpaired surrogate');
     return detached(one);
   };
   const copy = (one: unknown, levels: number): unknown => {

@@ -1,12 +1,12 @@
-/** The storage behind the option `rememberPeers`: `peer-file.node.ts` is a file, `peer-database.ts` is IndexedDB. */
+/** Storage for the `rememberPeers` option. The built-in backends are a file and IndexedDB. */
 
-/** Saves a list of addresses, for the option `rememberPeers`. */
+/** Custom storage for the peer addresses of the `rememberPeers` option. */
 export interface PeerMemory {
-  /** @returns what was saved last; an empty list when nothing was. Rejects when it cannot be read. */
+  /** Returns the saved addresses, or an empty array if there are none. Rejects if reading fails. */
   load(): Promise<readonly string[]>;
-  /** Replaces what was saved, as a whole or not at all. */
+  /** Replaces the saved addresses atomically. */
   save(addresses: readonly string[]): Promise<void>;
 }
 
-/** Opens the platform's storage by its name. Throws at once when the name is not valid. */
+/** Opens the platform's storage with this name. Throws synchronously if the name is invalid. */
 export type MemoryOf = (name: string) => PeerMemory | Promise<PeerMemory>;

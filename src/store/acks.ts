@@ -148,12 +148,12 @@ export class Acks {
 
   #why(waiting: Waiting): string {
     const wanted = this.#wanted(waiting);
-    if (!wanted) return 'no other member has answered in time; the write stays and will reach the others';
+    if (!wanted) return 'no other member responded in time; the write is applied locally and will still replicate';
     const missing = waiting.wanted.acks === 'majority' ? this.replica.electorate.missing() : [];
     const some = `${missing.slice(0, 3).join(', ')}${missing.length > 3 ? ' …' : ''}`;
-    const gone = `; ${missing.length} dead or missing members count as well, until they are forgotten: ${some}`;
-    const has = `${this.#whole(waiting, wanted.of)} of ${wanted.need} members have confirmed the write in time`;
-    return `${has}; it stays and will reach the others${missing.length > 0 ? gone : ''}`;
+    const gone = `; ${missing.length} dead or unreachable members count toward the majority until store.forget() removes them: ${some}`;
+    const has = `${this.#whole(waiting, wanted.of)} of ${wanted.need} members confirmed the write in time`;
+    return `${has}; it is applied locally and will still replicate${missing.length > 0 ? gone : ''}`;
   }
 
   #settle(waiting: Waiting, error: GossipError | undefined): void {

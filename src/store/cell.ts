@@ -13,7 +13,7 @@
 import { utf8Bytes } from '../carried.js';
 import { timeAt } from './hybrid-clock.js';
 
-/** What a key holds. Keys of different kinds are different keys. */
+/** The data type of a key. Each kind has its own namespace of keys. */
 export type Kind = 'register' | 'set' | 'map' | 'counter';
 
 /** The number of a kind in messages and files is its place in this list. */

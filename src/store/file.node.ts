@@ -1,7 +1,7 @@
 /**
- * `isogossip/store/file`: saves a store in a file on Node, Deno or Bun. Changes are appended, each with its length and
- * a checksum. When a process is killed while it writes, only that change is lost. When most of the file is out of date,
- * a new one is written beside it and renamed into place.
+ * `isogossip/store/file`: saves a store in a file on Node, Deno or Bun. Each change is appended
+ * with its length and a checksum, so a process killed during a write loses only that change. When
+ * most of the file is obsolete, it is compacted into a new file that replaces the old one.
  */
 import { createHash } from 'node:crypto';
 import { type FileHandle, mkdir, open, readFile, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
@@ -16,14 +16,14 @@ import type { StoredCell, StoredChange, StoreOwner, StorePersistence } from './p
 /** Options of {@link fileStorage}. */
 export interface FileStorageOptions {
   /**
-   * The path of the file. Missing folders are made. A second file with `.lock` at its end names the process that has
-   * the store open, on Linux also the thread. Containers and machines that share a folder do not see each other's
-   * processes, so give each of them a file of its own.
+   * The path of the file. Missing directories are created. A lock file, `<path>.lock`, keeps other
+   * processes and threads from opening the store. The lock does not work across containers or hosts
+   * that share a directory, so give each of them its own file.
    */
   path: string;
   /**
-   * Wait until the disk has each change. Without it, a machine that loses power may lose the last changes or damage the
-   * file; a process that is killed loses none. Default true.
+   * Flushes each change to disk (`fdatasync`). If `false`, a power failure may lose recent changes
+   * or corrupt the file, but a killed process still loses none. Default `true`.
    */
   sync?: boolean;
 }
@@ -40,7 +40,9 @@ const RENAME_DELAYS_MS = [10, 40, 150];
 const codec = msgpack({ expansionBytesMax: Number.POSITIVE_INFINITY });
 
 /**
- * Saves a store in a file. Only one store at a time can have the file open. @throws GossipError `ERR_OPTION`
+ * Creates a persistence that saves a store in a file. Only one store can have the file open at a
+ * time.
+ * @throws GossipError `ERR_OPTION` if an option is invalid.
  * @example
  * ```ts
  * import { createStore } from 'isogossip/store';
@@ -166,7 +168,7 @@ export function fileStorage(options: FileStorageOptions): StorePersistence {
           if (error.code !== 'ENOENT') throw error;
           return undefined;
         });
-        if (kept && !kept.subarray(0, MAGIC.length).equals(MAGIC)) throw new Error('it is not a store of isogossip');
+        if (kept && !kept.subarray(0, MAGIC.length).equals(MAGIC)) throw new Error('it is not an isogossip store file');
         const { changes, end } = kept ? read(kept) : { changes: [], end: 0 };
         if (kept) {
           file = await open(target, 'r+');
@@ -244,7 +246,7 @@ function read(kept: Buffer): { changes: StoredChange[]; end: number } {
         // Most bytes are too large for a length. A checksum at each place would take minutes.
         if (kept.readUInt32LE(at) > kept.length - at - HEAD_BYTES || !recordAt(kept, at).whole) continue;
         throw new Error(
-          `it is damaged at byte ${end}, with whole changes after that; restore a copy, or start without the file`,
+          `it is damaged at byte ${end}, before changes that are intact; restore a backup, or remove the file`,
         );
       }
       break;

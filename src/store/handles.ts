@@ -1,6 +1,4 @@
-/**
- * The handles that an application gets for a key: a register, a set, a map or a counter, with the type of its values.
- */
+/** Typed handles for the four kinds of keys: registers, sets, maps and counters. */
 import { GossipError } from '../index.js';
 import { checkKind, readOptions } from '../read-options.js';
 import type { Kind } from './cell.js';
@@ -11,31 +9,33 @@ import { elementOf, fieldOf, type StoreChange } from './watch.js';
 /** Options of a write. */
 export interface WriteOptions {
   /**
-   * Resolve when so many other members have the write; members with persistence have then saved it, and so has this
-   * one. `majority`: more than half of the full members that keep the store. This member counts, and so do dead members
-   * until it is known that they do not come back. Default 0: resolve at once.
+   * The number of other members that must confirm the write before the promise resolves. Members
+   * with persistence, including this one, save the write first. Default 0: resolves immediately.
+   *
+   * `'majority'` waits for more than half of the full members that replicate the store. This member
+   * counts, and dead members count until they are replaced or forgotten.
    */
   acks?: number | 'majority';
-  /** How long to wait for the acks. Default 10,000. Source: as a cluster's requests. */
+  /** How long to wait for `acks`, in milliseconds. Default 10,000. */
   timeoutMs?: number;
 }
 
-/** Options of a register's write. */
+/** Options for writing to a register. */
 export interface RegisterOptions extends WriteOptions {
-  /** The value is deleted after this time. Default: it stays. */
+  /** Time to live in milliseconds. By default, and with 0, the value does not expire. */
   ttlMs?: number;
 }
 
-/** The part of a store that its handles use. */
+/** The store operations that handles call. */
 export interface Backing {
   write(write: Write, options: WriteOptions): Promise<void>;
   visible(kind: Kind, key: string, field: string): unknown;
-  /** The fields that have a value. */
+  /** Returns the fields that have a value. */
   fields(kind: Kind, key: string): string[];
   watchKey(kind: Kind, key: string, handler: (change: StoreChange) => unknown): () => void;
 }
 
-/** One value. Of concurrent writes, the last one by the clock wins. */
+/** A single value. If writes are concurrent, the one with the latest timestamp wins. */
 export class Register<T> {
   /** @internal */
   constructor(
@@ -43,36 +43,46 @@ export class Register<T> {
     readonly key: string,
   ) {}
 
-  /** The value, or `undefined`. It is a frozen copy, and the same object until the value changes. */
+  /**
+   * Returns the value, or `undefined` if there is none. The result is a frozen copy, and stays the
+   * same object until the value changes.
+   */
   get(): T | undefined {
     return this.backing.visible('register', this.key, '') as T | undefined;
   }
 
   /**
-   * Writes the value. This member sees it at once, and the others soon. @throws GossipError `ERR_TOO_LARGE`,
-   * `ERR_CODEC`, `ERR_OVERLOADED`, `ERR_CLOCK`, `ERR_CLOSED`. Rejects with `ERR_TIMEOUT` when acks are missing.
+   * Writes the value. It is visible here immediately and replicates in the background.
+   * @returns a promise that resolves once the requested `acks` have arrived. It rejects with
+   *   `ERR_TIMEOUT` if they are late, `ERR_OVERLOADED` if too many writes are waiting, or
+   *   `ERR_CLOSED`. The write stays applied in these cases.
+   * @throws GossipError synchronously, with nothing written: `ERR_OPTION`, `ERR_TOO_LARGE`,
+   *   `ERR_CODEC`, `ERR_OVERLOADED`, `ERR_CLOCK` or `ERR_CLOSED`.
    */
   set(value: T, options: RegisterOptions = {}): Promise<void> {
-    if (value === undefined) throw new GossipError('ERR_OPTION', 'undefined is no value; use delete()');
+    if (value === undefined) throw new GossipError('ERR_OPTION', 'cannot store undefined; use delete() instead');
     const kinds = { ttlMs: 'number', acks: 'any', timeoutMs: 'positive' } as const;
     const { ttlMs = 0, ...others } = readOptions(options, kinds);
-    if (!(ttlMs >= 0)) throw new GossipError('ERR_OPTION', `ttlMs must not be negative: ${ttlMs}`);
+    if (!(ttlMs >= 0)) throw new GossipError('ERR_OPTION', `option ttlMs must be 0 or more, not ${ttlMs}`);
     return this.backing.write({ type: 'put', kind: 'register', key: this.key, field: '', value, ttlMs }, others);
   }
 
-  /** Removes the value. A write that is later by the clock wins over the removal. */
+  /** Deletes the value. A write with a later timestamp wins over the deletion. */
   delete(options: WriteOptions = {}): Promise<void> {
     return this.backing.write({ type: 'remove', kind: 'register', key: this.key, field: '' }, options);
   }
 
-  /** Calls a handler for each change. @returns a function that removes it. */
+  /**
+   * Calls a handler on every change.
+   * @returns a function that removes the handler.
+   */
   watch(handler: (value: T | undefined, change: StoreChange) => unknown): () => void {
     checkKind('handler', handler, 'function');
     return this.backing.watchKey('register', this.key, (change) => handler(change.value as T | undefined, change));
   }
 }
 
-/** A set. An element that one member adds while another one removes it stays. */
+/** A set of strings or numbers. If an element is added and deleted concurrently, it stays. */
 export class StoreSet<T extends string | number> {
   /** @internal */
   constructor(
@@ -84,7 +94,7 @@ export class StoreSet<T extends string | number> {
     return isElement(element) && this.backing.visible('set', this.key, fieldOf(element)) === true;
   }
 
-  /** The elements, in no particular order. */
+  /** Returns the elements, in no particular order. */
   values(): T[] {
     return this.backing.fields('set', this.key).map((field) => elementOf(field) as T);
   }
@@ -93,24 +103,33 @@ export class StoreSet<T extends string | number> {
     return this.backing.fields('set', this.key).length;
   }
 
-  /** Adds an element. @throws GossipError as {@link Register.set}. */
+  /**
+   * Adds an element.
+   * @throws GossipError in the same cases as {@link Register.set}.
+   */
   add(element: T, options: WriteOptions = {}): Promise<void> {
     const field = checkedFieldOf(element);
     return this.backing.write({ type: 'put', kind: 'set', key: this.key, field, value: true, ttlMs: 0 }, options);
   }
 
-  /** Removes an element. An element that another member adds at the same time stays. */
+  /**
+   * Deletes an element, unless another member adds it concurrently. `undefined` and `null` delete
+   * nothing.
+   */
   delete(element: T, options: WriteOptions = {}): Promise<void> {
     const field = element == null ? null : checkedFieldOf(element);
     return this.backing.write({ type: 'remove', kind: 'set', key: this.key, field }, options);
   }
 
-  /** Removes all elements that this member sees. */
+  /** Deletes all elements that this member currently sees. */
   clear(options: WriteOptions = {}): Promise<void> {
     return this.backing.write({ type: 'remove', kind: 'set', key: this.key, field: undefined }, options);
   }
 
-  /** Calls a handler for each element that is added or removed. @returns a function that removes the handler. */
+  /**
+   * Calls a handler whenever an element is added or deleted.
+   * @returns a function that removes the handler.
+   */
   watch(handler: (element: T, present: boolean, change: StoreChange) => unknown): () => void {
     checkKind('handler', handler, 'function');
     return this.backing.watchKey('set', this.key, (change) =>
@@ -120,8 +139,8 @@ export class StoreSet<T extends string | number> {
 }
 
 /**
- * A map. A field that one member writes while another one removes it stays. Of concurrent writes of a field, the last
- * one wins.
+ * A map with string fields. If a field is written and deleted concurrently, it stays. If writes to
+ * a field are concurrent, the one with the latest timestamp wins.
  */
 export class StoreMap<V> {
   /** @internal */
@@ -150,24 +169,33 @@ export class StoreMap<V> {
     return this.keys().length;
   }
 
-  /** Writes a field. @throws GossipError as {@link Register.set}. */
+  /**
+   * Writes a field.
+   * @throws GossipError in the same cases as {@link Register.set}.
+   */
   set(field: string, value: V, options: WriteOptions = {}): Promise<void> {
-    if (value === undefined) throw new GossipError('ERR_OPTION', 'undefined is no value; use delete()');
+    if (value === undefined) throw new GossipError('ERR_OPTION', 'cannot store undefined; use delete() instead');
     checkString('a field', field);
     return this.backing.write({ type: 'put', kind: 'map', key: this.key, field, value, ttlMs: 0 }, options);
   }
 
-  /** Removes a field. A field that another member writes at the same time stays. */
+  /**
+   * Deletes a field, unless another member writes it concurrently. `undefined` and `null` delete
+   * nothing.
+   */
   delete(field: string, options: WriteOptions = {}): Promise<void> {
     return this.backing.write({ type: 'remove', kind: 'map', key: this.key, field: field ?? null }, options);
   }
 
-  /** Removes all fields that this member sees. */
+  /** Deletes all fields that this member currently sees. */
   clear(options: WriteOptions = {}): Promise<void> {
     return this.backing.write({ type: 'remove', kind: 'map', key: this.key, field: undefined }, options);
   }
 
-  /** Calls a handler for each change. @returns a function that removes it. */
+  /**
+   * Calls a handler on every change.
+   * @returns a function that removes the handler.
+   */
   watch(handler: (field: string, value: V | undefined, change: StoreChange) => unknown): () => void {
     checkKind('handler', handler, 'function');
     return this.backing.watchKey('map', this.key, (change) =>
@@ -176,7 +204,7 @@ export class StoreMap<V> {
   }
 }
 
-/** A sum to which all members add. No increment is lost. */
+/** A counter that any member can change. Concurrent increments all count. */
 export class Counter {
   /** @internal */
   constructor(
@@ -184,30 +212,40 @@ export class Counter {
     readonly key: string,
   ) {}
 
-  /** The sum that this member sees; 0 at first. */
+  /** The current total at this member. Initially 0. */
   get value(): number {
     return (this.backing.visible('counter', this.key, '') as number | undefined) ?? 0;
   }
 
-  /** Adds to it. @throws GossipError as {@link Register.set}. */
+  /**
+   * Adds `by` to the counter. Do not retry after `ERR_TIMEOUT`: the increment is already applied.
+   * @throws GossipError in the same cases as {@link Register.set}.
+   */
   increment(by = 1, options: WriteOptions = {}): Promise<void> {
     checkKind('by', by, 'number');
-    if (!Number.isFinite(by)) throw new GossipError('ERR_OPTION', `a counter cannot be incremented by ${by}`);
+    if (!Number.isFinite(by))
+      throw new GossipError('ERR_OPTION', `a counter can only change by a finite number, not ${by}`);
     return this.backing.write({ type: 'increment', key: this.key, by }, options);
   }
 
-  /** Subtracts from the sum. */
+  /** Subtracts `by` from the counter. */
   decrement(by = 1, options: WriteOptions = {}): Promise<void> {
     checkKind('by', by, 'number');
     return this.increment(-by, options);
   }
 
-  /** Sets the sum to 0. A member that increments it at the same time brings back all of its own increments. */
+  /**
+   * Resets the counter to 0. If another member increments it concurrently, that member's earlier
+   * increments count again too.
+   */
   delete(options: WriteOptions = {}): Promise<void> {
     return this.backing.write({ type: 'remove', kind: 'counter', key: this.key, field: undefined }, options);
   }
 
-  /** Calls a handler with each new sum. @returns a function that removes it. */
+  /**
+   * Calls a handler whenever the total changes.
+   * @returns a function that removes the handler.
+   */
   watch(handler: (value: number, change: StoreChange) => unknown): () => void {
     checkKind('handler', handler, 'function');
     return this.backing.watchKey('counter', this.key, (change) =>

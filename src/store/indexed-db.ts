@@ -1,8 +1,9 @@
 /**
- * `isogossip/store/indexed-db`: saves a store in a browser's IndexedDB. A page that is opened again has its data at
- * once, also without a network. Only one page at a time can have the database open. Where there are Web Locks, a second
- * page gets an error. The browser or a script may delete the database while a page has it open. The store then logs
- * this once, and writes everything again with the next change.
+ * `isogossip/store/indexed-db`: saves a store in the browser's IndexedDB, so that a reloaded page
+ * has its data immediately, even offline. Only one tab may open a database at a time. A second tab
+ * gets `ERR_STORAGE`, except on plain-http pages, which lack the Web Locks API needed to detect it.
+ * If the browser or a script deletes the open database, the store logs a warning and saves all of
+ * its data again with the next change.
  */
 import { GossipError } from '../index.js';
 import { readOptions } from '../read-options.js';
@@ -10,17 +11,19 @@ import type { StoredCell, StoredChange, StoreOwner, StorePersistence } from './p
 
 /** Options of {@link indexedDbStorage}. */
 export interface IndexedDbStorageOptions {
-  /** The name of the database. Each store needs one of its own. */
+  /** The name of the database. Each store needs its own. */
   name: string;
   /**
-   * Asks the browser to keep the data of this site also when the disk is short (`navigator.storage.persist()`).
-   * Default: yes, except in Firefox, which asks the user. Pass `true` when that is the right moment.
+   * Asks the browser not to evict this site's data when disk space is low
+   * (`navigator.storage.persist()`). Default `true`, except in Firefox, where the call shows a
+   * permission prompt. Pass `true` to show it.
    */
   persist?: boolean;
 }
 
 /**
- * Saves a store in IndexedDB. @throws GossipError `ERR_OPTION`
+ * Creates a persistence that saves a store in IndexedDB.
+ * @throws GossipError `ERR_OPTION` if an option is invalid.
  * @example
  * ```ts
  * import { createStore } from 'isogossip/store';
@@ -76,7 +79,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
       request.result.createObjectStore('meta');
     };
     const connection = await done(request);
-    connection.onclose = () => lost('was closed by the browser, as when what a site keeps is removed');
+    connection.onclose = () => lost('was closed by the browser, for example because site data was cleared');
     // A script that deletes the database would wait for this connection.
     connection.onversionchange = () => lost('was deleted by a script of this site');
     if (owner) {
@@ -98,7 +101,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   const refuse = (what: string, error: unknown) => {
     if (error instanceof GossipError) return error;
     const isFull = (error as DOMException | null)?.name === 'QuotaExceededError';
-    const hint = isFull ? '; what the browser lets this site keep, or the disk, is full' : '';
+    const hint = isFull ? '; the site has exceeded its storage quota, or the disk is full' : '';
     return new GossipError('ERR_STORAGE', `the database ${name} cannot be ${what}: ${String(error)}${hint}`, {
       cause: error,
     });
@@ -234,9 +237,7 @@ function lock(name: string, onStolen: () => void): Promise<() => Promise<void>> 
     const refuse = (why: string, cause?: unknown) => reject(new GossipError('ERR_STORAGE', why, { cause }));
     const ended = navigator.locks.request(name, { ifAvailable: true }, (held) => {
       if (!held) {
-        refuse(
-          'another page has the store open; give each page a database of its own, or save the store in one page only',
-        );
+        refuse('another tab has the store open; give each tab its own database, or save the store in only one tab');
         return undefined;
       }
       return new Promise<void>((release) => {
@@ -250,7 +251,7 @@ function lock(name: string, onStolen: () => void): Promise<() => Promise<void>> 
       () => {},
       (error) => {
         // Either this or the callback settles the promise. The second call has no effect.
-        refuse(`the browser refuses the lock of the store: ${String(error)}`, error);
+        refuse(`the browser refused to lock the store: ${String(error)}`, error);
         onStolen();
       },
     );

@@ -108,24 +108,33 @@ export type Effect =
   /** For the log: the application should know this. */
   | { readonly type: 'warn'; readonly message: string };
 
-/** Upper bounds of a store. Cells of other members that exceed them are refused and counted. */
+/**
+ * The limits of a store. A local write that exceeds one throws. Entries from other members that
+ * exceed one are rejected and counted in `stats()`. Use the same limits on all members.
+ */
 export interface StoreLimits {
   /**
-   * Registers, elements, fields and counters. Elements, fields and counters count once for each writer. Tombstones
-   * count until they are forgotten. Source: guess.
+   * The maximum number of entries: registers, set elements, map fields and counters. The last three
+   * count once per writing process. Deleted entries count until they are garbage collected. Default
+   * 100,000.
    */
   readonly cellsMax: number;
-  /** UTF-8 bytes of a key, and of a field. Source: guess, the limit of a tag. */
+  /** The maximum size of a key or field, in UTF-8 bytes. Default 1,024. */
   readonly keyBytesMax: number;
-  /** Encoded size of one value. Source: guess, as metadata. */
+  /** The maximum encoded size of one value, in bytes. Default 64 KiB. */
   readonly valueBytesMax: number;
-  /** Memory of all cells. Source: guess. */
+  /**
+   * The maximum estimated memory of all entries, in bytes. The same limit applies separately to
+   * writes that wait for acks. Default 64 MiB.
+   */
   readonly bytesMax: number;
-  /** Cells that this member may write in a second, and at once. Source: guess. */
+  /**
+   * The number of entries that this member may write per second, and in one burst. Default 1,000.
+   */
   readonly writesPerSecond: number;
   /**
-   * Cells that other members may send in a second. More are refused, and come later by a comparison. Source: guess, ten
-   * busy writers.
+   * The number of entries per second that this member accepts from the others. The excess is
+   * dropped and fetched by a later sync. Default 10,000.
    */
   readonly toldPerSecond: number;
 }

@@ -31,7 +31,7 @@ export function newCells(write: Write, replica: WritingReplica): Cell[] {
     if (!fits(text, limits)) {
       throw new GossipError(
         'ERR_TOO_LARGE',
-        `a key has at most limits.keyBytesMax (${limits.keyBytesMax}) bytes, no NUL and no half of a surrogate pair`,
+        `a key or field must not exceed limits.keyBytesMax (${limits.keyBytesMax}) bytes, and must contain no NUL and no unpaired surrogate`,
       );
     }
   }
@@ -41,7 +41,7 @@ export function newCells(write: Write, replica: WritingReplica): Cell[] {
     if (aheadMs > 0) {
       throw new GossipError(
         'ERR_CLOCK',
-        `the clock of this member was ahead, so the others would refuse this write; nothing was written; try again in ${aheadMs} ms, or open the store again without data of that time`,
+        `this member's clock was set back, and the store holds entries dated in the future; nothing was written; retry in ${Math.ceil(aheadMs)} ms, or reopen the store without its saved data`,
       );
     }
     return makeCell({ kind, key, field: field ?? '', writer, time, removed, expiresAtMs, value }, bytes);
@@ -56,13 +56,17 @@ export function newCells(write: Write, replica: WritingReplica): Cell[] {
   const seen = [...table.field(kind, key, field ?? '')].filter(({ removed }) => !removed);
   if (write.type === 'increment') {
     const sum = (seen.find((one) => one.writer === writer)?.value as number | undefined) ?? 0;
-    if (!Number.isFinite(sum + write.by)) throw new GossipError('ERR_TOO_LARGE', 'the sum is above the largest number');
+    if (!Number.isFinite(sum + write.by))
+      throw new GossipError('ERR_TOO_LARGE', 'the counter would exceed Number.MAX_VALUE');
     return [own(sum + write.by, 9)];
   }
   const { value, bytes } = keep(write.value, limits.valueBytesMax);
   const expiresAtMs = write.ttlMs > 0 ? Math.ceil(unixMs + write.ttlMs) : 0;
   if (!Number.isSafeInteger(expiresAtMs)) {
-    throw new GossipError('ERR_OPTION', `ttlMs is too long: ${write.ttlMs}; leave it out for a value that stays`);
+    throw new GossipError(
+      'ERR_OPTION',
+      `option ttlMs is too large: ${write.ttlMs}; omit it for a value that never expires`,
+    );
   }
   const cell = own(value, bytes, false, expiresAtMs);
   if (kind === 'register') return [cell];

@@ -1,47 +1,49 @@
 /**
- * The interface for saving a store beyond the life of its process. `isogossip/store/file` and
+ * The interface for persisting a store across restarts. `isogossip/store/file` and
  * `isogossip/store/indexed-db` implement it.
  */
 
-/** A change to be saved. */
+/** A batch of changes to save. */
 export interface StoredChange {
-  /** Cells by their ids. Each replaces the saved cell with its id. */
+  /** Entries to write, by id. Each replaces the saved entry with the same id. */
   readonly put: ReadonlyMap<string, StoredCell>;
-  /** The ids of cells to delete. */
+  /** The ids of entries to delete. */
   readonly drop: readonly string[];
-  /** The time up to which tombstones were forgotten. */
+  /** The garbage collection watermark. Save it, and return the latest one from `open`. */
   readonly floor: number;
 }
 
 /**
- * `[kind, key, field, writer, time, state, expiresAtMs, value]`. All codecs and the structured clone algorithm can
- * carry it.
+ * A saved entry: `[kind, key, field, writer, time, state, expiresAtMs, value]`. It works with every
+ * codec and with the structured clone algorithm.
  */
 export type StoredCell = readonly unknown[];
 
-/** The store that uses a persistence which others can change. */
+/** Callbacks through which a persistence reports to its store. */
 export interface StoreOwner {
-  /** Logs that the saved data was damaged and is repaired. */
+  /** Logs a warning, for example that damaged data is being repaired. */
   warn(text: string): void;
-  /** Takes cells that another process has saved meanwhile. */
+  /** Merges entries that another process has saved since `open`. */
   found(change: StoredChange): void;
 }
 
-/** Saves a store. You can write your own. */
+/** A storage backend for a store. Implement it to save a store somewhere else. */
 export interface StorePersistence {
   /**
-   * Opens the storage, once.
-   * @param whole - returns all present data, for a storage that wants to write it anew.
-   * @param owner - is called when others change the storage later.
-   * @returns the saved changes in their order.
-   * @throws GossipError `ERR_STORAGE`: the storage cannot be opened, or another process has it open.
+   * Opens the storage. Called once.
+   * @param whole - returns all current data, for backends that compact by rewriting everything.
+   * @param owner - callbacks for warnings, and for changes that other processes make later.
+   * @returns the saved changes, oldest first.
+   * @throws GossipError `ERR_STORAGE` if the storage cannot be opened or another process has it
+   *   open.
    */
   open(whole: () => StoredChange, owner?: StoreOwner): Promise<Iterable<StoredChange>>;
   /**
-   * Saves a change. There is one call at a time. A change that was saved stays saved, also when this call fails.
-   * @returns resolves when the change is as safe as this storage can make it.
+   * Saves a batch of changes. Calls never overlap. A failed call must leave earlier batches intact;
+   * the store retries it every second.
+   * @returns a promise that resolves once the batch is as durable as this backend can make it.
    */
   save(change: StoredChange): Promise<void>;
-  /** Called after the last `save` has settled. */
+  /** Closes the storage. Called after the last `save` has settled. */
   close(): Promise<void>;
 }

@@ -22,7 +22,7 @@ export function keep(value: unknown, bytesMax: number): Kept {
     bytes += moreBytes;
     memory += moreMemory;
     if (bytes > bytesMax) {
-      throw new GossipError('ERR_TOO_LARGE', `a value is above limits.valueBytesMax (${bytesMax} bytes)`);
+      throw new GossipError('ERR_TOO_LARGE', `the value exceeds limits.valueBytesMax (${bytesMax} bytes)`);
     }
   };
   return { value: carried(value, { depthMax: DEPTH_MAX, measure }), bytes: Math.max(bytes, memory) };

@@ -142,5 +142,5 @@ export class WriteBehind {
 }
 
 function unsafe(): GossipError {
-  return new GossipError('ERR_CLOSED', 'this store was closed before all of it could be saved');
+  return new GossipError('ERR_CLOSED', 'the store was closed before all changes could be saved');
 }

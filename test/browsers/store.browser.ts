@@ -182,7 +182,7 @@ test('a page in the back-forward cache lets others have its database, and has it
   expect(await other.run(`kept.save('b')`)).toBe('saved');
   expect(await other.run('kept.state()')).toBe('0;a b;');
   await page.back();
-  expect(await page.run(`kept.save('c')`)).toMatch(/another page has the store/);
+  expect(await page.run(`kept.save('c')`)).toMatch(/another tab has the store/);
   await other.run('kept.close()');
   expect(await page.run(`kept.save('c')`)).toBe('saved');
   expect(await page.run('kept.state()')).toBe('1;a b c;');
@@ -190,4 +190,12 @@ test('a page in the back-forward cache lets others have its database, and has it
   await other.goto(site.url);
   await other.run('kept.open()');
   expect(await other.run('kept.state()')).toBe('0;a b c;');
+});
+
+test.each(Object.entries(visits))('IndexedDB in %s returns values unchanged', async (_name, visit) => {
+  const site = await openPageSite(new URL('store-values-page.ts', import.meta.url));
+  cleanups.push(site.close);
+  const page = await visit(site.url);
+  cleanups.push(() => page.close());
+  await expect.poll(() => page.read('status'), { timeout: SEE_MS }).toBe('unchanged wss://a/');
 });

@@ -13,7 +13,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/metrics': /Members known/,
   'isogossip/v1': /v1: message type/,
   'isogossip/store': /not a message of a store/,
-  'isogossip/store/file': /it is not a store of isogossip/,
+  'isogossip/store/file': /it is not an isogossip store file/,
   'isogossip/store/indexed-db': /isogossip store /,
   'isogossip/election': /the leadership is over/,
   'isogossip/election/go': /heartbeatsMalformed/,

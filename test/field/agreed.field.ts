@@ -116,7 +116,7 @@ describe.concurrent('what was agreed upon', () => {
     await field.network.setFaults({ between: [few.map(({ host }) => host), many.map(({ host }) => host)] });
     field.tell(`${few.map(({ name }) => name)} are cut off`);
     const alone = expect(few[0].call('write', { key: 'of few', value: 'alone' })).rejects.toThrow(
-      /members have confirmed the write/,
+      /members confirmed the write/,
     );
     await many[0].call('write', { key: 'kept', value: 'after' });
     await many[0].call('write', { key: 'deleted' });

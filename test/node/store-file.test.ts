@@ -392,7 +392,7 @@ describe('is refused by name', () => {
     await storage.close();
     await truncate(path, 0);
     await appendFile(path, 'a letter to my aunt in Bremen');
-    await expect(openStore()).rejects.toEqual(refused(/not a store of isogossip/));
+    await expect(openStore()).rejects.toEqual(refused(/not an isogossip store file/));
     expect(await readFile(path, 'utf8')).toBe('a letter to my aunt in Bremen');
   });
 });

@@ -52,7 +52,7 @@ test('who has crashed counts, also when the cluster has forgotten it, and for wh
   const { h, members, stores } = await group(4, { tombstoneMs: 60_000 });
   await crash(h, members.slice(2));
   const why =
-    /^1 of 2 members have confirmed the write in time; .*; 2 dead or missing members count as well, until they are forgotten: /;
+    /^1 of 2 members confirmed the write in time; .*; 2 dead or unreachable members count toward the majority until store\.forget\(\) removes them: /;
   expect(await outcome(h, stores[0])).toMatch(why);
   await h.clock.advance(120_000);
   expect(members[0]?.members()).toHaveLength(2);
@@ -62,7 +62,7 @@ test('who has crashed counts, also when the cluster has forgotten it, and for wh
   // Of five three are there.
   expect(await outcome(h, late)).toBe('written');
   await crash(h, [members[1]]);
-  expect(await outcome(h, late)).toMatch(/^1 of 2 .*; 3 dead or missing/);
+  expect(await outcome(h, late)).toMatch(/^1 of 2 .*; 3 dead or unreachable/);
 });
 
 test('until an operator forgets it, at one member, by the cluster or by the store', async () => {
@@ -84,7 +84,7 @@ test('until an operator forgets it, at one member, by the cluster or by the stor
 test('until a successor has its address', async () => {
   const { h, members, stores } = await group(3);
   await crash(h, members.slice(1));
-  expect(await outcome(h, stores[0])).toMatch(/^0 of 1 .*; 2 dead or missing/);
+  expect(await outcome(h, stores[0])).toMatch(/^0 of 1 .*; 2 dead or unreachable/);
   for (let times = 0; times < 3; times++) {
     const next = await h.member({ transport: h.network.transport({ address: 'm2' }), join: ['m0'] });
     await storeOn(h, next);
@@ -128,7 +128,7 @@ test('who looks for others is no majority alone', async () => {
   const h = new Harness();
   const alone = await storeOn(h, await h.member({ join: ['nobody'] }));
   await h.clock.advance(20_000);
-  expect(await outcome(h, alone)).toMatch(/^no other member has answered in time/);
+  expect(await outcome(h, alone)).toMatch(/^no other member responded in time/);
 });
 
 test('leaves do not count where members keep the store, and among themselves they do', async () => {
