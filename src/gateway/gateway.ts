@@ -10,6 +10,7 @@ import { GatewayRules } from '../protocol/leaf/gateway-rules.js';
 import type { Machine } from '../protocol/machine.js';
 import { Core } from '../protocol/member.js';
 import { type Kinds, readOptions } from '../read-options.js';
+import { warnOfBlockedPort } from '../transport/blocked-ports.js';
 import { createDeadline } from '../transport/deadline.js';
 import { acceptMux, MUX_PROTOCOL } from '../transport/mux.js';
 import type { AcceptedInfo, WebSocketListenFunction } from '../transport/websocket.js';
@@ -27,10 +28,11 @@ import {
   LEAF_LIMITS,
   type LeafLimits,
   type LeafPolicy,
+  type Origins,
   readLeafLimits,
   readOrigins,
 } from './admission.js';
-import { closeReason, type GatewayShell, LeafSession } from './leaf-session.js';
+import { type GatewayShell, LeafSession } from './leaf-session.js';
 
 export type { WebSocketAcceptor } from '../transport/websocket-pushed.js';
 export type { Admission, Authorize, LeafLimits, LeafMessage, LeafPolicy, LeafRequest, Verdict } from './admission.js';
@@ -174,7 +176,9 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
 
   const { limits } = own;
   const count = (name: string, detail = '') => cluster.drop(`leaf.${name}`, detail);
-  const muxOptions = { limits: { ...limits, sendQueueBytesMax: shell.limits.queueBytesMax }, count };
+  // Each session enforces its own queue limit, which `authorize` may raise.
+  const sendQueueBytesMax = Math.max(shell.limits.queueBytesMax, limits.sendQueueBytesMax);
+  const muxOptions = { limits: { ...limits, sendQueueBytesMax }, count };
 
   const admit = (socket: WebSocketLike, request: AcceptedRequest) => {
     if (!rules || core.leaves.host !== rules || leaving || closed.aborted) {
@@ -191,11 +195,11 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
 
   const accept: Gateway['accept'] = (socket, info = {}) => {
     const request = readRequest(info);
-    if (!request || (request.origin !== undefined && !allowsOrigin(origins, request.origin, request.host))) {
-      const why = `${request?.origin} is not in the gateway's option origins`;
-      cluster.drop('foreignOrigins', request ? why : 'the request cannot be read any more');
-      refuseSocket(socket, CLOSE.refused, closeReason(why));
-    } else if (socket.protocol === MUX_PROTOCOL) {
+    const problem = originProblem(origins, request, request !== undefined && info.headers != null);
+    if (!request || problem) {
+      cluster.drop('foreignOrigins', problem);
+      refuseSocket(socket, CLOSE.refused, problem);
+    } else if (isShared(socket, request)) {
       acceptMux(socket, (one) => admit(one, request), muxOptions);
     } else {
       admit(socket, request);
@@ -208,6 +212,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
   const listening = await options.listen?.({
     limits: { ...limits, connectionsMax: leavesMax },
     count,
+    warn: (message) => cluster.logger.warn(message),
     accept,
     allowsOrigin: (origin, host) => allowsOrigin(origins, origin, host),
     tellsPages: true,
@@ -221,6 +226,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
     throw error;
   }
   const config = { url: options.url ?? (listening as WebSocketListening).url, pingIntervalMs, batchMs, resumeMs };
+  warnOfBlockedPort(config.url, cluster.logger);
   const host = new GatewayRules(core, config);
   core.leaves.host = rules = host;
   const tick = setInterval(() => {
@@ -291,6 +297,24 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+/** Returns why a request fails the origin check, or an empty string if it passes. */
+function originProblem(origins: Origins, request: AcceptedRequest | undefined, hasHeaders: boolean): string {
+  if (!request) return 'the request passed to accept() cannot be read; copy its headers before the upgrade';
+  if (!hasHeaders && Array.isArray(origins)) return 'option origins needs the request headers; pass them to accept()';
+  const { origin, host } = request;
+  if (origin === undefined || allowsOrigin(origins, origin, host)) return '';
+  return `${origin} is not in the gateway's option origins`;
+}
+
+/**
+ * Whether a socket carries the channels of shared tabs. The sockets of workerd do not know which
+ * subprotocol the response named. The offer decides then: a tab disconnects if it was not chosen.
+ */
+function isShared({ protocol }: WebSocketLike, { headers }: AcceptedRequest): boolean {
+  const protocols = protocol || (headers.get('sec-websocket-protocol') ?? '');
+  return protocols.split(',').some((one) => one.trim() === MUX_PROTOCOL);
 }
 
 /** @throws GossipError when a member cannot become a gateway. */

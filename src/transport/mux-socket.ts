@@ -4,6 +4,7 @@
  * reads costs its own sender memory, up to a limit, and nobody else anything.
  */
 import type { Limits } from '../limits.js';
+import { FRAME_OVERHEAD_BYTES } from './backlog.js';
 import { CLOSE, type WebSocketLike } from './websocket-connection.js';
 
 /** What a payload is. The numbers are on the wire. */
@@ -100,11 +101,11 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     const message =
       typeof data === 'string'
         ? { kind: KIND.text, payload: UTF8.encode(data) }
-        : { kind: KIND.binary, payload: data.slice() };
+        : { kind: KIND.binary, payload: new Uint8Array(data) };
     this.#queue.add(message);
     this.#queuedBytes += cost(message.payload);
     this.#pump();
-    if (this.#queuedBytes > this.#options.limits.sendQueueBytesMax) {
+    if (this.#queuedBytes + (this.#queue.size - 1) * FRAME_OVERHEAD_BYTES > this.#options.limits.sendQueueBytesMax) {
       this.#fail('stalledConnections', CLOSE.slow, 'the peer takes less than it is sent');
     }
   }

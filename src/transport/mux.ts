@@ -4,11 +4,14 @@
  */
 import { errorMessage } from '../errors.js';
 import type { Limits } from '../limits.js';
+import { Backlog } from './backlog.js';
 import { closePayload, GOING_AWAY, KIND, MuxSocket, type Post } from './mux-socket.js';
-import { CLOSE, type WebSocketLike } from './websocket-connection.js';
+import { CLOSE, closeSocket, type WebSocketLike } from './websocket-connection.js';
 
 /** The subprotocol by which who dials asks for it; browsers cannot send headers of their own. */
 export const MUX_PROTOCOL = 'isogossip.mux';
+/** Begins the close reason of a channel whose connection has ended. Tabs match on it. */
+export const CONNECTION_ENDED = 'the shared connection ended';
 /** What a frame has at most beside its payload: the number of a channel and a kind. */
 export const MUX_HEADER_BYTES_MAX = 6;
 
@@ -49,6 +52,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
   const channels = new Map<number, { sink: Post; isOwn: boolean }>();
   // What all windows of its channels may hold, and as much again of large messages and answers.
   const bufferedMax = 2 * limits.sendQueueBytesMax;
+  const backlog = new Backlog();
   let last = 0;
   let ready = false;
   let ended = false;
@@ -64,13 +68,9 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     channels.clear();
     for (const { sink, isOwn } of sinks) {
       const isGone = theirs === GOING_AWAY && isOwn;
-      sink(KIND.close, closePayload(`the shared connection ended: ${reason}`, isGone ? GOING_AWAY : undefined));
+      sink(KIND.close, closePayload(`${CONNECTION_ENDED}: ${reason}`, isGone ? GOING_AWAY : undefined));
     }
-    try {
-      socket.close(code, reason);
-    } catch {
-      // It is closed already.
-    }
+    closeSocket(socket, code, reason);
   };
 
   const refuse = (counted: string, code: number, reason: string): void => {
@@ -94,13 +94,16 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
 
   const write = (channel: number, kind: number, payload: Uint8Array): void => {
     if (ended) return;
-    if ((socket.bufferedAmount ?? 0) > bufferedMax) {
-      refuse('stalledConnections', CLOSE.slow, 'the peer takes less than it is sent');
-      socket.terminate?.();
-      return;
-    }
     try {
-      socket.send(encode(channel, kind, payload));
+      const buffered = socket.bufferedAmount ?? 0;
+      if (buffered + backlog.overheadBytes(buffered) > bufferedMax) {
+        refuse('stalledConnections', CLOSE.slow, 'the peer takes less than it is sent');
+        socket.terminate?.();
+        return;
+      }
+      const frame = encode(channel, kind, payload);
+      socket.send(frame);
+      backlog.add(frame.length);
     } catch (error) {
       end(CLOSE.done, errorMessage(error));
     }

@@ -1,23 +1,50 @@
 /**
- * Opens a WebSocket with whatever client the runtime has: the global one, or `ws` through isomorphic-ws where there is
- * none (Node 20). The only file that names isomorphic-ws; a bundle for the browser resolves it to its empty half.
+ * Chooses the WebSocket client: `ws` on Node.js and Deno, and the global one elsewhere. This is the
+ * only file that names isomorphic-ws, which a browser bundle resolves to the global client.
  */
 import type { WebSocketLike } from './websocket-connection.js';
+import { PacedSocket } from './websocket-paced.js';
 
 /** A standard WebSocket client, such as `globalThis.WebSocket`. */
 export type WebSocketConstructor = new (url: string, protocols?: string[]) => WebSocketLike;
 
 /**
- * The runtime's own client.
- * @param frameBytesMax - what `ws` may be sent in one message; other clients cannot be told.
+ * Returns the default client. Those built into Node.js and Deno are avoided: they cannot limit the
+ * size of a message, and after `close()` they keep the process alive until the peer responds.
+ * @param frameBytesMax - the largest message that `ws` accepts; other clients have no such option.
  */
 export async function platformWebSocket(frameBytesMax: number): Promise<WebSocketConstructor> {
-  if (typeof globalThis.WebSocket === 'function') return globalThis.WebSocket;
-  // Loaded only here, so that runtimes with a client of their own never do. It has a default export and no other.
+  const builtIn = typeof globalThis.WebSocket === 'function' ? globalThis.WebSocket : undefined;
+  if (builtIn && !prefersWs()) return builtIn;
+  try {
+    return await loadWs(frameBytesMax);
+  } catch (error) {
+    // `ws` is CommonJS, and fails to load from some ES module bundles.
+    if (builtIn) return builtIn;
+    throw error;
+  }
+}
+
+interface Runtime {
+  Deno?: { permissions?: { querySync?(permission: { name: string }): { state: string } } };
+  process?: { versions?: { node?: string } };
+  navigator?: { userAgent?: string };
+}
+
+function prefersWs(): boolean {
+  const { Deno, process, navigator } = globalThis as Runtime;
+  // `ws` reads environment variables, which would make Deno prompt for the permission.
+  if (Deno) return Deno.permissions?.querySync?.({ name: 'env' }).state === 'granted';
+  // Bun and workerd also report a Node.js version, but have their own user agent.
+  return process?.versions?.node !== undefined && (navigator?.userAgent ?? 'Node.js').startsWith('Node.js');
+}
+
+async function loadWs(frameBytesMax: number): Promise<WebSocketConstructor> {
   const { default: Client } = await import('isomorphic-ws');
-  return class extends Client {
+  if ((Client as unknown) === globalThis.WebSocket) return globalThis.WebSocket;
+  return class extends PacedSocket {
     constructor(url: string, protocols: string[] = []) {
-      super(url, protocols, { maxPayload: frameBytesMax, perMessageDeflate: false });
+      super(new Client(url, protocols, { maxPayload: frameBytesMax, perMessageDeflate: false }));
     }
   };
 }

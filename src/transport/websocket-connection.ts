@@ -4,6 +4,7 @@
  */
 import { errorMessage, GossipError } from '../errors.js';
 import type { Limits } from '../limits.js';
+import { Backlog } from './backlog.js';
 import type { Flow } from './flow.js';
 import { Window } from './websocket-window.js';
 
@@ -66,6 +67,8 @@ const HIGH_WATER_BYTES = 1024 * 1024;
 const DRAIN_POLL_MS = 20;
 // How long a socket that is being closed may linger, waiting for the peer to close it too. Source: as TCP's.
 const LINGER_MS = 1_000;
+// RFC 6455, 5.5: a close frame has at most 125 bytes, two of them the code.
+const REASON_BYTES_MAX = 123;
 const HELLO = /^isogossip 1 (\S+)( window)?$/;
 const HELLO_ROOM = 32;
 
@@ -96,7 +99,9 @@ export interface WebSocketConnectionOptions {
 export class WebSocketConnection {
   readonly #socket: WebSocketLike;
   readonly #options: WebSocketConnectionOptions;
-  readonly #waiting = new Set<{ resolve(): void; reject(error: GossipError): void }>();
+  /** Shared by all writes that wait for the queue to drain. */
+  #waiting: { drained: Promise<void>; resolve(): void; reject(error: GossipError): void } | undefined;
+  readonly #backlog = new Backlog();
   readonly #window = new Window();
   /** The peer wants to be told what we have received. */
   #tells = false;
@@ -119,7 +124,13 @@ export class WebSocketConnection {
     // The default differs between runtimes.
     socket.binaryType = 'arraybuffer';
     socket.addEventListener('open', () => this.#onOpen());
-    socket.addEventListener('message', ({ data }) => this.#onMessage(data));
+    socket.addEventListener('message', ({ data }) => {
+      try {
+        this.#onMessage(data);
+      } catch (error) {
+        this.#refuse('socketErrors', CLOSE.protocol, 'internal error', errorMessage(error));
+      }
+    });
     socket.addEventListener('error', ({ message, error }) => {
       this.#onError(
         message || 'the connection failed; does this URL take WebSockets?',
@@ -135,7 +146,7 @@ export class WebSocketConnection {
 
   /** No send waits. What is queued would still go before a close. */
   get quiet(): boolean {
-    return this.#waiting.size === 0;
+    return this.#waiting === undefined;
   }
 
   /** Whether it can be written to. */
@@ -157,26 +168,32 @@ export class WebSocketConnection {
    * Sends one frame, which must not be changed any more: not every runtime copies it. Settles when little is queued.
    * @throws {GossipError} `ERR_UNREACHABLE` when the connection ends first, `ERR_OVERLOADED` when the queue is full.
    */
-  async write(frame: Uint8Array<ArrayBuffer>): Promise<void> {
-    if (!this.usable) throw new GossipError('ERR_UNREACHABLE', 'the connection has ended');
+  write(frame: Uint8Array<ArrayBuffer>): Promise<void> {
+    if (!this.usable) return Promise.reject(new GossipError('ERR_UNREACHABLE', 'the connection is closed'));
     const { limits, count } = this.#options;
-    const queued = this.#buffered;
+    const queued = this.#retainedBytes;
     if (queued + frame.length > limits.sendQueueBytesMax) {
       count('sendQueueFull');
-      throw new GossipError('ERR_OVERLOADED', `${queued} bytes are queued; the limit is sendQueueBytesMax`);
+      const message = `the send queue is full: it holds ${queued} bytes (limits.sendQueueBytesMax)`;
+      return Promise.reject(new GossipError('ERR_OVERLOADED', message));
     }
     try {
-      this.#send(frame);
+      // A queued slice would retain the whole buffer that it is part of.
+      this.#send(queued > 0 && frame.length < frame.buffer.byteLength ? new Uint8Array(frame) : frame);
     } catch (cause) {
-      throw new GossipError('ERR_UNREACHABLE', errorMessage(cause), { cause });
+      return Promise.reject(new GossipError('ERR_UNREACHABLE', errorMessage(cause), { cause }));
     }
     this.#activeMs = performance.now();
     this.flow?.add(frame.length, this.#activeMs);
-    if (this.#buffered <= this.#highWaterBytes) return;
-    await new Promise<void>((resolve, reject) => {
-      this.#waiting.add({ resolve, reject });
-      if (this.#waiting.size === 1) this.#drain();
+    if (!this.#isAboveHighWater) return Promise.resolve();
+    if (this.#waiting) return this.#waiting.drained;
+    let settle = { resolve() {}, reject(_error: GossipError) {} };
+    const drained = new Promise<void>((resolve, reject) => {
+      settle = { resolve, reject };
     });
+    this.#waiting = { drained, ...settle };
+    this.#drain();
+    return drained;
   }
 
   /** Closes after what has been sent. */
@@ -184,13 +201,13 @@ export class WebSocketConnection {
     this.#closedByUs = true;
     if (this.#ended || this.#closingSinceMs !== undefined) return;
     this.#closingSinceMs = performance.now();
-    this.#release(code, reason);
+    closeSocket(this.#socket, code, reason);
   }
 
   /** Ends it at once. */
   destroy(reason: string): void {
     this.close(CLOSE.done);
-    this.#socket.terminate?.();
+    this.#terminate();
     this.#end(true, reason);
   }
 
@@ -201,7 +218,7 @@ export class WebSocketConnection {
     if (this.#socket.readyState === CLOSING) this.#closingSinceMs ??= nowMs;
     if (this.#closingSinceMs !== undefined) {
       if (nowMs - this.#closingSinceMs <= LINGER_MS) return;
-      this.#socket.terminate?.();
+      this.#terminate();
       this.#end(this.#closedByUs, 'the peer did not close');
     } else if (!this.#greeted) {
       if (nowMs - this.bornMs <= timeoutMs) return;
@@ -211,7 +228,7 @@ export class WebSocketConnection {
     } else if (this.#stalledSinceMs !== undefined) {
       if (nowMs - this.#stalledSinceMs <= timeoutMs) return;
       count('stalledConnections');
-      this.#socket.terminate?.();
+      this.#terminate();
       this.#end(false, `the peer took nothing for ${timeoutMs} ms`);
     } else if (nowMs - this.#activeMs > idleTimeoutMs) {
       if (role === 'accepted') count('slowConnections');
@@ -219,8 +236,16 @@ export class WebSocketConnection {
     }
   }
 
-  get #highWaterBytes(): number {
-    return this.#options.highWaterBytes ?? HIGH_WATER_BYTES;
+  get #isAboveHighWater(): boolean {
+    const buffered = this.#buffered;
+    const bytes = Math.max(buffered, this.#backlog.overheadBytes(buffered));
+    return bytes > (this.#options.highWaterBytes ?? HIGH_WATER_BYTES);
+  }
+
+  /** The memory that the send queue holds. */
+  get #retainedBytes(): number {
+    const buffered = this.#buffered;
+    return buffered + this.#backlog.overheadBytes(buffered);
   }
 
   get #buffered(): number {
@@ -230,6 +255,7 @@ export class WebSocketConnection {
   #send(data: string | Uint8Array<ArrayBuffer>): void {
     this.#socket.send(data);
     this.#window.sent(data.length);
+    this.#backlog.add(data.length);
   }
 
   #onOpen(): void {
@@ -277,7 +303,7 @@ export class WebSocketConnection {
     this.#window.received(bytes);
     const text = this.#tells && this.usable ? this.#window.due() : undefined;
     if (text === undefined) return;
-    if (this.#buffered + text.length > this.#options.limits.sendQueueBytesMax) {
+    if (this.#retainedBytes + text.length > this.#options.limits.sendQueueBytesMax) {
       this.#refuse('stalledConnections', CLOSE.full, 'you do not read');
       return;
     }
@@ -314,21 +340,21 @@ export class WebSocketConnection {
     this.#closingSinceMs ??= performance.now();
   }
 
-  #refuse(counted: string, code: number, reason: string): void {
-    this.#options.count(counted, reason);
+  #refuse(counted: string, code: number, reason: string, detail = reason): void {
+    this.#options.count(counted, detail);
     this.close(code, reason);
   }
 
   /** Looks at the queue until it is low, and lets those go on who wait for that. */
   #drain(): void {
-    if (this.#ended || this.#waiting.size === 0) return;
-    const queued = this.#buffered;
-    if (queued <= this.#highWaterBytes) {
+    if (!this.#waiting) return;
+    if (!this.#isAboveHighWater) {
       this.#stalledSinceMs = undefined;
-      for (const { resolve } of this.#waiting) resolve();
-      this.#waiting.clear();
+      this.#waiting.resolve();
+      this.#waiting = undefined;
       return;
     }
+    const queued = this.#buffered;
     if (this.#stalledSinceMs === undefined || queued < this.#queuedBytes) this.#stalledSinceMs = performance.now();
     this.#queuedBytes = queued;
     setTimeout(() => this.#drain(), DRAIN_POLL_MS);
@@ -338,32 +364,36 @@ export class WebSocketConnection {
     if (this.#ended) return;
     this.#ended = true;
     this.#stalledSinceMs = undefined;
-    for (const { reject } of this.#waiting) {
-      reject(new GossipError('ERR_UNREACHABLE', `the connection ended: ${reason}`));
-    }
-    this.#waiting.clear();
+    this.#waiting?.reject(new GossipError('ERR_UNREACHABLE', `the connection ended: ${reason}`));
+    this.#waiting = undefined;
     // Where an error is the last we hear, the socket must still be let go.
-    if (this.#closingSinceMs === undefined) this.#release();
+    if (this.#closingSinceMs === undefined) closeSocket(this.#socket);
     this.#options.onClose(quietly || this.#closedByUs, reason, code);
   }
 
-  #release(code?: number, reason?: string): void {
+  #terminate(): void {
     try {
-      this.#socket.close(code, reason);
+      this.#socket.terminate?.();
     } catch {
       // It is closed already.
     }
   }
 }
 
+/** Closes a socket, and shortens the reason to fit a close frame. Never throws. */
+export function closeSocket(socket: Pick<WebSocketLike, 'close'>, code?: number, reason?: string): void {
+  const fits = reason && new TextEncoder().encodeInto(reason, new Uint8Array(REASON_BYTES_MAX)).read;
+  try {
+    socket.close(code, fits ? reason.slice(0, fits) : reason);
+  } catch {
+    // It is not open yet, or closed already.
+  }
+}
+
 /** Closes a socket that is not wanted, as soon as that can be done. */
 export function refuseSocket(socket: WebSocketLike, code: number, reason: string): void {
   socket.addEventListener('error', () => {});
-  const close = () => socket.close(code, reason);
+  const close = () => closeSocket(socket, code, reason);
   socket.addEventListener('open', close);
-  try {
-    close();
-  } catch {
-    // It is not open yet, or not any more.
-  }
+  close();
 }

@@ -3,7 +3,7 @@
  * sockets; here each becomes a socket of its own again. Sockets outlive the object in memory, a member does not: those
  * that an earlier one left are closed, so that peers connect anew.
  */
-import { CLOSE } from './websocket-connection.js';
+import { CLOSE, closeSocket } from './websocket-connection.js';
 import { PushedSocket, upgradeHeaders, upgradeRequired, type WebSocketAcceptor } from './websocket-pushed.js';
 
 export type { WebSocketAcceptor } from './websocket-pushed.js';
@@ -49,7 +49,7 @@ const TAG = 'isogossip';
  * ```
  */
 export function hibernatingWebSockets(context: HibernationContext, acceptor: WebSocketAcceptor): HibernatingWebSockets {
-  for (const left of context.getWebSockets(TAG)) left.close(CLOSE.restart, 'started anew');
+  for (const left of context.getWebSockets(TAG)) closeSocket(left, CLOSE.restart, 'the member restarted');
   const known = new WeakMap<HibernatableSocket, PushedSocket>();
   return {
     upgrade(request) {

@@ -9,6 +9,7 @@ import type { FrameSource, Transport, TransportHost } from './transport.js';
 import { checkLength, invalid, parseUrl } from './url-address.js';
 import type { WebSocketConstructor } from './websocket-client.js';
 import { WebSocketConnection, type WebSocketLike } from './websocket-connection.js';
+import { SendQueues } from './websocket-send-queues.js';
 
 /** What a transport does its own way. */
 export interface WebSocketLinksOptions {
@@ -20,7 +21,7 @@ export interface WebSocketLinksOptions {
   /** Makes an attempt to connect, and more of them where one may have failed for nothing. Default: one. */
   retry?(attempt: () => Promise<void>): Promise<void>;
   /** Ends a connection that is not used, as there is no room for another one. @throws GossipError `ERR_OVERLOADED`: all are. */
-  makeRoom?(host: TransportHost, dialled: Map<string, Dialled>, used: ReadonlyMap<string, number>): void;
+  makeRoom?(host: TransportHost, dialled: Map<string, Dialled>, used: Pick<SendQueues, 'has'>): void;
   /** Paces dials; without it who sends does. */
   backoff?: Backoff;
   /** Learns what a connection carries. */
@@ -80,7 +81,7 @@ interface Running {
 /** A connection that we dialled, or are still dialling. */
 export interface Dialled {
   connection: WebSocketConnection;
-  /** Settles when the peer has said hello, and is absent once nothing waits for that any more. */
+  /** Settles when the peer has sent its hello; absent after that. */
   ready?: Promise<void>;
 }
 
@@ -96,8 +97,7 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
   } = options;
   const connections = new Set<WebSocketConnection>();
   const dialled = new Map<string, Dialled>();
-  const queuedBytes = new Map<string, number>();
-  const sending = new Set<Promise<void>>();
+  const queues = new SendQueues();
   let running: Running | undefined;
   let started = false;
   let listening: WebSocketListening | undefined;
@@ -170,7 +170,7 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
 
   const dial = (now: Running, address: string): Dialled => {
     backoff?.check(address);
-    if (connections.size >= now.host.limits.connectionsMax) options.makeRoom?.(now.host, dialled, queuedBytes);
+    if (connections.size >= now.host.limits.connectionsMax) options.makeRoom?.(now.host, dialled, queues);
     const way = {} as Dialled;
     const attempt = () =>
       new Promise<void>((resolve, reject) => {
@@ -184,7 +184,6 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
       backoff?.failed(address);
       throw new GossipError('ERR_UNREACHABLE', `cannot connect to ${address}: ${errorMessage(cause)}`, { cause });
     });
-    // The first to hear of it, so that those who wait go next.
     const onReady = () => {
       way.ready = undefined;
     };
@@ -198,26 +197,26 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
     return way?.connection.over ? undefined : way;
   };
 
-  const sendOne = async (now: Running, address: string, frame: Uint8Array): Promise<void> => {
+  /** The connection to an address, or a promise of it if there is none yet. */
+  const connectionTo = (
+    now: Running,
+    address: string,
+    mayWait = true,
+  ): WebSocketConnection | Promise<WebSocketConnection> => {
     let way = ownWay(address);
-    // The member with this address may have dialled us, and be about to prove that.
-    const proof = way ? undefined : peers?.proof(address);
-    if (proof) {
-      await proof;
-      way = ownWay(address);
-    }
-    if (!way) {
-      const theirs = peers?.connection(address);
-      if (theirs?.usable) return theirs.write(frame.slice());
-      way = dial(now, address);
-    } else {
+    if (way) {
       // Last in the map is the one used last.
       dialled.delete(address);
       dialled.set(address, way);
+    } else {
+      // The member with this address may have dialled us, and be about to prove that.
+      const proof = mayWait && peers?.proof(address);
+      if (proof) return proof.then(() => connectionTo(now, address, false));
+      const theirs = peers?.connection(address);
+      if (theirs?.usable) return theirs;
+      way = dial(now, address);
     }
-    // What was sent while dialling goes before what comes now. Else at once: a page that goes has no other moment.
-    if (way.ready) await way.ready;
-    await way.connection.write(frame.slice());
+    return way.ready?.then(() => way.connection) ?? way.connection;
   };
 
   return {
@@ -247,29 +246,17 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
       return listening?.url ?? '';
     },
 
-    async send(address, frame) {
-      if (!running || closing) throw closedError();
-      const { frameBytesMax, sendQueueBytesMax, stringBytesMax } = running.host.limits;
-      checkBytes('a frame', frame.length, frameBytesMax, 'frameBytesMax');
-      checkUrl(address, stringBytesMax);
-      const before = queuedBytes.get(address) ?? 0;
-      if (before + frame.length > sendQueueBytesMax) {
-        running.host.count('sendQueueFull', address);
-        throw new GossipError(
-          'ERR_OVERLOADED',
-          `${before} bytes are queued for ${address}; the limit is sendQueueBytesMax`,
-        );
-      }
-      queuedBytes.set(address, before + frame.length);
-      const sent = sendOne(running, address, frame);
-      sending.add(sent);
+    // Not async: frames that wait share their promises, which keeps a queue of small ones small.
+    send(address, frame) {
       try {
-        await sent;
-      } finally {
-        sending.delete(sent);
-        const left = (queuedBytes.get(address) ?? 0) - frame.length;
-        if (left > 0) queuedBytes.set(address, left);
-        else queuedBytes.delete(address);
+        const now = running;
+        if (!now || closing) throw closedError();
+        const { frameBytesMax, stringBytesMax } = now.host.limits;
+        checkBytes('a frame', frame.length, frameBytesMax, 'frameBytesMax');
+        checkUrl(address, stringBytesMax);
+        return queues.send(now.host, address, frame, () => connectionTo(now, address));
+      } catch (error) {
+        return Promise.reject(error);
       }
     },
 
@@ -279,6 +266,7 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
     },
 
     disconnect(address) {
+      queues.detach(address);
       dialled.get(address)?.connection.close();
     },
 
@@ -288,7 +276,7 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
         const late = new Promise<void>((resolve) => {
           timer = setTimeout(resolve, FLUSH_MS);
         });
-        await Promise.race([late, Promise.allSettled(sending)]);
+        await Promise.race([late, queues.settled()]);
         const empty = new Promise<void>((resolve) => {
           onEmpty = resolve;
         });

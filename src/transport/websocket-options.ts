@@ -18,6 +18,8 @@ export interface WebSocketListenContext extends ListenContext {
   tellsPages?: boolean;
   /** Chooses one of the subprotocols that a client offers, or none. Default: the first. */
   protocol?(offered: readonly string[]): string | undefined;
+  /** Logs a warning. */
+  warn?(message: string): void;
   /** Takes over a socket that was accepted. */
   accept(socket: WebSocketLike, info?: AcceptedInfo): void;
 }

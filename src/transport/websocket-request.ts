@@ -36,7 +36,8 @@ export function readRequest(info: AcceptedInfo): AcceptedRequest | undefined {
 
 /** The origins that are allowed by default: pages of the host itself. */
 export function isOwnSite(origin: string, host: string): boolean {
-  return URL.canParse(origin) && new URL(origin).host === host;
+  // An origin such as `file://` has no host either.
+  return host !== '' && URL.canParse(origin) && new URL(origin).host === host;
 }
 
 /**

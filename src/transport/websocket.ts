@@ -3,16 +3,17 @@
  * It dials with the platform's client, and takes in the sockets that any server has accepted. Browsers get
  * `websocket.browser.ts` in its place.
  */
-import { GossipError } from '../errors.js';
+import { errorMessage, GossipError } from '../errors.js';
 import { readOptions } from '../read-options.js';
 import { createBackoff } from './backoff.js';
+import { warnOfBlockedPort } from './blocked-ports.js';
 import { Flow } from './flow.js';
 import { createLookup, type Resolver } from './resolver.js';
 import { retryKept } from './retry-kept.js';
 import type { TransportHost } from './transport.js';
 import { parseUrlAddress, type UrlAddress } from './url-address.js';
 import { platformWebSocket } from './websocket-client.js';
-import { CLOSE, refuseSocket, type WebSocketLike } from './websocket-connection.js';
+import { CLOSE, refuseSocket, type WebSocketConnection, type WebSocketLike } from './websocket-connection.js';
 import { leafTransport } from './websocket-leaf.js';
 import { type AcceptingLinks, checkUrl, createWebSocketLinks, type Dialled } from './websocket-links.js';
 import { KINDS, type WebSocketTransport, type WebSocketTransportOptions } from './websocket-options.js';
@@ -64,8 +65,8 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
   let links: AcceptingLinks | undefined;
   let accepted = 0;
   const peers = new WebSocketPeers();
-  /** Where a connection has gone silent, and when the next one may be dialled to replace it. */
-  const silent = new Map<string, number>();
+  /** Connections that have gone silent, and the earliest time at which to dial a replacement. */
+  const silent = new WeakMap<WebSocketConnection, number>();
   const allowsOrigin = (origin: string, asked: string) => isOwnPage(origin, asked, advertise);
 
   const hasRoom = (): boolean => {
@@ -111,37 +112,40 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
     client: (frameBytesMax) => options.WebSocket ?? platformWebSocket(frameBytesMax),
     async listen(owner, ofOwner) {
       [host, links] = [owner, ofOwner];
-      const { limits, count } = owner;
+      const { limits, count, logger } = owner;
       const moved = (url: string) => {
         place.url = url;
         owner.moved?.(url);
       };
       const where = advertise === undefined ? { moved } : { advertised: true };
-      const listening = await listen?.({ limits, count, allowsOrigin, accept, ...where });
+      const listening = await listen?.({ limits, count, warn: logger.warn, allowsOrigin, accept, ...where });
       const place = {
         url: advertise ?? (listening?.url as string),
         close: async () => listening?.close(),
       };
+      warnOfBlockedPort(place.url, logger);
       return place;
     },
   });
   const names = createLookup({ resolver: options.resolver ?? resolver });
+  const connectionTo = (address: string) => links?.dialled.get(address)?.connection ?? peers.connection(address);
   const renew = (address: string): void => {
-    const connection = links?.dialled.get(address)?.connection ?? peers.connection(address);
+    const connection = connectionTo(address);
     const nowMs = performance.now();
-    if (!links || links.count() === Number.POSITIVE_INFINITY || !connection?.usable) silent.delete(address);
-    else if (nowMs < (silent.get(address) ?? 0) || connection.flow?.isFlood(nowMs)) return;
-    else if (nowMs - connection.bornMs >= SETTLED_MS) {
-      silent.set(address, Number.POSITIVE_INFINITY);
-      // The old one takes what is sent until there is another, and ends when it has been idle.
-      const fresh = links.connect(
-        address,
-        () => silent.has(address) && silent.set(address, performance.now() + REDIAL_MS),
-        () => {
-          silent.delete(address);
-          links?.dialled.set(address, { connection: fresh });
-        },
-      );
+    if (!links || links.count() === Number.POSITIVE_INFINITY || !connection?.usable) return;
+    if (nowMs < (silent.get(connection) ?? 0) || connection.flow?.isFlood(nowMs)) return;
+    if (nowMs - connection.bornMs < SETTLED_MS) return;
+    silent.set(connection, Number.POSITIVE_INFINITY);
+    const retryLater = () => silent.has(connection) && silent.set(connection, performance.now() + REDIAL_MS);
+    try {
+      // The old connection carries frames until the new one is open, and closes once it is idle.
+      const fresh = links.connect(address, retryLater, () => {
+        silent.delete(connection);
+        links?.dialled.set(address, { connection: fresh });
+      });
+    } catch (error) {
+      retryLater();
+      host?.count('socketErrors', `cannot connect to ${address}: ${errorMessage(error)}`);
     }
   };
   const check = (address: string): UrlAddress => {
@@ -157,7 +161,8 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
     renew,
     send(address, frame, how) {
       // The path may be open again since the last dial failed.
-      if (silent.has(address)) renew(address);
+      const connection = connectionTo(address);
+      if (connection && silent.has(connection)) renew(address);
       return transport.send(address, frame, how);
     },
     lookup: async (address) => names.behind(address, check(address)),
@@ -165,7 +170,7 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
 }
 
 /** Closes the connection of ours that has been unused the longest. */
-function evict(host: TransportHost, dialled: Map<string, Dialled>, used: ReadonlyMap<string, number>): void {
+function evict(host: TransportHost, dialled: Map<string, Dialled>, used: { has(address: string): boolean }): void {
   for (const [address, { connection }] of dialled) {
     if (connection.usable && connection.quiet && !used.has(address)) {
       dialled.delete(address);

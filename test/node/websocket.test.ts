@@ -10,16 +10,18 @@ import { createServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { assert, test, vi } from 'vitest';
 import type Client from 'ws';
+import { resolveLogger } from '../../src/logger.js';
 import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
 import {
   type WebSocketListenFunction,
   type WebSocketTransportOptions,
   webSocketTransport,
 } from '../../src/transport/websocket.js';
+import { createFakeHost } from '../contract/fake-host.js';
 import { webSocketKind } from '../contract/kinds.node.js';
 import { transportContract } from '../contract/transport.js';
 import { StrictWebSocket } from './strict-websocket.js';
-import { after, listenTo, member, outcome, rawServer, SEND } from './websocket-peers.js';
+import { after, listenTo, member, outcome, rawClient, rawServer, SEND } from './websocket-peers.js';
 
 const byWs = webSocketListener({ bind: '127.0.0.1:0' });
 /** Its sockets have the habits of workerd's. */
@@ -61,7 +63,12 @@ test('what it can dial, and that the Go library cannot be met there', async () =
   assert.equal(await outcome(transport.request('ws://a/', new Uint8Array(4), { timeoutMs: 1 })), 'ERR_ADDRESS');
 });
 
-test('the global client is used where there is one', async () => {
+test.each([
+  ['Bun/1', true],
+  ['Cloudflare-Workers', true],
+  ['Node.js/22', false],
+])('under %s, the global client is used: %s', async (userAgent, isUsed) => {
+  vi.stubGlobal('navigator', { userAgent });
   const urls: string[] = [];
   vi.stubGlobal(
     'WebSocket',
@@ -76,7 +83,7 @@ test('the global client is used where there is one', async () => {
   const [a, b] = [await member({ protocols: ['gossip'] }), await member()];
   await a.transport.send(b.address, new Uint8Array(4), SEND);
   await b.host.frames(1);
-  assert.deepEqual(urls, [`${b.address} gossip`]);
+  assert.deepEqual(urls, isUsed ? [`${b.address} gossip`] : []);
 });
 
 test('says hello with its address, and sends nothing before the server has said it too', async () => {
@@ -418,6 +425,48 @@ test('a peer that closes and keeps its end open is gone in time', async () => {
   });
   stream.write(Buffer.of(0x88, 2, 0x0f, 0xa9));
   await a.host.until(() => a.host.disconnections.length > 0, 'a disconnection');
+});
+
+test('a port that browsers block is named at start', async () => {
+  const warnings: string[] = [];
+  const host = { ...createFakeHost(), logger: resolveLogger({ warn: (message) => warnings.push(message) }) };
+  for (const port of [8000, 6667]) {
+    const transport = webSocketTransport({ advertise: `ws://a.test:${port}/` });
+    await transport.start(host);
+    await transport.close();
+  }
+  assert.lengthOf(warnings, 1);
+  assert.match(warnings.join(), /port 6667/);
+});
+
+test('a client that throws while replacing a connection is retried', async () => {
+  let isBroken = false;
+  class Flaky extends StrictWebSocket {
+    constructor(url: string) {
+      if (isBroken) throw new Error('no more sockets');
+      super(url);
+    }
+  }
+  const [a, b] = [await member({ WebSocket: Flaky }), await member()];
+  await a.transport.send(b.address, new Uint8Array(4), SEND);
+  isBroken = true;
+  vi.useFakeTimers({ toFake: ['performance'] });
+  after(() => vi.useRealTimers());
+  vi.advanceTimersByTime(200_000);
+  a.transport.renew?.(b.address);
+  vi.advanceTimersByTime(2_000);
+  await a.transport.send(b.address, new Uint8Array(4), SEND);
+  assert.equal(a.host.counts.get('socketErrors'), 2);
+});
+
+test('an error while a frame is delivered closes only its connection', async () => {
+  const a = await member();
+  a.host.answer = () => {
+    throw new Error('broken');
+  };
+  const peer = await rawClient(a.address, 'isogossip 1 -', new Uint8Array(4));
+  assert.deepEqual(await peer.closed, { code: 4002, reason: 'internal error' });
+  assert.equal(a.host.counts.get('socketErrors'), 1);
 });
 
 test('close ends in time although a peer does not answer', async () => {

@@ -18,7 +18,7 @@ test('sockets that an earlier member left are closed so that peers connect anew,
     },
     { accept: (one) => void accepted.push(one) },
   );
-  expect(left.closed).toEqual([[4012, 'started anew']]);
+  expect(left.closed).toEqual([[4012, 'the member restarted']]);
   for (const one of [left, foreign]) {
     sockets.webSocketMessage(one, 'isogossip 1 -');
     sockets.webSocketError(one, new Error('broken'));

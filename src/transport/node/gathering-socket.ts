@@ -16,17 +16,17 @@ export class Gathering {
   /** The message that was sent last in this turn, and its frame. */
   #message: unknown;
   #framed: Buffer | undefined;
-  readonly #makeFrame: ((message: Uint8Array) => Uint8Array[]) | undefined;
+  readonly #makeFrame: (message: Uint8Array) => Uint8Array[];
 
-  /** @param makeFrame - makes the parts of a message's frame. Without it each socket makes its own. */
-  constructor(makeFrame?: (message: Uint8Array) => Uint8Array[]) {
+  /** @param makeFrame - makes the parts of a message's frame. */
+  constructor(makeFrame: (message: Uint8Array) => Uint8Array[]) {
     this.#makeFrame = makeFrame;
   }
 
   /** The frame of a message, made once for all sockets that are sent it one after the other. */
   frame(message: string | Uint8Array): Buffer | undefined {
     if (this.#framed && this.#message === message) return this.#framed;
-    if (!this.#makeFrame || typeof message === 'string' || message.length > GATHERED_BYTES_MAX) return undefined;
+    if (typeof message === 'string' || message.length > GATHERED_BYTES_MAX) return undefined;
     this.#message = message;
     this.#framed = Buffer.concat(this.#makeFrame(message));
     return this.#framed;
@@ -89,8 +89,9 @@ export class GatheringSocket implements WebSocketLike {
       this.#gathering.add(this);
     }
     const frame = this.#gathering.frame(data);
-    if (frame) stream.write(frame);
-    else this.#socket.send(data);
+    if (!frame) this.#socket.send(data);
+    // A small frame is a slice of Node's buffer pool, which it would retain while it is queued.
+    else stream.write(this.#beforeBytes > 0 ? new Uint8Array(frame) : frame);
     if (stream.writableLength - this.#beforeBytes >= GATHERED_BYTES_MAX) this.flush();
   }
 

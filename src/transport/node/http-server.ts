@@ -5,6 +5,7 @@
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerOptions } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { errorMessage, GossipError } from '../../errors.js';
 import { type Kinds, readOptions } from '../../read-options.js';
 import { formatHostPort } from '../address.js';
@@ -32,9 +33,16 @@ export const HTTP_SERVER_KINDS: Kinds<HttpServerOptions> = {
   timeoutMs: 'positive',
 };
 
+/** A listener of a server's `upgrade` event. */
+export type UpgradeListener = (request: IncomingMessage, stream: Duplex, head: Buffer) => void;
+
 /** A server that is running. */
 export interface HttpServer {
-  server: Server;
+  /**
+   * Passes upgrade requests to a listener, which must handle the errors of their connections.
+   * Without one they are served as ordinary requests.
+   */
+  onUpgrade(listener: UpgradeListener): void;
   /** `http://host:port` or `https://host:port` as others can dial it, without a path. */
   origin: string;
   /** Stops, and closes every connection that is still HTTP. */
@@ -67,7 +75,7 @@ export function openHttpServer(options: HttpServerOptions): OpenHttpServer {
       noDelay: true,
     };
     const server = tls ? secureServer(settings, tls, listener) : createServer(settings, listener);
-    boundConnections(server, limits.connectionsMax, () => count('refusedConnections'));
+    const keep = boundConnections(server, limits.connectionsMax, () => count('refusedConnections'));
     server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       count(error.code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 'slowConnections' : 'brokenRequests');
       socket.destroy();
@@ -88,7 +96,12 @@ export function openHttpServer(options: HttpServerOptions): OpenHttpServer {
     const originAt = (host: string) => `${scheme}://${formatHostPort(host, port)}`;
     const unfollow = followAddress(bind.host, preferIPv6, outerHost, moved && ((now) => moved(originAt(now))));
     return {
-      server,
+      onUpgrade(onUpgrade) {
+        server.on('upgrade', (request, stream, head) => {
+          keep(request.socket);
+          onUpgrade(request, stream, head);
+        });
+      },
       origin: originAt(outerHost),
       close: () =>
         new Promise((closed) => {
@@ -100,8 +113,11 @@ export function openHttpServer(options: HttpServerOptions): OpenHttpServer {
   };
 }
 
-/** Keeps a server's connections within a limit: above it the one goes that has waited longest for a request, whoever holds it. */
-function boundConnections(server: Server, connectionsMax: number, onRefused: () => void): void {
+/**
+ * Limits a server's connections. Above the limit, it closes the one that has been idle the longest.
+ * @returns a function that exempts a connection from being closed.
+ */
+function boundConnections(server: Server, connectionsMax: number, onRefused: () => void): (socket: Socket) => void {
   // By their far ends: by TLS a request names another socket than the server.
   const keyOf = ({ remoteAddress, remotePort }: Socket) => `${remoteAddress} ${remotePort}`;
   const waiting = new Map<string, Socket>();
@@ -116,7 +132,8 @@ function boundConnections(server: Server, connectionsMax: number, onRefused: () 
     });
     if (open <= connectionsMax) return;
     onRefused();
-    const [oldest = socket] = waiting.values();
+    const [[oldestKey, oldest] = [key, socket]] = waiting;
+    waiting.delete(oldestKey);
     oldest.destroy();
   });
   server.on('request', ({ socket }, response) => {
@@ -127,7 +144,7 @@ function boundConnections(server: Server, connectionsMax: number, onRefused: () 
       if (held && !held.destroyed) waiting.set(key, held);
     });
   });
-  server.on('upgrade', ({ socket }) => waiting.delete(keyOf(socket)));
+  return (socket) => waiting.delete(keyOf(socket));
 }
 
 /** The headers of a request in their standard form. */

@@ -1,51 +1,50 @@
 /**
- * A WebSocket server for `webSocketTransport({ listen })` on Node: on a port of its own, or beside what an application's
- * HTTP server does already. It bounds what a client can hold and lets in only the web pages that its owner allows.
+ * A WebSocket server for `webSocketTransport({ listen })` and `createGateway(cluster, { listen })`
+ * on Node.js. It opens its own port, or serves one path of an existing HTTP server.
  */
-import type { IncomingMessage, Server } from 'node:http';
+import type { RequestListener, Server } from 'node:http';
 import { Server as TlsServer } from 'node:https';
-import type { Duplex } from 'node:stream';
-import * as ws from 'ws';
 import { GossipError } from '../../errors.js';
 import { readOptions } from '../../read-options.js';
 import { formatHostPort } from '../address.js';
-import { MUX_HEADER_BYTES_MAX } from '../mux.js';
 import type { ListenContext } from '../transport.js';
 import { readPath } from '../url-address.js';
 import type { WebSocketListenContext, WebSocketListenFunction } from '../websocket.js';
-import { CLOSE, refuseSocket } from '../websocket-connection.js';
-import { Gathering, GatheringSocket } from './gathering-socket.js';
-import {
-  HTTP_SERVER_KINDS,
-  type HttpServer,
-  type HttpServerOptions,
-  openHttpServer,
-  toHeaders,
-} from './http-server.js';
+import type { WebSocketListening } from '../websocket-links.js';
+import { HTTP_SERVER_KINDS, type HttpServerOptions, type OpenHttpServer, openHttpServer } from './http-server.js';
 import { dialableHost, followAddress } from './interfaces.js';
-import { readToEnd } from './read-to-end.js';
+import { addRoute } from './websocket-routes.js';
+import { createUpgrader, pathOf } from './websocket-upgrader.js';
 
-/** Options of {@link webSocketListener}: where to listen, or the server to listen on. */
+/** Options of {@link webSocketListener}: an address to bind, or an existing server. */
 export type WebSocketListenerOptions = {
-  /** Path of the URL at which connections are accepted. Default: `/`. */
+  /** URL path at which connections are accepted. Default: `/`. */
   path?: string;
 } & (
   | HttpServerOptions
   | {
-      /** A server that is listening. Upgrades to other paths are left to whoever else handles them. */
+      /**
+       * An HTTP server that is already listening. Upgrade requests for other paths are left to its
+       * other `upgrade` listeners, and get a 404 response if none responds within 10 s.
+       *
+       * If two gateways or two transports use the same path, as after a hot reload, the newer one
+       * gets all new connections and logs a warning.
+       */
       server: Server | TlsServer;
     }
 );
 
-/** All that there can be. */
+/** Both forms of the options in one type. */
 interface ListenerOptions extends HttpServerOptions {
   path?: string;
   server?: Server | TlsServer;
 }
 
 /**
- * Makes the function that `webSocketTransport({ listen })` takes.
- * @throws {GossipError} `ERR_OPTION`, `ERR_ADDRESS`; when started also `ERR_ADDRESS_IN_USE`.
+ * Creates the `listen` option of `webSocketTransport` or `createGateway`.
+ * @throws {GossipError} `ERR_OPTION` or `ERR_ADDRESS` for an invalid option. Starting fails with
+ *   `ERR_ADDRESS_IN_USE` if the port is taken, or if a transport and a gateway use the same path
+ *   of one server.
  * @example
  * ```ts
  * import { webSocketTransport } from 'isogossip/transport/websocket';
@@ -57,114 +56,66 @@ interface ListenerOptions extends HttpServerOptions {
  */
 export function webSocketListener(options: WebSocketListenerOptions): WebSocketListenFunction {
   const kinds = { ...HTTP_SERVER_KINDS, path: 'text', server: 'object' } as const;
-  const {
-    path: typed = '/',
-    server: existing,
-    ...own
-  } = readOptions<ListenerOptions>(options as ListenerOptions, kinds);
+  const { path: typed = '/', server, ...own } = readOptions<ListenerOptions>(options as ListenerOptions, kinds);
   const path = readPath(typed);
-  const open = existing ? undefined : openHttpServer(own);
-  return async (context) => {
-    const urlAt = (origin: string) => `${origin.replace(/^http/, 'ws')}${path}`;
-    const moved = context.moved && ((origin: string) => context.moved?.(urlAt(origin)));
-    const where = { ...context, ...(moved && { moved }) };
-    const own = await open?.(where, (_request, response) => {
-      response.writeHead(426, { 'content-type': 'text/plain', connection: 'Upgrade', upgrade: 'websocket' });
-      response.end('this is a WebSocket\n');
-    });
-    const { server, origin, close } = own ?? given(existing as Server, where);
-    const sockets = createSockets(context, origin);
-    const onUpgrade = (request: IncomingMessage, stream: Duplex, head: Buffer) => {
-      const asked = request.url?.split('?')[0];
-      if (asked === path.split('?')[0]) sockets.upgrade(request, stream, head);
-      else if (own || server.listenerCount('upgrade') === 1) {
-        context.count('wrongPaths', `${asked} was asked for; the option path is ${path}`);
-        sockets.misdirected(request, stream, head, `nothing at ${asked}; the path of the gateway is ${path}`);
-      }
-    };
-    server.on('upgrade', onUpgrade);
-    return {
-      url: urlAt(origin),
-      async close() {
-        server.removeListener('upgrade', onUpgrade);
-        sockets.close();
-        await close();
-      },
-    };
-  };
+  if (server) return async (context) => listenOnServer(server, path, context);
+  const open = openHttpServer(own);
+  return (context) => listenOnPort(open, path, context);
 }
 
-type MakeFrame = (message: Uint8Array, options: Record<string, boolean | number>) => Uint8Array[];
-/** The types of `ws` lack it, and Bun's `ws` does not have it. */
-const makeFrame = (ws as unknown as { Sender?: { frame?: MakeFrame } }).Sender?.frame;
-const BINARY = { fin: true, opcode: 2, mask: false, rsv1: false, readOnly: true };
-
-/** Turns upgrade requests into sockets and hands them to the transport. */
-function createSockets(context: WebSocketListenContext, ownOrigin: string) {
-  const { limits, count, allowsOrigin, tellsPages = false, protocol, accept } = context;
-  const gathering = new Gathering(makeFrame && ((message) => makeFrame(message, BINARY)));
-  const server = new ws.WebSocketServer({
-    noServer: true,
-    // A plain socket's frame may have no more than the limit: its connection looks.
-    maxPayload: limits.frameBytesMax + MUX_HEADER_BYTES_MAX,
-    // Frames may be compressed already; and what has not been inflated cannot be a bomb.
-    perMessageDeflate: false,
-    ...(protocol && { handleProtocols: (offered: Set<string>) => protocol([...offered]) ?? false }),
-  });
-  server.on('wsClientError', (_error, stream) => {
-    count('brokenRequests');
-    answer(stream, '400 Bad Request');
+async function listenOnPort(
+  open: OpenHttpServer,
+  path: string,
+  context: WebSocketListenContext,
+): Promise<WebSocketListening> {
+  const server = await open(reportingUrls(context, path), upgradeRequired);
+  const upgrader = createUpgrader(context, server.origin, path);
+  server.onUpgrade((request, stream, head) => {
+    if (pathOf(request) === upgrader.path) upgrader.accept(request, stream, head);
+    else upgrader.notFound(request, stream, head);
   });
   return {
-    upgrade(request: IncomingMessage, stream: Duplex, head: Buffer) {
-      stream.on('error', () => {});
-      readToEnd(stream);
-      const { origin, host = '' } = request.headers;
-      if (origin !== undefined && !tellsPages && !allowsOrigin(origin, host)) {
-        count('foreignOrigins', origin);
-        answer(stream, '403 Forbidden');
-      } else if (server.clients.size >= limits.connectionsMax) {
-        count('refusedConnections');
-        answer(stream, '503 Service Unavailable');
-      } else {
-        server.handleUpgrade(request, stream, head, (socket) => {
-          const { remoteAddress } = request.socket;
-          const info = { url: `${ownOrigin}${request.url}`, headers: toHeaders(request) };
-          accept(
-            new GatheringSocket(socket, stream, gathering),
-            remoteAddress === undefined ? info : { ...info, remoteAddress },
-          );
-        });
-      }
-    },
-    /** It asks for another path: a page that may connect is told, and everybody else gets an answer. */
-    misdirected(request: IncomingMessage, stream: Duplex, head: Buffer, why: string) {
-      const { origin, host = '' } = request.headers;
-      const tells = tellsPages && origin !== undefined && allowsOrigin(origin, host);
-      if (!tells || server.clients.size >= limits.connectionsMax) answer(stream, '404 Not Found');
-      else server.handleUpgrade(request, stream, head, (socket) => refuseSocket(socket, CLOSE.path, why.slice(0, 120)));
-    },
+    url: urlAt(server.origin, path),
     close() {
-      for (const socket of server.clients) socket.terminate();
-      server.close();
+      upgrader.close();
+      return server.close();
     },
   };
 }
 
-/** Where a server that the application runs, and closes, can be dialled. */
-function given(server: Server | TlsServer, { advertised, moved }: ListenContext): HttpServer {
+/** The application owns the server, and closes it. */
+function listenOnServer(server: Server | TlsServer, path: string, context: WebSocketListenContext): WebSocketListening {
   const address = server.address();
   if (typeof address !== 'object' || !address) {
-    throw new GossipError('ERR_OPTION', 'server must be listening, on a port, before the member starts');
+    throw new GossipError('ERR_OPTION', 'option server must be listening on a TCP port before the member starts');
   }
+  const { advertised, moved } = reportingUrls(context, path);
   const host = advertised ? address.address : dialableHost(address.address, false);
   const scheme = server instanceof TlsServer ? 'https' : 'http';
   const originAt = (host: string) => `${scheme}://${formatHostPort(host, address.port)}`;
+  const upgrader = createUpgrader(context, originAt(host), path);
+  const removeRoute = addRoute(server, upgrader, (message) => context.warn?.(message));
   const unfollow = followAddress(address.address, false, host, moved && ((now) => moved(originAt(now))));
-  return { server, origin: originAt(host), close: async () => unfollow() };
+  return {
+    url: urlAt(originAt(host), path),
+    async close() {
+      removeRoute();
+      upgrader.close();
+      unfollow();
+    },
+  };
 }
 
-function answer(stream: Duplex, status: string): void {
-  stream.on('error', () => {});
-  stream.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`, () => stream.destroy());
+function urlAt(origin: string, path: string): string {
+  return `${origin.replace(/^http/, 'ws')}${path}`;
 }
+
+/** The same context, with a `moved` that takes the server's new origin. */
+function reportingUrls(context: ListenContext, path: string): ListenContext {
+  return { ...context, ...(context.moved && { moved: (origin) => context.moved?.(urlAt(origin, path)) }) };
+}
+
+const upgradeRequired: RequestListener = (_request, response) => {
+  response.writeHead(426, { 'content-type': 'text/plain', connection: 'Upgrade', upgrade: 'websocket' });
+  response.end('this URL accepts only WebSocket connections\n');
+};
