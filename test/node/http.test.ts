@@ -1,12 +1,15 @@
 /**
  * The HTTP transport: the contract over HTTP and HTTPS, and every status and rule of its own.
  */
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, request as httpRequest } from 'node:http';
 import { Agent, request as httpsRequest } from 'node:https';
 import { connect } from 'node:net';
 import { afterEach, assert, test } from 'vitest';
 import type { Limits } from '../../src/limits.js';
+import { resolveLogger } from '../../src/logger.js';
+import { FRAME_OVERHEAD_BYTES } from '../../src/transport/backlog.js';
 import { type HttpTransportOptions, httpTransport } from '../../src/transport/http.js';
 import { type HttpListenerOptions, httpListener } from '../../src/transport/node/http-listener.js';
 import { systemResolver } from '../../src/transport/node/resolver.js';
@@ -344,7 +347,7 @@ test('what goes together fails together, what waits goes on; more than may wait 
     while (answers.length < count) await new Promise((resolve) => setImmediate(resolve));
     answers[count - 1]?.(new Response(null, { status }));
   };
-  const sent = [10, 20, 30, 59_930].map(send);
+  const sent = [10, 20, 30, 59_930 - 4 * FRAME_OVERHEAD_BYTES].map(send);
   assert.equal((await send(11)).code, 'ERR_OVERLOADED');
   assert.equal(a.host.counts.get('sendQueueFull'), 1);
   await answer(1, 204);
@@ -442,6 +445,31 @@ test('a body that is refused unread ends the connection instead of being read', 
     },
   );
   assert.deepEqual(response, { status: 401, connection: 'close' });
+});
+
+test('an upgrade request is served as an ordinary request', async () => {
+  const { port } = await member();
+  const socket = connect(port, '127.0.0.1');
+  cleanups.push(() => socket.destroy());
+  socket.write('GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n');
+  assert.match(String((await once(socket, 'data'))[0]), /^HTTP\/1.1 405/);
+});
+
+test('an origin without a host is refused', async () => {
+  const { transport } = await member();
+  const request = new Request('file:///', { method: 'POST', body: new Uint8Array(10), headers: { origin: 'file://' } });
+  assert.equal((await transport.handler(request)).status, 403);
+});
+
+test('a port that fetch blocks is named at start and on failure', async () => {
+  const warnings: string[] = [];
+  const host = { ...createFakeHost(), logger: resolveLogger({ warn: (message) => warnings.push(message) }) };
+  const transport = httpTransport({ advertise: 'http://127.0.0.1:10080/' });
+  cleanups.push(() => transport.close());
+  await transport.start(host);
+  assert.match(warnings.join(), /port 10080.*use another port/);
+  const { message } = await outcome(transport.send('http://127.0.0.1:6000/', new Uint8Array(4), SEND));
+  assert.match(message, /port 6000.*use another port/);
 });
 
 test('a port that is taken is named', async () => {
