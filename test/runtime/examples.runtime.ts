@@ -3,6 +3,7 @@
  * does what it is there for, and leaves.
  */
 import { expect, test, vi } from 'vitest';
+import { aesGcm } from '../../src/cipher/aes-gcm.js';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import type { Member } from '../../src/cluster/events.js';
@@ -34,8 +35,8 @@ const hasLeft = (cluster: Cluster, { id }: Member) =>
   vi.waitFor(() => expect(cluster.member(id)?.state).toBe('leaving'), 10_000);
 
 /** A leaf that is attached. */
-async function attach(url: string): Promise<Cluster> {
-  const leaf = await start(webSocketTransport({ gateways: [url] }), 'leaf');
+async function attach(url: string, ticket?: string): Promise<Cluster> {
+  const leaf = await start(webSocketTransport({ gateways: [url], ticket }), 'leaf');
   await leaf.join();
   return leaf;
 }
@@ -83,16 +84,42 @@ test('the service in Bun answers, is a gateway, and leaves', async () => {
   await service.ended;
 });
 
-test('the object at the edge joins by WebSocket and lets pages in', async () => {
-  const node = await start(overWebSocket(), 'node');
+const KEY = new Uint8Array(32).fill(7);
+const SECRETS = { KEY: Buffer.from(KEY).toString('base64'), TICKET: 'a secret' };
+
+test('the edge example does not start without its key', async () => {
   const port = await freePort();
-  await runEdgeExample(node.address, port);
-  // Nothing runs before the first request.
+  await runEdgeExample(port, { TICKET: SECRETS.TICKET });
   const response = await fetch(`http://127.0.0.1:${port}/`);
-  expect(await response.json()).toMatchObject(expect.arrayContaining([expect.objectContaining({ state: 'alive' })]));
+  expect([response.status, await response.text()]).toEqual([503, 'the secret KEY is not set\n']);
+  const outsider = await start(overWebSocket(), 'outsider');
+  await expect(outsider.join(`ws://127.0.0.1:${port}/member`)).rejects.toMatchObject({ code: 'ERR_JOIN_FAILED' });
+});
+
+test.each([
+  ['set', SECRETS],
+  ['missing', { KEY: SECRETS.KEY }],
+])('the edge example shows outsiders nothing, with its ticket %s', async (_name, secrets) => {
+  const port = await freePort();
+  await runEdgeExample(port, secrets);
+  expect(await (await fetch(`http://127.0.0.1:${port}/`)).text()).toBe('running\n');
+  const outsider = await start(overWebSocket(), 'outsider');
+  await expect(outsider.join(`ws://127.0.0.1:${port}/member`)).rejects.toMatchObject({ code: 'ERR_JOIN_FAILED' });
+  for (const ticket of [undefined, 'a Secret', 'undefined']) {
+    await expect(attach(`ws://127.0.0.1:${port}/gossip`, ticket)).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
+  }
+});
+
+test('the object at the edge joins by WebSocket and lets pages in', async () => {
+  const node = await createCluster({ transport: overWebSocket(), cipher: aesGcm([KEY]), metadata: { name: 'node' } });
+  after(() => node.close());
+  const port = await freePort();
+  await runEdgeExample(port, { ...SECRETS, SEED: node.address });
+  // Nothing runs before the first request.
+  await (await fetch(`http://127.0.0.1:${port}/`)).text();
   const member = await named(node, 'edge');
   expect(member.address).toBe(`ws://127.0.0.1:${port}/member`);
-  const leaf = await attach(`ws://127.0.0.1:${port}/gossip`);
+  const leaf = await attach(`ws://127.0.0.1:${port}/gossip`, SECRETS.TICKET);
   await named(leaf, 'node');
   expect(await named(node, 'leaf')).toMatchObject({ id: leaf.id, via: member.id });
   await heard(leaf, node, 'from the page');

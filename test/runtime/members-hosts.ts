@@ -210,9 +210,9 @@ export async function runExample(runtime: 'deno' | 'bun', join: string): Promise
   return startProcess(binary(runtime === 'deno' ? 'deno/deno' : 'bun/bin/bun.exe'), args);
 }
 
-/** The worker of the example at the edge, and a member to join. */
-export async function runEdgeExample(join: string, port: number): Promise<void> {
-  const bindings = { URL: `ws://127.0.0.1:${port}`, SEED: join };
+/** The worker of the edge example, with its variables and secrets. */
+export async function runEdgeExample(port: number, variables: Record<string, string>): Promise<void> {
+  const bindings = { URL: `ws://127.0.0.1:${port}`, ...variables };
   const miniflare = await startWorkerd({ entryPoints: [`${ROOT}examples/edge/worker.js`] }, bindings, port);
   after(() => miniflare.dispose());
 }
