@@ -7,6 +7,7 @@ import { GossipError } from '../errors.js';
 import { DEFAULT_LIMITS, type Limits } from '../limits.js';
 import { readOptions } from '../read-options.js';
 import { type ConnectionHub, type HubPort, openHub, type ToTab, targetOf } from './connection-hub.js';
+import { FallbackSocket } from './fallback-socket.js';
 import { closePayload, KIND, MuxSocket, type MuxSocketOptions } from './mux-socket.js';
 import type { WebSocketConstructor } from './websocket-client.js';
 
@@ -28,6 +29,9 @@ const LAST_WORDS_MS = 100;
 
 // How long a tab without sockets keeps its place. Source: guess, above a leaf's first pause between attempts.
 const LINGER_MS = 1_000;
+
+// Targets that a tab remembers. Source: guess, more gateways than a page lists.
+const TARGETS_MAX = 64;
 
 /** What a tab keeps while it has sockets. */
 interface Session {
@@ -67,11 +71,19 @@ export function sharedTabs(given: SharedTabsOptions = {}): WebSocketConstructor 
   if (!locks || !globalThis.BroadcastChannel) return Real;
   const socketOptions = { limits: { ...DEFAULT_LIMITS, ...options.limits }, count() {} };
   const tab = createTab(`isogossip 1 ${options.name ?? 'isogossip'}`, locks, Real, socketOptions);
-  return class extends MuxSocket {
+  /** Targets that have accepted a shared connection. If one fails later, it is down. */
+  const sharing = new Set<string>();
+  return class extends FallbackSocket {
     constructor(url: string, protocols: string[] = []) {
       const channel = tab.nextChannel();
-      super((...message) => tab.post(channel, ...message), socketOptions);
-      tab.dial(channel, this, targetOf(url, protocols));
+      const target = targetOf(url, protocols);
+      const shared = new MuxSocket((...message) => tab.post(channel, ...message), socketOptions);
+      super({ shared, plain: () => (sharing.has(target) ? undefined : new Real(url, protocols)) });
+      shared.addEventListener('open', () => {
+        if (sharing.size >= TARGETS_MAX) sharing.clear();
+        sharing.add(target);
+      });
+      tab.dial(channel, shared, target);
     }
   };
 }
@@ -157,9 +169,10 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     if (!now.links.has(id)) {
       now.links.set(id, link);
       const port = hub.attach((...message) => now.links.has(id) && link.postMessage(message));
-      link.onmessage = ({ data: [channel, what, payload] }) => {
+      link.onmessage = ({ data }) => {
+        const [channel, what, payload] = Array.isArray(data) ? data : [];
         if (typeof what === 'string') port.dial(channel, what);
-        else port.post(channel, what, payload);
+        else if (ArrayBuffer.isView(payload as unknown)) port.post(channel, what, payload);
       };
       whenGone(id, now.ending, () =>
         setTimeout(() => {
@@ -188,11 +201,11 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     session = now;
     own.onmessage = ({ data }: MessageEvent<string | Parameters<ToTab>>) => {
       if (typeof data === 'string') onLeader(now, data);
-      else fromLeader(...data);
+      else if (Array.isArray(data) && ArrayBuffer.isView(data[2])) fromLeader(...data);
     };
     hall.onmessage = ({ data }) => {
       if (data === WHO_IS_THERE) hall.postMessage(id);
-      else if (now.hub) onTab(now, now.hub, data);
+      else if (now.hub && typeof data === 'string') onTab(now, now.hub, data);
     };
     const { signal } = ending;
     document?.addEventListener('freeze', freeze, { signal });

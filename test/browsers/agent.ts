@@ -91,9 +91,13 @@ const commands = {
   async leaf(
     urls: string | string[],
     shared = false,
-    own: Pick<ClusterOptions, 'tags' | 'metadata'> = {},
+    { ticket, ...own }: Pick<ClusterOptions, 'tags' | 'metadata'> & { ticket?: string } = {},
   ): Promise<string> {
-    const transport = webSocketTransport({ gateways: [urls].flat(), ...(shared ? { WebSocket: sharedTabs() } : {}) });
+    const transport = webSocketTransport({
+      gateways: [urls].flat(),
+      ticket,
+      ...(shared ? { WebSocket: sharedTabs() } : {}),
+    });
     leaf = await createCluster({ ...own, transport });
     leaf.on('state', ({ member }) => note(`${member.id === leaf.id ? 'self' : member.id} ${member.state}`));
     leaf.on('resumed', ({ awayMs }) => note('resumed', { awayMs }));

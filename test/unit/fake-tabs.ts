@@ -107,7 +107,8 @@ export class FakeOrigin {
       server.addEventListener('close', () => this.connections.delete(server));
       const protocol = this.chooses(protocols);
       server.opened(protocol);
-      acceptMux(server, (socket) => this.#echo(socket), { limits: this.limits, count: () => {} });
+      if (protocol !== 'isogossip.mux') this.#echo(server);
+      else acceptMux(server, (socket) => this.#echo(socket), { limits: this.limits, count: () => {} });
       client.opened(protocol);
     });
   }

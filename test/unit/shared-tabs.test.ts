@@ -124,9 +124,26 @@ describe('sharing', () => {
       expect(event).toMatchObject({ code: 1006, reason: 'the shared connection ended: refused' });
     }
     origin.refuses = false;
-    origin.chooses = () => 'chat';
-    expect((await next(new (origin.tab().WebSocket)(URL), 'close')).reason).toContain('does not speak');
     expect(await next(new (origin.tab().WebSocket)('bad'), 'close')).toMatchObject({ code: 1006, reason: 'bad URL' });
+  });
+
+  test('a tab connects alone if the server selects another subprotocol', async () => {
+    origin.chooses = () => 'chat';
+    const { sockets } = await openTabs(2);
+    for (const socket of sockets) expect(await echoed(socket, 'x')).toBe('x');
+    expect(origin.dialled.map(({ protocols }) => protocols)).toEqual([['isogossip.mux'], [], ['isogossip.mux'], []]);
+    const closed = next(sockets[1] as WebSocketLike, 'close');
+    [...origin.sockets].at(-1)?.close(4001, 'going');
+    expect(await closed).toMatchObject({ code: 4001, reason: 'going' });
+  });
+
+  test('a server that has shared before gets no ordinary socket', async () => {
+    const tab = origin.tab();
+    (await open(tab)).close(1000);
+    await until(() => origin.connections.size === 0, 'no connection');
+    origin.refuses = true;
+    await next(new tab.WebSocket(URL), 'close');
+    expect(origin.dialled.map(({ protocols }) => protocols)).toEqual([['isogossip.mux'], ['isogossip.mux']]);
   });
 });
 
@@ -211,6 +228,15 @@ describe('hostile or odd surroundings', () => {
     await until(() => tabs[0]?.holds.channels === before[0]?.channels, 'no channel is left');
     expect(tabs.map(({ holds }) => holds)).toEqual(before);
     hall.close();
+  });
+
+  test('malformed messages between tabs are ignored', async () => {
+    const { sockets } = await openTabs(2);
+    const channels = [...origin.locks.queues.keys()].map((name) => new BroadcastChannel(name));
+    for (const channel of channels)
+      for (const junk of [null, 7, {}, [], [1, 3], [1, 2, 'x']]) channel.postMessage(junk);
+    for (const socket of [...sockets].reverse()) expect(await echoed(socket, 'x')).toBe('x');
+    for (const channel of channels) channel.close();
   });
 
   test('a leader that is gone before it is heard is not waited for', async () => {
