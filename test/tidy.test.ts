@@ -128,7 +128,7 @@ describe('who may import whom', () => {
         .filter(({ imports }) => imports.some(({ target }) => target === library))
         .map(({ path }) => path);
     expect(named('isomorphic-ws')).toEqual(['src/transport/websocket-client.ts']);
-    expect(named('ws')).toEqual(['src/transport/node/websocket-listener.ts']);
+    expect(named('ws')).toEqual(['src/transport/node/websocket-upgrader.ts']);
   });
 
   test('nothing outside transport/node/ imports from there', () => {

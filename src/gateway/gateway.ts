@@ -13,6 +13,7 @@ import { type Kinds, readOptions } from '../read-options.js';
 import { warnOfBlockedPort } from '../transport/blocked-ports.js';
 import { createDeadline } from '../transport/deadline.js';
 import { acceptMux, MUX_PROTOCOL } from '../transport/mux.js';
+import { advertisedAt } from '../transport/url-address.js';
 import type { AcceptedInfo, WebSocketListenFunction } from '../transport/websocket.js';
 import { CLOSE, refuseSocket, type WebSocketLike } from '../transport/websocket-connection.js';
 import { checkUrl, type WebSocketListening } from '../transport/websocket-links.js';
@@ -216,7 +217,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
     accept,
     allowsOrigin: (origin, host) => allowsOrigin(origins, origin, host),
     tellsPages: true,
-    ...(options.url === undefined ? { moved } : { advertised: true }),
+    ...(options.url === undefined ? { moved } : advertisedAt(options.url)),
   });
   try {
     // Meanwhile the member may have been closed, or another call may have made it a gateway.

@@ -6,6 +6,7 @@ import { FRAME_BYTES_MIN, FRAMES, ONE_FRAME, readBody } from './http-body.js';
 import { Outbox, packFrames } from './outbox.js';
 import type { Lookup } from './resolver.js';
 import { retryKept } from './retry-kept.js';
+import { SendQueues } from './send-queues.js';
 import type { RequestOptions, SendOptions, TransportHost } from './transport.js';
 import { checkLength, invalid, parseUrlAddress, type UrlAddress } from './url-address.js';
 
@@ -29,37 +30,26 @@ export class HttpClient {
   readonly #deadlines = new Set<Deadline>();
   /** In-flight POST requests, by native peer. `renew` aborts them. */
   readonly #posting = new Map<string, AbortController>();
-  /** Bytes in flight to each Go peer, whose frames bypass the outbox. */
-  readonly #singleBytes = new Map<string, number>();
-  readonly #sending = new Set<Promise<void>>();
+  readonly #queues: SendQueues;
   readonly #outbox = new Outbox((address, frames) => this.#postBatch(address, frames).catch(rethrowForSend));
   #isClosed = false;
 
   constructor(
     private readonly host: TransportHost,
     private readonly options: HttpClientOptions,
-  ) {}
+  ) {
+    this.#queues = new SendQueues(host);
+  }
 
   /** As `Transport.send`, but it may also throw synchronously. */
   send(address: string, frame: Uint8Array, { connection }: SendOptions): Promise<void> {
     this.#check(address, frame);
-    const { limits, count } = this.host;
-    const queued = this.#outbox.bytes(address) + (this.#singleBytes.get(address) ?? 0);
-    if (queued + frame.length > limits.sendQueueBytesMax) {
-      count('sendQueueFull', address);
-      const message = `the send queue for ${address} is full: it holds ${queued} bytes (limits.sendQueueBytesMax)`;
-      throw new GossipError('ERR_OVERLOADED', message);
-    }
-    const sent =
+    const { timeoutMs } = this.options;
+    return this.#queues.add(address, frame, (queued) =>
       connection === 'single'
-        ? this.#postSingle(address, frame)
-        : this.#outbox.send(address, frame, limits.frameBytesMax);
-    if (!this.#sending.has(sent)) {
-      this.#sending.add(sent);
-      const remove = () => this.#sending.delete(sent);
-      sent.then(remove, remove);
-    }
-    return sent;
+        ? this.#post(address, [queued], { timeoutMs }).then(() => {}, rethrowForSend)
+        : this.#outbox.send(address, queued, this.host.limits.frameBytesMax),
+    );
   }
 
   async request(address: string, frame: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
@@ -76,7 +66,7 @@ export class HttpClient {
 
   async close(): Promise<void> {
     const limit = createDeadline(FLUSH_MS, 'not flushed');
-    await limit.race(Promise.allSettled(this.#sending)).catch(() => {});
+    await limit.race(this.#queues.emptied()).catch(() => {});
     limit.done();
     this.#isClosed = true;
     for (const deadline of this.#deadlines) deadline.cancel(notRunning());
@@ -86,20 +76,6 @@ export class HttpClient {
     const { frameBytesMax, stringBytesMax } = this.host.limits;
     checkBytes('a frame', frame.length, frameBytesMax, 'frameBytesMax');
     httpUrl(address, stringBytesMax);
-  }
-
-  async #postSingle(address: string, frame: Uint8Array): Promise<void> {
-    const add = (bytes: number) => {
-      const sum = (this.#singleBytes.get(address) ?? 0) + bytes;
-      if (sum > 0) this.#singleBytes.set(address, sum);
-      else this.#singleBytes.delete(address);
-    };
-    add(frame.length);
-    try {
-      await this.#post(address, [frame], { timeoutMs: this.options.timeoutMs }).catch(rethrowForSend);
-    } finally {
-      add(-frame.length);
-    }
   }
 
   /** Posts to a native peer, and again after `renew`. The peer ignores duplicates. */

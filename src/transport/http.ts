@@ -10,7 +10,7 @@ import { HttpClient, type HttpClientOptions, httpUrl, notRunning } from './http-
 import { createHttpHandler, type HttpHandler } from './http-handler.js';
 import { createLookup, type Resolver } from './resolver.js';
 import type { Carriage, ListenContext, Transport, TransportHost } from './transport.js';
-import { readPath } from './url-address.js';
+import { advertisedAt, readPath } from './url-address.js';
 
 export type { HttpHandler } from './http-handler.js';
 export type { Endpoint, Resolver, SrvRecord } from './resolver.js';
@@ -136,7 +136,7 @@ export function httpTransport(given: HttpTransportOptions = {}, resolver?: Resol
       client = new HttpClient(owner, settings);
       const { limits, count } = owner;
       const moved = (origin: string) => owner.moved?.(urlAt(origin));
-      const where = advertise === undefined ? { moved } : { advertised: true };
+      const where = advertise === undefined ? { moved } : advertisedAt(advertise);
       try {
         listening = await listen?.(handler, { limits, count, ...where });
       } catch (error) {
@@ -152,7 +152,7 @@ export function httpTransport(given: HttpTransportOptions = {}, resolver?: Resol
       return url;
     },
 
-    // Not async: the frames of a batch share one promise, which keeps a queue of small ones small.
+    // Not async: each queued frame would retain the state of the call.
     send(address, frame, how) {
       try {
         return running().send(address, frame, how);

@@ -4,7 +4,7 @@
  * reads costs its own sender memory, up to a limit, and nobody else anything.
  */
 import type { Limits } from '../limits.js';
-import { FRAME_OVERHEAD_BYTES } from './backlog.js';
+import { FRAME_OVERHEAD_BYTES } from './buffered-frames.js';
 import { CLOSE, type WebSocketLike } from './websocket-connection.js';
 
 /** What a payload is. The numbers are on the wire. */

@@ -4,7 +4,7 @@
  */
 import { errorMessage } from '../errors.js';
 import type { Limits } from '../limits.js';
-import { Backlog } from './backlog.js';
+import { BufferedFrames } from './buffered-frames.js';
 import { closePayload, GOING_AWAY, KIND, MuxSocket, type Post } from './mux-socket.js';
 import { CLOSE, closeSocket, type WebSocketLike } from './websocket-connection.js';
 
@@ -52,7 +52,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
   const channels = new Map<number, { sink: Post; isOwn: boolean }>();
   // What all windows of its channels may hold, and as much again of large messages and answers.
   const bufferedMax = 2 * limits.sendQueueBytesMax;
-  const backlog = new Backlog();
+  const frames = new BufferedFrames();
   let last = 0;
   let ready = false;
   let ended = false;
@@ -96,14 +96,14 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     if (ended) return;
     try {
       const buffered = socket.bufferedAmount ?? 0;
-      if (buffered + backlog.overheadBytes(buffered) > bufferedMax) {
+      if (buffered + frames.overheadBytes(buffered) > bufferedMax) {
         refuse('stalledConnections', CLOSE.slow, 'the peer takes less than it is sent');
         socket.terminate?.();
         return;
       }
       const frame = encode(channel, kind, payload);
       socket.send(frame);
-      backlog.add(frame.length);
+      frames.add(frame.length);
     } catch (error) {
       end(CLOSE.done, errorMessage(error));
     }

@@ -2,7 +2,6 @@
  * What waits for peers that are sent to by one exchange after the other: while one is under way, the frames that come
  * meanwhile wait, and go together by the next. So a hundred frames at once are a few exchanges and not a hundred.
  */
-import { Backlog, unpinned } from './send-queues.js';
 
 /** Bytes of frames that go together, with four for the length of each. Source: guess, far below the usual `frameBytesMax`. */
 const BATCH_BYTES_MAX = 262_144;
@@ -16,22 +15,11 @@ interface Waiting {
   failed(error: unknown): void;
 }
 
-/** Frames on their way to one peer, in order. */
-interface Box {
-  backlog: Backlog;
-  waiting: Waiting[];
-}
-
 export class Outbox {
-  readonly #boxes = new Map<string, Box>();
+  readonly #boxes = new Map<string, Waiting[]>();
 
   /** @param post - carries frames to a peer. What it rejects with has become of all of them. */
   constructor(private readonly post: (peer: string, frames: readonly Uint8Array[]) => Promise<unknown>) {}
-
-  /** Bytes that wait for a peer, or are under way to it, as {@link Backlog} counts them. */
-  bytes(peer: string): number {
-    return this.#boxes.get(peer)?.backlog.bytes ?? 0;
-  }
 
   /**
    * Sends a frame, which must not be changed any more, after those before it.
@@ -40,18 +28,17 @@ export class Outbox {
   send(peer: string, frame: Uint8Array, bytesMax: number): Promise<void> {
     return new Promise((taken, failed) => {
       const known = this.#boxes.get(peer);
-      const box = known ?? { backlog: new Backlog(), waiting: [] };
-      box.backlog.add(frame.length);
-      box.waiting.push({ frame: unpinned(frame), taken, failed });
+      const box = known ?? [];
+      box.push({ frame, taken, failed });
       if (known) return;
       this.#boxes.set(peer, box);
       void this.#empty(peer, box, Math.min(bytesMax, BATCH_BYTES_MAX));
     });
   }
 
-  async #empty(peer: string, box: Box, bytesMax: number): Promise<void> {
-    while (box.waiting.length > 0) {
-      const batch = box.waiting.splice(0, batchLength(box.waiting, bytesMax));
+  async #empty(peer: string, box: Waiting[], bytesMax: number): Promise<void> {
+    while (box.length > 0) {
+      const batch = box.splice(0, batchLength(box, bytesMax));
       try {
         await this.post(
           peer,
@@ -61,7 +48,6 @@ export class Outbox {
       } catch (error) {
         for (const { failed } of batch) failed(error);
       }
-      for (const { frame } of batch) box.backlog.remove(frame.length);
     }
     this.#boxes.delete(peer);
   }

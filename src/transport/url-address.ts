@@ -54,6 +54,11 @@ export function parseUrlAddress(text: string): UrlAddress {
   };
 }
 
+/** The fields of a `ListenContext` for a member or gateway that advertises a given URL. */
+export function advertisedAt(url: string): { advertised: true; advertisedIPv6: boolean } {
+  return { advertised: true, advertisedIPv6: parseUrlAddress(url).host.includes(':') };
+}
+
 /**
  * Reads the path of a URL as people type it: what URLs write in another way, such as spaces and umlauts, is written so.
  * @throws {GossipError} `ERR_OPTION`

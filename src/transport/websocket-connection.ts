@@ -4,7 +4,7 @@
  */
 import { errorMessage, GossipError } from '../errors.js';
 import type { Limits } from '../limits.js';
-import { Backlog } from './backlog.js';
+import { BufferedFrames } from './buffered-frames.js';
 import type { Flow } from './flow.js';
 import { Window } from './websocket-window.js';
 
@@ -101,7 +101,7 @@ export class WebSocketConnection {
   readonly #options: WebSocketConnectionOptions;
   /** Shared by all writes that wait for the queue to drain. */
   #waiting: { drained: Promise<void>; resolve(): void; reject(error: GossipError): void } | undefined;
-  readonly #backlog = new Backlog();
+  readonly #frames = new BufferedFrames();
   readonly #window = new Window();
   /** The peer wants to be told what we have received. */
   #tells = false;
@@ -238,14 +238,14 @@ export class WebSocketConnection {
 
   get #isAboveHighWater(): boolean {
     const buffered = this.#buffered;
-    const bytes = Math.max(buffered, this.#backlog.overheadBytes(buffered));
+    const bytes = Math.max(buffered, this.#frames.overheadBytes(buffered));
     return bytes > (this.#options.highWaterBytes ?? HIGH_WATER_BYTES);
   }
 
   /** The memory that the send queue holds. */
   get #retainedBytes(): number {
     const buffered = this.#buffered;
-    return buffered + this.#backlog.overheadBytes(buffered);
+    return buffered + this.#frames.overheadBytes(buffered);
   }
 
   get #buffered(): number {
@@ -255,7 +255,7 @@ export class WebSocketConnection {
   #send(data: string | Uint8Array<ArrayBuffer>): void {
     this.#socket.send(data);
     this.#window.sent(data.length);
-    this.#backlog.add(data.length);
+    this.#frames.add(data.length);
   }
 
   #onOpen(): void {

@@ -9,7 +9,7 @@ import type { FrameSource, Transport, TransportHost } from './transport.js';
 import { checkLength, invalid, parseUrl } from './url-address.js';
 import type { WebSocketConstructor } from './websocket-client.js';
 import { WebSocketConnection, type WebSocketLike } from './websocket-connection.js';
-import { SendQueues } from './websocket-send-queues.js';
+import { DialQueues } from './websocket-dial-queues.js';
 
 /** What a transport does its own way. */
 export interface WebSocketLinksOptions {
@@ -21,7 +21,7 @@ export interface WebSocketLinksOptions {
   /** Makes an attempt to connect, and more of them where one may have failed for nothing. Default: one. */
   retry?(attempt: () => Promise<void>): Promise<void>;
   /** Ends a connection that is not used, as there is no room for another one. @throws GossipError `ERR_OVERLOADED`: all are. */
-  makeRoom?(host: TransportHost, dialled: Map<string, Dialled>, used: Pick<SendQueues, 'has'>): void;
+  makeRoom?(host: TransportHost, dialled: Map<string, Dialled>, used: Pick<DialQueues, 'has'>): void;
   /** Paces dials; without it who sends does. */
   backoff?: Backoff;
   /** Learns what a connection carries. */
@@ -97,7 +97,7 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
   } = options;
   const connections = new Set<WebSocketConnection>();
   const dialled = new Map<string, Dialled>();
-  const queues = new SendQueues();
+  const queues = new DialQueues();
   let running: Running | undefined;
   let started = false;
   let listening: WebSocketListening | undefined;

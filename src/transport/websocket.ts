@@ -11,7 +11,7 @@ import { Flow } from './flow.js';
 import { createLookup, type Resolver } from './resolver.js';
 import { retryKept } from './retry-kept.js';
 import type { TransportHost } from './transport.js';
-import { parseUrlAddress, type UrlAddress } from './url-address.js';
+import { advertisedAt, parseUrlAddress, type UrlAddress } from './url-address.js';
 import { platformWebSocket } from './websocket-client.js';
 import { CLOSE, refuseSocket, type WebSocketConnection, type WebSocketLike } from './websocket-connection.js';
 import { leafTransport } from './websocket-leaf.js';
@@ -117,7 +117,7 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
         place.url = url;
         owner.moved?.(url);
       };
-      const where = advertise === undefined ? { moved } : { advertised: true };
+      const where = advertise === undefined ? { moved } : advertisedAt(advertise);
       const listening = await listen?.({ limits, count, warn: logger.warn, allowsOrigin, accept, ...where });
       const place = {
         url: advertise ?? (listening?.url as string),

@@ -35,7 +35,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/transport/http-listener': /ERR_HTTP_REQUEST_TIMEOUT/,
   'isogossip/transport/websocket-listener': /503 Service Unavailable/,
   'isogossip/transport/websocket-bun': /Bun dropped the message/,
-  'isogossip/transport/websocket-hibernation': /started anew/,
+  'isogossip/transport/websocket-hibernation': /the member restarted/,
   'isogossip/transport/resolver': /each must be an IP, with a port if need be/,
   'isomorphic-ws': /MozWebSocket/,
   fflate: /invalid block type/,

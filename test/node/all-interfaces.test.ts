@@ -13,6 +13,7 @@ import { type WebSocketListenerOptions, webSocketListener } from '../../src/tran
 import type { Transport } from '../../src/transport/transport.js';
 import { webSocketTransport } from '../../src/transport/websocket.js';
 import { createFakeHost } from '../contract/fake-host.js';
+import { freePort } from '../free-port.js';
 import { after, outcome, rawClient } from './websocket-peers.js';
 
 /** What the machine has beside loopback. */
@@ -40,6 +41,20 @@ async function ownServer(): Promise<WebSocketListenerOptions> {
   await once(server, 'listening');
   return { server };
 }
+
+test.each(['http', 'ws', 'gateway'])('%s: an advertised IPv6 address is listened on', async (kind) => {
+  outside = '192.0.2.1';
+  const port = await freePort();
+  const [bind, at] = [`:${port}`, `[::1]:${port}`];
+  const transport = {
+    http: () => httpTransport({ listen: httpListener({ bind }), advertise: `http://${at}/` }),
+    ws: () => webSocketTransport({ listen: webSocketListener({ bind }), advertise: `ws://${at}/` }),
+  }[kind]?.();
+  const cluster = await createCluster({ transport: transport ?? createMemoryNetwork().transport() });
+  after(() => cluster.close());
+  if (!transport) await createGateway(cluster, { listen: webSocketListener({ bind }), url: `ws://${at}/` });
+  assert.equal((await fetch(`http://${at}/`)).status, kind === 'http' ? 405 : 426);
+});
 
 /** What `advertise` completes, by name. */
 const transports: Record<string, (advertise?: string) => Promise<Transport>> = {

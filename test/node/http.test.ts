@@ -9,7 +9,6 @@ import { connect } from 'node:net';
 import { afterEach, assert, test } from 'vitest';
 import type { Limits } from '../../src/limits.js';
 import { resolveLogger } from '../../src/logger.js';
-import { FRAME_OVERHEAD_BYTES } from '../../src/transport/backlog.js';
 import { type HttpTransportOptions, httpTransport } from '../../src/transport/http.js';
 import { type HttpListenerOptions, httpListener } from '../../src/transport/node/http-listener.js';
 import { systemResolver } from '../../src/transport/node/resolver.js';
@@ -347,7 +346,7 @@ test('what goes together fails together, what waits goes on; more than may wait 
     while (answers.length < count) await new Promise((resolve) => setImmediate(resolve));
     answers[count - 1]?.(new Response(null, { status }));
   };
-  const sent = [10, 20, 30, 59_930 - 4 * FRAME_OVERHEAD_BYTES].map(send);
+  const sent = [10, 20, 30, 59_930].map(send);
   assert.equal((await send(11)).code, 'ERR_OVERLOADED');
   assert.equal(a.host.counts.get('sendQueueFull'), 1);
   await answer(1, 204);

@@ -5,7 +5,6 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { createBackoff } from '../../src/transport/backoff.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { FrameReader, withLength } from '../../src/transport/node/framing.js';
-import { Outbox } from '../../src/transport/outbox.js';
 import { createLookup } from '../../src/transport/resolver.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { BEST_EFFORT, cleanups, code, member, SHARED } from './peers.js';
@@ -41,14 +40,6 @@ const QUEUES: Record<string, () => Promise<Send>> = {
     // The mock keeps the arguments, as the socket would.
     vi.spyOn(Socket.prototype, 'send').mockImplementation(() => {});
     return (frame) => transport.send(address, frame.subarray(0, 1200), BEST_EFFORT);
-  },
-  async 'an HTTP request that hangs'() {
-    const outbox = new Outbox(never);
-    cleanups.push(() => outbox);
-    return async (frame) => {
-      if (outbox.bytes('peer') + frame.length > limits.sendQueueBytesMax) throw { code: 'ERR_OVERLOADED' };
-      void outbox.send('peer', frame, 1000);
-    };
   },
 };
 

@@ -10,7 +10,7 @@ import { KIND, MuxSocket } from '../../src/transport/mux-socket.js';
 import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
 import { WebSocketConnection, type WebSocketLike } from '../../src/transport/websocket-connection.js';
 import { createFakeHost } from '../contract/fake-host.js';
-import { heapBytes } from './attack.js';
+import { retainedMiB } from './retained.js';
 import { after as cleanUp, member, rawClient, rawServer, SEND } from './websocket-peers.js';
 
 const LIMIT = 4 * 1024 * 1024;
@@ -18,12 +18,7 @@ const LIMITS = { ...DEFAULT_LIMITS, sendQueueBytesMax: LIMIT };
 /** The charge per frame covers a typed array, but not all that `ws` and streams add to it. */
 const RETAINED_MAX = 3 * LIMIT;
 
-async function retainedBytes(): Promise<number> {
-  heapBytes();
-  // Array buffers are freed in the background.
-  await turn();
-  return heapBytes() + process.memoryUsage().arrayBuffers;
-}
+const retainedBytes = async () => (await retainedMiB()) * 2 ** 20;
 
 /** Sends until the queue refuses a frame, and returns how much memory has grown. */
 async function fill(send: () => Promise<void>): Promise<number> {

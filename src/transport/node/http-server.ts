@@ -63,8 +63,10 @@ const KEEP_ALIVE_MS = 95_000;
 export function openHttpServer(options: HttpServerOptions): OpenHttpServer {
   const { tls, preferIPv6 = false, timeoutMs = 10_000, bind: typed } = readOptions(options, HTTP_SERVER_KINDS);
   readOptions(tls, { key: 'any', cert: 'any' }, 'tls.');
-  const bind = readBind(typed, preferIPv6);
-  return async ({ limits, count, advertised, moved }, listener) => {
+  // Rejects an invalid address at once.
+  readBind(typed, preferIPv6);
+  return async ({ limits, count, advertised, advertisedIPv6 = false, moved }, listener) => {
+    const bind = readBind(typed, preferIPv6 || advertisedIPv6);
     const outerHost = advertised ? bind.host : dialableHost(bind.host, preferIPv6);
     const scheme = tls ? 'https' : 'http';
     const settings = {

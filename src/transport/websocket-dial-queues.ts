@@ -3,7 +3,7 @@
  * they go directly to the connection, which limits its own queue.
  */
 import { GossipError } from '../errors.js';
-import { FRAME_OVERHEAD_BYTES } from './backlog.js';
+import { FRAME_OVERHEAD_BYTES } from './buffered-frames.js';
 import type { TransportHost } from './transport.js';
 import type { WebSocketConnection } from './websocket-connection.js';
 
@@ -14,7 +14,7 @@ interface Queue {
 }
 
 /** The queues of one transport. */
-export class SendQueues {
+export class DialQueues {
   readonly #queues = new Map<string, Queue>();
   /** Writes that have not settled. Those that wait for one connection share a promise. */
   readonly #writes = new Set<Promise<void>>();

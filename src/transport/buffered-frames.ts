@@ -7,7 +7,7 @@
 export const FRAME_OVERHEAD_BYTES = 256;
 
 /** Tracks which of the frames given to a socket are still in its queue. */
-export class Backlog {
+export class BufferedFrames {
   /** Frame sizes, oldest first. Those before `#first` have left the queue. */
   readonly #sizes: number[] = [];
   #first = 0;
