@@ -86,6 +86,8 @@ export class LeafSession {
   /** Set when the leaf is admitted. */
   #access: LeafAccess | undefined;
   #saidBye = false;
+  /** A call of `authorize` is running. It counts against `leavesMax` even after the client is gone. */
+  #isAuthorizing = false;
   #slow = false;
   readonly #bornMs: number;
   #allowance: Allowance;
@@ -134,7 +136,7 @@ export class LeafSession {
         this.#phase = 'ended';
         this.#cancelTaken();
         this.#cancelMetadata();
-        gateway.ended(this);
+        if (!this.#isAuthorizing) gateway.ended(this);
       },
     });
   }
@@ -145,6 +147,12 @@ export class LeafSession {
     const late = this.#phase !== 'admitted' && this.gateway.clock.now() - this.#bornMs > ATTACH_MS;
     // `connection.check` ends a connection without a hello.
     if (late && this.connection.usable) this.#refuse(`not admitted within ${ATTACH_MS} ms`);
+    if (late) this.#endAuthorizing();
+  }
+
+  #endAuthorizing(): void {
+    this.#isAuthorizing = false;
+    if (this.connection.ended) this.gateway.ended(this);
   }
 
   /** Sends a frame. A leaf that takes its frames slowly hears of changes later and all at once; one that takes none is disconnected. */
@@ -241,9 +249,10 @@ export class LeafSession {
   async #attach(packet: Attach): Promise<void> {
     this.#phase = 'asked';
     const { gateway } = this;
-    const verdict = await decide(gateway.authorize, this.#request(packet), (reason) => {
-      gateway.drop('authorizeFailed', reason);
-    });
+    const request = this.#request(packet);
+    this.#isAuthorizing = true;
+    const verdict = await decide(gateway.authorize, request, (reason) => gateway.drop('authorizeFailed', reason));
+    this.#endAuthorizing();
     if ((this.#phase as string) === 'ended') return;
     const refusal = typeof verdict === 'string' ? verdict : this.#admit(packet, verdict);
     if (refusal !== undefined) this.#refuse(refusal);
