@@ -192,7 +192,7 @@ export class LeafSession {
 
   close(why: ByeWhy, reason: string): void {
     this.#phase = 'ended';
-    this.connection.close(CODE[why], closeReason(reason));
+    this.connection.close(CODE[why], reason);
   }
 
   #setSlow(slow: boolean): void {
@@ -418,11 +418,6 @@ function tooLarge(
   name: 'metadataBytesMax' | 'payloadBytesMax',
 ): string {
   return `${what} of ${bytes} bytes exceeds the gateway's limits.${name} (${limits[name]})`;
-}
-
-/** A close frame holds 123 bytes. */
-export function closeReason(reason: string): string {
-  return truncate(reason, 120);
 }
 
 function truncate(text: string, bytesMax: number): string {

@@ -76,6 +76,22 @@ test('messages, requests and broadcasts go both ways, each once', 5, (seed) => {
   expect(heard.map(({ data }) => data).sort()).toEqual(['go to blue', ...gos.map((go) => `to leaf from ${go.index}`)]);
 });
 
+test('a leaf gets no response from a Go peer that is hidden from it', 1, (seed) => {
+  const { sim, gos } = mixed(seed, 1, 1, { go: () => ({ answer: () => 'secret' }) });
+  const [go] = gos as [GoLikePeer];
+  let isVisible = true;
+  sim.gateway(0, { sees: (_leaf, member) => isVisible || member !== go.index });
+  const leaf = sim.addLeaf({ gateways: [0] });
+  until(sim, () => go.stateOf(leaf) === 'alive' && sim.state(leaf, go.index) === 'alive', 10_000);
+  const values = [true, false].map((visible) => {
+    isVisible = visible;
+    const outcome = sim.request(leaf, go.index, 'question');
+    sim.run(3000);
+    return outcome.value;
+  });
+  expect(values).toEqual(['secret', undefined]);
+});
+
 test('what a leaf says and asks in its first moment arrives', 5, (seed) => {
   const cluster = world(seed);
   const { sim, gos } = cluster;
