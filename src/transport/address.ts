@@ -62,12 +62,12 @@ export function parseAddress(text: string, options: ParseAddressOptions = {}): A
   if (/^srv\+/i.test(text)) {
     const name = text.slice(4);
     if (!isName(name))
-      throw invalid(text, 'after srv+ a DNS name is expected, without a port: srv+_gossip._tcp.example');
+      throw invalid(text, 'expected a DNS name without a port after srv+, as in srv+_gossip._tcp.example');
     return { kind: 'srv', name };
   }
   const { host, port = options.defaultPort } = splitHostPort(text);
   if (port === undefined) throw invalid(text, `it has no port; write ${withPort(host)}`);
-  if (port === 0) throw invalid(text, 'port 0 cannot be dialled; write the port the peer listens on');
+  if (port === 0) throw invalid(text, 'cannot connect to port 0; write the port that the peer listens on');
   if (host === '') return { kind: 'ip', host: '127.0.0.1', port };
   return { kind: isIp(host) ? 'ip' : 'name', host, port };
 }
@@ -81,7 +81,7 @@ export function parseAddress(text: string, options: ParseAddressOptions = {}): A
  */
 export function parseBind(text: string, wildcard = '0.0.0.0'): BindAddress {
   const forms = 'host:port, ip:port, [ipv6]:port or :port';
-  if (typeof text !== 'string') throw invalid(text, `pass bind, a text: ${forms}`);
+  if (typeof text !== 'string') throw invalid(text, `pass bind as a string: ${forms}`);
   checkFilled(text);
   if (text.includes('://') || text.includes('+')) throw invalid(text, `a bind address is ${forms}`);
   const { host, port = 0 } = splitHostPort(text);
@@ -135,7 +135,7 @@ function splitHostPort(text: string): { host: string; port: number | undefined }
   const bracket = /^\[([^\]]*)\](?::(.*))?$/.exec(text);
   if (bracket) {
     const host = bracket[1] ?? '';
-    if (!isIpv6(host)) throw invalid(text, 'between the brackets an IPv6 address is expected, as in [::1]:8000');
+    if (!isIpv6(host)) throw invalid(text, 'expected an IPv6 address between the brackets, as in [::1]:8000');
     return { host, port: bracket[2] === undefined ? undefined : parsePort(bracket[2], text) };
   }
   const colon = text.lastIndexOf(':');

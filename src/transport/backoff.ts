@@ -26,7 +26,10 @@ export function createBackoff(random: () => number = Math.random): Backoff {
     check(address) {
       const waitMs = Math.ceil((pauses.get(address)?.untilMs ?? 0) - performance.now());
       if (waitMs <= 0) return;
-      throw new GossipError('ERR_UNREACHABLE', `${address} failed a moment ago; it is not dialled for ${waitMs} ms`);
+      throw new GossipError(
+        'ERR_UNREACHABLE',
+        `connecting to ${address} failed a moment ago; the next attempt is allowed in ${waitMs} ms`,
+      );
     },
     failed(address) {
       const failures = (pauses.get(address)?.failures ?? 0) + 1;

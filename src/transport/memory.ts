@@ -1,6 +1,6 @@
 /**
- * A network inside one process: for tests, and for programs whose members all live in one place. It keeps the rules a
- * real one has (frames are copied, limits hold, an address may be unknown), but loses and delays nothing.
+ * An in-process network, for tests and for programs that run all members in one process. Like a real
+ * network, it copies frames, enforces limits and rejects unknown addresses. It adds no delay or loss.
  */
 import { GossipError } from '../errors.js';
 import { DEFAULT_LIMITS } from '../limits.js';
@@ -9,17 +9,17 @@ import { createDeadline } from './deadline.js';
 import { SendQueues } from './send-queues.js';
 import type { FrameSource, Transport, TransportHost } from './transport.js';
 
-/** Options of one member's transport on a memory network. */
+/** Options of {@link MemoryNetwork.transport}. */
 export interface MemoryTransportOptions {
-  /** Any text without spaces or `://` that no other transport of the network has. Default: `memory-1`, `memory-2`, … */
+  /** A string without spaces or `://`, unique in this network. Default: `memory-1`, `memory-2`, … */
   address?: string;
-  /** Largest frame that goes as a datagram; 0 for a network without datagrams. Default: as UDP. */
+  /** The size of the largest datagram, or 0 for no datagrams. Default: 1,231 bytes, as for UDP. */
   datagramBytesMax?: number;
 }
 
-/** A network and the way onto it. */
+/** An in-process network. */
 export interface MemoryNetwork {
-  /** Makes one member's transport. */
+  /** Creates the transport for one member of this network. */
   transport(options?: MemoryTransportOptions): Transport;
 }
 
@@ -35,7 +35,7 @@ interface Station {
 }
 
 /**
- * Makes a network of its own; nothing is shared with any other.
+ * Creates an in-process network that is isolated from all others.
  * @example
  * ```ts
  * import { createMemoryNetwork } from 'isogossip/transport/memory';
@@ -72,14 +72,17 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
     if (frame.length > frameBytesMax) {
       throw new GossipError(
         'ERR_TOO_LARGE',
-        `a frame of ${frame.length} bytes is above frameBytesMax, ${frameBytesMax}`,
+        `a frame of ${frame.length} bytes exceeds limits.frameBytesMax (${frameBytesMax})`,
       );
     }
     const found = stations.get(address);
     if (!found) throw new GossipError('ERR_UNREACHABLE', `no memory transport has the address ${address}`);
     if (frame.length > found.host.limits.frameBytesMax) {
       found.host.count('oversizedFrames');
-      throw new GossipError('ERR_TOO_LARGE', `a frame of ${frame.length} bytes is above what ${address} takes`);
+      throw new GossipError(
+        'ERR_TOO_LARGE',
+        `a frame of ${frame.length} bytes exceeds limits.frameBytesMax of ${address}`,
+      );
     }
     return found;
   };
@@ -112,7 +115,7 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
     carriage: (address) => (address.includes('://') ? undefined : 'v1'),
     datagramBytesMax,
     async start(host) {
-      if (stations.has(own)) throw new GossipError('ERR_ADDRESS_IN_USE', `the memory address ${own} is taken`);
+      if (stations.has(own)) throw new GossipError('ERR_ADDRESS_IN_USE', `the memory address ${own} is in use`);
       station = { host, connected: new Set(), queues: new SendQueues(host), open: 0, closed: false };
       stations.set(own, station);
       return own;
@@ -125,13 +128,13 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
       await running().queues.add(address, frame, async (queued) => void (await deliver(to, queued, source)));
     },
     async request(address, frame, { timeoutMs, signal }) {
-      const deadline = createDeadline(timeoutMs, `no answer from ${address}`, signal);
+      const deadline = createDeadline(timeoutMs, `no response from ${address}`, signal);
       waiting.add(deadline.cancel);
       try {
         const delivered = deliver(target(address, frame), frame, { reliable: true });
         const answer = await deadline.race(delivered.then((one) => one.answer));
         if (answer) return new Uint8Array(answer);
-        throw new GossipError('ERR_TIMEOUT', `${address} had no answer`);
+        throw new GossipError('ERR_TIMEOUT', `${address} sent no response`);
       } finally {
         waiting.delete(deadline.cancel);
         deadline.done();

@@ -1,7 +1,4 @@
-/**
- * From names to endpoints, without a platform: the interface a resolver has, the order in which its answers are tried,
- * and a short, bounded cache in front of it.
- */
+/** The resolver interface, the order in which resolved addresses are tried, and a short-lived cache. */
 import { errorMessage, GossipError } from '../errors.js';
 import { type Address, formatAddress, formatHostPort, isIp, isIpv6 } from './address.js';
 import type { UrlAddress } from './url-address.js';
@@ -10,21 +7,21 @@ import type { UrlAddress } from './url-address.js';
 export interface SrvRecord {
   host: string;
   port: number;
-  /** Lower is tried first. */
+  /** Records with a lower priority are tried first. */
   priority: number;
-  /** Among equal priorities, the share of being tried first. */
+  /** The relative chance of being tried first among records of equal priority. */
   weight: number;
-  /** The host's addresses, if the resolver knows them already; otherwise they are looked up. */
+  /** The host's IP addresses. If omitted, they are looked up with `lookupIp`. */
   ips?: string[];
 }
 
-/** How names are looked up. Answers need no order; an empty list and a rejection both mean "no such name". */
+/** Resolves DNS names. Results may be in any order. An empty array or a rejection means not found. */
 export interface Resolver {
   lookupIp(host: string): Promise<string[]>;
   lookupSrv(name: string): Promise<SrvRecord[]>;
 }
 
-/** Something that can be dialled: a literal IP address and a port. */
+/** An IP address and a port to connect to. */
 export interface Endpoint {
   host: string;
   port: number;

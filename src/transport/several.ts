@@ -1,16 +1,17 @@
 /**
- * Several transports as one: a member that is on sockets for servers and on WebSocket for services reaches each peer by
- * the first way that both have.
+ * Combines transports, so that one member can use both sockets and WebSocket, for example. Each peer
+ * is reached at the first of its addresses that one of the transports supports.
  */
 import { GossipError } from '../errors.js';
 import type { Transport } from './transport.js';
 
 /**
- * Makes one transport of several; which of them carries a frame follows from the form of the address.
+ * Combines several transports into one. The form of an address decides which transport is used.
  *
- * Its address is the list of theirs, joined by spaces, in this order: put first what peers should prefer.
- * @throws {GossipError} `ERR_OPTION` when there is none; when started also `ERR_OPTION` for a list longer than
- *   `limits.stringBytesMax`, and whatever one of them cannot start with: then none stays open.
+ * The member's address is the transports' addresses separated by spaces. Peers prefer earlier ones.
+ * @throws {GossipError} `ERR_OPTION` if the array is empty. Starting fails with `ERR_OPTION` if the
+ *   combined address exceeds `limits.stringBytesMax`, or with the error of any transport that cannot
+ *   start. All transports are closed in both cases.
  * @example
  * ```ts
  * import { several } from 'isogossip/transport/several';
@@ -38,8 +39,8 @@ export function several(transports: readonly Transport[]): Transport {
   const pick = (address: string): Transport => {
     const found = find(address);
     if (found) return found;
-    const names = all.map(({ name }) => name).join(' nor ');
-    throw new GossipError('ERR_ADDRESS', `neither ${names} can dial ${JSON.stringify(address)}`);
+    const names = all.map(({ name }) => name).join(', ');
+    throw new GossipError('ERR_ADDRESS', `none of the transports (${names}) can connect to ${JSON.stringify(address)}`);
   };
   return {
     name: all.map(({ name }) => name).join('+'),
@@ -54,7 +55,7 @@ export function several(transports: readonly Transport[]): Transport {
       try {
         const addresses: string[] = [];
         for (const one of all) {
-          if (closing) throw new GossipError('ERR_CLOSED', 'the transports were closed while they started');
+          if (closing) throw new GossipError('ERR_CLOSED', 'the transports were closed while starting');
           const place = addresses.length;
           const moved = (address: string) => {
             addresses[place] = address;

@@ -1,165 +1,183 @@
 /**
- * The contract between the cluster and the ways to move bytes. A transport knows addresses and frames; it knows no
- * members, no packets and no dialects. A frame is opaque to it, but for the two flag bytes at its front.
+ * The interface between a member and the network. A transport moves frames (byte arrays) between
+ * addresses. It knows nothing about members or packets, and reads only a frame's two flag bytes.
  */
 import type { Limits } from '../limits.js';
 import type { ResolvedLogger } from '../logger.js';
 
 /**
- * What a carrier takes: `native` frames alone, or those of the Go library's wire too, either as native ones (`v1`) or
- * neither sealed nor compressed (`v1-plain`, its HTTP rule).
+ * The wire formats that a transport accepts.
+ *
+ * - `native`: only isogossip's own format.
+ * - `v1`: also the Go library's format, encrypted and compressed like native frames.
+ * - `v1-plain`: also the Go library's format, but neither encrypted nor compressed, as Go does over HTTP.
  */
 export type Carriage = 'native' | 'v1' | 'v1-plain';
 
-/** How one frame should travel. */
+/** Options of {@link Transport.send}. */
 export interface SendOptions {
-  /** `true`: over a carrier that repeats what was lost; `false`: a datagram where there is one and the frame fits. */
+  /**
+   * `true` sends the frame over a connection that retransmits lost data, such as TCP. `false` sends a
+   * datagram if the transport has datagrams and the frame fits.
+   */
   reliable: boolean;
   /**
-   * `shared`: a lasting connection that carries many frames. `single`: a connection of its own that is closed after
-   * this frame, which is what peers that speak the Go library's wire expect.
+   * `shared` uses a persistent connection that carries many frames. `single` opens a connection for
+   * this frame and then closes it, as Go peers expect.
    */
   connection: 'shared' | 'single';
 }
 
-/** How one exchange of a frame for a frame should travel; always reliable, always a connection of its own. */
+/** Options of {@link Transport.request}. A request is always reliable and has its own connection. */
 export interface RequestOptions {
   timeoutMs: number;
   signal?: AbortSignal;
 }
 
 /**
- * A peer says that it can be dialled at an address. Anybody can say that: until the owner of the transport confirms it, nothing for the
- * address goes by the peer's connection.
+ * A connected peer's unverified claim that it has a certain address. The transport does not use
+ * that peer's connection for the address until the member confirms the claim.
  */
 export interface AddressClaim {
   /**
-   * Sends the peer a frame that only a member can answer. What is for the address waits a moment for the answer before it is dialled.
-   * @param frame - is being made; `undefined`: it could not be.
+   * Sends the peer a challenge that only a cluster member can answer. Frames for the claimed address
+   * wait briefly for the response before the transport opens its own connection.
+   * @param frame - resolves to the challenge, or to `undefined` if it could not be encoded.
    */
   ask(frame: Promise<Uint8Array | undefined>): void;
-  /** The peer has shown that it is the member with this address: what is for that member may go by the peer's connection. */
+  /** Marks the claim as verified, so that frames for the address may use the peer's connection. */
   confirm(): void;
 }
 
-/** Where a received frame came from. */
+/** The origin of a received frame. */
 export interface FrameSource {
   /**
-   * Address of the sender, when there is one that can be sent to: a datagram's source, the address that we dialled, or what the sender
-   * claims. Anybody can write the first and the last.
+   * The sender's address, if known: the source of a datagram, the address that this member connected
+   * to, or the address that the sender claims. The first and the last can be forged.
    */
   address?: string;
-  /** Present as long as the address is only what the sender claims. */
+  /** Present while the address is only claimed and not yet verified. */
   claim?: AddressClaim;
   /**
-   * To be called when the frame was opened: a member has sent it. A connection that a stranger holds ends when another one needs its
-   * place.
+   * Called by the member when it has decrypted and decoded the frame, which authenticates the
+   * connection. At the connection limit, unauthenticated connections are closed first.
    */
   opened?(): void;
-  /** To be called, before `receive` returns, when the frame can be seen to be none without opening it. */
+  /** Called by the member, before `receive` returns, if the frame is invalid even before decryption. */
   refused?(): void;
-  /** To be called when whoever sent the frame waits for an answer on the same connection, and none will come. */
+  /** Called by the member if the sender waits for a response on this connection and will get none. */
   unanswered?(): void;
-  /** Whether the carrier is one that repeats what was lost. */
+  /** Whether the frame arrived over a connection that retransmits lost data. */
   reliable: boolean;
-  /** What may come this way; other frames are refused. Default: `v1`. */
+  /** The wire formats allowed from this source. Other frames are rejected. Default: `v1`. */
   carriage?: Carriage;
-  /** Less of it is read while the answer to a frame is open, and what tells who is alive comes another way. */
+  /**
+   * Whether the member may apply backpressure by delaying the result of `receive`. Set it only if
+   * failure detection uses another path, such as UDP.
+   */
   mayWait?: boolean;
 }
 
-/** What a transport may call of its owner. */
+/** The callbacks and settings that a member gives to its transport. */
 export interface TransportHost {
   /**
-   * Takes one received frame. The bytes belong to the receiver from here on.
+   * Delivers a received frame. The member owns the bytes from then on.
    *
-   * @returns a frame to answer with on the same connection or in the same HTTP response, `undefined` (at once or later)
-   *   for none. Never rejects. A transport bounds how many promises of one connection are open (backpressure).
+   * @returns a response frame to send on the same connection or in the HTTP response, or `undefined`
+   *   for none. The promise never rejects. For backpressure, a transport limits the number of
+   *   pending promises per connection.
    */
   receive(frame: Uint8Array, source: FrameSource): undefined | Promise<Uint8Array | undefined>;
-  /** Tells that a shared connection to `address` ended without being asked to: evidence, not proof, that the peer died. */
+  /** Reports that the shared connection to `address` closed unexpectedly. The peer may have died. */
   disconnected(address: string): void;
-  /** Tells that others reach this member at another address now than `start` returned, as the machine is in another network. */
+  /** Reports a new address for this member, for example after the host moved to another network. */
   moved?(address: string): void;
-  /** Counts something under `transport.<name>` in `stats()`; the first of each name is logged by the owner. */
+  /** Increments `transport.<name>` in `stats()`. The first occurrence of each name is logged. */
   count(name: string, detail?: string): void;
   readonly logger: ResolvedLogger;
   readonly limits: Limits;
-  /** The cluster has a key. A carrier that brings frames of the Go library's wire unsealed must know by other means who sends them. */
+  /**
+   * `true` if the cluster is encrypted. A transport that accepts unencrypted frames from Go peers
+   * must then authenticate their senders in another way.
+   */
   readonly sealed?: boolean;
 }
 
-/** What whoever accepts connections needs of its transport. */
+/** The callbacks and settings that a transport gives to its listener. */
 export interface ListenContext {
   limits: Limits;
   count(name: string, detail?: string): void;
-  /** Others dial what an option names: a listener on all interfaces need not find an address of this machine. */
+  /** `true` if an option sets the advertised address, so the listener need not find the host's own. */
   advertised?: boolean;
   /** `true` if the advertised address is IPv6. A listener bound to `:port` must then accept IPv6. */
   advertisedIPv6?: boolean;
-  /** Called when this machine has another address, with what the listener would report now. */
+  /** Reports the listener's new address after the host's IP address has changed. */
   moved?(address: string): void;
 }
 
-/** Where a member goes that cannot be dialled. */
+/** The gateways of a leaf, which is a member that accepts no connections, such as a browser tab. */
 export interface GatewayList {
-  /** The preferred first. */
+  /** The gateway URLs, in order of preference. */
   readonly urls: readonly string[];
-  /** What the gateway's `authorize` is to see; asked for at each attempt. Absent: nothing. */
+  /** Returns the credential for the gateway's `authorize`. Called for each connection attempt. */
   ticket?(): string | Promise<string>;
 }
 
-/** One way to move bytes between members. Made by a factory such as `socketTransport()`; used by one cluster. */
+/** Moves frames between members. Create one per member, with a factory such as `socketTransport()`. */
 export interface Transport {
   readonly name: string;
-  /** The largest frame that may go as a datagram; 0 when this transport has none. */
+  /** The size of the largest frame that is sent as a datagram, or 0 if there are no datagrams. */
   readonly datagramBytesMax: number;
   /** `true` if this member has a `host:port` address but no UDP socket. Peers then send it no datagrams. */
   readonly tcpOnly?: boolean;
-  /** Present when nobody can dial us: the member is a leaf of one of these gateways. */
+  /** Present if the transport accepts no connections. The member is then a leaf of these gateways. */
   readonly gateways?: GatewayList;
   /**
-   * Tells from the form of an address what can travel there; `undefined`: this transport cannot dial it. It is asked
-   * of single addresses only, one part of the list that a member has who can be reached in several ways.
+   * Returns the wire formats that can be sent to an address, or `undefined` if this transport cannot
+   * connect to that kind of address. For a member with several addresses, it is called for each one.
    */
   carriage(address: string): Carriage | undefined;
   /**
-   * Refuses what is no address that this transport can dial. Without it every text may be one.
-   * @throws GossipError `ERR_ADDRESS`, quoting the text and saying what to write instead.
+   * Validates an address. Without this method, every string is accepted.
+   * @throws GossipError `ERR_ADDRESS`, with the input and the expected form.
    */
   check?(address: string): void;
   /**
-   * Tells whom an address stands for that many members may share, as a DNS name: an address for each of them. Asked again and
-   * again, so it looks up anew. Without it, and for other addresses, that is the address itself.
+   * Resolves an address that several members may share, such as a DNS name, to one address per
+   * member. It is called repeatedly and must not return cached results. Without this method, an
+   * address stands for itself.
    * @throws GossipError `ERR_RESOLVE`, `ERR_ADDRESS`, `ERR_CLOSED`.
    */
   lookup?(address: string): Promise<readonly string[]>;
   /**
-   * Binds and begins to deliver frames.
-   * @returns the address other members dial, or several joined by spaces. Never a wildcard.
-   * @throws GossipError `ERR_ADDRESS_IN_USE`, `ERR_ADDRESS`, `ERR_OPTION`; nothing is left open.
+   * Binds, and starts to deliver frames to `host`.
+   * @returns the address that other members connect to, or several separated by spaces. Never a wildcard.
+   * @throws GossipError `ERR_ADDRESS_IN_USE`, `ERR_ADDRESS`, `ERR_OPTION`. Nothing is left open.
    */
   start(host: TransportHost): Promise<string>;
   /**
-   * Sends one frame. Settles when the carrier has taken it (datagram handed to the kernel, stream flushed or below its
-   * high-water mark, HTTP answered).
-   * @throws GossipError `ERR_UNREACHABLE`, `ERR_RESOLVE`, `ERR_ADDRESS`, `ERR_TOO_LARGE`, `ERR_OVERLOADED`, `ERR_CLOSED`. Where a
-   *   dial was refused, since nobody listens, its `cause` has the code `ECONNREFUSED`, if the platform tells.
+   * Sends one frame. Resolves when the kernel has accepted the datagram, the stream is flushed or
+   * below its high-water mark, or the HTTP response has arrived.
+   * @throws GossipError `ERR_UNREACHABLE`, `ERR_RESOLVE`, `ERR_TIMEOUT`, `ERR_ADDRESS`, `ERR_TOO_LARGE`,
+   *   `ERR_OVERLOADED`, `ERR_CLOSED`. If the connection was refused and the platform reports that,
+   *   the error's `cause` has the code `ECONNREFUSED`.
    */
   send(address: string, frame: Uint8Array, options: SendOptions): Promise<void>;
   /**
-   * Sends one frame and waits for the one that answers it, on a connection of its own. Only asked for where the
-   * carriage is not `native`.
-   * @throws GossipError as `send`, and `ERR_TIMEOUT` (no answer, or closed without one), `ERR_ABORTED`.
+   * Sends one frame on a new connection and waits for the response frame. It is not called for
+   * addresses whose {@link Carriage} is `native`.
+   * @throws GossipError as `send` does, `ERR_ABORTED`, and `ERR_TIMEOUT` if no response arrives in time
+   *   or the connection closes without one.
    */
   request(address: string, frame: Uint8Array, options: RequestOptions): Promise<Uint8Array>;
-  /** Ends the shared connection to an address, after what has been sent. */
+  /** Closes the shared connection to an address after its queued frames are sent. */
   disconnect?(address: string): void;
   /**
-   * The shared connection to an address has gone silent: another one is dialled, and used once it works. When that dial fails, later sends
-   * begin others. What the old one was given still arrives when that works again. Ignored for a connection that carries a flood: it is slow.
+   * Replaces an unresponsive shared connection. The new connection is used once it is open; if it
+   * fails to open, later sends try again. Frames written to the old connection still arrive if that
+   * recovers. The call is ignored for a connection under heavy load, which may just be slow.
    */
   renew?(address: string): void;
-  /** Closes everything it opened and waits for it; frames already accepted by `send` are flushed, bounded by 1 s. Idempotent. */
+  /** Flushes accepted frames for up to 1 s, then closes everything. Safe to call more than once. */
   close(): Promise<void>;
 }

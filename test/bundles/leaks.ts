@@ -36,7 +36,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/transport/websocket-listener': /503 Service Unavailable/,
   'isogossip/transport/websocket-bun': /Bun dropped the message/,
   'isogossip/transport/websocket-hibernation': /the member restarted/,
-  'isogossip/transport/resolver': /each must be an IP, with a port if need be/,
+  'isogossip/transport/resolver': /each must be an IP address with an optional port/,
   'isomorphic-ws': /MozWebSocket/,
   fflate: /invalid block type/,
   tweetnacl: /bad nonce size/,

@@ -68,5 +68,5 @@ test('a promise of 4 MiB costs nothing until the bytes come', () => {
 test('a frame of no bytes is refused, or a stream of zeros would be read without end', () => {
   const reader = new FrameReader(10);
   reader.push(new Uint8Array(4));
-  assert.throws(() => reader.next(), GossipError, 'a frame of 0 bytes');
+  assert.throws(() => reader.next(), GossipError, 'received an empty frame');
 });

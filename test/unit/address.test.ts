@@ -137,7 +137,7 @@ test('bind addresses may leave out the host or the port', () => {
     assert.throws(() => parseBind(text), GossipError, /cannot use the address/);
   }
   for (const none of [undefined, null, 8000])
-    assert.throws(() => parseBind(none as never), /cannot use the address .*: pass bind, a text: host:port/);
+    assert.throws(() => parseBind(none as never), /cannot use the address .*: pass bind as a string: host:port/);
 });
 
 test('wildcards and literals are told from names', () => {

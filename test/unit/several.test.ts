@@ -43,7 +43,7 @@ test('the address is the list of theirs, and each carries what is of its form', 
     .send('ftp://there.test/', new Uint8Array(4), { reliable: true, connection: 'shared' })
     .catch((error) => error);
   assert.equal(outcome.code, 'ERR_ADDRESS');
-  assert.match(outcome.message, /memory nor http nor websocket/);
+  assert.match(outcome.message, /memory, http, websocket/);
   await all.close();
 });
 

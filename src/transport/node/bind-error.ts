@@ -15,7 +15,7 @@ export function bindError({ host, port }: BindAddress, carrier: 'TCP' | 'UDP', c
     return new GossipError('ERR_ADDRESS', `cannot bind ${address}: ${errorMessage(cause)}${hint}`, { cause });
   }
   const workers = nodeCluster.isWorker
-    ? '. Each worker of node:cluster is a member with a port of its own: bind port 0, or another port in each worker'
+    ? '. Each node:cluster worker is a separate member and needs its own port: bind port 0, or a different port in each worker'
     : '';
   const message = `cannot bind ${address}: its ${carrier} port is in use${workers}`;
   return new GossipError('ERR_ADDRESS_IN_USE', message, { cause });

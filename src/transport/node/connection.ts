@@ -136,7 +136,7 @@ export class Connection {
    */
   write(frame: Uint8Array): Promise<void> {
     if (this.#closed || this.#endSinceMs !== undefined || !this.#stream.writable) {
-      return Promise.reject(new GossipError('ERR_UNREACHABLE', 'the connection has ended', { cause: this.#error }));
+      return Promise.reject(new GossipError('ERR_UNREACHABLE', 'the connection is closed', { cause: this.#error }));
     }
     if (!this.#waiting) {
       this.#waiting = together();
@@ -231,10 +231,10 @@ export class Connection {
       this.destroy();
     } else if (over(this.#writeSinceMs, timeoutMs)) {
       count('stalledConnections');
-      this.#fail(new GossipError('ERR_UNREACHABLE', `the peer took nothing for ${timeoutMs} ms`));
+      this.#fail(new GossipError('ERR_UNREACHABLE', `the peer read no data for ${timeoutMs} ms`));
     } else if (over(this.#frameSinceMs, timeoutMs)) {
       count('slowConnections');
-      this.#fail(new GossipError('ERR_TIMEOUT', `the peer did not complete a frame within ${timeoutMs} ms`));
+      this.#fail(new GossipError('ERR_TIMEOUT', `the peer did not finish sending a frame within ${timeoutMs} ms`));
     } else if (this.quiet && over(this.#activeMs, idleTimeoutMs)) {
       if (role === 'accepted') {
         count('slowConnections');

@@ -1,6 +1,6 @@
 /**
- * Opens and accepts stream connections: the two functions an application can replace (a VPN library's own dialler, an
- * in-process pipe), their defaults on TCP, and the trying of several endpoints in turn.
+ * Opens and accepts stream connections. An application can replace TCP with its own dial and listen
+ * functions, for example to use a VPN library or an in-process pipe.
  */
 import { connect, createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -9,14 +9,14 @@ import { formatHostPort } from '../address.js';
 import { createDeadline, type Deadline } from '../deadline.js';
 import type { Endpoint } from '../resolver.js';
 
-/** Opens a connection to an endpoint; rejects when it cannot. `signal` aborts when nobody waits any more. */
+/** Opens a connection, or rejects. `signal` is aborted when the connection is no longer needed. */
 export type DialFunction = (endpoint: Endpoint, signal: AbortSignal) => Promise<Duplex>;
 
-/** Something that accepts connections until it is closed. */
+/** A running listener. */
 export interface Listening {
-  /** The port really bound. */
+  /** The port that was bound. */
   port: number;
-  /** Accepts no more, at once; what it returns may wait for the connections accepted before, which the caller ends. */
+  /** Stops accepting at once. The promise may wait for open connections, which the transport closes. */
   close(): Promise<void> | void;
 }
 

@@ -116,10 +116,13 @@ export class FrameReader {
     const at = (i: number) => (bytes[i] as number) << (8 * i);
     const length = (at(0) | at(1) | at(2) | at(3)) >>> 0;
     if (length > this.#frameBytesMax) {
-      throw new GossipError('ERR_TOO_LARGE', `a frame of ${length} bytes is above the limit of ${this.#frameBytesMax}`);
+      throw new GossipError(
+        'ERR_TOO_LARGE',
+        `a frame of ${length} bytes exceeds limits.frameBytesMax (${this.#frameBytesMax})`,
+      );
     }
     // No peer sends it, and a stream of zeros would be read without end.
-    if (length === 0) throw new GossipError('ERR_FRAME', 'a frame of 0 bytes');
+    if (length === 0) throw new GossipError('ERR_FRAME', 'received an empty frame');
     return length;
   }
 

@@ -1,5 +1,6 @@
 /**
- * The resolver of Node: the system's own rules (hosts file, search domains, `localhost`) for addresses, DNS for SRV.
+ * The DNS resolver for Node, Deno and Bun. Host names are resolved by the operating system (hosts
+ * file, search domains, `localhost`). SRV names are queried in DNS and must be fully qualified.
  */
 import { Resolver as DnsResolver, lookup } from 'node:dns/promises';
 import { GossipError } from '../../errors.js';
@@ -8,24 +9,24 @@ import type { Resolver } from '../resolver.js';
 
 /** Options of {@link systemResolver}. */
 export interface SystemResolverOptions {
-  /** DNS servers to ask instead of the system's, as `ip`, `ip:port` or `[v6]:port`. */
+  /** DNS servers to query instead of the system's, as `ip`, `ip:port` or `[v6]:port`. */
   servers?: string[];
-  /** How long one question to a server may take before it is repeated, once. Default: 2,000 ms. Source: guess. */
+  /** The timeout of a DNS query, which is then retried once. Default: 2,000 ms. */
   timeoutMs?: number;
 }
 
 /**
- * Makes a resolver.
+ * Creates a DNS resolver.
  *
- * Without `servers`, addresses come from the operating system, which knows more than DNS. With them, A and AAAA are
- * asked of those servers at the same time, and the operating system only when neither has an answer.
+ * By default the operating system resolves host names. With `servers`, those servers are queried for A
+ * and AAAA records in parallel, and the operating system is the fallback if they return none.
  * @throws {GossipError} `ERR_OPTION` when a server is not an IP address.
  * @example
  * ```ts
  * import { systemResolver } from 'isogossip/transport/resolver';
  * import { socketTransport } from 'isogossip/transport/socket';
  *
- * const resolver = systemResolver({ servers: ['127.0.0.1:5353'] }); // a DNS server of your own
+ * const resolver = systemResolver({ servers: ['127.0.0.1:5353'] }); // a custom DNS server
  * const member = await createCluster({ transport: socketTransport({ bind: '127.0.0.1:0', resolver }) });
  * ```
  */
@@ -41,7 +42,7 @@ export function systemResolver(options: SystemResolverOptions = {}): Resolver {
   try {
     if (servers) client();
   } catch (cause) {
-    const message = `servers: ${servers?.join(', ')}: each must be an IP, with a port if need be`;
+    const message = `servers: ${servers?.join(', ')}: each must be an IP address with an optional port`;
     throw new GossipError('ERR_OPTION', message, { cause });
   }
   const bySystem = async (host: string) => (await lookup(host, { all: true })).map(({ address }) => address);

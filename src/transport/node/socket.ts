@@ -240,7 +240,7 @@ export function socketTransport(given: SocketTransportOptions): Transport {
         if (closing) {
           await bound.udp?.close();
           await tcp.close(bound.listening);
-          throw new GossipError('ERR_CLOSED', 'the socket transport was closed while it started');
+          throw new GossipError('ERR_CLOSED', 'the socket transport was closed while starting');
         }
         running = { host, lookup, tcp, ...bound, datagrams: new SendQueues(host) };
         const { port } = bound.listening;

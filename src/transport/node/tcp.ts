@@ -176,7 +176,10 @@ export function createTcp({ host, lookup, dial, parse, idleTimeoutMs, timeoutMs,
       }
     }
     host.count('connectionsFull');
-    throw new GossipError('ERR_OVERLOADED', `all ${limits.connectionsMax} connections are busy (connectionsMax)`);
+    throw new GossipError(
+      'ERR_OVERLOADED',
+      `all ${limits.connectionsMax} connections are busy (limits.connectionsMax)`,
+    );
   };
 
   /** Looks an address up, and dials what is there, for `tryMs` at most. */
@@ -330,7 +333,7 @@ export function createTcp({ host, lookup, dial, parse, idleTimeoutMs, timeoutMs,
 
     sendSingle: (address, given) =>
       queues.add(address, given, (frame) =>
-        withDeadline(sends, timeoutMs, `${address} took nothing`, undefined, async (deadline) => {
+        withDeadline(sends, timeoutMs, `could not send to ${address}`, undefined, async (deadline) => {
           const stream = await open(address, deadline);
           const connection = adopt(outgoing, stream, {
             role: 'dialled',
@@ -344,7 +347,7 @@ export function createTcp({ host, lookup, dial, parse, idleTimeoutMs, timeoutMs,
       ),
 
     request: (address, frame, { timeoutMs: answerMs, signal }) =>
-      withDeadline(requests, answerMs, `no answer from ${address}`, signal, async (deadline) => {
+      withDeadline(requests, answerMs, `no response from ${address}`, signal, async (deadline) => {
         const stream = await open(address, deadline);
         let connection: Connection | undefined;
         const answer = new Promise<Uint8Array>((resolve, reject) => {
@@ -406,6 +409,6 @@ export async function stopListening(listening: Listening | undefined, host: Tran
 function withoutAnswer(address: string, error: Error | undefined): GossipError {
   if (error instanceof GossipError) return error;
   return error
-    ? new GossipError('ERR_UNREACHABLE', `the connection to ${address} broke: ${error.message}`, { cause: error })
-    : new GossipError('ERR_TIMEOUT', `${address} closed the connection without an answer`);
+    ? new GossipError('ERR_UNREACHABLE', `the connection to ${address} failed: ${error.message}`, { cause: error })
+    : new GossipError('ERR_TIMEOUT', `${address} closed the connection without a response`);
 }
