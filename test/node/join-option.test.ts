@@ -43,7 +43,7 @@ test.each(carriers)(
   'an address that is none is refused with the name of the option, by %s',
   async (_name, transport) => {
     const port = await freePort();
-    const error = await start({ transport: transport(port), join: ['what ever:x'] }).catch((reason) => reason);
+    const error = await start({ transport: transport(port), join: ['what:ever'] }).catch((reason) => reason);
     assert.equal(error.code, 'ERR_ADDRESS');
     assert.match(error.message, /^option join: .*what/);
     // Nothing was left open.
