@@ -187,7 +187,7 @@ export class Cluster implements AsyncDisposable {
    * const addresses = cluster.members({ state: 'alive' }).map(({ address }) => address);
    * ```
    */
-  members(options: { state?: MemberState } = {}): readonly Member[] {
+  members(options: { state?: MemberState } = {}): Member[] {
     return this.#view.list(this.#core.members.all(), this.#inputs, readOptions(options, { state: 'text' }).state);
   }
 

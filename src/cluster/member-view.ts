@@ -6,24 +6,34 @@ import { USER_TAG } from '../protocol/user-tag.js';
 import { ReadOnly } from '../read-only.js';
 import type { ClusterEvent, Member } from './events.js';
 
+interface List {
+  readonly members: readonly Member[];
+  /** The copy that callers get and may edit. */
+  readonly returned: Member[];
+  readonly inputs: number;
+}
+
 export class MemberView {
   readonly #snapshots = new WeakMap<KnownMember, Member>();
   readonly #readOnly = new ReadOnly();
-  /** The latest list of each state, and of all members; and the number of inputs after which it was made. */
-  readonly #lists = new Map<string | undefined, { list: readonly Member[]; inputs: number }>();
+  /** The latest list of all members, and of each state. */
+  readonly #lists = new Map<string | undefined, List>();
 
   /**
-   * The copies of all rows, or of those in one state. Returns the same list until a member in it changes.
-   * @param inputs - how many inputs the core has had. Without a new one no row has changed, and to look at 10,000 members takes 3 ms.
+   * Returns all members, or those in one state. The array is the same object until a member in it
+   * changes or a caller edits it.
+   * @param inputs - how many inputs the core has handled. Rows change only with an input, and checking 10,000 takes 3 ms.
    */
-  list(rows: Iterable<KnownMember>, inputs: number, state?: string): readonly Member[] {
+  list(rows: Iterable<KnownMember>, inputs: number, state?: string): Member[] {
     const before = this.#lists.get(state);
-    if (before?.inputs === inputs) return before.list;
-    const now = Array.from(rows, (row) => this.member(row)).filter((one) => !state || one.state === state);
-    const isSame = before?.list.length === now.length && now.every((one, at) => one === before.list[at]);
-    const list = isSame ? before.list : Object.freeze(now);
-    this.#lists.set(state, { list, inputs });
-    return list;
+    const members =
+      before?.inputs === inputs
+        ? before.members
+        : Array.from(rows, (row) => this.member(row)).filter((one) => !state || one.state === state);
+    const isSame = before?.returned.length === members.length && members.every((one, at) => one === before.returned[at]);
+    const returned = isSame ? before.returned : [...members];
+    this.#lists.set(state, { members, returned, inputs });
+    return returned;
   }
 
   /** The copy of a row. Returns the same object until the row changes. */

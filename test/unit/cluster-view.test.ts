@@ -1,6 +1,7 @@
 /** Copies of rows and the events that carry them, when a row has gone on before its events are told. */
 import { expect, test } from 'vitest';
 import { MemberView } from '../../src/cluster/member-view.js';
+import type { Member } from '../../src/index.js';
 import { MemberRow } from '../../src/protocol/membership/row.js';
 import { pair, settled } from './cluster-harness.js';
 import { recordOf } from './fake-context.js';
@@ -36,7 +37,7 @@ test.each([
   expect(event).toMatchObject({ type, previous, member: { state } });
 });
 
-test('a list is the same until something in it changes, and cannot be changed by who has it', () => {
+test('a list keeps its identity until a member changes', () => {
   const view = new MemberView();
   const rows = [row('alive'), row('suspect')] as [MemberRow, MemberRow];
   let inputs = 0;
@@ -48,11 +49,26 @@ test('a list is the same until something in it changes, and cannot be changed by
     true,
     true,
   ]);
-  expect(() => (all as unknown[]).sort()).toThrow(TypeError);
   rows[1].state = 'dead';
   expect(list('alive')).toBe(alive);
   expect(list()).not.toBe(all);
   expect(list('dead')).toEqual([view.member(rows[1])]);
+});
+
+test.each([
+  ['sort', (list) => list.sort((x, y) => y.address.localeCompare(x.address))],
+  ['pop', (list) => list.pop()],
+  ['push', (list) => list.push(list[0] as Member)],
+  ['fill', (list) => list.fill(list[1] as Member)],
+  ['delete', (list) => delete list[0]],
+] as [string, (list: Member[]) => unknown][])('%s on members() does not change later results', async (_, edit) => {
+  const [, a] = await pair();
+  const edited = a.members();
+  const before = [...edited];
+  edit(edited);
+  expect(edited).not.toEqual(before);
+  expect(a.members()).toEqual(before);
+  expect(a.members()).toBe(a.members());
 });
 
 test('rows are not looked at again until the core has had another input', () => {
