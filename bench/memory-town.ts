@@ -15,7 +15,7 @@ const [port = 0, count = 0, withMetadata = 0] = process.argv.slice(2).map(Number
 const listener = createServer((socket) => socket.on('error', () => {}).resume()).listen(OTHERS_PORT, '0.0.0.0');
 await once(listener, 'listening');
 const cluster = await createCluster({ transport: socketTransport({ bind: `127.0.0.1:${port}` }) });
-const { members, news } = cluster.inside.core as Core;
+const { members, news } = cluster.shell.core as Core;
 const codec = msgpack();
 const metadataOf = (n: number) => (withMetadata ? { name: `member-${10_000 + n}`, zone: `eu-${n % 3}` } : {});
 const metadataBytes = withMetadata ? codec.encode(metadataOf(0)).length : 0;

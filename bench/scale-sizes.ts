@@ -45,7 +45,7 @@ async function pair(): Promise<[Cluster, Cluster]> {
 /** A member that has known so many others for long. */
 async function informed(others: number, tags: (n: number) => string[] = () => []): Promise<Cluster> {
   const cluster = await member();
-  const { members, news } = cluster.inside.core as Core;
+  const { members, news } = cluster.shell.core as Core;
   for (let n = 0; n < others; n++) members.merge({ ...recordOf(n, {}, 0), tags: tags(n) }, cluster.id);
   news.clear();
   return cluster;
@@ -62,7 +62,7 @@ function change(cluster: Cluster, n: number, tags: string[] = []): void {
     tags,
   };
   const packet = { type: 'news', from: idOf(n), news: [{ kind: 'record', record }] } as const;
-  cluster.input({ type: 'packet', packet, source: { reliable: true } });
+  cluster.shell.input({ type: 'packet', packet, source: { reliable: true } });
 }
 let changes = 0;
 

@@ -2,6 +2,7 @@
  * The loop that runs a pure machine: it hands inputs to the machine, carries out the effects that the machine answers with, in their
  * order, and wakes the machine in time. An effect that fails is reported, and those behind it are carried out all the same.
  */
+import { isolate } from './async-context.js';
 
 /** What every machine takes when its time has come. */
 interface Tick {
@@ -55,6 +56,12 @@ export class Driver<Input, Effect> {
    */
   ask(input: Input | Tick): boolean {
     if (this.#stopped) return false;
+    // Effects call handlers and create timers and sockets, none of which belong to the caller.
+    isolate(() => this.#run(input));
+    return true;
+  }
+
+  #run(input: Input | Tick): void {
     const effects = this.#driven.handle(input);
     if (this.#effects) for (const effect of effects) this.#effects.push(effect);
     else {
@@ -71,7 +78,6 @@ export class Driver<Input, Effect> {
       this.#effects = undefined;
     }
     this.arm();
-    return true;
   }
 
   /** Takes an input that nobody waits for: what the machine throws is reported. @returns as {@link ask}. */
@@ -140,7 +146,7 @@ export class TurnDriver<Input, Effect> extends Driver<Input, Effect> {
   override ask(input: Input | Tick): boolean {
     if (this.#stopped || this.#inputs.length >= INPUTS_MAX) return false;
     this.#inputs.push(input);
-    if (!this.#busy) void this.#work();
+    if (!this.#busy) void isolate(() => this.#work());
     return true;
   }
 

@@ -113,6 +113,13 @@ export function errorMessage(error: unknown): string {
   }
 }
 
+/** Limits the length of a string for a log line or an error. The result does not keep a long original in memory. */
+export function shorten(text: string, lengthMax = 1200): string {
+  if (text.length <= lengthMax) return text;
+  // Without the last element, which may be half of a surrogate pair.
+  return [...Array.from(text.slice(0, lengthMax)).slice(0, -1), '…'].join('');
+}
+
 /**
  * Tells a dial that was refused, because nobody listens there, from every other failure; looks at what caused the error.
  * @param depth - errors within errors that are looked at. Source: guess; those of Node have two.

@@ -2,18 +2,10 @@
  * What `cluster.stats()` counts and measures: for each name its kind, unit and help, as metrics systems want them. A table apart, so
  * that a page that only reads the numbers does not load the words. `docs/metrics.md` is made from it.
  */
+import { count, gauge, type Metric, prefixed } from './metric.js';
+import { MODULE_METRICS } from './modules/metrics.js';
 
-/** One number of `cluster.stats()`. */
-export interface Metric {
-  /** A counter only grows, from 0 when the member starts; a gauge is the value of the moment. */
-  readonly kind: 'counter' | 'gauge';
-  /** `By`: bytes; a word in braces: how many of them. The notation of UCUM, as OpenTelemetry uses it. */
-  readonly unit: string;
-  readonly help: string;
-}
-
-const count = (of: string, help: string): Metric => ({ kind: 'counter', unit: `{${of}}`, help });
-const gauge = (of: string, help: string): Metric => ({ kind: 'gauge', unit: of === 'By' ? of : `{${of}}`, help });
+export type { Metric };
 
 /** Counted by every carrier as `transport.NAME`, and by a gateway for the connections of its leaves as `leaf.NAME`. */
 const carrier = {
@@ -195,11 +187,6 @@ const own = {
   v1PingsSent: count('packet', 'Pings sent to Go peers'),
 } as const satisfies Record<string, Metric>;
 
-const named = <P extends string>(prefix: P) =>
-  Object.fromEntries(Object.entries(carrier).map(([name, metric]) => [`${prefix}.${name}`, metric])) as {
-    [K in keyof typeof carrier as `${P}.${K}`]: Metric;
-  };
-
 /**
  * Every name of `cluster.stats()` with its kind, unit and help.
  *
@@ -208,4 +195,4 @@ const named = <P extends string>(prefix: P) =>
  * for (const [name, { kind, unit, help }] of Object.entries(metrics)) console.log(name, kind, unit, help);
  * ```
  */
-export const metrics = { ...own, ...named('transport'), ...named('leaf') } as const;
+export const metrics = { ...own, ...prefixed({ transport: carrier, leaf: carrier, ...MODULE_METRICS }) } as const;

@@ -112,6 +112,18 @@ export function checkKind(option: string, value: unknown, kind: Kind): void {
 }
 
 /**
+ * Reads the result of an application's synchronous predicate. Objects do not count as true, so that an
+ * `Error` or a `Response` allows nothing.
+ * @throws GossipError `ERR_OPTION` for a promise, whose result would come too late.
+ */
+export function isYes(result: unknown): boolean {
+  if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function')
+    return typeof result !== 'object' && !!result;
+  Promise.resolve(result).catch(() => {});
+  throw new GossipError('ERR_OPTION', 'the function returned a promise; it must return true or false synchronously');
+}
+
+/**
  * Checks the path of a file. What a shell would have replaced is, for a program, the name of a folder, which it would make.
  * @param option - as the error names it.
  * @throws GossipError `ERR_OPTION`

@@ -34,23 +34,28 @@ export class Subscribers {
   call(key: string | number, value: unknown): void {
     const entries = this.#entries.get(key);
     if (!entries) return;
-    for (const { handler } of entries) {
-      try {
-        const result = handler?.(value as never);
-        // Only then it may be a promise; one for each message would cost more than the rest.
-        if (typeof result === 'object' && result) {
-          Promise.resolve(result).catch((error) => this.owner.failed(error, key));
-        }
-      } catch (error) {
-        this.owner.failed(error, key);
-      }
+    for (const { handler } of entries) if (handler) this.run(key, handler, value);
+  }
+
+  /** Calls one handler, and reports its exception or rejection. */
+  run(key: string | number, handler: Handler, value: unknown): void {
+    try {
+      const result = handler(value as never);
+      // Only an object can be a promise, and creating one for each message would be slow.
+      if (typeof result === 'object' && result) Promise.resolve(result).catch((error) => this.owner.failed(error, key));
+    } catch (error) {
+      this.owner.failed(error, key);
     }
   }
 }
 
-/** A queue that can be iterated while it is being filled; beyond `max` the oldest is dropped and told. */
+/** The most bytes that an iterator may fall behind. */
+const QUEUE_BYTES_MAX = 16 * 1024 * 1024;
+
+/** A queue that can be iterated while it is filled. Beyond `max` items or 16 MiB, the oldest items are dropped and reported. */
 export class AsyncQueue<T> implements AsyncIterableIterator<T> {
-  #items: T[] = [];
+  #items: { readonly item: T; readonly bytes: number }[] = [];
+  #bytes = 0;
   #waiting: ((result: IteratorResult<T>) => void)[] = [];
   #ended = false;
 
@@ -60,14 +65,22 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
     private readonly onEnd: (queue: AsyncQueue<T>) => void,
   ) {}
 
-  push(item: T): void {
+  /** @param bytes - the size of the item's data, where that varies. */
+  push(item: T, bytes = 0): void {
     if (this.#ended) return;
-    this.#items.push(item);
+    this.#items.push({ item, bytes });
+    this.#bytes += bytes;
     this.#serve();
-    if (this.#items.length > this.max) {
-      this.#items.shift();
+    while (this.#items.length > this.max || (this.#bytes > QUEUE_BYTES_MAX && this.#items.length > 1)) {
+      this.#shift();
       this.dropped();
     }
+  }
+
+  #shift(): T | undefined {
+    const first = this.#items.shift();
+    this.#bytes -= first?.bytes ?? 0;
+    return first?.item;
   }
 
   /** No more will come; what is queued can still be read. */
@@ -90,12 +103,13 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
     const items = this.#items;
     while (this.#waiting.length > 0 && (this.#ended || items.length > 0)) {
       const done = items.length === 0;
-      this.#waiting.shift()?.({ done, value: items.shift() } as IteratorResult<T>);
+      this.#waiting.shift()?.({ done, value: this.#shift() } as IteratorResult<T>);
     }
   }
 
   return(): Promise<IteratorResult<T>> {
     this.#items = [];
+    this.#bytes = 0;
     this.end();
     return this.next();
   }

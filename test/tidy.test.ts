@@ -65,7 +65,7 @@ function refused(inFile: RegExp, allowed: (one: Import, from: Source) => boolean
 }
 
 const INTERFACES = /^src\/(codec\/codec|cipher\/cipher|compressor\/compressor)\.ts$/;
-const GROUND = /^src\/(clock|drive|errors|limits|logger|read-only|subscribers|unready|uptime)\.ts$/;
+const GROUND = /^src\/(async-context|clock|drive|errors|limits|logger|metric|read-only|subscribers|uptime)\.ts$/;
 const V1 = /^src\/(v1\.ts|wire\/v1\/|protocol\/go\/)/;
 
 describe('who may import whom', () => {
@@ -73,8 +73,8 @@ describe('who may import whom', () => {
     expect(refused(/./, ({ own, target }) => !own || existsSync(target))).toEqual([]);
   });
 
-  test('clock, drive, errors, limits, logger, read-only, subscribers, unready and uptime stand on nothing', () => {
-    expect(refused(GROUND, () => false)).toEqual([]);
+  test('the base helpers import nothing but async-context', () => {
+    expect(refused(GROUND, ({ target }) => target === 'src/async-context.ts')).toEqual([]);
   });
 
   test('carried, failures and read-options import errors', () => {
@@ -153,9 +153,8 @@ describe('who may import whom', () => {
       !own ||
       dirname(target).startsWith(dirname(from.path)) ||
       importable.includes(target) ||
-      /^src\/(carried|clock|drive|errors|failures|read-only|read-options|subscribers|unready|uptime)\.ts$/.test(
-        target,
-      ) ||
+      /^src\/(carried|clock|drive|errors|failures|read-only|read-options|subscribers|uptime)\.ts$/.test(target) ||
+      /^src\/(cluster\/module-host|modules\/(metrics|wire-types))\.ts$/.test(target) ||
       // They stand on it.
       (/^src\/(election|lock)\//.test(from.path) && target.startsWith('src/quorum/'));
     expect(refused(/^src\/(group|quorum|election|lock|store|cli)\//, allowed)).toEqual([]);
@@ -164,6 +163,11 @@ describe('who may import whom', () => {
   test('what stands on the public face is imported by nobody else', () => {
     const allowed = ({ target }: Import) => !/^src\/(group|quorum|election|lock|store)\//.test(target);
     expect(refused(/^src\/(?!(group|quorum|election|lock|store)\/)/, allowed)).toEqual([]);
+  });
+
+  test('only modules import the module host', () => {
+    const allowed = ({ target }: Import) => target !== 'src/cluster/module-host.ts';
+    expect(refused(/^src\/(?!(group|quorum|election|lock|store|modules)\/)/, allowed)).toEqual([]);
   });
 
   test('testing/ and cli/ are imported by nobody', () => {

@@ -1,7 +1,7 @@
 /** `node tools/metrics.mjs` writes `docs/metrics.md` from the table in `src/metrics.ts`. A test compares both. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { pathToFileURL } from 'node:url';
-import { transformSync } from 'esbuild';
+import { writeFileSync } from 'node:fs';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { buildSync } from 'esbuild';
 
 const INTRO = `# Metrics
 
@@ -9,6 +9,9 @@ const INTRO = `# Metrics
 
 Each kind of bad input has a counter: the member drops it, counts it, and tells the logger once. Each carrier counts as \`transport.NAME\`. A gateway counts the
 connections of its leaves as \`leaf.NAME\`.
+
+Names that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are sums over all instances of that module at this member. Elections and
+locks are built on quorums, so they also count under \`quorum.\`. The \`stats()\` of one instance returns its own numbers, without the prefix.
 
 \`isogossip/metrics\` exports this table for metrics systems. With \`prom-client\`:
 
@@ -41,8 +44,8 @@ export function page(metrics) {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const source = readFileSync(new URL('../src/metrics.ts', import.meta.url), 'utf8');
-  const { code } = transformSync(source, { loader: 'ts' });
+  const entryPoints = [fileURLToPath(new URL('../src/metrics.ts', import.meta.url))];
+  const [{ text: code }] = buildSync({ entryPoints, bundle: true, format: 'esm', write: false }).outputFiles;
   const { metrics } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
   writeFileSync(new URL('../docs/metrics.md', import.meta.url), page(metrics));
 }

@@ -1,5 +1,5 @@
 /**
- * Runs the application's request handlers. Each request gets exactly one answer within its deadline, also when the
+ * Runs request handlers. Each request gets exactly one response within its deadline, even if the
  * handler throws or hangs.
  */
 
@@ -9,58 +9,70 @@ import type { Effect } from '../protocol/effect.js';
 import type { Input } from '../protocol/input.js';
 import { isModuleType } from '../protocol/message-types.js';
 import { checkKind } from '../read-options.js';
-import { decodeValue } from '../wire/env.js';
+import { decodeValue, type WireEnv } from '../wire/env.js';
 import type { ReplyStatus } from '../wire/packet.js';
 import { Definitions } from './definitions.js';
 import type { Member } from './events.js';
+import { type IncomingRequest, LazyRequest } from './incoming-request.js';
 import { checkType, type RequestType, type Schema, validate } from './message.js';
 import type { ResolvedClusterOptions } from './options.js';
 
 /**
- * Answers one request. `signal` fires when an answer would come too late: after the `requestTimeoutMs` of the member
- * that answers, or when that member closes. It does not fire when the asking member gives up.
+ * Handles one request and returns the response. `signal` aborts when the response would be too late:
+ * after the `requestTimeoutMs` of this member, or when this member closes. It does not abort when
+ * the caller gives up.
  */
-export type RequestHandler<Q, A> = (question: { data: Q; from: Member; signal: AbortSignal }) => A | Promise<A>;
-
-/** The argument of a request handler. */
-export type Question = Parameters<RequestHandler<unknown, unknown>>[0];
+export type RequestHandler<Q, A> = (request: { data: Q; from: Member; signal: AbortSignal }) => A | Promise<A>;
 
 interface AnswersOwner {
   readonly logger: Logger;
   input(input: Input): void;
   encode(data: unknown): Uint8Array;
-  /**
-   * Makes the argument of a handler. Only full members have it: a leaf gets too few requests to need the faster form.
-   */
-  question?: ((data: unknown, from: Member, deadline: AbortController) => Question) | undefined;
   failed(error: unknown, type: number): void;
   drop(name: string, detail: string): void;
 }
 
+interface Entry {
+  readonly schema: Schema | undefined;
+  readonly handler: (request: IncomingRequest) => unknown;
+  /** The deadline of a request, in place of `requestTimeoutMs`. */
+  readonly timeoutMs: ((data: unknown) => number) | undefined;
+}
+
+const EMPTY = new Uint8Array();
+/** The longest reason that is read from a failed response. */
+const REASON_BYTES_MAX = 8192;
+
 export class Answers {
-  readonly #handlers = new Map<number, { schema: Schema | undefined; handler: RequestHandler<never, unknown> }>();
-  /** Stops a running handler, by the exchange that waits for its answer. */
-  #working = new Map<number, (why: GossipError) => void>();
-  #closed: GossipError | undefined;
-  /** `finish()` was called: new requests are refused. */
-  #finishing = false;
-  /** Called when the last running handler has answered. */
-  #onIdle = () => {};
-
   readonly definitions: Definitions;
+  readonly #handlers = new Map<number, Entry>();
+  /** Stops a running handler, by the exchange that waits for its response. */
+  #working = new Map<number, (why: GossipError) => void>();
+  /** How many of those belong to the application and not to modules. */
+  #applicationRequests = 0;
+  #closed: GossipError | undefined;
+  /** Set by `finish()`, and called when the application's last running handler has responded. */
+  #onIdle: (() => void) | undefined;
 
-  constructor(private readonly owner: AnswersOwner) {
+  constructor(
+    private readonly owner: AnswersOwner,
+    private readonly options: ResolvedClusterOptions,
+  ) {
     this.definitions = new Definitions('request', owner);
   }
 
-  handle<Q, A>(request: RequestType<Q, A>, handler: RequestHandler<Q, NoInfer<A>>): () => void {
+  handle(
+    request: RequestType<unknown, unknown>,
+    handler: RequestHandler<never, unknown>,
+    timeoutMs?: Entry['timeoutMs'],
+  ): () => void {
     const { type, schema } = request;
     checkType(type, 0);
     checkKind('handler', handler, 'function');
     if (this.#handlers.has(type)) {
       throw new GossipError('ERR_OPTION', `requests of type ${type} have a handler already`);
     }
-    const entry = { schema, handler };
+    const entry: Entry = { schema, handler: handler as Entry['handler'], timeoutMs };
     this.#handlers.set(type, entry);
     this.definitions.use(request, 0);
     return () => {
@@ -69,97 +81,124 @@ export class Answers {
   }
 
   /**
-   * Refuses new requests, so that the asking members turn to another member.
-   * @returns resolves when the running handlers have answered; `undefined` when none runs.
+   * Refuses new requests for the application, so that callers try another member. Modules keep serving.
+   * @returns resolves when the application's running handlers have responded; `undefined` if none runs.
    */
   finish(): Promise<void> | undefined {
-    this.#finishing = true;
-    if (this.#working.size === 0) return undefined;
-    return new Promise((resolve) => {
+    const idle = new Promise<void>((resolve) => {
       this.#onIdle = resolve;
     });
+    return this.#applicationRequests > 0 ? idle : undefined;
   }
 
   /**
    * Removes all handlers, and aborts those that run.
-   * @param politely - tells the asking members that they get no answer.
+   * @param graceful - notifies their callers.
    */
-  close(why: GossipError, politely: boolean): void {
+  close(why: GossipError, graceful: boolean): void {
     this.#closed = why;
     this.#handlers.clear();
     for (const [exchange, stop] of this.#working) {
       stop(why);
-      if (politely) this.#reply(exchange, 'unreachable');
+      if (graceful) this.#reply(exchange, 'unreachable');
     }
   }
 
-  #reply(exchange: number, status: ReplyStatus, payload: Uint8Array = new Uint8Array()): void {
+  #reply(exchange: number, status: ReplyStatus, payload: Uint8Array = EMPTY): void {
     this.owner.input({ type: 'reply', exchange, status, payload });
   }
 
-  /** Runs the handler of a request and sends its answer. Never rejects. */
-  async answer(
-    effect: Extract<Effect, { type: 'incoming-request' }>,
-    from: Member | undefined,
-    options: ResolvedClusterOptions,
-  ): Promise<void> {
-    const { exchange, messageType } = effect;
-    if (this.#finishing) {
-      this.#reply(exchange, 'unreachable');
-      return;
-    }
-    const about = `type ${messageType} from ${effect.from}`;
-    const isOfGo = from?.protocol === 'v1' && isModuleType(messageType);
-    const entry = isOfGo ? undefined : this.#handlers.get(messageType);
-    let status: ReplyStatus = 'no-handler';
-    let payload: Uint8Array | undefined;
-    if (entry && from) {
-      // Making the signal costs more than the rest of a request. So a full member makes it only when the handler reads
-      // it.
-      const deadline = new AbortController();
-      let cancel = () => {};
-      let refused = 'payloadsNotDecoded';
-      const work = async () => {
-        const question = decodeValue(effect.payload, options);
-        refused = 'requestsInvalid';
-        const data = (await validate(entry.schema, question)) as never;
-        // The request has timed out, or its handler was removed, while the schema was checked.
-        if (!this.#working.has(exchange)) return;
-        refused = this.#handlers.get(messageType) === entry ? '' : 'requestsWithoutHandler';
-        if (refused) throw new Error('its handler was stopped');
-        return entry.handler(
-          (this.owner.question?.(data, from, deadline) ?? { data, from, signal: deadline.signal }) as never,
-        );
-      };
+  /** Runs the handler of a request and sends its response. */
+  answer(effect: Extract<Effect, { type: 'incoming-request' }>, from: Member | undefined): void {
+    const { exchange, messageType: type } = effect;
+    const entry = this.#handlers.get(type);
+    if (this.#onIdle && !isModuleType(type)) this.#reply(exchange, 'unreachable');
+    // Go peers use the numbers of our modules for requests of their own.
+    else if (from?.protocol === 'v1' && isModuleType(type)) this.#reply(exchange, 'no-handler');
+    else if (!entry || !from) {
+      this.owner.drop('requestsWithoutHandler', `type ${type} from ${effect.from}`);
+      this.#reply(exchange, 'no-handler');
+    } else {
       try {
-        const answer = await new Promise((resolve, reject) => {
-          const stop = (why: GossipError) => {
-            deadline.abort(why);
-            reject(why);
-          };
-          this.#working.set(exchange, stop);
-          cancel = options.clock.schedule(options.requestTimeoutMs, () =>
-            stop(new GossipError('ERR_TIMEOUT', 'longer than requestTimeoutMs')),
-          );
-          work().then(resolve, reject);
-        });
-        payload = this.owner.encode(answer);
-        status = 'ok';
+        void this.#run(exchange, type, entry, decodeValue(effect.payload, this.options), from);
       } catch (error) {
-        status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
-        if (error === this.#closed) return;
-        if (refused) this.owner.drop(refused, `${about}: ${errorMessage(error)}`);
-        else this.owner.failed(error, messageType);
-      } finally {
-        this.#working.delete(exchange);
-        cancel();
+        this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${errorMessage(error)}`);
+        this.#reply(exchange, 'failed');
       }
-    } else if (!isOfGo) this.owner.drop('requestsWithoutHandler', about);
-    this.#reply(exchange, status, payload);
-    if (!this.#working.size) {
-      // A new map, because V8 never shrinks an old one.
-      this.#working = new Map();
-      this.#onIdle();
     }
+  }
+
+  /** Never rejects. */
+  async #run(exchange: number, type: number, entry: Entry, value: unknown, from: Member): Promise<void> {
+    const { owner, options } = this;
+    const ofApplication = isModuleType(type) ? 0 : 1;
+    const deadline = new AbortController();
+    let status: ReplyStatus = 'ok';
+    let payload: Uint8Array | undefined;
+    let cancel = () => {};
+    /** The counter of a failure before the handler is called. */
+    let refused = 'requestsInvalid';
+    const work = async () => {
+      const data = await validate(entry.schema, value);
+      // The request has timed out, or its handler was removed, during validation.
+      if (!this.#working.has(exchange)) return;
+      refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
+      if (refused) throw new Error('its handler was stopped');
+      return entry.handler(new LazyRequest(data, from, deadline));
+    };
+    this.#applicationRequests += ofApplication;
+    try {
+      const response = await new Promise((resolve, reject) => {
+        const stop = (why: GossipError) => {
+          deadline.abort(why);
+          reject(why);
+        };
+        this.#working.set(exchange, stop);
+        const timeoutMs = entry.timeoutMs?.(value) ?? options.requestTimeoutMs;
+        cancel = options.clock.schedule(timeoutMs, () => {
+          const limit = entry.timeoutMs ? `${timeoutMs} ms` : 'requestTimeoutMs';
+          stop(new GossipError('ERR_TIMEOUT', `longer than ${limit}`));
+        });
+        work().then(resolve, reject);
+      });
+      payload = owner.encode(response);
+    } catch (error) {
+      if (error === this.#closed) return;
+      status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
+      if (refused) owner.drop(refused, `type ${type} from ${from.id}: ${errorMessage(error)}`);
+      else owner.failed(error, type);
+      if (refused === 'requestsInvalid') payload = this.#encodeFailure(error as GossipError);
+    } finally {
+      this.#applicationRequests -= ofApplication;
+      this.#working.delete(exchange);
+      cancel();
+    }
+    this.#reply(exchange, status, payload);
+    // A new map, because V8 never shrinks an old one.
+    if (this.#working.size === 0) this.#working = new Map();
+    if (this.#applicationRequests === 0) this.#onIdle?.();
+  }
+
+  /** The payload that tells a caller why its request is invalid. An exception of the schema (`cause`) stays private. */
+  #encodeFailure({ code, message, cause }: GossipError): Uint8Array | undefined {
+    if (code !== 'ERR_INVALID_DATA' || cause !== undefined) return undefined;
+    try {
+      return this.owner.encode({ code, message });
+    } catch {
+      // The caller gets ERR_HANDLER, and the reason is in this member's log.
+      return undefined;
+    }
+  }
+}
+
+/** Reads the payload of a failed response. @returns `undefined` if it has no reason, as from older members. */
+export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
+  if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
+  try {
+    const { code, message } = decodeValue(payload, env) as { code?: unknown; message?: unknown };
+    if (code !== 'ERR_INVALID_DATA' || typeof message !== 'string') return undefined;
+    return new GossipError(code, `the request does not match the receiver's schema: ${message}`);
+  } catch {
+    return undefined;
   }
 }

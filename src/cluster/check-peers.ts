@@ -19,8 +19,8 @@ interface Question {
 
 /** Checks the peers of a member before it takes their packets. */
 export function checkPeers(cluster: Cluster): void {
-  const { core, options } = cluster.inside;
-  const link = cluster.inside.link as Link;
+  const { core, options } = cluster.shell;
+  const link = cluster.shell.link as Link;
   const { cipher, transport, v1 } = options;
   if (v1 && cipher && transport.carriage('http://peer/') === 'native')
     cluster.logger.info('Go peers that come by HTTP need a bearerToken: the cipher does not protect v1 there');
@@ -53,9 +53,9 @@ export function checkPeers(cluster: Cluster): void {
         source.opened?.();
         if (look(input.packet, source)) return undefined;
       }
-      return cluster.input(input);
+      return cluster.shell.input(input);
     },
-    count: (name) => cluster.count(name),
-    drop: (name, detail) => cluster.drop(name, detail),
+    count: (name) => cluster.shell.count(name),
+    drop: (name, detail) => cluster.shell.drop(name, detail),
   };
 }

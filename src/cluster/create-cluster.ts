@@ -2,6 +2,7 @@
 
 import { msgpack } from '../codec/msgpack.js';
 import { errorMessage, GossipError } from '../errors.js';
+import { metrics } from '../metrics.js';
 import { Core } from '../protocol/member.js';
 import { MEMBER_PACKETS } from '../wire/native/member-packets.js';
 import { Wire } from '../wire/wire.js';
@@ -10,7 +11,6 @@ import type { Cluster } from './cluster.js';
 import { idReader } from './ids.js';
 import { watchKey } from './key-use.js';
 import { Link } from './link.js';
-import { MEMBER_STATS } from './member-stats.js';
 import { networkOf } from './network-effects.js';
 import type { ClusterOptions, ResolvedClusterOptions } from './options.js';
 import type { MemoryOf } from './peer-memory.js';
@@ -51,7 +51,7 @@ export async function createMember(options: ClusterOptions, memoryOf?: MemoryOf)
   }
   // Loaded on demand, because most members are no leaves.
   const { createLeaf } = await import('./create-leaf.js');
-  return createLeaf(options, memoryOf, { stats: MEMBER_STATS, clock: systemClock() });
+  return createLeaf(options, memoryOf, { stats: metrics, clock: systemClock() });
 }
 
 /** Source: guess, above the members of most clusters. In a larger one, some ids are decoded again. */
@@ -74,8 +74,8 @@ const FULL_MEMBER: Parts = {
       { ...config, refuseVersion: (version) => refuseVersion(options, version), goRules: options.v1?.rules },
       nowMs,
     ),
-  stats: MEMBER_STATS,
-  network: networkOf,
+  stats: metrics,
+  extension: networkOf,
   pressure: ({ limits, clock }) => new RelayPressure(limits.broadcastQueueBytesMax, clock),
 };
 
@@ -86,12 +86,19 @@ function refuseVersion({ acceptVersion }: ResolvedClusterOptions, version: strin
    * `stringBytesMax`.
    */
   const REASON_MAX = 300;
-  let verdict: boolean | string;
+  let verdict: unknown;
   try {
     verdict = acceptVersion(version);
   } catch (error) {
     verdict = `acceptVersion failed: ${errorMessage(error)}`;
   }
   if (verdict === true) return undefined;
-  return (verdict || `incompatible application version: ${version}`).slice(0, REASON_MAX);
+  if (verdict instanceof Promise) {
+    verdict.catch(() => {});
+    verdict = 'acceptVersion returned a promise; it must be synchronous';
+  }
+  return ((typeof verdict === 'string' && verdict) || `incompatible application version: ${version}`).slice(
+    0,
+    REASON_MAX,
+  );
 }

@@ -48,7 +48,7 @@ export async function createLeaf(
     },
     memoryOf,
   );
-  const { link, options: own } = cluster.inside;
+  const { link, options: own } = cluster.shell;
   /** The application may take its time for a ticket. The attempt to attach waits for it. */
   const askForTicket = async (attempt: number) => {
     let ticket: string | GossipError;
@@ -57,16 +57,16 @@ export async function createLeaf(
     } catch (cause) {
       ticket = toGossipError(cause, 'ERR_UNREACHABLE', 'the ticket function failed: ');
     }
-    cluster.input({ type: 'ticket', attempt, ticket });
+    cluster.shell.input({ type: 'ticket', attempt, ticket });
   };
-  cluster.extra = {
+  cluster.shell.extend({
     perform(effect) {
       if (effect.type === 'ticket') void askForTicket(effect.attempt);
       else if (effect.type === 'attach') link.send([effect.to], effect.packet, true);
       else if (effect.type === 'disconnect') own.transport.disconnect?.(effect.address);
-      else if (effect.type === 'resumed') cluster.tell({ ...effect, member: cluster.self });
+      else if (effect.type === 'resumed') cluster.shell.emit({ ...effect, member: cluster.self });
     },
-  };
+  });
   watchPage(cluster, cluster.closed);
   return cluster;
 }

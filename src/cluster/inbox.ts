@@ -5,7 +5,7 @@
 import { errorMessage } from '../errors.js';
 import type { Logger } from '../logger.js';
 import type { Effect } from '../protocol/effect.js';
-import { isModuleType } from '../protocol/message-types.js';
+import { APPLICATION_TYPE_MIN, isModuleType } from '../protocol/message-types.js';
 import { Subscribers } from '../subscribers.js';
 import { decodeValue } from '../wire/env.js';
 import { Definitions } from './definitions.js';
@@ -19,8 +19,14 @@ interface InboxOwner {
   drop(name: string, detail: string): void;
 }
 
-/** Reads the message that has arrived. Each call decodes a new copy of the data. */
-type Read = () => Message<unknown>;
+/** A received message. Each call of `read` decodes a new copy of the data. */
+interface Arrival {
+  readonly bytes: number;
+  read(): Message<unknown>;
+}
+
+/** Encoded bytes of the messages that may wait for the schema of one handler. */
+const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Inbox {
   readonly definitions: Definitions;
@@ -43,7 +49,7 @@ export class Inbox {
       this.definitions.use(what, 0);
       if (what.schema) return this.#onChecked(what.type, what.schema, hear);
     }
-    return this.#subscribers.add(what === 'message' ? what : what.type, (read: Read) => hear(read()));
+    return this.#subscribers.add(what === 'message' ? what : what.type, ({ read }: Arrival) => hear(read()));
   }
 
   /** Checks messages in parallel and delivers them in the order in which they arrived. */
@@ -51,14 +57,16 @@ export class Inbox {
     const { clock, limits, requestTimeoutMs } = this.options;
     let last: Promise<void> | undefined;
     let waiting = 0;
+    let waitingBytes = 0;
     let isStopped = false;
-    const remove = this.#subscribers.add(type, (read: Read) => {
-      if (waiting >= limits.incomingRequestsMax) {
+    const remove = this.#subscribers.add(type, ({ read, bytes }: Arrival) => {
+      if (waiting >= limits.incomingRequestsMax || waitingBytes >= WAITING_BYTES_MAX) {
         this.owner.drop('messagesOverLimit', `type ${type} waits for its schema`);
         return;
       }
-      waiting++;
       const message = read();
+      waiting++;
+      waitingBytes += bytes;
       let cancel = () => {};
       const late = new Promise<never>((_, reject) => {
         cancel = clock.schedule(requestTimeoutMs, () => reject('its schema took longer than requestTimeoutMs'));
@@ -66,6 +74,7 @@ export class Inbox {
       // `allSettled`: after a message that fails its schema, the next one must still wait for those before it.
       last = Promise.allSettled([Promise.race([validate(schema, message.data), late]), last]).then(([result]) => {
         waiting--;
+        waitingBytes -= bytes;
         cancel();
         if (result.status === 'rejected') {
           this.owner.drop('messagesInvalid', `type ${type}: ${errorMessage(result.reason)}`);
@@ -94,12 +103,13 @@ export class Inbox {
       this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${why}`);
       return;
     }
-    const read: Read = () => {
+    const read = () => {
       const data = isUnheard ? first : decodeValue(payload, this.options);
       isUnheard = false;
       return { type, data, from, tag, direct };
     };
-    this.#subscribers.call(type, read);
-    this.#subscribers.call('message', read);
+    const arrival: Arrival = { bytes: payload.length, read };
+    this.#subscribers.call(type, arrival);
+    if (type >= APPLICATION_TYPE_MIN) this.#subscribers.call('message', arrival);
   }
 }

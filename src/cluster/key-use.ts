@@ -11,7 +11,7 @@ export function watchKey(cluster: Cluster): void {
    * alone.
    */
   const LOOK_MS = 600_000;
-  const { core, options } = cluster.inside;
+  const { core, options } = cluster.shell;
   const { cipher, clock } = options;
   const { sealsMax } = cipher ?? {};
   if (!cipher || !sealsMax) return;

@@ -30,7 +30,8 @@ export class MemberView {
       before?.inputs === inputs
         ? before.members
         : Array.from(rows, (row) => this.member(row)).filter((one) => !state || one.state === state);
-    const isSame = before?.returned.length === members.length && members.every((one, at) => one === before.returned[at]);
+    const isSame =
+      before?.returned.length === members.length && members.every((one, at) => one === before.returned[at]);
     const returned = isSame ? before.returned : [...members];
     this.#lists.set(state, { members, returned, inputs });
     return returned;

@@ -4,17 +4,16 @@
  */
 import { type GossipError, toGossipError } from '../errors.js';
 import type { LeafEffect, NetworkEffect } from '../protocol/effect.js';
-import type { Cluster } from './cluster.js';
-import { LazyQuestion } from './lazy-question.js';
 import type { Link } from './link.js';
+import type { Extension, Shell } from './shell.js';
 
 /** Turns that are closer together end with those of the event loop. Source: guess, several turns. */
 const TURNS_APART_MS = 1;
 
-/** @returns a function that carries out these effects for one member, and ignores all others. */
-export function networkOf(cluster: Cluster): (effect: NetworkEffect | LeafEffect) => void {
-  const { options, subscribers } = cluster.inside;
-  const link = cluster.inside.link as Link;
+/** Performs these effects for one member. */
+export function networkOf(shell: Shell): Extension {
+  const { options, subscribers } = shell;
+  const link = shell.link as Link;
 
   const lookUp = async (address: string): Promise<void> => {
     let found: readonly string[] = [address];
@@ -28,27 +27,27 @@ export function networkOf(cluster: Cluster): (effect: NetworkEffect | LeafEffect
       found = [];
       error = toGossipError(cause, 'ERR_RESOLVE');
     }
-    cluster.input({ type: 'found', address, addresses: found, ...(error && { error }) });
+    shell.input({ type: 'found', address, addresses: found, ...(error && { error }) });
   };
 
-  cluster.question = (data, from, deadline) => new LazyQuestion(data, from, deadline);
   const { clock } = options;
   const afterTurn = clock.afterTurn ?? ((run) => clock.schedule(0, run));
   let turnedMs = Number.NEGATIVE_INFINITY;
   const turnOver = () => {
     turnedMs = clock.now();
-    cluster.input({ type: 'turn-over' });
+    shell.input({ type: 'turn-over' });
   };
 
-  return (effect) => {
+  const perform = (effect: NetworkEffect | LeafEffect): void => {
     if (effect.type === 'renew') link.transport.renew?.(link.part(effect.address));
     else if (effect.type === 'lookup') void lookUp(effect.address);
     else if (effect.type === 'conflict') {
-      subscribers.call('conflict', { member: cluster.self, address: effect.address });
+      subscribers.call('conflict', { member: shell.self, address: effect.address });
     } else if (effect.type === 'turn') {
       // After a pause it is enough to wait for the present code of the application: the event loop would take 0.1 ms more.
       if (clock.now() - turnedMs >= TURNS_APART_MS) void Promise.resolve().then(turnOver);
       else afterTurn(turnOver);
     } else if (effect.type === 'exchange' || effect.type === 'respond') link.exchanges?.perform(effect);
   };
+  return { perform };
 }

@@ -17,7 +17,7 @@ export function watchPage(cluster: Cluster, signal: AbortSignal): void {
   if (!document || !addEventListener || signal.aborted) return;
   const isHidden = () => document.visibilityState === 'hidden';
   const tell = (look: boolean, hidden = isHidden(), asleep = false) =>
-    cluster.input({ type: 'page', hidden, look, asleep });
+    cluster.shell.input({ type: 'page', hidden, look, asleep });
   const look = () => tell(true);
   const leave = () =>
     cluster.leave({ timeoutMs: 0 }).catch((error) => {
@@ -30,7 +30,7 @@ export function watchPage(cluster: Cluster, signal: AbortSignal): void {
   addEventListener('online', look, options);
   addEventListener('pageshow', ({ persisted }) => persisted && look(), options);
   addEventListener('pagehide', ({ persisted }) => (persisted ? tell(false, true, true) : leave()), options);
-  const timer = setInterval(() => cluster.input({ type: 'tick' }), CLOCK_MS);
+  const timer = setInterval(() => cluster.shell.input({ type: 'tick' }), CLOCK_MS);
   signal.addEventListener('abort', () => clearInterval(timer));
   if (isHidden()) tell(false);
 }

@@ -11,10 +11,17 @@ export class PendingCalls {
 
   constructor(private readonly owner: { input(input: Input): void }) {}
 
-  /** Hands a request to the core and waits until the core has settled it. */
+  /** Passes an input to the core and waits until the core has settled it. */
   ask(inputOf: (ref: number) => Input, signal?: AbortSignal): Promise<unknown> {
+    const ref = ++this.#ref;
+    const settled = this.#wait(ref, signal);
+    if (!signal?.aborted) this.owner.input(inputOf(ref));
+    return settled;
+  }
+
+  /** A method of its own, so that its closures do not keep the input's payload in memory. */
+  #wait(ref: number, signal: AbortSignal | undefined): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const ref = ++this.#ref;
       const stop =
         signal &&
         whenAborted(signal, () => {
@@ -27,7 +34,6 @@ export class PendingCalls {
         if (error) reject(error);
         else resolve(value);
       };
-      if (!signal?.aborted) this.owner.input(inputOf(ref));
     });
   }
 

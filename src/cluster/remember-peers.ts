@@ -18,7 +18,7 @@ export async function keepPeers(
   /** The first save comes after this time. The pauses between saves then grow to the maximum. Source: guess. */
   const FIRST_MS = 2_000;
   const PAUSE_MS_MAX = 60_000;
-  const { core, options } = cluster.inside;
+  const { core, options } = cluster.shell;
   const { closed } = cluster;
   const memory = await making;
   let saved: readonly string[] = [];
@@ -53,6 +53,6 @@ export async function keepPeers(
   };
   await attempt(async () => {
     saved = await memory.load();
-    cluster.input({ type: 'remember', addresses: saved });
+    cluster.shell.input({ type: 'remember', addresses: saved });
   });
 }

@@ -3,6 +3,7 @@
  * to a `Cluster`.
  */
 
+import { isolate } from '../async-context.js';
 import type { Clock } from '../clock.js';
 import { errorMessage, GossipError } from '../errors.js';
 import { resolveLogger } from '../logger.js';
@@ -14,16 +15,18 @@ import type { OpenLink } from './open-link.js';
 import { type ClusterOptions, type ResolvedClusterOptions, resolveMetadata, resolveOptions } from './options.js';
 import type { MemoryOf } from './peer-memory.js';
 import type { RelayPressure } from './relay-pressure.js';
+import { type Extension, Shell } from './shell.js';
 
 /** The parts that differ between a full member and a leaf. */
 export interface Parts {
   link(options: ResolvedClusterOptions): OpenLink;
   machine(config: MachineConfig, nowMs: number, options: ResolvedClusterOptions): Machine;
-  /** The names of all counters. A page has no such list, and reads 0 for a counter that was never increased. */
-  stats?: readonly string[] | undefined;
+  /** The table of all metrics. Browsers do not load it, and read 0 for a counter that was never increased. */
+  stats?: object | undefined;
   /** Default: the clock of a page. */
   clock?: Clock | undefined;
-  network?(cluster: Cluster): Cluster['network'];
+  /** Performs the effects that only this kind of member has. */
+  extension?(shell: Shell): Extension;
   /** Only members that relay broadcasts have this. */
   pressure?(options: ResolvedClusterOptions): RelayPressure;
 }
@@ -57,12 +60,16 @@ export async function startMember(
   const address = await transport.start(link.host(log));
   const config = { ...resolved, ...ownMetadata, address, epochMs: clock.epochMs };
   try {
-    const machine = parts.machine(config, clock.now(), resolved);
-    const cluster = new Cluster(resolved, link, machine, log, parts.pressure?.(resolved), parts.stats);
-    cluster.network = parts.network?.(cluster);
-    link.owner = cluster;
+    const core = parts.machine(config, clock.now(), resolved);
+    const pressure = parts.pressure?.(resolved);
+    const shell = isolate(
+      () => new Shell({ options: resolved, link, core, log, pressure, counterNames: Object.keys(parts.stats ?? {}) }),
+    );
+    const cluster = new Cluster(shell);
+    if (parts.extension) shell.extend(parts.extension(shell));
+    link.owner = shell;
     log.info('member started', { id, address });
-    if (resolved.join.length > 0) cluster.input({ type: 'join', addresses: resolved.join, ref: 0 });
+    if (resolved.join.length > 0) shell.input({ type: 'join', addresses: resolved.join, ref: 0 });
     // Loaded on demand, because most pages do not remember peers.
     if (memory) {
       import('./remember-peers.js')

@@ -1,4 +1,5 @@
 /** The status of a member, derived from what it knows about the others, and its answer to health probes. */
+import { shorten } from '../errors.js';
 import type { MembershipChange } from '../protocol/effect.js';
 import type { Machine } from '../protocol/machine.js';
 import type { MemberId } from '../protocol/member-id.js';
@@ -50,7 +51,7 @@ export class Status {
   #why = '';
   #last: ClusterStatus;
   /** The latest warnings, and when each was logged. */
-  readonly #warnings = new Map<string, number>();
+  readonly #warnings = new Map<string, { atMs: number; isOfSeed: boolean }>();
 
   /**
    * @param seeking - there are seeds or gateways that have not answered yet. @param tell - is called for each change.
@@ -79,8 +80,9 @@ export class Status {
   /** @param waiting - why modules that are built on this member are not ready. */
   health(waiting: readonly string[] = []): Health {
     const status = this.now;
-    for (const [text, atMs] of this.#warnings) {
-      if (this.core.nowMs - atMs > WARNING_MS) this.#warnings.delete(text);
+    for (const [text, { atMs, isOfSeed }] of this.#warnings) {
+      // A seed that does not respond no longer matters once this member has found the cluster.
+      if (this.core.nowMs - atMs > WARNING_MS || (isOfSeed && this.#others.size > 0)) this.#warnings.delete(text);
     }
     const why: Record<ClusterStatus, string[]> = {
       connecting: [`nobody has answered yet${this.#why && `: ${this.#why}`}`],
@@ -103,11 +105,11 @@ export class Status {
   }
 
   /** Keeps a logged warning. Warnings with a code are incidents, which the core knows until they are over. */
-  warned(message: string, { code, detail }: Record<string, unknown> = {}): void {
+  warned(message: string, { code, detail, seed }: Record<string, unknown> = {}): void {
     if (code !== undefined) return;
-    const text = detail ? `${message}: ${detail}` : message;
+    const text = shorten(detail ? `${message}: ${detail}` : message);
     this.#warnings.delete(text);
-    this.#warnings.set(text, this.core.nowMs);
+    this.#warnings.set(text, { atMs: this.core.nowMs, isOfSeed: seed !== undefined });
     const [oldest] = this.#warnings.keys();
     if (oldest !== undefined && this.#warnings.size > WARNINGS_MAX) this.#warnings.delete(oldest);
   }

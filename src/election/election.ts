@@ -2,12 +2,15 @@
  * Leader election. One of a known set of voters leads at a time. It has a lease from a majority of them, and a fencing
  * token that increases with each leader. The election is a quorum whose log has no commands.
  */
+
+import type { ModuleEvents } from '../cluster/module-host.js';
 import { GossipError } from '../errors.js';
-import { Failures } from '../failures.js';
 import type { Clock, Cluster, Member } from '../index.js';
-import { createQuorum, type Leadership, type Quorum, type QuorumStorage } from '../quorum/index.js';
+import type { QuorumHost } from '../quorum/host.js';
+import type { Leadership, Quorum, QuorumStorage } from '../quorum/index.js';
 import { findMember, membersNamed } from '../quorum/names.js';
-import { checkKnown, type Kinds, readOptions } from '../read-options.js';
+import { startQuorum } from '../quorum/quorum.js';
+import { type Kinds, readOptions } from '../read-options.js';
 
 /** The options of {@link createElection}. */
 export interface ElectionOptions {
@@ -152,7 +155,7 @@ export async function createElection(cluster: Cluster, options: ElectionOptions)
   if (typeof name !== 'string' || name.length < 1 || name.length > 64) {
     throw new GossipError('ERR_OPTION', 'option name must be a string of 1 to 64 characters');
   }
-  const quorum = await createQuorum<never, null>(cluster, {
+  const quorum = await startQuorum<never, null>(cluster, {
     ...others,
     name: `election ${name}`,
     machine: NOTHING,
@@ -161,24 +164,22 @@ export async function createElection(cluster: Cluster, options: ElectionOptions)
     ...(eligible && { eligible: () => eligible(cluster.self) }),
   });
   await quorum.whenReady();
-  return new ElectionMember(cluster, quorum, name);
+  return new ElectionMember(cluster, quorum, quorum.host);
 }
 
 class ElectionMember implements Election {
-  readonly #handlers = new Map<string, Set<{ handler: (event: never) => unknown }>>();
+  readonly #events: ModuleEvents<ElectionEvents>;
   #lease: (Lease & { end(): void }) | undefined;
   #known: Leadership | undefined;
   /** The leader that was known before the application could add a handler. */
   readonly #first: Leadership | undefined;
-  #handlersFailed = 0;
-  readonly #failures: Failures;
 
   constructor(
     private readonly cluster: Cluster,
     private readonly quorum: Quorum<never, null>,
-    private readonly name: string,
+    host: QuorumHost,
   ) {
-    this.#failures = new Failures(cluster.logger, () => performance.now());
+    this.#events = host.events({ elected: 1, lost: 1, changed: 1 });
     quorum.on('leadership', ({ now }) => this.#changed(now));
     // The quorum may know a leader already.
     this.#changed(quorum.leadership);
@@ -193,10 +194,10 @@ class ElectionMember implements Election {
     if (ended) {
       this.#lease = undefined;
       ended.end();
-      this.#tell('lost', ended);
+      this.#events.emit('lost', ended);
     }
-    if (now?.mine) this.#tell('elected', this.#begin(now.token));
-    this.#tell('changed', { leader: this.#leaderOf(now), before: this.#leaderOf(before) });
+    if (now?.mine) this.#events.emit('elected', this.#begin(now.token));
+    this.#events.emit('changed', { leader: this.#leaderOf(now), before: this.#leaderOf(before) });
   }
 
   #begin(token: number): Lease {
@@ -236,35 +237,20 @@ class ElectionMember implements Election {
   }
 
   on<K extends keyof ElectionEvents>(event: K, handler: (event: ElectionEvents[K]) => unknown): () => void {
-    checkKnown(`event ${event}`, event, { elected: 1, lost: 1, changed: 1 });
-    const entry = { handler };
-    const entries = this.#handlers.get(event) ?? new Set();
-    this.#handlers.set(event, entries.add(entry));
+    const remove = this.#events.on(event, handler);
+    let isRemoved = false;
     const lease = this.#lease;
     const known = this.#known;
     const late = (value: unknown, isSo: () => boolean) =>
-      queueMicrotask(() => entries.has(entry) && isSo() && this.#call(event, handler, value as never));
+      queueMicrotask(() => !isRemoved && isSo() && this.#events.call(event, () => handler(value as never)));
     // The leadership may have begun before the application could add a handler.
     if (event === 'elected' && lease) late(lease, () => lease === this.#lease);
     if (event === 'changed' && known && known === this.#first)
       late({ leader: this.#leaderOf(known), before: undefined }, () => known === this.#known);
-    return () => void entries.delete(entry);
-  }
-
-  #tell<K extends keyof ElectionEvents>(event: K, value: ElectionEvents[K]): void {
-    for (const { handler } of [...(this.#handlers.get(event) ?? [])]) this.#call(event, handler, value as never);
-  }
-
-  #call<T>(event: string, handler: (value: T) => unknown, value: T): void {
-    const failed = (error: unknown) => {
-      this.#handlersFailed++;
-      this.#failures.tell(`election "${this.name}": a handler of ${event} failed`, error);
+    return () => {
+      isRemoved = true;
+      remove();
     };
-    try {
-      Promise.resolve(handler(value)).catch(failed);
-    } catch (error) {
-      failed(error);
-    }
   }
 
   resign(): Promise<void> {
@@ -276,8 +262,7 @@ class ElectionMember implements Election {
   }
 
   stats(): Record<string, number> {
-    const stats = this.quorum.stats();
-    return { ...stats, handlersFailed: (stats.handlersFailed ?? 0) + this.#handlersFailed };
+    return { handlersFailed: 0, ...this.quorum.stats() };
   }
 
   /** The quorum emits `leadership` when it closes, which ends the lease. */

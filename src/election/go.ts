@@ -4,12 +4,13 @@
  * no votes, so they cannot prevent two leaders.
  * @source github.com/paularlott/gossip v0.12.7 and v0.21.0, leader/election.go; its defaults are the defaults here
  */
-import { plainClock } from '../clock.js';
+
+import { type ModuleEvents, ModuleHost } from '../cluster/module-host.js';
 import { timeOfRaw } from '../codec/msgpack-raw.js';
 import { whenAborted } from '../drive.js';
-import { Failures } from '../failures.js';
 import type { Clock, Cluster, Member, MemberId, MessageType } from '../index.js';
-import { checkKind, checkKnown, type Kinds, readOptions } from '../read-options.js';
+import type { CounterOf } from '../modules/metrics.js';
+import { isYes, type Kinds, readOptions } from '../read-options.js';
 import { ElectorateSize } from './go-size.js';
 
 /** The options of {@link followGoLeader}. */
@@ -33,7 +34,7 @@ export interface GoElectionOptions {
   leaderTimeoutMs?: number;
   /** Stops it when it fires. */
   signal?: AbortSignal;
-  /** Monotonic time, for tests. Default: the platform's clock. */
+  /** Monotonic time, for tests. Default: the clock of the cluster. */
   clock?: Clock;
 }
 
@@ -95,11 +96,9 @@ export function followGoLeader(cluster: Cluster, options: GoElectionOptions = {}
 }
 
 class GoElectionMember implements GoElection {
-  readonly #counters: Record<string, number> = { heartbeatsSent: 0, heartbeatsHeard: 0, heartbeatsMalformed: 0 };
-  readonly #handlers = new Set<{ handler: (change: GoLeaderChange) => unknown }>();
-  readonly #stops: (() => void)[] = [];
+  readonly #host: ModuleHost<CounterOf<'goElection'>>;
+  readonly #events: ModuleEvents<{ changed: GoLeaderChange }>;
   readonly #clock: Clock;
-  readonly #failures: Failures;
   readonly #intervalMs: number;
   readonly #timeoutMs: number;
   readonly #startedAtMs: number;
@@ -114,25 +113,25 @@ class GoElectionMember implements GoElection {
     private readonly cluster: Cluster,
     private readonly options: GoElectionOptions,
   ) {
-    const { checkIntervalMs = 1000, leaderTimeoutMs = 3000, clock = plainClock(), signal, minClusterSize } = options;
-    this.#clock = clock;
-    this.#failures = new Failures(cluster.logger, () => clock.now());
+    const { checkIntervalMs = 1000, leaderTimeoutMs = 3000, signal, minClusterSize } = options;
+    this.#host = new ModuleHost(cluster, { kind: 'goElection', clock: options.clock });
+    this.#events = this.#host.events({ changed: 1 });
+    this.#clock = this.#host.clock;
     this.#intervalMs = checkIntervalMs;
     this.#timeoutMs = Math.max(checkIntervalMs, leaderTimeoutMs);
     if (minClusterSize !== undefined) this.#size = new ElectorateSize(minClusterSize);
-    this.#stops.push(
+    this.#host.onDetach(
       cluster.on('left', ({ member, previous }) => {
         if (previous !== 'dead' && this.#mayLead(member)) this.#size?.farewell(member.id);
       }),
     );
-    this.#stops.push(cluster.on(HEARTBEAT, ({ from, data }) => this.#onHeartbeat(from, data)));
-    for (const event of ['state', 'left', 'removed'] as const) this.#stops.push(cluster.on(event, () => this.#look()));
+    this.#host.onDetach(cluster.on(HEARTBEAT, ({ from, data }) => this.#onHeartbeat(from, data)));
+    for (const event of ['state', 'left', 'removed'] as const)
+      this.#host.onDetach(cluster.on(event, () => this.#look()));
     const close = () => this.close();
-    signal?.addEventListener('abort', close);
-    this.#stops.push(() => signal?.removeEventListener('abort', close));
-    // A timer here would keep the process alive.
-    this.#stops.push(whenAborted(cluster.closed, close));
-    this.#startedAtMs = clock.now();
+    if (signal) this.#host.onDetach(whenAborted(signal, close));
+    this.#host.onLeave(close);
+    this.#startedAtMs = this.#clock.now();
     if (signal?.aborted) close();
     else this.#check();
   }
@@ -148,21 +147,12 @@ class GoElectionMember implements GoElection {
 
   #mayLead(member: Member): boolean {
     try {
-      return this.options.eligible?.(member) ?? true;
+      const { eligible } = this.options;
+      return !eligible || isYes(eligible(member));
     } catch (error) {
-      this.#failed('option eligible failed', error);
+      this.#host.handlerFailed('option eligible', error);
       return false;
     }
-  }
-
-  /** Counts and logs a failure of the application's code. */
-  #failed(what: string, error: unknown): void {
-    this.#count('handlersFailed');
-    this.#failures.tell(`the Go library's election: ${what}`, error);
-  }
-
-  #count(name: string): void {
-    this.#counters[name] = (this.#counters[name] ?? 0) + 1;
   }
 
   /** The leader, if it still counts. */
@@ -215,7 +205,7 @@ class GoElectionMember implements GoElection {
   #say(): void {
     const saidAtMs = this.#wallMs();
     this.#follow(this.cluster.id, saidAtMs);
-    this.#count('heartbeatsSent');
+    this.#host.count('heartbeatsSent');
     this.cluster.broadcast(HEARTBEAT, { ts: new Date(saidAtMs), term: this.#term }).catch(() => {});
   }
 
@@ -226,10 +216,10 @@ class GoElectionMember implements GoElection {
     // An object could decide by itself which number it becomes.
     const term = typeof said === 'object' ? Number.NaN : Number(said);
     if (!Number.isSafeInteger(term) || term < 0 || Number.isNaN(saidAtMs)) {
-      this.#count('heartbeatsMalformed');
+      this.#host.count('heartbeatsMalformed');
       return;
     }
-    this.#count('heartbeatsHeard');
+    this.#host.count('heartbeatsHeard');
     if (!this.#mayLead(from)) return;
     const leader = this.#leader;
     const later = !leader || saidAtMs > leader.saidAtMs || (saidAtMs === leader.saidAtMs && from.id < leader.id);
@@ -249,33 +239,22 @@ class GoElectionMember implements GoElection {
     const before = this.#told;
     if (leader?.member.id === before?.member.id) return;
     this.#told = leader;
-    for (const { handler } of [...this.#handlers]) {
-      const failed = (error: unknown) => this.#failed('a handler failed', error);
-      try {
-        Promise.resolve(handler({ leader, before })).catch(failed);
-      } catch (error) {
-        failed(error);
-      }
-    }
+    this.#events.emit('changed', { leader, before });
   }
 
   on(event: 'changed', handler: (change: GoLeaderChange) => unknown): () => void {
-    checkKnown(`event ${event}`, event, { changed: 1 });
-    checkKind('handler', handler, 'function');
-    const entry = { handler };
-    this.#handlers.add(entry);
-    return () => void this.#handlers.delete(entry);
+    return this.#events.on(event, handler);
   }
 
   stats(): Record<string, number> {
-    return { ...this.#counters, term: this.#term };
+    return { heartbeatsSent: 0, heartbeatsHeard: 0, heartbeatsMalformed: 0, ...this.#host.stats(), term: this.#term };
   }
 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
     this.#cancel();
-    for (const stop of this.#stops) stop();
+    this.#host.detach();
     this.#look();
   }
 

@@ -120,7 +120,7 @@ const KINDS: Kinds<GatewayOptions> = {
  */
 export async function createGateway(cluster: Cluster, given: GatewayOptions = {}): Promise<Gateway> {
   const options = readOptions(given, KINDS);
-  const { core, options: own } = cluster.inside;
+  const { core, options: own } = cluster.shell;
   const { closed } = cluster;
   const {
     leavesMax = 20_000,
@@ -166,9 +166,9 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
     policy,
     authorize,
     encode: (packet) => encodeOpenFrame(packet, env) as Uint8Array<ArrayBuffer>,
-    event: (event) => cluster.input({ type: 'leaf', event }),
+    event: (event) => cluster.shell.input({ type: 'leaf', event }),
     member: (id) => cluster.member(id),
-    drop: (name, detail) => cluster.drop(name, detail),
+    drop: (name, detail) => cluster.shell.drop(name, detail),
     ended({ number }) {
       sessions.delete(number);
       if (sessions.size === 0) onEmpty();
@@ -176,17 +176,17 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
   };
 
   const { limits } = own;
-  const count = (name: string, detail = '') => cluster.drop(`leaf.${name}`, detail);
+  const count = (name: string, detail = '') => cluster.shell.drop(`leaf.${name}`, detail);
   // Each session enforces its own queue limit, which `authorize` may raise.
   const sendQueueBytesMax = Math.max(shell.limits.queueBytesMax, limits.sendQueueBytesMax);
   const muxOptions = { limits: { ...limits, sendQueueBytesMax }, count };
 
   const admit = (socket: WebSocketLike, request: AcceptedRequest) => {
     if (!rules || core.leaves.host !== rules || leaving || closed.aborted) {
-      cluster.drop('leavesRefused', 'the gateway is not open');
+      cluster.shell.drop('leavesRefused', 'the gateway is not open');
       refuseSocket(socket, CLOSE.going, 'the gateway is not open');
     } else if (sessions.size >= leavesMax) {
-      cluster.drop('leavesOverLimit', `leavesMax, ${leavesMax}, are here`);
+      cluster.shell.drop('leavesOverLimit', `leavesMax, ${leavesMax}, are here`);
       refuseSocket(socket, CLOSE.full, 'no room');
     } else {
       const session = new LeafSession(++lastSession, socket, request, shell);
@@ -198,7 +198,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
     const request = readRequest(info);
     const problem = originProblem(origins, request, request !== undefined && info.headers != null);
     if (!request || problem) {
-      cluster.drop('foreignOrigins', problem);
+      cluster.shell.drop('foreignOrigins', problem);
       refuseSocket(socket, CLOSE.refused, problem);
     } else if (isShared(socket, request)) {
       acceptMux(socket, (one) => admit(one, request), muxOptions);
@@ -236,7 +236,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
   }, CHECK_MS);
   (tick as { unref?(): void }).unref?.();
   // The rules have set a timer in the core, and the shell learns of it with the next input.
-  cluster.input({ type: 'tick' });
+  cluster.shell.input({ type: 'tick' });
 
   let stopped: Promise<void> | undefined;
   const stop = (politely: boolean) => {
@@ -252,15 +252,15 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
   };
   const handOver = () => {
     leaving ??= (async () => {
-      cluster.input({ type: 'leaf', event: { kind: 'hand-over' } });
+      cluster.shell.input({ type: 'leaf', event: { kind: 'hand-over' } });
       const patience = createDeadline(HAND_OVER_MS, 'leaves did not go');
       await patience.race(empty()).catch(() => {});
       patience.done();
     })();
     return sessions.size > 0 ? leaving : undefined;
   };
-  cluster.extra = {
-    handOver,
+  const detach = cluster.shell.extend({
+    drain: handOver,
     perform(effect) {
       if (effect.type === 'leaf-send' && effect.packet.type === 'taken') {
         sessions.get(effect.sessions[0] as number)?.confirm(effect.packet);
@@ -269,7 +269,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
         try {
           frame = shell.encode(effect.packet);
         } catch (error) {
-          cluster.drop('packetsNotEncoded', `for a leaf: ${errorMessage(error)}`);
+          cluster.shell.drop('packetsNotEncoded', `for a leaf: ${errorMessage(error)}`);
           return;
         }
         for (const session of effect.sessions) sessions.get(session)?.send(frame);
@@ -278,13 +278,15 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
       }
     },
     stop,
-  };
+  });
   const close = async () => {
     if (!closed.aborted) await handOver();
     if (core.leaves.host === host) {
-      cluster.input({ type: 'leaf', event: { kind: 'close' } });
+      cluster.shell.input({ type: 'leaf', event: { kind: 'close' } });
       core.leaves.host = undefined;
     }
+    // A closing member still waits for `stop`.
+    if (!closed.aborted) detach();
     return stop(true);
   };
   return {

@@ -4,7 +4,7 @@
  */
 import { GossipError } from '../errors.js';
 import type { Member } from '../index.js';
-import { readOptions } from '../read-options.js';
+import { isYes, readOptions } from '../read-options.js';
 
 /**
  * The condition for a metadata value.
@@ -48,7 +48,13 @@ export function matcher(criteria: GroupCriteria): (member: Member) => boolean {
 }
 
 function compile(key: string, criterion: Criterion): (value: unknown) => unknown {
-  if (typeof criterion === 'function') return criterion;
+  if (typeof criterion === 'function') {
+    return (value) => {
+      const result = criterion(value);
+      // Other objects match, such as the result of `match()` or `find()`.
+      return result instanceof Promise ? isYes(result) : result;
+    };
+  }
   // `test()` continues after the last match of a global or sticky pattern. `search()` always starts at the beginning.
   if (criterion instanceof RegExp) return (value) => (textOf(value)?.search(criterion) ?? -1) >= 0;
   const wanted = textOf(criterion);

@@ -48,7 +48,7 @@ export class DataGroup<T> extends Group {
       this.#values.delete(member.id);
       if (known) drop?.(known[1], member);
     });
-    for (const member of this) this.call(take, { type: 'entered', member });
+    for (const member of this) this.call('entered', () => take({ type: 'entered', member }));
     this.#stay = whenAborted(cluster.closed, () => this.#dropAll());
   }
 
@@ -79,7 +79,7 @@ export class DataGroup<T> extends Group {
     const dropped = [...this.#values.values()];
     this.#values.clear();
     for (const [member, value] of dropped) {
-      this.call(() => this.#drop?.(value, member), { type: 'left', member, previous: member });
+      this.call('left', () => this.#drop?.(value, member));
     }
   }
 }

@@ -2,9 +2,12 @@
  * A group: the members of a cluster that have a tag or certain metadata. It follows the cluster's events, and sends
  * messages and requests to its members.
  */
-import { errorMessage, GossipError } from '../errors.js';
+
+import { type ModuleEvents, ModuleHost } from '../cluster/module-host.js';
+import { GossipError } from '../errors.js';
 import type { Cluster, ClusterEvent, Member, MemberId, MessageType, RequestType } from '../index.js';
-import { checkKnown, type Kinds, readOptions } from '../read-options.js';
+import type { CounterOf, GaugeOf } from '../modules/metrics.js';
+import { checkKind, type Kinds, readOptions } from '../read-options.js';
 import { Asking, type AskOptions, type GroupAnswer, isOf, pooled } from './asking.js';
 import { type GroupCriteria, matcher } from './criteria.js';
 import { type GroupEvent, isHere, Roster } from './roster.js';
@@ -13,8 +16,6 @@ import { type GroupEvent, isHere, Roster } from './roster.js';
 const CHANGES = ['joined', 'state', 'metadata', 'left', 'removed', 'resumed'] as const;
 
 const ASK_KINDS: Kinds<AskOptions> = { timeoutMs: 'positive', signal: 'signal' };
-
-type Handler = (event: never) => unknown;
 
 /**
  * The members of a cluster that meet a condition. This member is in the group too, if it meets it. A suspect member
@@ -25,14 +26,8 @@ export class Group implements Disposable, Iterable<Member> {
   readonly #criteria: GroupCriteria;
   readonly #roster: Roster;
   readonly #asking: Asking;
-  readonly #handlers = new Map<GroupEvent['type'], Set<{ readonly handler: Handler }>>();
-  readonly #subscriptions: readonly (() => void)[];
-  readonly #counters = { entered: 0, changed: 0, left: 0, criteriaFailed: 0, handlersFailed: 0, sendsFailed: 0 };
-  /**
-   * Promises of handlers. The group returns them from its next handler of a cluster event, so that the cluster reports
-   * their failures.
-   */
-  readonly #results: Promise<unknown>[] = [];
+  readonly #host: ModuleHost<CounterOf<'group'>, GaugeOf<'group'>>;
+  readonly #events: ModuleEvents<Record<GroupEvent['type'], GroupEvent>>;
   #self: Member;
   #closed = false;
 
@@ -42,17 +37,23 @@ export class Group implements Disposable, Iterable<Member> {
     this.#cluster = cluster;
     this.#criteria = criteria;
     this.#self = cluster.self;
+    this.#host = new ModuleHost(cluster, { kind: 'group' });
+    this.#events = this.#host.events({ entered: 1, changed: 1, left: 1 });
     this.#roster = new Roster((member) => {
       try {
         return matches(member);
       } catch (error) {
-        this.#failed('criteriaFailed', error);
+        this.#host.handlerFailed('option where', error, 'criteriaFailed');
         return false;
       }
     });
     this.#asking = new Asking(cluster, this.#roster.members);
     for (const member of cluster.members()) this.#roster.take(member);
-    this.#subscriptions = CHANGES.map((name) => cluster.on(name, (event) => this.#hear(event)));
+    this.#host.report({
+      counters: () => ({ askedAgain: this.#asking.again }),
+      gauges: () => ({ asked: this.#asking.pending }),
+    });
+    this.#host.onDetach(...CHANGES.map((name) => cluster.on(name, (event) => this.#hear(event))));
   }
 
   /** The number of members. */
@@ -84,13 +85,9 @@ export class Group implements Disposable, Iterable<Member> {
     event: K,
     handler: (event: Extract<GroupEvent, { type: K }>) => unknown,
   ): () => void {
-    checkKnown(`event ${event}`, event, { entered: 1, changed: 1, left: 1 });
-    const entry = { handler };
-    const entries = this.#handlers.get(event) ?? new Set();
-    this.#handlers.set(event, entries.add(entry));
-    return () => {
-      entries.delete(entry);
-    };
+    checkKind('handler', handler, 'function');
+    // A handler may close the group, and the handlers after it are then not called.
+    return this.#events.on(event, (value) => this.#closed || handler(value as Extract<GroupEvent, { type: K }>));
   }
 
   /**
@@ -112,7 +109,7 @@ export class Group implements Disposable, Iterable<Member> {
         await this.#cluster.send(member, message, data, read);
       } catch (error) {
         if (!isOf(error, 'ERR_UNREACHABLE', 'ERR_UNKNOWN_MEMBER', 'ERR_OVERLOADED')) throw error;
-        this.#counters.sendsFailed++;
+        this.#host.count('sendsFailed');
       }
     });
     // The cluster counts and logs the failure.
@@ -153,7 +150,8 @@ export class Group implements Disposable, Iterable<Member> {
 
   /** Every counter, and the number of members. */
   stats(): Record<string, number> {
-    return { ...this.#counters, members: this.size, asked: this.#asking.pending, askedAgain: this.#asking.again };
+    const zeros = { entered: 0, changed: 0, left: 0, criteriaFailed: 0, handlersFailed: 0, sendsFailed: 0 };
+    return { ...zeros, ...this.#host.stats(), members: this.size };
   }
 
   /**
@@ -162,8 +160,7 @@ export class Group implements Disposable, Iterable<Member> {
    */
   close(): void {
     this.#closed = true;
-    for (const stop of this.#subscriptions) stop();
-    for (const entries of this.#handlers.values()) entries.clear();
+    this.#host.detach();
     this.#roster.clear();
     this.#asking.close();
   }
@@ -176,13 +173,12 @@ export class Group implements Disposable, Iterable<Member> {
    * Checks the member of an event in its present state. Also checks this member, because a gateway may change a leaf
    * without an event.
    */
-  #hear({ member }: ClusterEvent): Promise<unknown> | undefined {
+  #hear({ member }: ClusterEvent): void {
     const { self } = this.#cluster;
     if (self.id !== this.#self.id) this.#take(gone(this.#self));
     this.#self = self;
     this.#take(self);
     if (member.id !== self.id) this.#take(this.#cluster.member(member.id) ?? gone(member));
-    return this.#settle();
   }
 
   #take(member: Member): void {
@@ -190,50 +186,13 @@ export class Group implements Disposable, Iterable<Member> {
     if (!isHere(member)) this.#asking.gone(member.id);
     const event = this.#roster.take(member);
     if (!event) return;
-    this.#counters[event.type]++;
-    const entries = this.#handlers.get(event.type);
-    for (const entry of [...(entries ?? [])]) {
-      // An earlier handler may have removed this one.
-      if (entries?.has(entry)) this.call(entry.handler, event);
-    }
+    this.#host.count(event.type);
+    this.#events.emit(event.type, event);
   }
 
-  /** @internal Calls a handler. A failure is counted, and reported by the cluster. */
-  protected call(handler: Handler, event: GroupEvent): void {
-    try {
-      const result = handler(event as never);
-      // Only an object can be a promise.
-      if (typeof result !== 'object' || !result) return;
-      const failed = (error: unknown) => {
-        this.#count('handlersFailed', error);
-        throw error;
-      };
-      const settled = Promise.resolve(result).catch(failed);
-      // If the group closes first, nobody handles the rejection.
-      settled.catch(() => {});
-      this.#results.push(settled);
-    } catch (error) {
-      this.#failed('handlersFailed', error);
-    }
-  }
-
-  #failed(name: 'criteriaFailed' | 'handlersFailed', error: unknown): void {
-    this.#count(name, error);
-    const failure = Promise.reject(error);
-    failure.catch(() => {});
-    this.#results.push(failure);
-  }
-
-  #count(name: 'criteriaFailed' | 'handlersFailed', error: unknown): void {
-    this.#counters[name]++;
-    // The cluster does not call the group any more.
-    if (this.#closed || this.#cluster.closed.aborted)
-      this.#cluster.logger.error('a handler of a closed group failed', { error: errorMessage(error) });
-  }
-
-  #settle(): Promise<unknown> | undefined {
-    if (this.#results.length === 0) return undefined;
-    return Promise.all(this.#results.splice(0));
+  /** @internal Calls a function of the application as a handler of this event. */
+  protected call(event: GroupEvent['type'], run: () => unknown): void {
+    this.#events.call(event, run);
   }
 
   #others(): Member[] {

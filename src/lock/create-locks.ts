@@ -1,11 +1,12 @@
 /** Starts locks at a member: reads the options, and connects the quorum with the voter's and the client's part. */
+import { ModuleHost } from '../cluster/module-host.js';
 import { GossipError } from '../errors.js';
 import type { Clock, Cluster } from '../index.js';
 import { platformClock } from '../quorum/clock.js';
 import { createQuorum, type QuorumStorage } from '../quorum/index.js';
 import { type Kinds, readOptions } from '../read-options.js';
 import { type Answer, type Command, isCommand, LOCK_LIMITS } from './commands.js';
-import { Locks } from './locks.js';
+import { Locks, type LocksHost } from './locks.js';
 import { LockVoter } from './voter.js';
 
 /** The options of {@link createLocks}. Only `voters` is required. */
@@ -74,11 +75,12 @@ export async function createLocks(cluster: Cluster, given: LocksOptions): Promis
     throw new GossipError('ERR_OPTION', `option sessionTtlMs is ${sessionTtlMs}; it must be ${range}`);
   }
   let locks: Locks | undefined;
+  let host: LocksHost | undefined;
   const voter = new LockVoter({
     clock,
     cluster,
     tell: (member, answer) => locks?.tell(member, answer),
-    count: (what) => locks?.count(what),
+    count: (what) => host?.count(what),
   });
   const { voters, storage, leaseMs, random } = options;
   const quorum = await createQuorum<Command, Answer>(cluster, {
@@ -97,7 +99,9 @@ export async function createLocks(cluster: Cluster, given: LocksOptions): Promis
     ...(leaseMs !== undefined && { leaseMs }),
     ...(random && { random }),
   });
-  locks = new Locks(cluster, quorum, voter, { name, sessionTtlMs, clock, signal });
+  // After the quorum, so that `leave()` closes the locks first.
+  host = new ModuleHost(cluster, { kind: 'locks', name, clock });
+  locks = new Locks(host, quorum, voter, { name, sessionTtlMs, clock, signal });
   voter.start(quorum);
   if (signal?.aborted) await locks.close();
   await quorum.whenReady();

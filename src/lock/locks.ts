@@ -1,11 +1,14 @@
 /**
  * The API of locks. It connects the client's machine to the clock and the quorum, and settles promises by its effects.
  */
+
 import { isWhole } from '../carried.js';
+import type { ModuleHost } from '../cluster/module-host.js';
 import { Driver, End, whenAborted } from '../drive.js';
 import { errorMessage, GossipError } from '../errors.js';
-import { Failures } from '../failures.js';
-import type { Cluster, Member, MemberId, MessageType } from '../index.js';
+import type { Cluster, Member, MemberId } from '../index.js';
+import type { CounterOf, GaugeOf } from '../modules/metrics.js';
+import { moduleMessage } from '../modules/wire-types.js';
 import type { LeaseClock } from '../quorum/clock.js';
 import type { Quorum } from '../quorum/index.js';
 import { absentVoters, isNamed } from '../quorum/names.js';
@@ -28,11 +31,11 @@ interface Told {
   answer: unknown;
 }
 
-/**
- * The leading voter tells a client with this that a lock was granted. Source: docs/protocol.md, the types of this
- * package's modules.
- */
-const TOLD: MessageType<Told> = { type: 100, schema: undefined };
+/** The leading voter notifies a waiting client with this that a lock was granted. */
+const TOLD = moduleMessage<Told>('lockGrant');
+
+/** @internal */
+export type LocksHost = ModuleHost<CounterOf<'locks'>, GaugeOf<'locks'>>;
 
 /** How long `close()` waits for the voters. Source: guess, as a cluster's farewell. */
 const CLOSE_MS = 1000;
@@ -58,7 +61,7 @@ export class Locks implements AsyncDisposable {
   readonly #voter: LockVoter;
   readonly #client: LockClient;
   readonly #driver: Driver<ClientInput, ClientEffect>;
-  readonly #counts: Record<string, number> = {};
+  readonly #host: LocksHost;
   readonly #waiting = new Map<number, Waiting>();
   readonly #held = new Map<number, Lock>();
   readonly #extending = new Map<number, ((error?: GossipError) => void)[]>();
@@ -67,46 +70,36 @@ export class Locks implements AsyncDisposable {
   #lastFailure = 'nobody was asked yet';
   readonly #end = new End();
   #onClosed = () => {};
-  readonly #stop: () => void;
 
   /** @internal Use `createLocks`. */
-  constructor(cluster: Cluster, quorum: Quorum<Command, Answer>, voter: LockVoter, options: ResolvedOptions) {
+  constructor(host: LocksHost, quorum: Quorum<Command, Answer>, voter: LockVoter, options: ResolvedOptions) {
     const { name, clock, sessionTtlMs: ttlMs, signal } = options;
-    this.#cluster = cluster;
+    this.#host = host;
+    this.#cluster = host.cluster;
     this.#quorum = quorum;
     this.#voter = voter;
     this.#name = name;
     this.#clock = clock;
     const client = new LockClient({ ttlMs, newKey });
     this.#client = client;
-    const failures = new Failures(cluster.logger, () => clock.now());
     this.#driver = new Driver<ClientInput, ClientEffect>(
       {
         handle: (input) => client.handle(input, clock.now(), clock.aheadMs?.()),
         wakeAtMs: () => client.wakeAtMs,
         perform: (effect) => this.#perform(effect),
-        failed: (error, { type }) => {
-          this.count('effectsFailed');
-          failures.tell(`locks "${name}": ${type} failed`, error);
-        },
+        failed: (error, { type }) => host.failed('effectsFailed', `${type} failed`, error),
       },
       clock,
     );
-    const untell = cluster.on(TOLD, ({ data, from }) => {
-      if (data?.locks !== name) return;
-      if (this.isVoter(from)) this.#told(data.answer);
-      else this.count('lockAnswersUnwelcome');
+    host.report({ gauges: () => ({ ...voter.stats(), claims: client.claims }) });
+    host.onMessage(TOLD, ({ answer }, from) => {
+      if (this.isVoter(from)) this.#told(answer);
+      else host.count('lockAnswersUnwelcome');
     });
-    // A timer here would keep the process alive.
-    const stay = whenAborted(cluster.closed, () => this.#clusterClosed());
-    const unsignal = signal && whenAborted(signal, () => void this.close());
-    this.#stop = () => {
-      stay();
-      unsignal?.();
-      untell();
-      voter.stop();
-      this.#driver.stop();
-    };
+    host.onLeave(() => this.close());
+    // A closed cluster cannot release locks, so there is no response to wait for.
+    host.onDetach(whenAborted(host.cluster.closed, () => this.#onClosed()));
+    if (signal) host.onDetach(whenAborted(signal, () => void this.close()));
   }
 
   /**
@@ -180,8 +173,7 @@ export class Locks implements AsyncDisposable {
 
   /** Every counter, and the present size of everything that can grow, also those of the quorum. */
   stats(): Record<string, number> {
-    const claims = this.#client.claims;
-    return { ...this.#quorum.stats(), ...this.#counts, ...this.#voter.stats(), claims };
+    return { ...this.#quorum.stats(), ...this.#host.stats() };
   }
 
   /**
@@ -199,8 +191,11 @@ export class Locks implements AsyncDisposable {
         };
       });
       this.#driver.tell({ type: 'close' });
+      if (this.#cluster.closed.aborted) this.#onClosed();
       await asked;
-      this.#stop();
+      this.#voter.stop();
+      this.#driver.stop();
+      this.#host.detach(this.close());
       // The voters do not answer any more. The locks end with the session's time.
       for (const released of this.#releasing.values()) released();
       this.#releasing.clear();
@@ -221,18 +216,13 @@ export class Locks implements AsyncDisposable {
   tell(member: MemberId, answer: Answer): void {
     const data = { locks: this.#name, answer };
     if (member === this.#cluster.id) this.#told(answer);
-    else this.#cluster.send(member, TOLD, data, { reliable: true }).catch(() => this.count('tellsFailed'));
+    else this.#cluster.send(member, TOLD, data, { reliable: true }).catch(() => this.#host.count('tellsFailed'));
   }
 
   /** A voter has told about a grant without being asked. */
   #told(answer: unknown): void {
     if (isAnswer(answer)) this.#driver.tell({ type: 'told', answer });
-    else this.count('lockAnswersMalformed');
-  }
-
-  /** @internal */
-  count(name: string): void {
-    this.#counts[name] = (this.#counts[name] ?? 0) + 1;
+    else this.#host.count('lockAnswersMalformed');
   }
 
   async #ask(name: string, isTry: boolean, options: AcquireOptions): Promise<Lock | undefined> {
@@ -278,7 +268,7 @@ export class Locks implements AsyncDisposable {
         if (!waiting) return;
         const lock = new Lock(this, effect.claim, waiting.name, effect.token);
         this.#held.set(effect.claim, lock);
-        this.count('locksGranted');
+        this.#host.count('locksGranted');
         waiting.settle(lock);
         return;
       }
@@ -289,7 +279,7 @@ export class Locks implements AsyncDisposable {
         return;
       }
       case 'lost': {
-        this.count('locksLost');
+        this.#host.count('locksLost');
         const lock = this.#held.get(effect.claim);
         this.#held.delete(effect.claim);
         lock?.lose();
@@ -326,21 +316,17 @@ export class Locks implements AsyncDisposable {
     try {
       const result = await this.#quorum.propose(command, { timeoutMs, idempotent: true });
       if (isAnswer(result)) answer = result;
-      else this.count('lockAnswersMalformed');
+      else this.#host.count('lockAnswersMalformed');
     } catch (error) {
       this.#lastFailure = errorMessage(error);
       if (error instanceof GossipError && error.code === 'ERR_CLOSED') {
-        this.#clusterClosed();
+        // The quorum or the cluster has closed, so the locks cannot be released.
+        void this.close();
+        this.#onClosed();
         return;
       }
     }
     this.#driver.tell(answer ? { type: 'answer', call, answer } : { type: 'failed', call });
-  }
-
-  /** A closed cluster cannot release locks. */
-  #clusterClosed(): void {
-    void this.close();
-    this.#onClosed();
   }
 
   /** @internal */

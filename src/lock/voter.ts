@@ -2,8 +2,10 @@
  * The voter's part of the locks. It runs the table as the machine of the quorum. While this voter leads, it also
  * proposes the verdicts of the session expiry, and tells waiting clients about their grants.
  */
+
 import { Driver } from '../drive.js';
 import type { Clock, Cluster, MemberId } from '../index.js';
+import type { GaugeOf } from '../modules/metrics.js';
 import type { Quorum, ReplicatedMachine } from '../quorum/index.js';
 import type { Answer, Command } from './commands.js';
 import { SessionExpiry } from './session-expiry.js';
@@ -14,7 +16,7 @@ interface VoterOwner {
   readonly cluster: Cluster;
   /** Tells a member that its session was granted a lock. */
   tell(member: MemberId, answer: Answer): void;
-  count(name: string): void;
+  count(name: 'verdictsFailed'): void;
 }
 
 export class LockVoter {
@@ -70,7 +72,7 @@ export class LockVoter {
     for (const stop of this.#stops.splice(0)) stop();
   }
 
-  stats(): Record<string, number> {
+  stats(): Partial<Record<GaugeOf<'locks'>, number>> {
     return { ...this.table.stats(), sessionsWatched: this.#expiry.size };
   }
 

@@ -1,4 +1,6 @@
 /** The base of both state machines, a full member's and a leaf's: time, the clock for ids, timers, counters and effects. */
+
+import { shorten } from '../errors.js';
 import type { Limits } from '../limits.js';
 import type { MachineConfig, Timing } from './config.js';
 import type { Effect, VisibleState } from './effect.js';
@@ -8,6 +10,7 @@ import type { Incidents } from './incidents.js';
 import type { Input, Packet } from './input.js';
 import type { MemberId } from './member-id.js';
 import type { KnownMember } from './membership/row.js';
+import { Capacity } from './requests/capacity.js';
 import type { Requests } from './requests/requests.js';
 import { type Timer, Timers } from './timers.js';
 import type { WallClock } from './wall-clock.js';
@@ -48,6 +51,7 @@ export abstract class Machine {
   abstract readonly requests: Requests;
   readonly hlc: Hlc;
   readonly history: History;
+  readonly capacity: Record<'outgoing' | 'incoming', Capacity>;
   readonly incidents: Pick<Incidents, 'open'> = { open: [] };
   /** Monotonic time of the input being handled. */
   nowMs: number;
@@ -65,6 +69,10 @@ export abstract class Machine {
     this.nowMs = nowMs;
     this.hlc = new Hlc(config.epochMs);
     this.history = new History(this);
+    this.capacity = {
+      outgoing: new Capacity(config.limits, 'pendingRequestsMax'),
+      incoming: new Capacity(config.limits, 'incomingRequestsMax'),
+    };
   }
 
   /** Addresses at which we may find the cluster after a restart. */
@@ -160,7 +168,12 @@ export abstract class Machine {
     const OVER_MS = 30 * 60_000;
     if (this.nowMs - (this.#droppedMs.get(name) ?? Number.NEGATIVE_INFINITY) > OVER_MS) {
       const message = `dropped: ${name} (told once, counted in stats)`;
-      this.emit({ type: 'log', level: EVERYDAY.includes(name) ? 'info' : 'warn', message, fields: { detail } });
+      this.emit({
+        type: 'log',
+        level: EVERYDAY.includes(name) ? 'info' : 'warn',
+        message,
+        fields: { detail: shorten(detail) },
+      });
     }
     this.#droppedMs.set(name, this.nowMs);
     this.count(name);

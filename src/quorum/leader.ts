@@ -2,6 +2,7 @@
  * Raft's leader, for one term. It replicates the log, and commits what a majority holds. Its lease counts from the time
  * when a message was sent that a majority has answered. It also changes the voters and hands the leadership over.
  */
+import type { CounterOf } from '../modules/metrics.js';
 import type { Refusal, ReplicaOptions } from './input.js';
 import {
   type Configuration,
@@ -30,9 +31,9 @@ interface LeadingReplica {
   commit(index: number): void;
   send(message: Unsigned): void;
   settle(ref: number, refused?: Refusal, result?: unknown): void;
-  count(name: string): void;
+  count(name: CounterOf<'quorum'>): void;
   /** Becomes a follower in this term, which ends the leadership. */
-  follow(term: number, why?: string): void;
+  follow(term: number, why?: CounterOf<'quorum'>): void;
 }
 
 /** The state of another replica, as the leader knows it. */

@@ -2,21 +2,22 @@
  * One quorum at one member. The member is a voter, or a client that asks the voters. A client follows who leads: it
  * asks one voter, which answers when the leader has changed.
  */
+
+import { type ModuleEvents, ModuleHost } from '../cluster/module-host.js';
 import { End, whenAborted } from '../drive.js';
 import { GossipError } from '../errors.js';
-import { Failures } from '../failures.js';
 import type { Cluster, Member } from '../index.js';
-import { checkKnown } from '../read-options.js';
-import { unreadyUntil } from '../unready.js';
+import { checkKind, isYes } from '../read-options.js';
 import type { ProposeOptions, Quorum } from './api.js';
 import { type LeaseClock, platformClock } from './clock.js';
+import { ASK, type QuorumHost, SAY } from './host.js';
 import type { ReplicaOptions } from './input.js';
 import { LeaderClient, within } from './leader-client.js';
 import { nameOf, votersOf } from './log.js';
 import type { Leadership, ReplicatedMachine } from './machine.js';
 import { readSavedState } from './messages.js';
 import { absentVoters, findMember, isNamed } from './names.js';
-import { type AcceptsEach, bad, type QuorumOptions, readQuorumOptions, readVoters } from './options.js';
+import { type AcceptsEach, type QuorumOptions, readQuorumOptions, readVoters } from './options.js';
 import {
   isLeaderRequest,
   isVoterAnswer,
@@ -27,7 +28,6 @@ import {
   type VoterRequest,
 } from './requests.js';
 import { type RestartingVoter, untilCounted, untilDispensable } from './rolling-restart.js';
-import { ASK, listen } from './router.js';
 import { readCommand } from './size.js';
 import { Voter } from './voter.js';
 
@@ -58,6 +58,14 @@ export async function createQuorum<C, R, Q = never, A = never>(
   cluster: Cluster,
   given: QuorumOptions<C, R, Q, A>,
 ): Promise<Quorum<C, R, Q, A>> {
+  return startQuorum(cluster, given);
+}
+
+/** @internal `createQuorum` for modules that share the quorum's host. */
+export async function startQuorum<C, R, Q = never, A = never>(
+  cluster: Cluster,
+  given: QuorumOptions<C, R, Q, A>,
+): Promise<Quorum<C, R, Q, A> & { readonly host: QuorumHost }> {
   const options = readQuorumOptions(given as unknown as AnyOptions);
   const value = (await options.storage?.load()) ?? undefined;
   const saved = readSavedState(value);
@@ -71,22 +79,24 @@ export async function createQuorum<C, R, Q = never, A = never>(
     await quorum.close();
     throw error;
   }
-  return quorum as unknown as Quorum<C, R, Q, A>;
+  return quorum as unknown as Quorum<C, R, Q, A> & { readonly host: QuorumHost };
 }
 
 type AnyOptions = QuorumOptions<unknown, unknown, unknown, unknown>;
-type Handler = (event: never) => unknown;
+type QuorumEvent = 'leadership' | 'applied' | 'restored';
+
+/** The shortest deadline for a request at a voter. Callers have their own, by default 10 s. */
+const REQUEST_MS = 60_000;
 
 class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
   readonly name: string;
+  readonly host: QuorumHost;
   readonly clock: LeaseClock;
   readonly storage: AnyOptions['storage'];
   readonly #leaseMs: number;
-  readonly #counters: Record<string, number> = {};
-  readonly #handlers = new Map<string, Set<{ handler: Handler }>>();
+  readonly #events: ModuleEvents<Record<QuorumEvent, object>>;
   readonly #closing = new AbortController();
   readonly #end = new End();
-  readonly #failures: Failures;
   readonly #client: LeaderClient;
   /** Called when the leader has changed. */
   readonly #waiting = new Set<() => void>();
@@ -94,7 +104,6 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
   #told: { leadership: Leadership | undefined; untilMs: number } = { leadership: undefined, untilMs: 0 };
   #voters: readonly string[];
   #last: Leadership | undefined;
-  #stopListening: (() => void) | undefined;
   /** The latest answer of the option `eligible`, and whether that function is running. */
   #eligible = true;
   #isAsked = false;
@@ -110,25 +119,29 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     this.storage = options.storage;
     this.#leaseMs = options.leaseMs ?? 2000;
     this.#voters = options.voters;
-    this.#failures = new Failures(cluster.logger, () => this.clock.now());
+    this.host = new ModuleHost(cluster, { kind: 'quorum', name: this.name, clock: this.clock });
+    this.host.report({
+      counters: () => this.#voter?.replica.counters ?? {},
+      gauges: () => ({ ...this.#voter?.gauges(), watchersWaiting: this.#waiting.size }),
+    });
+    this.#events = this.host.events({ leadership: 1, applied: 1, restored: 1 });
     this.#client = new LeaderClient(this, this.#leaseMs, this.#closing.signal);
   }
 
   start(saved: ReplicaOptions['saved']): void {
-    const { cluster, options } = this;
-    this.#stopListening = listen(cluster, this.name, this);
-    if (!this.#stopListening) bad('name', `is "${this.name}", which this member uses already`);
+    const { host, options } = this;
+    host.onMessage(SAY, ({ m }, from) => this.#said(m, from));
+    // A request for the next leader waits for two leases.
+    const timeoutMs = Math.max(REQUEST_MS, 4 * this.#leaseMs);
+    host.onRequest(ASK, timeoutMs, ({ m }, from, signal) => this.#asked(m, from, signal));
     const own = saved ? nameOf(saved.id) : options.voters.find((name) => this.isOurs(name));
     if (own !== undefined) this.#vote(own, saved);
     if (options.watches ?? true) void this.#watch();
     this.#whenReady = this.#getReady();
-    unreadyUntil(cluster, this.#whenReady, `quorum "${this.name}": the other voters have not added this one yet`);
+    host.notReadyUntil(this.#whenReady, 'the other voters have not added this one yet');
     this.#warnOfAbsence();
-    const stop = () => void this.close();
-    // A quorum cannot work without its cluster.
-    for (const signal of [cluster.closed, options.signal]) {
-      if (signal) whenAborted(this.#closing.signal, whenAborted(signal, stop));
-    }
+    host.onLeave(() => this.close());
+    if (options.signal) host.onDetach(whenAborted(options.signal, () => void this.close()));
   }
 
   /**
@@ -142,7 +155,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
       const absent = this.leadership ? '' : absentVoters(this.cluster, this.voters);
       if (absent) this.cluster.logger.warn(`quorum "${this.name}" has no leader${absent}`);
     });
-    whenAborted(this.#closing.signal, cancel);
+    this.host.onDetach(cancel);
   }
 
   get ready(): boolean {
@@ -155,12 +168,8 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
 
   async #getReady(): Promise<void> {
     if (!(await untilCounted(this.#replaced)))
-      this.#warn('the other voters have not added this one yet; it is reported as ready all the same');
+      this.host.log('warn', 'the other voters have not added this one yet; it is reported as ready all the same');
     this.#ready = true;
-  }
-
-  #warn(text: string): void {
-    this.cluster.logger.warn(`quorum "${this.name}": ${text}`);
   }
 
   /** This voter for `rolling-restart.ts`. */
@@ -182,7 +191,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
       },
       others: () => this.#others(),
       pause: async (ms) => {
-        await this.changed(ms, this.#closing.signal);
+        await this.changed(ms, this.cluster.closed);
         return this.#closing.signal.aborted || this.cluster.closed.aborted;
       },
     };
@@ -222,9 +231,10 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     if (this.#isAsked) return this.#eligible;
     this.#isAsked = true;
     try {
-      this.#eligible = this.options.eligible?.() ?? true;
+      const { eligible } = this.options;
+      this.#eligible = !eligible || isYes(eligible());
     } catch (error) {
-      this.failed('handlersFailed', 'option eligible failed', error);
+      this.host.handlerFailed('option eligible', error);
       this.#eligible = false;
     }
     this.#isAsked = false;
@@ -238,17 +248,14 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     // A program that passes a single function knows only commands. Questions of full members are then still answered.
     const { command, question }: AcceptsEach<unknown, unknown> =
       typeof accepts === 'function' ? { command: accepts, question: from.via ? accepts : undefined } : accepts;
+    const check = what === 'propose' ? command : question;
     try {
-      if ((what === 'propose' ? command : question)?.(value, from) ?? true) return true;
-      this.count(what === 'propose' ? 'commandsUnwelcome' : 'questionsUnwelcome');
+      if (!check || isYes(check(value, from))) return true;
+      this.host.count(what === 'propose' ? 'commandsUnwelcome' : 'questionsUnwelcome');
     } catch (error) {
-      this.failed('handlersFailed', 'option accepts failed', error);
+      this.host.handlerFailed('option accepts', error);
     }
     return false;
-  }
-
-  count(counter: string): void {
-    this.#counters[counter] = (this.#counters[counter] ?? 0) + 1;
   }
 
   get leadership(): Leadership | undefined {
@@ -287,18 +294,14 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     this.#look();
   }
 
-  failed(counter: string, what: string, error: unknown): void {
-    this.count(counter);
-    this.#failures.tell(`quorum "${this.name}": ${what}`, error);
-  }
-
   ended(): void {
     void this.close();
   }
 
   forgotten(names: readonly string[]): void {
-    this.count('votersForgot');
-    this.#warn(
+    this.host.count('votersForgot');
+    this.host.log(
+      'warn',
       `no leader can be elected, because ${names.join(', ')} lost their saved state and no majority is left. To continue with the state of this voter, ` +
         'stop it, call recoverQuorum(storage) once, and start it again while all voters run',
     );
@@ -314,30 +317,24 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     this.tell('leadership', { now, before });
   }
 
-  on(event: string, handler: Handler): () => void {
-    checkKnown(`event ${event}`, event, { leadership: 1, applied: 1, restored: 1 });
-    const entry = { handler };
-    const entries = this.#handlers.get(event) ?? new Set();
-    this.#handlers.set(event, entries.add(entry));
-    return () => void entries.delete(entry);
+  on(event: QuorumEvent, handler: (event: never) => unknown): () => void {
+    checkKind('handler', handler, 'function');
+    // In a microtask, so that a handler never runs in the middle of a voter's turn.
+    return this.#events.on(event, (value) => Promise.resolve().then(() => handler(value as never)));
   }
 
-  tell(event: string, value: object): void {
-    for (const { handler } of [...(this.#handlers.get(event) ?? [])]) {
-      Promise.resolve()
-        .then(() => handler(value as never))
-        .catch((error) => this.failed('handlersFailed', `a handler of ${event} failed`, error));
-    }
+  tell(event: QuorumEvent, value: object): void {
+    this.#events.emit(event, value);
   }
 
   // Called for messages and requests of other members.
 
-  said(value: unknown, from: Member): void {
+  #said(value: unknown, from: Member): void {
     const to = (value as { to?: unknown } | null)?.to;
     const name = typeof to === 'string' ? nameOf(to) : '';
     // A leaf may be anybody's page. Unless it votes, it may only answer a leader.
     if (from.via && !this.#maySay(value, from)) {
-      this.count('messagesUnwelcome');
+      this.host.count('messagesUnwelcome');
       return;
     }
     // A leader wants this member as a voter.
@@ -353,7 +350,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     return known.includes(from.id);
   }
 
-  async asked(value: unknown, from: Member, signal: AbortSignal): Promise<VoterAnswer | undefined> {
+  async #asked(value: unknown, from: Member, signal: AbortSignal): Promise<VoterAnswer | undefined> {
     const ask = value as Partial<VoterRequest> | null;
     const voter = this.#voter;
     if (!voter || !ask) return undefined;
@@ -479,12 +476,19 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     if (!leader || !voter.resign()) return;
     // A slow disk may delay the end of the leadership.
     const untilMs = this.clock.now() + this.#leaseMs;
-    while (voter.replica.leader === leader && this.clock.now() < untilMs && !this.#closing.signal.aborted)
-      await this.changed(this.#leaseMs / 8, this.#closing.signal);
+    const { closed } = this.cluster;
+    while (
+      voter.replica.leader === leader &&
+      this.clock.now() < untilMs &&
+      !this.#closing.signal.aborted &&
+      !closed.aborted
+    )
+      await this.changed(this.#leaseMs / 8, closed);
   }
 
   stats(): Record<string, number> {
-    return { ...this.#counters, ...this.#voter?.stats(), watchersWaiting: this.#waiting.size };
+    const replica = this.#voter?.replica;
+    return { ...this.host.stats(), ...(replica && { term: replica.term, committed: replica.committed }) };
   }
 
   close(): Promise<void> {
@@ -494,12 +498,15 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
         const leader = this.#voter?.replica.leader;
         await this.resign();
         if (!(await untilDispensable(this.#replaced)))
-          this.#warn('this voter closes before the others can decide without it: restart voters one after the other');
+          this.host.log(
+            'warn',
+            'this voter closes before the others can decide without it: restart voters one after the other',
+          );
         // Meanwhile this voter may have been elected, because the leader closed as well or another voter was added.
         if (this.#voter?.replica.leader !== leader) await this.resign();
       }
       this.#voter?.stop();
-      this.#stopListening?.();
+      this.host.detach();
       this.#closing.abort();
       for (const wake of this.#waiting) wake();
       this.#look();

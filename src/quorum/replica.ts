@@ -6,6 +6,7 @@
  * @source Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm (2014); Ongaro's thesis, 3.10,
  *   4.2.3, 6.4, 9.6
  */
+import type { CounterOf } from '../modules/metrics.js';
 import type { Refusal, ReplicaEffect, ReplicaInput, ReplicaOptions } from './input.js';
 import { Leader } from './leader.js';
 import { type Configuration, type Entry, isQuorum, Log, nameOf, votersOf } from './log.js';
@@ -61,7 +62,7 @@ export class Replica {
   leader: Leader | undefined;
   /** The leader of this term, and whether it is ready. */
   following: { id: string; leads: boolean } | undefined;
-  readonly counters: Record<string, number> = {};
+  readonly counters: Partial<Record<CounterOf<'quorum'>, number>> = {};
   readonly electionMs: number;
   /**
    * The latest heartbeat of this term: when it was sent, by the leader's clock, and how many newer ones have come in a
@@ -176,7 +177,7 @@ export class Replica {
     return this.#recovers ? { ...state, recovers: true } : state;
   }
 
-  count(name: string): void {
+  count(name: CounterOf<'quorum'>): void {
     this.counters[name] = (this.counters[name] ?? 0) + 1;
   }
 
@@ -195,7 +196,7 @@ export class Replica {
   }
 
   /** Becomes a follower. The term may be the present one or a later one. */
-  follow(term: number, why?: string): void {
+  follow(term: number, why?: CounterOf<'quorum'>): void {
     if (why) this.count(why);
     if (term > this.term) {
       this.term = term;

@@ -2,9 +2,12 @@
  * The shell around a replica. It hands over inputs one after the other, and carries out the effects. The state is saved
  * before anything else happens that depends on it.
  */
+
 import { TurnDriver } from '../drive.js';
 import type { Cluster, Member, MemberId } from '../index.js';
+import type { GaugeOf } from '../modules/metrics.js';
 import type { LeaseClock } from './clock.js';
+import { type QuorumHost, SAY } from './host.js';
 import type { ReplicaEffect, ReplicaInput, ReplicaOptions } from './input.js';
 import type { Leader } from './leader.js';
 import { nameOf } from './log.js';
@@ -14,7 +17,6 @@ import { findMember, isNamed, isThere } from './names.js';
 import type { QuorumStorage } from './options.js';
 import { Replica, type Standing } from './replica.js';
 import { FAILED, type LeaderRequest, type Outcome } from './requests.js';
-import { SAY } from './router.js';
 import { readCommand } from './size.js';
 
 /** A question to the machine. It is answered after everything that the machine knows has been saved. */
@@ -34,6 +36,7 @@ type VoterEffect = ReplicaEffect | Query;
 /** The quorum that a voter belongs to. */
 interface VoterOwner {
   readonly cluster: Cluster;
+  readonly host: QuorumHost;
   readonly clock: LeaseClock;
   /** The quorum's. */
   readonly name: string;
@@ -41,12 +44,9 @@ interface VoterOwner {
   /** Whether a name is this member's address or id. */
   isOurs(name: string): boolean;
   eligible(): boolean;
-  count(counter: string): void;
   /** Inputs were handled, so the leader may have changed. */
   handled(): void;
   tell(event: 'applied' | 'restored', value: object): void;
-  /** Counts and logs a failure. */
-  failed(counter: string, what: string, error: unknown): void;
   /** These voters have lost their saved state, and no leader can be elected without them. */
   forgotten(names: readonly string[]): void;
   /** The storage has failed, and this voter has stopped. */
@@ -141,7 +141,7 @@ export class Voter {
     const message = readMessage(value);
     const name = nameOf(message?.from ?? '');
     if (!message || !isNamed(from, name)) {
-      this.owner.count('messagesMalformed');
+      this.owner.host.count('messagesMalformed');
       return;
     }
     if (this.#ids.has(name)) this.#ids.set(name, { id: from.id, atMs: this.owner.clock.now() });
@@ -194,7 +194,7 @@ export class Voter {
   #input(input: VoterInput): boolean {
     if (this.#stopped) return false;
     if (this.#inputs.length >= INPUTS_MAX) {
-      this.owner.count('queueOverLimit');
+      this.owner.host.count('queueOverLimit');
       return false;
     }
     if (this.#inputs.push(input) === 1) this.#driver.tell({ type: 'turn' });
@@ -242,12 +242,12 @@ export class Voter {
 
   #failed(error: unknown, type: string): void {
     if (type !== 'save') {
-      this.owner.failed('effectsFailed', `${type} failed`, error);
+      this.owner.host.failed('effectsFailed', `${type} failed`, error);
       return;
     }
     // A voter that continued could forget its promises.
     this.stop();
-    this.owner.failed('storageFailed', 'storage.save failed, so this voter no longer takes part', error);
+    this.owner.host.failed('storageFailed', 'storage.save failed, so this voter no longer takes part', error);
     this.owner.ended();
   }
 
@@ -271,7 +271,7 @@ export class Voter {
         this.owner.forgotten(effect.names);
         return;
       case 'failed':
-        this.owner.failed('machineFailed', `machine.${effect.what} failed`, effect.error);
+        this.owner.host.failed('machineFailed', `machine.${effect.what} failed`, effect.error);
         return;
       default:
         this.owner.tell(effect.type, effect);
@@ -286,7 +286,7 @@ export class Voter {
     try {
       this.#settle(ref, { result: this.#replica.options.machine.query?.(question) });
     } catch (error) {
-      this.owner.failed('machineFailed', 'machine.query failed', error);
+      this.owner.host.failed('machineFailed', 'machine.query failed', error);
       this.#settle(ref, FAILED);
     }
   }
@@ -295,13 +295,13 @@ export class Voter {
     const { owner } = this;
     const id = this.#memberOf(nameOf(message.to));
     if (id === undefined) {
-      owner.count('votersNotFound');
+      owner.host.count('votersNotFound');
       return;
     }
     const reliable = message.type === 'append' && (message.entries.length > 0 || message.snapshot !== undefined);
     owner.cluster
       .send(id, SAY, { q: owner.name, m: message }, { reliable })
-      .catch(() => owner.count('messagesNotSent'));
+      .catch(() => owner.host.count('messagesNotSent'));
   }
 
   /** The member that has a name now. */
@@ -319,14 +319,10 @@ export class Voter {
     return id;
   }
 
-  stats(): Record<string, number> {
-    const { counters, log, term, committed } = this.#replica;
+  gauges(): Partial<Record<GaugeOf<'quorum'>, number>> {
     return {
-      ...counters,
       counts: this.standing === 'counts' ? 1 : 0,
-      term,
-      committed,
-      logEntries: log.entries.length,
+      logEntries: this.#replica.log.entries.length,
       wishesOpen: this.#requests.size,
       queued: this.#inputs.length,
       namesKnown: this.#ids.size,

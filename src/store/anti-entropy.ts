@@ -5,6 +5,7 @@
  * about all members, and its floor. The member that is asked keeps no state. When it finds a difference, it starts a
  * comparison of its own.
  */
+import type { CounterOf } from '../modules/metrics.js';
 import { type Cell, type CellData, compareCells, endOf, idOf, PARTS, renewedCell } from './cell.js';
 import { type Electorate, MISSING_MAX } from './electorate.js';
 import type { Effect, ReplicaOptions } from './machine.js';
@@ -61,7 +62,7 @@ interface ComparingReplica {
   readonly latest: number;
   nextRef(): number;
   mint(): number;
-  count(name: string, times?: number): void;
+  count(name: CounterOf<'store'>, times?: number): void;
   readHas(message: unknown): Has;
   read(message: unknown): { cells: Cell[]; refused: number };
   messageOf(cells: readonly Cell[]): CellsMessage;

@@ -3,6 +3,7 @@
  * time, when `tombstoneMs` has passed since, and when the replica can still tell that the cell once existed. The time
  * up to which it has forgotten is its **floor**, which it tells the others. A full store forgets sooner.
  */
+import type { CounterOf } from '../modules/metrics.js';
 import type { Cell, CellData } from './cell.js';
 import { earlier, type HybridClock, Least, timeAt } from './hybrid-clock.js';
 import type { ReplicaOptions } from './machine.js';
@@ -38,7 +39,7 @@ interface ForgettingReplica {
   readonly clock: HybridClock;
   readonly merge: Merge;
   save(put: readonly CellData[], drop: readonly CellData[]): void;
-  count(name: string, times?: number): void;
+  count(name: CounterOf<'store'>, times?: number): void;
 }
 
 export class GarbageCollection {

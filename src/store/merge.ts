@@ -2,6 +2,8 @@
  * Merges cells into the table, whether they were written here, came from another member or were kept on the disk. It tells the application
  * of each value that changes, and saves each cell that does.
  */
+
+import type { CounterOf } from '../modules/metrics.js';
 import { type Cell, type CellData, compareCells, type Kind } from './cell.js';
 import { type HybridClock, timeAt } from './hybrid-clock.js';
 import type { Change, Effect } from './machine.js';
@@ -25,7 +27,7 @@ interface MergingReplica {
   /** Forgets what may be forgotten. @returns whether there is room for these cells now. */
   makeRoom(cells: readonly Cell[]): boolean;
   save(put: readonly CellData[], drop: readonly CellData[]): void;
-  count(name: string, times?: number): void;
+  count(name: CounterOf<'store'>, times?: number): void;
 }
 
 export class Merge {

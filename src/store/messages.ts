@@ -3,7 +3,8 @@
  * types are in the range that the protocol reserves for modules of this package (`docs/protocol.md`).
  */
 import { detached, isWhole, utf8Bytes } from '../carried.js';
-import { GossipError, type MessageType, type RequestType } from '../index.js';
+import { GossipError } from '../index.js';
+import { moduleMessage, moduleRequest } from '../modules/wire-types.js';
 import { type Cell, type CellData, KINDS, makeCell } from './cell.js';
 import { MISSING_MAX } from './electorate.js';
 import type { StoredCell } from './persistence.js';
@@ -91,17 +92,14 @@ export type Question = 'compare' | 'pull' | 'put';
 export const PAGE_BYTES = 128 * 1024;
 
 /** Sent to all members after a write. */
-export const CHANGED: MessageType<CellsMessage> = Object.freeze({ type: 104, schema: undefined });
-
-const question = (type: number): RequestType<object, object | null> =>
-  Object.freeze({ type, schema: undefined, answerSchema: undefined });
+export const CHANGED = moduleMessage<CellsMessage>('storeChange');
 
 /** The questions. The answer is `null` when a member has no such store. */
-export const QUESTIONS: Readonly<Record<Question, RequestType<object, object | null>>> = Object.freeze({
-  compare: question(105),
-  pull: question(106),
-  put: question(107),
-});
+export const QUESTIONS = {
+  compare: moduleRequest<object, object | null>('storeCompare'),
+  pull: moduleRequest<object, object | null>('storePull'),
+  put: moduleRequest<object, object | null>('storePut'),
+} as const satisfies Record<Question, unknown>;
 
 /** Makes a message of cells. @param first - writers that come first in `w`. */
 export function tellCells(

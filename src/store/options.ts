@@ -1,5 +1,4 @@
 /** The options of a store: types, defaults and checks. */
-import { plainClock } from '../clock.js';
 import { type Clock, GossipError, type Member } from '../index.js';
 import { checkKind, type Kinds, readOptions } from '../read-options.js';
 import type { StoreLimits } from './machine.js';
@@ -29,7 +28,7 @@ export interface StoreOptions {
    * NTP.
    */
   clockDriftMaxMs?: number;
-  /** Time, for tests. `epochMs` is read anew each time, because the wall clock may be set. */
+  /** Time, for tests. Default: the clock of the cluster. `epochMs` is read anew each time, because the wall clock may be set. */
   clock?: Clock;
   /** Returns random numbers in [0, 1), for tests. */
   random?: () => number;
@@ -103,7 +102,7 @@ export function resolveStoreOptions(given: StoreOptions) {
     syncIntervalMs: options.syncIntervalMs ?? 10_000,
     tombstoneMs,
     clockDriftMaxMs,
-    clock: options.clock ?? plainClock(),
+    clock: options.clock,
     random: options.random ?? secureRandom,
   };
 }

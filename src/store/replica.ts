@@ -5,6 +5,7 @@
  * fetches what was missed, and `garbage-collection.ts` removes old tombstones.
  */
 import { GossipError, type GossipErrorCode } from '../index.js';
+import type { CounterOf } from '../modules/metrics.js';
 import { Acks } from './acks.js';
 import { AntiEntropy } from './anti-entropy.js';
 import type { Cell, CellData } from './cell.js';
@@ -37,7 +38,7 @@ export class Replica {
   /** This member still looks for the others. */
   isSeeking = true;
   isLeaf = false;
-  readonly counters: Record<string, number> = {};
+  readonly counters: Partial<Record<CounterOf<'store'>, number>> = {};
   readonly effects: Effect[] = [];
   /** The wall clock at the present input. */
   unixMs = 0;
@@ -164,7 +165,7 @@ export class Replica {
     return ++this.#lastRef;
   }
 
-  count(name: string, times = 1): void {
+  count(name: CounterOf<'store'>, times = 1): void {
     this.counters[name] = (this.counters[name] ?? 0) + times;
   }
 
@@ -189,7 +190,7 @@ export class Replica {
    */
   read(message: unknown): { cells: Cell[]; refused: number } {
     let refused = 0;
-    const refuse = (reason: string) => {
+    const refuse = (reason: CounterOf<'store'>) => {
       this.count(reason);
       refused++;
     };

@@ -2,10 +2,12 @@
  * The shell around a replica. It sends and receives messages, follows the members, saves changes, and has the timer.
  * All decisions are made in the replica.
  */
-import { Driver, End, whenAborted } from '../drive.js';
+
+import { ModuleHost } from '../cluster/module-host.js';
+import { Driver, End } from '../drive.js';
 import { errorMessage } from '../errors.js';
-import { Failures } from '../failures.js';
 import { type Cluster, GossipError, type Member } from '../index.js';
+import type { CounterOf, GaugeOf } from '../modules/metrics.js';
 import { readOptions } from '../read-options.js';
 import { idOf, type Kind } from './cell.js';
 import type { Backing, WriteOptions } from './handles.js';
@@ -14,7 +16,6 @@ import { type CellsMessage, CHANGED, QUESTIONS, type Question, storedCell, tellS
 import type { ResolvedStoreOptions } from './options.js';
 import type { StoredCell, StoredChange } from './persistence.js';
 import { Replica } from './replica.js';
-import { receive } from './router.js';
 import { checkString } from './value.js';
 import { closed, type StoreChange, Watchers } from './watch.js';
 import { WriteBehind } from './write-behind.js';
@@ -42,15 +43,14 @@ export class Shell implements Backing {
    * as the cluster no longer looks for one.
    */
   readonly ready: Promise<void>;
-  readonly watchers = new Watchers((error) => this.#tellOf('a handler failed', error));
+  readonly watchers = new Watchers((error) => this.#host.handlerFailed('a handler', error));
   readonly #cluster: Cluster;
   readonly #options: ResolvedStoreOptions;
   readonly #replica: Replica;
   readonly #driver: Driver<Input, Effect>;
-  readonly #failures: Failures;
+  readonly #host: ModuleHost<CounterOf<'store'>, GaugeOf<'store'>>;
   readonly #end = new End();
   readonly #closing = new AbortController();
-  readonly #stops: (() => void)[] = [];
   readonly #answers = new Map<number, (message: object) => void>();
   readonly #writes = new Map<number, { resolve(): void; reject(error: GossipError): void }>();
   #writeBehind: WriteBehind | undefined;
@@ -59,7 +59,7 @@ export class Shell implements Backing {
   #started = false;
   /** `SEEKING_MS` have passed. */
   #sought = false;
-  #looking = false;
+  #cancelLook: (() => void) | undefined;
   #unloadingUntilMs = Number.NEGATIVE_INFINITY;
   /** Whether a broadcast reaches only members that keep the store. */
   #byBroadcast = false;
@@ -78,18 +78,32 @@ export class Shell implements Backing {
     const isDiskBehind = () => (this.#writeBehind?.dropBytes ?? 0) > options.limits.bytesMax / 4;
     const replica = new Replica({ ...options, member: cluster.id, writer: digits() + digits(), isDiskBehind });
     this.#replica = replica;
-    this.#failures = new Failures(cluster.logger, () => this.#nowMs);
+    this.#host = new ModuleHost(cluster, { kind: 'store', name: options.name, clock: options.clock });
+    this.#host.report({
+      counters: () => ({
+        ...replica.counters,
+        handlersFailed: 0,
+        changesDropped: this.watchers.dropped,
+        saves: this.#writeBehind?.saves ?? 0,
+        savesFailed: this.#writeBehind?.failed ?? 0,
+      }),
+      gauges: () => ({
+        cells: replica.table.size,
+        cellsEmpty: replica.table.empty,
+        bytes: replica.table.bytes,
+        replicas: replica.vectors.size + 1,
+        watchers: this.watchers.size,
+        unsaved: this.#writeBehind?.unsaved ?? 0,
+      }),
+    });
     this.#driver = new Driver<Input, Effect>(
       {
         handle: (input) => replica.handle(input, this.#nowMs, this.#unixMs),
         wakeAtMs: () => replica.wakeAtMs,
         perform: (effect) => this.#perform(effect),
-        failed: (error, { type }) => {
-          replica.count('effectsFailed');
-          this.#tellOf(`${type} failed`, error);
-        },
+        failed: (error, { type }) => this.#host.failed('effectsFailed', `${type} failed`, error),
       },
-      options.clock,
+      this.#host.clock,
     );
     this.ready = new Promise((resolve) => {
       this.#isReady = resolve;
@@ -97,32 +111,36 @@ export class Shell implements Backing {
   }
 
   async start(): Promise<void> {
+    const host = this.#host;
     const { name, persistence } = this.#options;
-    // Registered before the disk is read, so that the name is taken. Messages are ignored until then.
-    this.#stops.push(
-      receive(this.#cluster, name, {
-        told: (from, message) => {
-          if (this.#started && this.#belongs(from)) this.#driver.tell({ type: 'told', from: from.id, message });
-        },
-        asked: (from, what, message) => this.#answer(from, what, message),
-      }),
-    );
+    // Messages are ignored until the disk has been read.
+    host.onMessage(CHANGED, (message, from) => {
+      if (this.#started && this.#belongs(from)) this.#driver.tell({ type: 'told', from: from.id, message });
+    });
+    for (const what of ['compare', 'pull', 'put'] as const) {
+      // An empty object is no answer: the store could not read the request, or ignores the member.
+      host.onRequest(
+        QUESTIONS[what],
+        2 * ANSWER_MS,
+        async (data, from) => (await this.#answer(from, what, data)) ?? {},
+      );
+    }
     try {
       if (persistence) {
         const restore = ({ put, drop, floor }: StoredChange) =>
           ({ type: 'restore', cells: tellStored(put.values()), drop, floor, told: false }) as const;
         const kept = await persistence.open(() => this.whole(), {
-          warn: (text) => this.#cluster.logger.warn(`store "${name}": ${text}`),
+          warn: (text) => host.log('warn', text),
           found: (change) => void this.#driver.tell(restore(change)),
         });
-        const later = (delayMs: number, run: () => void) => this.#options.clock.schedule(delayMs, run);
+        const later = (delayMs: number, run: () => void) => this.#host.clock.schedule(delayMs, run);
         this.#writeBehind = new WriteBehind(persistence, later, (error) => {
           this.#cluster.logger.error(`store "${name}" could not be saved, and will try again: ${errorMessage(error)}`);
         });
         for (const change of kept) this.#replica.handle(restore(change), this.#nowMs, this.#unixMs);
       }
     } catch (error) {
-      for (const stop of this.#stops) stop();
+      host.detach();
       // The first error says more than one from closing.
       await this.#writeBehind?.close().catch(() => {});
       if ((error as GossipError).code !== 'ERR_INVALID_DATA') throw error;
@@ -133,21 +151,19 @@ export class Shell implements Backing {
     this.#watchPage();
     const changed = () => this.#lookSoon();
     for (const event of ['joined', 'state', 'left', 'removed', 'metadata', 'status'] as const) {
-      this.#stops.push(this.#cluster.on(event, changed));
+      host.onDetach(this.#cluster.on(event, changed));
     }
     const forget = this.#cluster.on('removed', ({ member, asked }) => {
       if (asked) this.#ended.set(member.id, '');
     });
-    this.#stops.push(forget);
+    host.onDetach(forget, () => this.#cancelLook?.());
     const seek = () => {
       this.#sought = true;
       this.#look();
     };
-    this.#stops.push(this.#options.clock.schedule(SEEKING_MS, seek));
-    this.#stops.push(this.#cluster.on('resumed', () => void this.#driver.tell({ type: 'missed' })));
-    // A timer here would keep the process alive.
-    const close = () => this.close().catch((error) => this.#tellOf('closing failed', error));
-    this.#stops.push(whenAborted(this.#cluster.closed, () => void close()));
+    host.onDetach(this.#host.clock.schedule(SEEKING_MS, seek));
+    host.onDetach(this.#cluster.on('resumed', () => void this.#driver.tell({ type: 'missed' })));
+    host.onLeave(() => this.close());
     this.#look();
   }
 
@@ -168,17 +184,12 @@ export class Shell implements Backing {
   }
 
   get #nowMs(): number {
-    return this.#options.clock.now();
+    return this.#host.clock.now();
   }
 
   /** The wall clock. */
   get #unixMs(): number {
-    return this.#nowMs + this.#options.clock.epochMs;
-  }
-
-  /** Tells the log of a failure. */
-  #tellOf(what: string, error: unknown, level?: 'warn'): void {
-    this.#failures.tell(`store "${this.#options.name}": ${what}`, error, level);
+    return this.#nowMs + this.#host.clock.epochMs;
   }
 
   /** @throws GossipError `ERR_CLOSED` */
@@ -208,10 +219,7 @@ export class Shell implements Backing {
     }
     const confirmed = settled.then(() => this.#saved(untilMs));
     // A caller that does not await the write finds the failure in the counters and the log.
-    confirmed.catch((error) => {
-      this.#replica.count('writesNotConfirmed');
-      this.#tellOf('a write was not confirmed', error, 'warn');
-    });
+    confirmed.catch((error) => this.#host.failed('writesNotConfirmed', 'a write was not confirmed', error, 'warn'));
     return confirmed;
   }
 
@@ -267,20 +275,7 @@ export class Shell implements Backing {
   }
 
   stats(): Record<string, number> {
-    const { table, vectors, counters } = this.#replica;
-    return {
-      ...counters,
-      cells: table.size,
-      cellsEmpty: table.empty,
-      bytes: table.bytes,
-      replicas: vectors.size + 1,
-      watchers: this.watchers.size,
-      handlersFailed: this.watchers.failed,
-      changesDropped: this.watchers.dropped,
-      saves: this.#writeBehind?.saves ?? 0,
-      savesFailed: this.#writeBehind?.failed ?? 0,
-      unsaved: this.#writeBehind?.unsaved ?? 0,
-    };
+    return this.#host.stats();
   }
 
   close(): Promise<void> {
@@ -289,7 +284,7 @@ export class Shell implements Backing {
       this.#driver.tell({ type: 'flush' });
       this.#driver.stop();
       this.#closing.abort();
-      for (const stop of this.#stops) stop();
+      this.#host.detach(this.close());
       this.watchers.close();
       for (const { reject } of this.#writes.values()) reject(closed());
       this.#writes.clear();
@@ -313,7 +308,7 @@ export class Shell implements Backing {
   /** Whether a member keeps the store. */
   #belongs(member: Member): boolean {
     if (this.#chooses(member)) return true;
-    this.#replica.count('strangers');
+    this.#host.count('strangers');
     return false;
   }
 
@@ -322,8 +317,7 @@ export class Shell implements Backing {
     try {
       return this.#options.members(member);
     } catch (error) {
-      this.#replica.count('membersFailed');
-      this.#tellOf('option members failed', error);
+      this.#host.failed('membersFailed', 'option members failed', error);
       return false;
     }
   }
@@ -343,10 +337,8 @@ export class Shell implements Backing {
   }
 
   #lookSoon(): void {
-    if (this.#looking) return;
-    this.#looking = true;
-    this.#options.clock.schedule(MEMBERS_MS, () => {
-      this.#looking = false;
+    this.#cancelLook ??= this.#host.clock.schedule(MEMBERS_MS, () => {
+      this.#cancelLook = undefined;
       this.#look();
     });
   }
@@ -413,7 +405,7 @@ export class Shell implements Backing {
         return;
       }
       case 'warn':
-        this.#cluster.logger.warn(`store "${this.#options.name}": ${effect.message}`);
+        this.#host.log('warn', effect.message);
         return;
       case 'synced':
         this.#isReady();
@@ -426,7 +418,7 @@ export class Shell implements Backing {
    */
   #tell(message: CellsMessage): void {
     const { tag } = this.#options;
-    const failed = () => this.#replica.count('tellsFailed');
+    const failed = () => this.#host.count('tellsFailed');
     if (this.#byBroadcast) {
       try {
         this.#cluster.broadcast(CHANGED, message, tag ? { tag } : {}).catch(failed);

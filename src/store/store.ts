@@ -12,7 +12,6 @@ import { checkKind, readOptions } from '../read-options.js';
 import { Counter, Register, type RegisterOptions, StoreMap, StoreSet, type WriteOptions } from './handles.js';
 import { resolveStoreOptions, type StoreOptions } from './options.js';
 import type { StoredCell } from './persistence.js';
-import { isOpen } from './router.js';
 import { Shell } from './shell.js';
 import type { StoreChange, Watched } from './watch.js';
 
@@ -45,9 +44,6 @@ export interface StoreSnapshot {
  */
 export async function createStore(cluster: Cluster, options: StoreOptions = {}): Promise<Store> {
   const resolved = resolveStoreOptions(options);
-  if (isOpen(cluster, resolved.name)) {
-    throw new GossipError('ERR_OPTION', `this member already has the store "${resolved.name}" open; use another name`);
-  }
   if (resolved.tag && !cluster.self.tags.includes(resolved.tag)) {
     throw new GossipError(
       'ERR_OPTION',

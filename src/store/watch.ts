@@ -34,7 +34,6 @@ export class Watchers {
   readonly #watchers = new Set<Watcher>();
   readonly #queues = new Set<AsyncQueue<StoreChange>>();
   #closed = false;
-  failed = 0;
   dropped = 0;
 
   /** @param onFailed - called with the error of a handler. */
@@ -74,15 +73,11 @@ export class Watchers {
       if (!this.#watchers.has(one)) continue;
       if (one.kind !== undefined && one.kind !== kind) continue;
       if (typeof one.what === 'string' ? one.what !== key : !key.startsWith(one.what.prefix)) continue;
-      const failed = (error: unknown) => {
-        this.failed++;
-        this.onFailed(error);
-      };
       try {
         const result = one.handler(change, bytes);
-        if (typeof result === 'object' && result) Promise.resolve(result).catch(failed);
+        if (typeof result === 'object' && result) Promise.resolve(result).catch(this.onFailed);
       } catch (error) {
-        failed(error);
+        this.onFailed(error);
       }
     }
   }

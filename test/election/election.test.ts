@@ -95,16 +95,12 @@ test('a leader that stands still finds its lease gone before it acts, though not
     now: () => harness.clock.now(),
     schedule: (ms: number, run: () => void) => harness.clock.schedule(ms, () => wakeful(run)),
   };
-  const sleepy = (cluster: Cluster) =>
-    new Proxy(cluster, {
-      get(target, key) {
-        const value = Reflect.get(target, key, target);
-        const on = (what: 'message', handler: (event: unknown) => unknown) =>
-          target.on(what, (event) => wakeful(() => handler(event)));
-        if (key === 'on') return on;
-        return typeof value === 'function' ? value.bind(target) : value;
-      },
-    });
+  const sleepy = (cluster: Cluster) => {
+    const { inbox } = cluster.shell;
+    const deliver = inbox.deliver.bind(inbox);
+    inbox.deliver = (...message) => wakeful(() => deliver(...message));
+    return cluster;
+  };
   const members = await harness.members(3);
   const all: Told[] = [];
   for (const [i, member] of members.entries()) {

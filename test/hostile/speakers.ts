@@ -330,7 +330,7 @@ function dialled(world: World): PairSocket {
 async function member(world: World, words: Words): Promise<Speaker> {
   const cluster: Cluster = await world.member('eve');
   await world.within(cluster.join('m1'), 5000);
-  const { transport } = cluster.inside.link;
+  const { transport } = cluster.shell.link;
   return {
     say: () =>
       words.send(

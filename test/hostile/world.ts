@@ -222,7 +222,7 @@ export class World {
   async troubles({ maySay = true, mayWrite = true } = {}): Promise<string[]> {
     const troubles = [...this.errors];
     for (const { cluster } of this.servers) {
-      const { hlc, nowMs } = cluster.inside.core;
+      const { hlc, nowMs } = cluster.shell.core;
       const aheadMs = hlc.aheadMs(hlc.last, nowMs);
       if (aheadMs > 61_000) troubles.push(`the clock of ${cluster.address} is ${aheadMs} ms ahead`);
     }

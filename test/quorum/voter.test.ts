@@ -17,10 +17,9 @@ test('however many names speak to a voter, it remembers some of them', () => {
     storage: undefined,
     isOurs: (name: string) => name === 'm0',
     eligible: () => true,
-    count: () => {},
+    host: { count: () => {}, failed: () => {} } as never,
     handled: () => {},
     tell: () => {},
-    failed: () => {},
     ended: () => {},
     forgotten: () => {},
   };
@@ -40,5 +39,5 @@ test('however many names speak to a voter, it remembers some of them', () => {
   }
   // Each was answered.
   expect(sent.filter((id) => id.startsWith('x'))).toHaveLength(1000);
-  expect(voter.stats().namesKnown).toBe(64);
+  expect(voter.gauges().namesKnown).toBe(64);
 });

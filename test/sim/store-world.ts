@@ -507,7 +507,8 @@ export class World {
   /** The figures of it. */
   figures() {
     const up = this.places.flatMap(({ replica }) => replica ?? []);
-    const sum = (name: string) => up.reduce((total, { counters }) => total + (counters[name] ?? 0), 0);
+    const sum = (name: keyof Replica['counters']) =>
+      up.reduce((total, { counters }) => total + (counters[name] ?? 0), 0);
     return {
       ...this.counts,
       steps: this.steps,

@@ -111,6 +111,28 @@ test('a schema gives its type', () => {
   defineMessage(129, { parse: () => 1 });
 });
 
+test('senders pass the input of a schema, receivers get its output', () => {
+  const date = {} as Schema<Date, string>;
+  const at = defineMessage(129, date);
+  cluster.broadcast(at, '2026-01-01');
+  void cluster.send(member, at, '2026-01-01');
+  // @ts-expect-error: the schema would refuse a Date on arrival
+  cluster.broadcast(at, new Date());
+  cluster.on(at, ({ data }) => expectTypeOf(data).toEqualTypeOf<Date>());
+  const next = defineRequest(130, { request: date, response: date });
+  cluster.handle(next, ({ data }) => data.toISOString());
+  // @ts-expect-error
+  cluster.handle(next, ({ data }) => data);
+  expectTypeOf(cluster.request(member, next, '2026-01-01')).toEqualTypeOf<Promise<Date>>();
+  // Annotations that name only the output type still compile.
+  expectTypeOf(at).toExtend<MessageType<Date>>();
+  expectTypeOf(defineMessage<Date>(129, date)).toEqualTypeOf<MessageType<Date>>();
+});
+
+test('the array from members() can be sorted in place', () => {
+  expectTypeOf(cluster.members().sort()).toEqualTypeOf<Member[]>();
+});
+
 test('the type of an event tells what it has', () => {
   const told = (event: ClusterEvent) => {
     if (event.type === 'metadata') {

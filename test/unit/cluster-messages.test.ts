@@ -51,7 +51,7 @@ describe('broadcast', () => {
     await send();
     expect(waiting).toBe(0);
     await h.clock.advance(2);
-    const { transport } = a.inside.link;
+    const { transport } = a.shell.link;
     const { send: forward } = transport;
     const held: (() => void)[] = [];
     transport.send = async (...frame) => {
@@ -152,7 +152,7 @@ describe('send', () => {
     ['throws', failing('no route')],
   ])('rejects when the carrier %s, and nothing else is harmed', async (_, fail) => {
     const [h, a, b] = await pair();
-    const { transport } = a.inside.link;
+    const { transport } = a.shell.link;
     const { send } = transport;
     transport.send = fail;
     await expect(a.send(b.id, chat, { text: '' })).rejects.toEqual(code('ERR_UNREACHABLE', 'no route'));
@@ -212,7 +212,7 @@ describe('schemas', () => {
       return answer as number;
     });
     expect(await a.request(b.id, checked, 7)).toBe(10);
-    await expect(a.request(b.id, raw, 'seven')).rejects.toEqual(code('ERR_HANDLER'));
+    await expect(a.request(b.id, raw, 'seven')).rejects.toEqual(code('ERR_INVALID_DATA', /string is no number/));
     expect(asked).toEqual([70]);
     expect(b.stats()).toMatchObject({ requestsInvalid: 1 });
     expect(b.stats().handlersFailed ?? 0).toBe(0);

@@ -265,7 +265,7 @@ describe('leaving', () => {
 
   test('waits for the farewell at most a second', async () => {
     const [h, a] = await pair();
-    a.inside.link.transport.send = () => new Promise(() => {});
+    a.shell.link.transport.send = () => new Promise(() => {});
     let left = false;
     const leaving = a.leave().then(() => {
       left = true;

@@ -25,15 +25,13 @@ describe('a member', () => {
   test('does what is behind something that fails, and counts and logs that by its name', async () => {
     const logger = recorder();
     const [h, a, b] = await pair({ logger }, {});
-    a.extra = {
-      perform: failing('a carrier of our own'),
-    };
-    const { core } = a.inside;
+    a.shell.extend({ perform: failing('a carrier of our own') });
+    const { core } = a.shell;
     core.emit({ type: 'disconnect', address: 'm1' });
     core.emit({ type: 'log', level: 'info', message: 'behind it' });
-    a.input({ type: 'tick' });
+    a.shell.input({ type: 'tick' });
     expect(logger.lines.at(-1)).toBe('info: isogossip: behind it');
-    a.input({ type: 'tick' });
+    a.shell.input({ type: 'tick' });
     expect(logger.lines.at(-1)).toBe('warn: isogossip: dropped: effectsFailed (told once, counted in stats)');
     expect(logger.fields.at(-1)).toEqual({ detail: 'disconnect: a carrier of our own' });
     expect(a.stats().effectsFailed).toBe(1);
@@ -46,12 +44,12 @@ describe('a member', () => {
 
   test('whose state machine fails at a wish tells whoever has it', async () => {
     const [, a, b] = await pair();
-    const { core } = a.inside;
+    const { core } = a.shell;
     core.requests.send = failing('a fault of ours');
     await expect(a.send(b.id, note, 'x')).rejects.toMatchObject({ message: 'a fault of ours' });
     core.handle = failing('another one');
     expect(() => a.setMetadata({ a: 1 })).toThrow('another one');
-    expect(a.inside.core.counted('effectsFailed')).toBe(1);
+    expect(a.shell.core.counted('effectsFailed')).toBe(1);
   });
 
   test('counts and logs a message that could not be sent, though nobody waits for it', async () => {
@@ -74,7 +72,7 @@ describe('a member', () => {
 
   test('that is closed while its carriers are behind tells those who wait to broadcast more', async () => {
     const [h, a] = await pair({ limits: { broadcastQueueBytesMax: 10_000 } }, {});
-    a.inside.link.transport.send = () => new Promise(() => {});
+    a.shell.link.transport.send = () => new Promise(() => {});
     a.broadcast(note, 'x'.repeat(5000));
     await h.clock.advance(1);
     const waiting = a.broadcast(note, 'x');

@@ -87,8 +87,10 @@ describe('who is in', () => {
     expect(group.stats()).toMatchObject({ criteriaFailed: 2, handlersFailed: 2 });
     expect(logger.fields.flatMap((fields) => fields?.error ?? [])).toEqual([
       expect.stringMatching(/startsWith/),
-      expect.stringMatching(/startsWith/),
+      'first',
+      'second',
     ]);
+    expect(ada.stats().handlersFailed).toBe(4);
   });
 });
 
@@ -345,7 +347,8 @@ describe('values', () => {
       await settled();
       expect(dropped).toHaveLength(3);
       expect(group.stats()).toMatchObject({ handlersFailed: 3 });
-      expect(logger.lines.filter((line) => line.includes('a handler of a closed group failed'))).toHaveLength(3);
+      // An error that repeats is logged once.
+      expect(logger.fields.flatMap((fields) => fields?.error ?? [])).toEqual(['no', 'not later either']);
     }
   });
 

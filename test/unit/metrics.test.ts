@@ -1,13 +1,14 @@
 /** One table names all that members count and measure: what counts a name that is not there fails here. */
+
 import { readFileSync } from 'node:fs';
 import client from 'prom-client';
 import type { Expression, Node } from 'typescript';
 import { expect, test } from 'vitest';
-import { MEMBER_STATS } from '../../src/cluster/member-stats.js';
 import { noStats } from '../../src/cluster/stats.js';
 import { metrics } from '../../src/metrics.js';
 import { page } from '../../tools/metrics.mjs';
 import { ts } from '../typescript.js';
+import { alone } from './cluster-harness.js';
 
 /** The names that the code of a folder counts, wherever a text is passed to a function that counts. */
 function counted(folder: string): string[] {
@@ -39,9 +40,10 @@ test('each name that the source counts is in src/metrics.ts, with its unit and h
   expect([...own, ...carriers].filter((name) => !(name in metrics))).toEqual([]);
 });
 
-test('stats() shows each name of src/metrics.ts from 0 on: member-stats.ts of src/cluster lists them', () => {
-  expect([...MEMBER_STATS].sort()).toEqual(Object.keys(metrics).sort());
-  expect(new Set(Object.values(noStats(MEMBER_STATS)))).toEqual(new Set([0]));
+test('stats() starts with exactly the names of the metrics table', async () => {
+  const [, member] = await alone();
+  expect(Object.keys(member.stats()).sort()).toEqual(Object.keys(metrics).sort());
+  expect(member.stats()).toMatchObject({ replays: 0, 'transport.badFrames': 0, 'store.cells': 0 });
 });
 
 test('a page reads 0 for what was not counted yet, without a list of names', () => {
@@ -56,7 +58,7 @@ test('docs/metrics.md is what node tools/metrics.mjs writes', () => {
 
 test('the lines for prom-client register each metric with its value at the scrape', async () => {
   const [, code = ''] = /```js\n([\s\S]+?)```/.exec(page(metrics)) ?? [];
-  const stats = { ...noStats(MEMBER_STATS), membersAlive: 3, 'transport.badFrames': 5 };
+  const stats = { ...noStats(Object.keys(metrics)), membersAlive: 3, 'transport.badFrames': 5 };
   new Function('client', 'metrics', 'cluster', code.replace(/^import .*$/gm, ''))(client, metrics, {
     stats: () => stats,
   });

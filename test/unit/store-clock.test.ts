@@ -1,7 +1,8 @@
 /** The two clocks of a store: what is timed goes by one that never goes back, what is dated by the wall's, which may be set. */
+
 import { afterEach, expect, test, vi } from 'vitest';
+import { plainClock } from '../../src/clock.js';
 import type { Clock, Cluster } from '../../src/index.js';
-import { resolveStoreOptions } from '../../src/store/options.js';
 import { createStore, type Store } from '../../src/store/store.js';
 import { code, Harness } from './cluster-harness.js';
 
@@ -88,7 +89,7 @@ test('flush says how many others have had everything since it was written', asyn
 });
 
 test("the platform's clock follows the wall, and what is timed does not", () => {
-  const { clock } = resolveStoreOptions({});
+  const clock = plainClock();
   vi.useFakeTimers({ toFake: ['Date'], now: START_MS });
   const before = clock.now();
   expect(Math.abs(clock.epochMs + clock.now() - START_MS)).toBeLessThan(2);

@@ -14,6 +14,7 @@ interface PendingRequest {
   /** The leaf's gateway: without it no reply can come back. */
   via: MemberId | undefined;
   ref: number;
+  free: () => void;
   /** Of the deadline. */
   timer?: object | undefined;
 }
@@ -24,6 +25,10 @@ export interface RequestContext extends Pick<Context, 'limits' | 'nowMs' | 'coun
   readonly members: { get(id: MemberId): KnownMember | undefined; heard(id: MemberId): void };
   readonly timing: { readonly probeTimeoutMs: number };
   readonly history: { accept(sender: MemberId, messageId: bigint, direct: boolean): boolean };
+  readonly capacity: Record<
+    'outgoing' | 'incoming',
+    { reserve(type: number, bytes: number): (() => void) | undefined }
+  >;
   mint(): bigint;
   send(to: KnownMember, packet: NativePacket, reliable: boolean, ref?: number): void;
   emit(
@@ -47,7 +52,7 @@ export const FAILURES: Record<Exclude<ReplyStatus, 'ok'>, [GossipErrorCode, stri
 
 export class Requests {
   readonly #pending = new Map<bigint, PendingRequest>();
-  #incoming = new Map<number, Asker>();
+  #incoming = new Map<number, { asker: Asker; free: () => void }>();
   #exchange = 0;
 
   constructor(private readonly core: RequestContext) {}
@@ -83,14 +88,15 @@ export class Requests {
   request(input: RequestInput): void {
     const row = this.target(input.to, input.ref);
     if (!row) return;
-    if (this.#pending.size >= this.core.limits.pendingRequestsMax) {
+    const free = this.core.capacity.outgoing.reserve(input.messageType, 0);
+    if (!free) {
       this.core.count('requestsOverLimit');
       this.fail(input.ref, 'ERR_OVERLOADED', 'limits.pendingRequestsMax are open');
       return;
     }
     this.core.count('requestsSent');
     const messageId = this.core.mint();
-    const pending: PendingRequest = { to: row.id, via: row.via, ref: input.ref };
+    const pending: PendingRequest = { to: row.id, via: row.via, ref: input.ref, free };
     this.#pending.set(messageId, pending);
     pending.timer = this.ask(row, input, messageId);
   }
@@ -98,8 +104,10 @@ export class Requests {
   /** @returns the timer of the deadline; `undefined` when the rules toward Go peers have one. */
   protected ask(row: KnownMember, input: RequestInput, messageId: bigint): object | undefined {
     this.core.send(row, { type: 'request', ...this.#addressed(row, input, messageId) }, true);
-    return this.core.schedule(input.timeoutMs, () => {
-      this.#end(messageId, 'ERR_TIMEOUT', `${row.id} did not answer within ${input.timeoutMs} ms`);
+    // Not `input`, whose payload the timer would keep in memory.
+    const { timeoutMs } = input;
+    return this.core.schedule(timeoutMs, () => {
+      this.#end(messageId, 'ERR_TIMEOUT', `${row.id} did not answer within ${timeoutMs} ms`);
     });
   }
 
@@ -121,9 +129,8 @@ export class Requests {
     const pending = this.#pending.get(messageId);
     if (!pending) return undefined;
     this.#pending.delete(messageId);
-    // The timer would hold the payload until it is due. V8 may keep what was in a map for longer, so the request lets go of it, too.
+    pending.free();
     this.core.timers.cancel(pending.timer);
-    pending.timer = undefined;
     return pending;
   }
 
@@ -179,22 +186,27 @@ export class Requests {
 
   /** Passes a request to the application, once. @returns whether it will be answered. */
   hear(from: MemberId, messageId: bigint, { messageType, payload }: Outgoing, asker: Asker): boolean {
-    const overloaded = this.#incoming.size >= this.core.limits.incomingRequestsMax;
-    if (overloaded) this.core.drop('incomingRequestsOverLimit', from);
-    if (overloaded || !this.core.history.accept(from, messageId, true)) return false;
+    const free = this.core.capacity.incoming.reserve(messageType, payload.length);
+    if (!free) this.core.drop('incomingRequestsOverLimit', from);
+    if (!free || !this.core.history.accept(from, messageId, true)) {
+      free?.();
+      return false;
+    }
     this.core.members.heard(from);
     this.core.count('requestsReceived');
     const exchange = ++this.#exchange;
-    this.#incoming.set(exchange, asker);
+    this.#incoming.set(exchange, { asker, free });
     this.core.emit({ type: 'incoming-request', exchange, from, messageType, payload });
     return true;
   }
 
   reply(exchange: number, status: ReplyStatus, payload: Uint8Array): void {
-    const asker = this.#incoming.get(exchange);
+    const request = this.#incoming.get(exchange);
+    if (!request) return;
     this.#incoming.delete(exchange);
     if (!this.#incoming.size) this.#incoming = new Map();
-    asker?.(status, payload);
+    request.free();
+    request.asker(status, payload);
   }
 
   onReply(packet: Extract<NativePacket, { type: 'reply' }>): void {
@@ -210,6 +222,9 @@ export class Requests {
       return;
     }
     const [code, why] = FAILURES[packet.status];
-    this.fail(pending.ref, code, `${packet.from} ${why}`);
+    const error = new GossipError(code, `${packet.from} ${why}`);
+    // The payload of a failed request may give the reason.
+    const reason = packet.status === 'failed' && packet.payload.length > 0 && { payload: packet.payload };
+    this.core.emit({ type: 'settled', ref: pending.ref, error, ...reason });
   }
 }

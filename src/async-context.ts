@@ -1,0 +1,33 @@
+/**
+ * Runs code outside of the caller's async context. A timer or socket keeps the `AsyncLocalStorage`
+ * values of the call that created it. Without this, handlers of unrelated events would later run as
+ * the user of some earlier HTTP request.
+ */
+
+interface Resource {
+  runInAsyncScope<A, T>(run: (argument: A) => T, self: undefined, argument: A): T;
+}
+
+interface Platform {
+  navigator?: { userAgent?: string };
+  process?: {
+    getBuiltinModule?(name: 'async_hooks'): { AsyncResource?: new (type: string) => Resource } | undefined;
+  };
+}
+
+/** Calls `run` in the async context in which this library was loaded. */
+export type Isolate = <T>(run: () => T) => T;
+
+function createIsolate(): Isolate {
+  const platform = globalThis as Platform;
+  // Cloudflare Workers refuse a context outside of the request that created it.
+  const isWorker = platform.navigator?.userAgent === 'Cloudflare-Workers';
+  const AsyncResource = isWorker ? undefined : platform.process?.getBuiltinModule?.('async_hooks')?.AsyncResource;
+  if (!AsyncResource) return (run) => run();
+  const root = new AsyncResource('isogossip');
+  // A new resource for each call, so that a handler's `enterWith()` does not change the root.
+  const inChild = <T>(run: () => T): T => new AsyncResource('isogossip').runInAsyncScope(run, undefined, undefined);
+  return (run) => root.runInAsyncScope(inChild, undefined, run);
+}
+
+export const isolate: Isolate = /* @__PURE__ */ createIsolate();

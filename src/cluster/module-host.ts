@@ -1,0 +1,312 @@
+/**
+ * The base of stores, quorums, locks, elections and groups. Each open instance of a module has a host,
+ * which gives it routing by name, a clock, events, counters, readiness and a shutdown hook. Only
+ * modules import this file, so a bundle without modules does not contain it.
+ */
+import { isolate } from '../async-context.js';
+import type { Clock } from '../clock.js';
+import { GossipError } from '../errors.js';
+import { Failures } from '../failures.js';
+import { checkKind, checkKnown } from '../read-options.js';
+import { Subscribers } from '../subscribers.js';
+import type { RequestHandler } from './answers.js';
+import type { Cluster } from './cluster.js';
+import type { Member } from './events.js';
+import type { MessageType, RequestType } from './message.js';
+import type { Extension, Shell } from './shell.js';
+
+/** A message or request type that all instances of a module share. `nameField` of its data names the instance. */
+export type Routed<Type> = Type & { readonly nameField: string };
+
+/** The identity of a module instance. */
+export interface ModuleOptions {
+  /** The prefix of its names in `cluster.stats()`, such as `store`. */
+  readonly kind: string;
+  /** Unique within its kind at this member. Only instances with a name can receive messages. */
+  readonly name?: string;
+  /** Default: the clock of the cluster. */
+  readonly clock?: Clock | undefined;
+}
+
+/** The events of a module. A handler that throws or rejects is counted and logged, and does not affect the others. */
+export interface ModuleEvents<Events> {
+  on<K extends keyof Events & string>(event: K, handler: (value: Events[K]) => unknown): () => void;
+  emit<K extends keyof Events & string>(event: K, value: Events[K]): void;
+  /** Calls one function as a handler of this event. */
+  call(event: keyof Events & string, run: () => unknown): void;
+}
+
+/** Counters or gauges, by name. */
+export type Numbers<Name extends string = string> = Partial<Record<Name, number>>;
+
+interface Receiver {
+  readonly handler: (data: never, from: Member, signal: AbortSignal) => unknown;
+  readonly timeoutMs?: number;
+}
+
+/** A module instance as the registry sees it. */
+interface Instance {
+  readonly kind: string;
+  readonly label: string;
+  readonly notReady: Set<string>;
+  counters(): Numbers;
+  gauges(): Numbers;
+  /** Closes the instance. @returns `undefined` if there is nothing to wait for. Never rejects. */
+  shutDown(): Promise<void> | undefined;
+}
+
+/** How long `leave()` still waits for modules after its timeout. They can no longer send, but they can save. */
+const LAST_SAVE_MS = 1000;
+
+/** All module instances of one member. */
+class Registry implements Extension {
+  /** In the order in which they were opened. */
+  readonly instances = new Set<Instance>();
+  readonly labels = new Set<string>();
+  /** By type, then by the name of the instance. */
+  readonly #receivers = new Map<number, Map<unknown, Receiver>>();
+  /** The counters of closed instances, so that sums never decrease. */
+  readonly #retired: Record<string, number> = {};
+
+  constructor(private readonly shell: Shell) {
+    shell.extend(this);
+    shell.closed.addEventListener('abort', () => {
+      for (const instance of [...this.instances].reverse()) void instance.shutDown();
+    });
+  }
+
+  /** @returns a function that removes the receiver. */
+  route(
+    type: Routed<MessageType<unknown> | RequestType<unknown, unknown>>,
+    name: unknown,
+    receiver: Receiver,
+  ): () => void {
+    const receivers = this.#receivers.get(type.type) ?? this.#listen(type);
+    receivers.set(name, receiver);
+    return () => void receivers.delete(name);
+  }
+
+  #listen(type: Routed<MessageType<unknown> | RequestType<unknown, unknown>>): Map<unknown, Receiver> {
+    const { answers, inbox, options } = this.shell;
+    const receivers = new Map<unknown, Receiver>();
+    const of = (data: unknown) => receivers.get((data as Record<string, unknown> | null)?.[type.nameField]);
+    // The response `null` means that this member has no instance of that name.
+    const handler: RequestHandler<never, unknown> = ({ data, from, signal }) => of(data)?.handler(data, from, signal);
+    if ('answerSchema' in type)
+      answers.handle(type, handler, (data) => of(data)?.timeoutMs ?? options.requestTimeoutMs);
+    else inbox.on(type, handler);
+    this.#receivers.set(type.type, receivers);
+    return receivers;
+  }
+
+  retire(instance: Instance): void {
+    if (this.instances.delete(instance)) add(this.#retired, instance.kind, instance.counters());
+  }
+
+  stats(): Record<string, number> {
+    const sums = { ...this.#retired };
+    for (const instance of this.instances) add(sums, instance.kind, { ...instance.counters(), ...instance.gauges() });
+    return sums;
+  }
+
+  notReady(): string[] {
+    return [...this.instances].flatMap(({ notReady }) => [...notReady]);
+  }
+
+  finish(): Promise<void> | undefined {
+    // Newest first, because a module may be built on an older one.
+    return this.#shutDown([...this.instances]);
+  }
+
+  #shutDown(remaining: Instance[]): Promise<void> | undefined {
+    while (remaining.length > 0) {
+      const closing = remaining.pop()?.shutDown();
+      if (closing) return closing.then(() => this.#shutDown(remaining));
+    }
+    return undefined;
+  }
+
+  async stop(graceful: boolean): Promise<void> {
+    if (!graceful) return;
+    const late = new Set<Instance>();
+    const closing = [...this.instances].flatMap((instance) => {
+      const closed = instance.shutDown();
+      if (closed) late.add(instance);
+      return closed?.then(() => late.delete(instance)) ?? [];
+    });
+    if (closing.length > 0) await this.shell.within(Promise.all(closing), LAST_SAVE_MS);
+    for (const { label } of late)
+      this.shell.logger.error(`${label} did not close before the timeout of leave(); unsaved data may be lost`);
+  }
+}
+
+function add(sums: Record<string, number>, kind: string, numbers: Numbers): void {
+  for (const [name, value = 0] of Object.entries(numbers))
+    sums[`${kind}.${name}`] = (sums[`${kind}.${name}`] ?? 0) + value;
+}
+
+const REGISTRIES = new WeakMap<Cluster, Registry>();
+
+/** Connects one module instance to its cluster. `Counter` and `Gauge` are the names in `modules/metrics.ts`. */
+export class ModuleHost<Counter extends string = never, Gauge extends string = never> {
+  readonly clock: Clock;
+  readonly #name: string | undefined;
+  readonly #registry: Registry;
+  readonly #instance: Instance;
+  readonly #failures: Failures;
+  readonly #counters: Numbers = {};
+  readonly #cleanups: (() => void)[] = [];
+  #report: { counters?(): Numbers; gauges?(): Numbers } = {};
+  #close: (() => Promise<void> | void) | undefined;
+  #closing: Promise<void> | undefined;
+  #isDetached = false;
+
+  /** @throws GossipError `ERR_OPTION`: this member already has an open instance of this kind and name. */
+  constructor(
+    readonly cluster: Cluster,
+    { kind, name, clock = cluster.shell.options.clock }: ModuleOptions,
+  ) {
+    const registry = REGISTRIES.get(cluster) ?? new Registry(cluster.shell);
+    REGISTRIES.set(cluster, registry);
+    const label = name === undefined ? kind : `${kind} "${name}"`;
+    if (name !== undefined) {
+      if (registry.labels.has(label))
+        throw new GossipError('ERR_OPTION', `this member already has the ${label} open; close it or use another name`);
+      registry.labels.add(label);
+      this.onDetach(() => registry.labels.delete(label));
+    }
+    this.clock = clock;
+    this.#name = name;
+    this.#registry = registry;
+    this.#failures = new Failures(cluster.logger, () => clock.now());
+    this.#instance = {
+      kind,
+      label,
+      notReady: new Set(),
+      counters: () => this.#allCounters(),
+      gauges: () => this.#report.gauges?.() ?? {},
+      shutDown: () => this.#shutDown(),
+    };
+    registry.instances.add(this.#instance);
+  }
+
+  /** Receives the messages of a type that name this instance. */
+  onMessage<T>(type: Routed<MessageType<T>>, handler: (data: T, from: Member) => unknown): void {
+    this.onDetach(this.#registry.route(type, this.#name, { handler }));
+  }
+
+  /**
+   * Handles the requests of a type that name this instance. They do not use the application's request
+   * capacity, and are served while `leave()` drains the application's requests.
+   * @param timeoutMs - the deadline of the handler, in place of the cluster's `requestTimeoutMs`.
+   */
+  onRequest<Q, A>(
+    type: Routed<RequestType<Q, A>>,
+    timeoutMs: number,
+    handler: (data: Q, from: Member, signal: AbortSignal) => A | Promise<A>,
+  ): void {
+    this.onDetach(this.#registry.route(type, this.#name, { handler, timeoutMs }));
+  }
+
+  /** Creates an event emitter. Failures of its handlers count as `handlersFailed`, here and in the cluster. */
+  events<Events>(names: NoInfer<Record<keyof Events, 1>>): ModuleEvents<Events> {
+    const owner = {
+      failed: (error: unknown, event: string | number) => this.handlerFailed(`a handler of ${event}`, error),
+    };
+    const subscribers = new Subscribers(owner);
+    return {
+      on(event, handler) {
+        checkKnown(`event ${event}`, event, names);
+        checkKind('handler', handler, 'function');
+        return subscribers.add(event, handler);
+      },
+      emit: (event, value) => isolate(() => subscribers.call(event, value)),
+      call: (event, run) => isolate(() => subscribers.run(event, run, undefined)),
+    };
+  }
+
+  count(counter: Counter, by = 1): void {
+    this.#counters[counter] = (this.#counters[counter] ?? 0) + by;
+  }
+
+  /** Adds numbers that the module keeps itself, such as those of its state machine, to the stats. */
+  report(sources: { counters?(): Numbers<Counter>; gauges?(): Numbers<Gauge> }): void {
+    this.#report = sources;
+  }
+
+  /** The counters and gauges of this instance. `cluster.stats()` has their sums over all instances. */
+  stats(): Record<string, number> {
+    return { ...this.#allCounters(), ...this.#instance.gauges() } as Record<string, number>;
+  }
+
+  #allCounters(): Numbers {
+    const all = { ...this.#report.counters?.() };
+    for (const [name, value = 0] of Object.entries(this.#counters)) all[name] = (all[name] ?? 0) + value;
+    return all;
+  }
+
+  log(level: 'warn' | 'error', text: string): void {
+    this.cluster.logger[level](`${this.#instance.label}: ${text}`);
+  }
+
+  /** Counts and logs a failure. One that keeps repeating is logged once a minute. */
+  failed(counter: Counter, what: string, error: unknown, level?: 'warn'): void {
+    this.count(counter);
+    this.#failures.tell(`${this.#instance.label}: ${what}`, error, level);
+  }
+
+  /** Counts and logs an exception in a callback of the application. */
+  handlerFailed(callback: string, error: unknown, counter = 'handlersFailed' as Counter): void {
+    this.cluster.shell.count('handlersFailed');
+    this.failed(counter, `${callback} failed`, error);
+  }
+
+  /** Makes `cluster.health()` report the member as not ready until the promise settles. */
+  notReadyUntil(ready: Promise<unknown>, reason: string): void {
+    const { label, notReady } = this.#instance;
+    const done = () => notReady.delete(`${label}: ${reason}`);
+    notReady.add(`${label}: ${reason}`);
+    ready.then(done, done);
+  }
+
+  /**
+   * Sets the function that closes this instance. `cluster.leave()` calls and awaits it while the member
+   * can still communicate. If the member closes without that step, it is called with
+   * `cluster.closed` already aborted.
+   */
+  onLeave(close: () => Promise<void> | void): void {
+    this.#close = close;
+    if (this.cluster.closed.aborted) queueMicrotask(() => this.#shutDown());
+  }
+
+  #shutDown(): Promise<void> | undefined {
+    const close = this.#close;
+    this.#close = undefined;
+    const failed = (error: unknown) => this.#failures.tell(`${this.#instance.label}: closing failed`, error);
+    try {
+      const closing = close?.();
+      if (closing) this.#closing = closing.catch(failed);
+    } catch (error) {
+      failed(error);
+    }
+    return this.#closing;
+  }
+
+  /** Registers functions for {@link detach}, such as those that remove handlers or cancel timers. */
+  onDetach(...cleanups: (() => unknown)[]): void {
+    this.#cleanups.push(...cleanups);
+  }
+
+  /**
+   * Stops the routing, frees the name, and calls the functions of {@link onDetach}.
+   * @param closed - settles when the instance has finished closing. `leave()` still waits for it.
+   */
+  detach(closed?: Promise<unknown>): void {
+    if (this.#isDetached) return;
+    this.#isDetached = true;
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
+    const retire = () => this.#registry.retire(this.#instance);
+    if (closed) closed.then(retire, retire);
+    else retire();
+  }
+}

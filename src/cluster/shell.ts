@@ -1,0 +1,382 @@
+/**
+ * The shell around a member's protocol core, and the one internal interface of a `Cluster`. It owns
+ * the transport and the timer, performs the core's effects, and runs the shutdown sequence.
+ * Gateways, leaves and the module host add their part with {@link Shell.extend}.
+ */
+import { isolate } from '../async-context.js';
+import { Driver, End } from '../drive.js';
+import { checkBytes, errorMessage, GossipError, toGossipError } from '../errors.js';
+import type { ResolvedLogger } from '../logger.js';
+import type { Effect, LeafEffect, MembershipChange, NetworkEffect } from '../protocol/effect.js';
+import type { Input } from '../protocol/input.js';
+import type { Machine } from '../protocol/machine.js';
+import type { MemberId } from '../protocol/member-id.js';
+import { AsyncQueue, Subscribers } from '../subscribers.js';
+import { encodeValue } from '../wire/env.js';
+import type { MemberState } from '../wire/packet.js';
+import { Answers, readFailure } from './answers.js';
+import type { ClusterEvent, Member } from './events.js';
+import { Inbox } from './inbox.js';
+import { MemberView } from './member-view.js';
+import type { OpenLink } from './open-link.js';
+import type { ResolvedClusterOptions } from './options.js';
+import { PendingCalls } from './pending-calls.js';
+import type { RelayPressure } from './relay-pressure.js';
+import { noStats, type Stats } from './stats.js';
+import { type Health, Status, type StatusEvent } from './status.js';
+
+/** An optional part of a member. The shutdown steps return `undefined` when they have nothing to wait for. */
+export interface Extension {
+  /** Performs the effects that it knows, and ignores the others. */
+  perform?(effect: LeafEffect | NetworkEffect): void;
+  /** Numbers to add to `cluster.stats()`. */
+  stats?(): Record<string, number>;
+  /** Reasons why the member is not ready. */
+  notReady?(): readonly string[];
+  /** First step of `leave()`: finishes the application's work, while modules keep serving. */
+  drain?(): Promise<void> | undefined;
+  /** Second step of `leave()`: closes modules, while the member can still send and receive. */
+  finish?(): Promise<void> | undefined;
+  /** Last step of `leave()` and `close()`: releases its resources. Nothing can be sent any more. */
+  stop?(graceful: boolean): Promise<void>;
+}
+
+/** The parts of a member that exist before its shell. */
+export interface ShellParts {
+  readonly options: ResolvedClusterOptions;
+  readonly link: OpenLink;
+  readonly core: Machine;
+  readonly log: ResolvedLogger;
+  /** Absent at a leaf, whose broadcasts are confirmed one by one. */
+  readonly pressure: RelayPressure | undefined;
+  /** The names of all counters; empty in browsers. */
+  readonly counterNames: readonly string[];
+}
+
+/** The default timeout of `leave()`. Kubernetes kills a process 30 s after SIGTERM. */
+export const LEAVE_MS = 25_000;
+/** Modules get this long to close when request handlers have used up the timeout of `leave()`. */
+const FINISH_MS = 3000;
+/** How long a leaving member waits for the transport to accept its leave message. */
+const FLUSH_MS = 1000;
+
+export class Shell {
+  readonly options: ResolvedClusterOptions;
+  readonly link: OpenLink;
+  readonly core: Machine;
+  readonly logger: ResolvedLogger;
+  readonly status: Status;
+  readonly subscribers = new Subscribers(this);
+  readonly inbox: Inbox;
+  readonly answers: Answers;
+  readonly #pressure: RelayPressure | undefined;
+  readonly #counterNames: readonly string[];
+  readonly #extensions = new Set<Extension>();
+  readonly #queues = new Set<AsyncQueue<ClusterEvent>>();
+  readonly #calls = new PendingCalls(this);
+  readonly #driver: Driver<Input, Effect>;
+  readonly #view = new MemberView();
+  readonly #closing = new AbortController();
+  readonly #end = new End();
+  /** How many inputs the core has handled. */
+  #inputs = 0;
+  /** Set when `leave()` has work to wait for. */
+  #leaving: Promise<void> | undefined;
+  #refusesCalls = false;
+  #isChangeScheduled = false;
+
+  constructor({ options, link, core, log, pressure, counterNames }: ShellParts) {
+    this.options = options;
+    this.link = link;
+    this.core = core;
+    this.logger = log;
+    this.#pressure = pressure;
+    this.#counterNames = counterNames;
+    this.inbox = new Inbox(this, options, this.closed);
+    this.answers = new Answers(this, options);
+    const isSeeking = options.transport.gateways !== undefined || options.join.length > 0;
+    this.status = new Status(core, isSeeking, (status, previous) =>
+      isolate(() => {
+        log.info(`this member is ${status}`, { previous });
+        const event: StatusEvent = { type: 'status', status, previous };
+        this.subscribers.call(event.type, event);
+        this.#scheduleChange();
+      }),
+    );
+    const { clock, signal } = options;
+    this.#driver = new Driver<Input, Effect>(
+      {
+        handle: (input) => {
+          try {
+            return core.handle(input, clock.now(), clock.epochMs);
+          } finally {
+            // Afterwards, because a callback of the application may have read the list meanwhile.
+            this.#inputs++;
+          }
+        },
+        wakeAtMs: () => core.wakeAtMs,
+        perform: (effect) => this.#perform(effect),
+        failed: (error, what) => this.#effectFailed(error, what),
+      },
+      clock,
+    );
+    this.#driver.arm();
+    const stop = () => {
+      this.leave(LEAVE_MS).catch((error) => log.error('leaving failed', { error: errorMessage(error) }));
+    };
+    if (signal?.aborted) stop();
+    else signal?.addEventListener('abort', stop, { signal: this.closed });
+  }
+
+  /** Adds a part to this member. @returns a function that removes it. */
+  extend(extension: Extension): () => void {
+    this.#extensions.add(extension);
+    return () => void this.#extensions.delete(extension);
+  }
+
+  get closed(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  get self(): Member {
+    return this.#view.member(this.core.self);
+  }
+
+  member(id: MemberId): Member | undefined {
+    const row = this.core.members.get(id);
+    return row && this.#view.member(row);
+  }
+
+  members(state?: MemberState): Member[] {
+    return this.#view.list(this.core.members.all(), this.#inputs, state);
+  }
+
+  health(): Health {
+    return this.status.health([...this.#extensions].flatMap((one) => one.notReady?.() ?? []));
+  }
+
+  stats(): Stats {
+    const { size: keys = 0, sealed: packetsSealed = 0 } = this.options.cipher?.keyring ?? {};
+    const own = { broadcastsUnsentBytes: this.#pressure?.bytes ?? 0, keys, packetsSealed };
+    const added = Array.from(this.#extensions, (one) => one.stats?.());
+    return Object.assign(noStats(this.#counterNames), this.core.stats(), own, ...added);
+  }
+
+  events(): AsyncIterableIterator<ClusterEvent> {
+    const queue = new AsyncQueue<ClusterEvent>(
+      this.options.limits.eventQueueMax,
+      () => this.drop('eventsDropped', 'events() is read too slowly'),
+      (ended) => this.#queues.delete(ended),
+    );
+    if (this.#end.begun) queue.end();
+    else this.#queues.add(queue);
+    return queue;
+  }
+
+  /** Passes an event to the application's handlers and iterators. */
+  emit(event: ClusterEvent): void {
+    this.subscribers.call(event.type, event);
+    const bytes = this.core.members.get(event.member.id)?.metadataBytes;
+    for (const queue of this.#queues) queue.push(event, bytes);
+  }
+
+  /** Passes an input to the core. @returns resolves when the sender of a packet may send more; `undefined`: now. */
+  input(input: Input): Promise<undefined> | undefined {
+    // The link counts a packet that fails, and releases the sender that waits for its response.
+    const taken = input.type === 'packet' ? this.#driver.ask(input) : this.#driver.tell(input);
+    return taken ? this.#pressure?.after(input) : undefined;
+  }
+
+  /** Passes an input of the application to the core. @throws GossipError `ERR_CLOSED`, and the core's errors. */
+  apply(input: Input): void {
+    if (this.#refusesCalls) throw closed();
+    this.#driver.ask(input);
+  }
+
+  /** Passes an input of the application to the core, and waits until the core has settled it. */
+  call(inputOf: (ref: number) => Input, signal?: AbortSignal): Promise<unknown> {
+    if (this.#refusesCalls) throw closed();
+    return this.#calls.ask(inputOf, signal);
+  }
+
+  broadcast(input: Extract<Input, { type: 'broadcast' }>): Promise<void> {
+    const pressure = this.#pressure;
+    if (!pressure) return this.watch(this.call((ref) => ({ ...input, ref })) as Promise<void>, 'broadcastsRefused');
+    const refused = pressure.refuse(input.payload.length, (why) => this.drop('broadcastsRefused', why));
+    if (refused) return refused;
+    this.apply(input);
+    return pressure.room();
+  }
+
+  /** Counts and logs a call that fails, because the application may not await it. */
+  watch(sent: Promise<void>, counter: string): Promise<void> {
+    sent.catch((error) => {
+      this.drop(counter, errorMessage(error));
+      // The core logs with its next input, and a closed member gets none.
+      if (this.#refusesCalls) this.logger.info('a message was not sent', { error: errorMessage(error) });
+    });
+    return sent;
+  }
+
+  encode(data: unknown): Uint8Array {
+    /** The most that a frame needs beside its payload, for header, ids, tag and cipher. */
+    const OVERHEAD_BYTES = 2048;
+    const payload = encodeValue(data ?? null, this.options);
+    const { frameBytesMax, decompressedBytesMax } = this.options.limits;
+    const bytesMax = Math.min(frameBytesMax, decompressedBytesMax) - OVERHEAD_BYTES;
+    checkBytes('data', payload.length, bytesMax, 'frameBytesMax or decompressedBytesMax');
+    return payload;
+  }
+
+  count(name: string): void {
+    this.core.count(name);
+  }
+
+  /** Counts something that was refused. The first one of each name is logged. */
+  drop(name: string, detail: string): void {
+    this.core.drop(name, detail);
+    this.input({ type: 'tick' });
+  }
+
+  /** Reports an error of an application's handler. @param handler - the name of its event, or its message type. */
+  failed(error: unknown, handler: string | number): void {
+    this.count('handlersFailed');
+    const stack = error instanceof Error ? error.stack : undefined;
+    this.logger.error('a handler failed', { handler, error: errorMessage(error), stack });
+  }
+
+  /** Drains the application's work, closes the modules, and then announces the leave. */
+  leave(timeoutMs: number): Promise<void> {
+    if (timeoutMs === 0) return this.close(true);
+    const work = this.#leaving || this.#end.begun ? undefined : this.#windDown(timeoutMs);
+    if (work) {
+      this.#leaving = work.then(() => this.close(true));
+      this.status.leave();
+    }
+    return this.#leaving ?? this.close(true);
+  }
+
+  /** @returns `undefined` if there is nothing to wait for, so that the member closes synchronously. */
+  #windDown(timeoutMs: number): Promise<void> | undefined {
+    const { clock } = this.options;
+    const untilMs = clock.now() + timeoutMs;
+    const wait = (work: readonly unknown[], ms: number) =>
+      work.some(Boolean) ? this.within(Promise.all(work), ms, this.closed) : undefined;
+    const finish = () => {
+      const finishing = Array.from(this.#extensions, (one) => one.finish?.());
+      return wait(finishing, Math.max(untilMs - clock.now(), Math.min(timeoutMs, FINISH_MS)));
+    };
+    const draining = [this.answers.finish(), ...Array.from(this.#extensions, (one) => one.drain?.())];
+    return wait(draining, timeoutMs)?.then(finish) ?? finish();
+  }
+
+  /** @param graceful - sends the leave message first. */
+  close(graceful: boolean): Promise<void> {
+    return this.#end.begin(async () => {
+      this.#refusesCalls = !graceful;
+      this.#closing.abort(closed());
+      this.#refusesCalls = true;
+      this.status.close();
+      this.answers.close(closed(), graceful);
+      if (graceful) this.#driver.tell({ type: 'leave' });
+      // A broadcast that was accepted in this turn still waits for the others of the turn.
+      else if (this.#pressure) this.#driver.tell({ type: 'turn-over' });
+      this.#driver.stop();
+      if (graceful) {
+        // When a handler of the application calls this, the leave message is sent after it returns.
+        await undefined;
+        await this.within(this.link.flush(), FLUSH_MS);
+      }
+      this.#calls.fail(closed());
+      this.#pressure?.free(closed());
+      for (const queue of this.#queues) queue.end();
+      await Promise.all([
+        this.options.transport.close(),
+        ...Array.from(this.#extensions, (one) => one.stop?.(graceful)),
+      ]);
+    });
+  }
+
+  /** Resolves when `work` has settled, `ms` have passed, or the signal has fired. */
+  within(work: Promise<unknown>, ms: number, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const done = () => {
+        cancel();
+        resolve();
+      };
+      const cancel = this.options.clock.schedule(ms, done);
+      if (signal?.aborted) done();
+      signal?.addEventListener('abort', done);
+      work.then(done, done);
+    });
+  }
+
+  /** An effect or an input has failed, in our code or in a plug-in. The call that waits for it rejects. */
+  #effectFailed(error: unknown, what: Input | Effect): void {
+    // The core writes its log lines with the next input.
+    this.core.drop('effectsFailed', `${what.type}: ${errorMessage(error)}`);
+    if ('ref' in what) this.#calls.settle(what.ref, undefined, toGossipError(error, 'ERR_UNREACHABLE'));
+  }
+
+  #perform(effect: Effect): void {
+    switch (effect.type) {
+      case 'send': {
+        const { to, packet, ref } = effect;
+        const taken = this.#pressure?.sending(packet, to.length);
+        const done = (error?: GossipError) => {
+          taken?.();
+          this.#calls.settle(ref, undefined, error);
+        };
+        this.link.send(to, packet, effect.reliable, taken || ref !== undefined ? done : undefined, effect.alone);
+        return;
+      }
+      case 'change':
+        this.#changed(effect.change);
+        return;
+      case 'message': {
+        const from = this.member(effect.from);
+        if (from) this.inbox.deliver(effect, from);
+        return;
+      }
+      case 'incoming-request':
+        this.answers.answer(effect, this.member(effect.from));
+        return;
+      case 'settled': {
+        const { ref, payload, joined, error } = effect;
+        // `ref` 0 is the option `join`, which no call waits for.
+        if (ref === 0) this.status.joining(error ?? 'answered');
+        else this.#calls.settle(ref, payload ?? joined, error && (readFailure(payload, this.options) ?? error));
+        return;
+      }
+      case 'log':
+        if (effect.level === 'warn') this.status.warned(effect.message, effect.fields);
+        this.logger[effect.level](effect.message, effect.fields);
+        return;
+      default:
+        for (const extension of this.#extensions) extension.perform?.(effect);
+    }
+  }
+
+  /** Schedules one `change` event for all changes of this moment. */
+  #scheduleChange(): void {
+    if (this.#isChangeScheduled) return;
+    this.#isChangeScheduled = true;
+    queueMicrotask(() => {
+      this.#isChangeScheduled = false;
+      this.subscribers.call('change', undefined);
+    });
+  }
+
+  #changed(change: MembershipChange): void {
+    this.status.changed(change);
+    this.#scheduleChange();
+    // The application knows that this member leaves: it has called `leave()`.
+    if (change.kind === 'state' && change.row === this.core.self && change.state === 'leaving') return;
+    // Without a listener, no copies of the members are made.
+    if (this.subscribers.size + this.#queues.size > 0) this.emit(this.#view.event(change));
+  }
+}
+
+function closed(): GossipError {
+  return new GossipError('ERR_CLOSED', 'this member is closed');
+}
