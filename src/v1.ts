@@ -1,4 +1,4 @@
-/** The plug-in that makes peers of the Go library github.com/paularlott/gossip members of the same cluster. */
+/** The plug-in that lets peers of the Go library github.com/paularlott/gossip join the cluster. */
 
 import { GoExchanges } from './cluster/go-exchanges.js';
 import type { V1Plugin } from './cluster/options.js';
@@ -9,8 +9,9 @@ import { decodeV1Frame, encodeV1Frame } from './wire/v1/frame.js';
 /** Options of {@link gossipV1}. */
 export interface GossipV1Options {
   /**
-   * `false`: the Go peers have TCP alone (`ForceReliableTransport`, or a `ListenFunc`), and get nothing by UDP. Default `true`: it is found out
-   * of each peer whether datagrams arrive there, and until then what matters goes by TCP.
+   * Set to `false` if the Go peers use TCP only (`ForceReliableTransport`, or a `ListenFunc`). Then
+   * nothing is sent to them over UDP. Default `true`: messages to a Go peer go over TCP until a UDP
+   * packet has arrived from it.
    */
   datagrams?: boolean;
 }
@@ -18,10 +19,14 @@ export interface GossipV1Options {
 const KINDS: Kinds<GossipV1Options> = { datagrams: 'flag' };
 
 /**
- * The Go library's dialect, for `createCluster({ v1: gossipV1() })`. Codec, cipher and compressor must be those of the
- * Go peers: `msgpack()` for its shamaton and vmihailenco codecs, `msgpackRaw()` for hashicorp's, `json()` for JSON;
- * `aesGcm()`; `snappy()`.
- * @throws GossipError `ERR_OPTION`
+ * Adds support for the Go library's wire format: `createCluster({ v1: gossipV1() })`.
+ *
+ * Use the same codec, cipher and compressor as the Go peers:
+ * - `msgpack()` for their shamaton and vmihailenco codecs, `msgpackRaw()` for hashicorp's, or `json()`;
+ * - `aesGcm()` if they encrypt;
+ * - `snappy()` if they compress. Packets to a Go peer are compressed only after it has sent a
+ *   compressed packet itself.
+ * @throws GossipError `ERR_OPTION` for an invalid option.
  * @example
  * ```ts
  * import { gossipV1 } from 'isogossip/v1';

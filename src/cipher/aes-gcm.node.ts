@@ -1,6 +1,6 @@
 /**
- * AES-GCM on `node:crypto`: the same cipher and bytes as `aes-gcm.ts`, answering at once. Chosen by the export condition
- * `node`, which is why this file may import `node:*`. Not by Deno, whose `node:crypto` has no AES-192-GCM.
+ * Synchronous AES-GCM on `node:crypto`, selected by the `node` export condition. The format is the same
+ * as that of the WebCrypto version. Deno uses that version, because its `node:crypto` lacks AES-192-GCM.
  */
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject, randomFillSync } from 'node:crypto';
 import type { KeyedCipher } from './cipher.js';
@@ -18,12 +18,13 @@ interface NodeKey {
 }
 
 /**
- * Makes the AES-GCM cipher, with 128, 192 or 256-bit keys.
+ * Creates the AES-GCM cipher, with keys of 128, 192 or 256 bits.
  *
- * Nonces are random, so a key is safe for 2^32 packets of the whole cluster. Members warn when half of them may have been sealed.
+ * Nonces are random, so one key is safe for 2^32 packets across the whole cluster. Members log a warning
+ * when about half of that number has been used.
  *
- * @param keys - 16, 24 or 32 bytes each; the first seals, all of them open. Copied.
- * @throws GossipError `ERR_KEY`: no key, or one of the wrong size.
+ * @param keys - 16, 24 or 32 bytes each. The first key encrypts, and all keys decrypt. They are copied.
+ * @throws GossipError `ERR_KEY` if there is no key, or a key has the wrong size.
  */
 export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
   const { keyring, sealing, entries } = createKeyring<NodeKey>(keys, {

@@ -1,25 +1,25 @@
 /**
- * AES-GCM on WebCrypto, for every runtime; asynchronous, because WebCrypto is. Under Node the export condition `node`
- * takes `aes-gcm.node.ts` instead, which is several times faster and answers at once. Both make the same bytes, which are
- * those of the Go library: `[nonce 12][ciphertext][tag 16]`.
+ * Asynchronous AES-GCM on WebCrypto, for every runtime. Node loads a synchronous version instead, which
+ * is several times faster. Both use the Go library's format: `[nonce 12][ciphertext][tag 16]`.
  */
 import { toGossipError } from '../errors.js';
 import type { KeyedCipher } from './cipher.js';
 import { createKeyring } from './keyring.js';
 
 /**
- * Makes the AES-GCM cipher, with 128, 192 or 256-bit keys. Chromium has none of 192 bits: there such a key opens nothing
- * and does not seal (`ERR_KEY`).
+ * Creates the AES-GCM cipher, with keys of 128, 192 or 256 bits. Chromium does not support 192-bit keys:
+ * there such a key decrypts nothing, and encryption fails with `ERR_KEY`.
  *
- * Nonces are random, so a key is safe for 2^32 packets of the whole cluster. Members warn when half of them may have been sealed.
+ * Nonces are random, so one key is safe for 2^32 packets across the whole cluster. Members log a warning
+ * when about half of that number has been used.
  *
- * @param keys - 16, 24 or 32 bytes each; the first seals, all of them open. Copied.
- * @throws GossipError `ERR_KEY`: no key, or one of the wrong size.
+ * @param keys - 16, 24 or 32 bytes each. The first key encrypts, and all keys decrypt. They are copied.
+ * @throws GossipError `ERR_KEY` if there is no key, or a key has the wrong size.
  * @example
  * ```ts
  * import { aesGcm } from 'isogossip/cipher/aes-gcm';
  *
- * const key = crypto.getRandomValues(new Uint8Array(32)); // the same at all members
+ * const key = crypto.getRandomValues(new Uint8Array(32)); // use the same key on all members
  * const member = await createCluster({ transport, cipher: aesGcm([key]) });
  * ```
  */
@@ -35,7 +35,11 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
         imported ??= crypto.subtle
           .importKey('raw', owned(key), 'AES-GCM', false, ['encrypt', 'decrypt'])
           .catch((cause): never => {
-            throw toGossipError(cause, 'ERR_KEY', `aes-gcm: this runtime takes no key of ${key.length} bytes: `);
+            throw toGossipError(
+              cause,
+              'ERR_KEY',
+              `aes-gcm: this runtime does not support keys of ${key.length} bytes: `,
+            );
           });
         return imported;
       };

@@ -1,44 +1,66 @@
 /**
- * A cipher seals what leaves and opens what arrives. It holds a keyring, so that keys can be rotated without a pause.
+ * A cipher encrypts outgoing packets and decrypts incoming ones. It has a keyring, so that keys can be
+ * rotated without downtime.
  */
 
-/** Authenticated encryption with a keyring. May answer at once or with a promise; the caller keeps the order of packets. */
+/**
+ * Authenticated encryption with a keyring. `seal` and `open` may be synchronous or return a promise.
+ * The order of packets is preserved in both cases.
+ */
 export interface Cipher {
+  /** The name of the algorithm, shown in errors and logs. */
   readonly name: string;
-  /** Bytes that sealing adds (nonce and tag), so that a sender knows whether a datagram will fit. */
+  /** The number of bytes that encryption adds to a packet (nonce and tag). */
   readonly overheadBytes: number;
+  /** The keys. They can be changed while the member runs. */
   readonly keyring: Keyring;
-  /** How many packets are safe under one key, those of all members together. Default: no limit. */
+  /** The number of packets that the whole cluster can safely encrypt with one key. Default: no limit. */
   readonly sealsMax?: number;
   /**
-   * Seals with the first key of the ring and a fresh random nonce.
-   * @param associatedData - authenticated, not encrypted, not included in the result; may be empty.
+   * Encrypts with the primary key and a new random nonce.
+   * @param associatedData - authenticated, but neither encrypted nor included in the result. May be empty.
    */
   seal(plaintext: Uint8Array, associatedData: Uint8Array): Uint8Array | Promise<Uint8Array>;
   /**
-   * Opens with whichever key fits.
-   * @returns the plaintext, or `undefined` when no key opens it (wrong key, altered, or not sealed). Never throws for bad bytes.
+   * Decrypts with any key in the keyring. Must not throw for invalid input.
+   * @returns the plaintext, or `undefined` if the data was encrypted with an unknown key, was
+   *   modified, or is not encrypted.
    */
   open(sealed: Uint8Array, associatedData: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined>;
 }
 
-/** The keys of a cipher: the first seals, all of them open. Changed while running; the change counts from the next packet. */
+/**
+ * The keys of a cipher. The first one, the primary key, encrypts. All of them decrypt. A change takes
+ * effect with the next packet.
+ */
 export interface Keyring {
-  /** How many keys there are. */
+  /** The number of keys. */
   readonly size: number;
-  /** Adds a key that opens but does not seal yet. Adding a known key changes nothing. @throws GossipError `ERR_KEY` */
+  /**
+   * Adds a key for decryption only. Does nothing if the key is already present.
+   * @throws GossipError `ERR_KEY` for an invalid key.
+   */
   add(key: Uint8Array): void;
-  /** Makes a key the one that seals, adding it when it is new. @throws GossipError `ERR_KEY` */
+  /**
+   * Makes a key the primary key, and adds it if it is new.
+   * @throws GossipError `ERR_KEY` for an invalid key.
+   */
   use(key: Uint8Array): void;
-  /** Removes a key. @throws GossipError `ERR_KEY`: it is the one that seals; `use` another first. */
+  /**
+   * Removes a key.
+   * @throws GossipError `ERR_KEY` for the primary key: call `use` with another key first.
+   */
   remove(key: Uint8Array): void;
-  /** Makes these the keys, all at once: the first seals, all of them open. @throws GossipError `ERR_KEY`: the keys stay as they were. */
+  /**
+   * Replaces all keys at once. The first becomes the primary key.
+   * @throws GossipError `ERR_KEY` for an empty array or an invalid key. The keyring is then unchanged.
+   */
   replace?(keys: readonly Uint8Array[]): void;
-  /** How many packets this process has sealed with the key that seals. */
+  /** The number of packets that this process has encrypted with the primary key. */
   readonly sealed?: number;
 }
 
-/** A cipher of isogossip: its keyring has all that a keyring may have. */
+/** A built-in cipher. Its keyring implements all optional members of {@link Keyring}. */
 export interface KeyedCipher extends Cipher {
   readonly keyring: Required<Keyring>;
 }

@@ -41,7 +41,7 @@ export function createKeyring<T>(keys: readonly Uint8Array[], options: KeyringOp
   };
   const entryOf = (key: Uint8Array): RingEntry<T> => {
     if (!(key instanceof Uint8Array && options.keyBytes.includes(key.length))) {
-      fail(`pass a list of Uint8Arrays of ${options.keyBytes} bytes`);
+      fail(`keys must be an array of Uint8Arrays of ${options.keyBytes.join(' or ')} bytes each`);
     }
     const text = key.join();
     return (
@@ -69,7 +69,7 @@ export function createKeyring<T>(keys: readonly Uint8Array[], options: KeyringOp
     remove(key) {
       const { text } = entryOf(key);
       const rest = entries.filter((entry) => entry.text !== text);
-      if (rest[0] !== entries[0]) fail('this key seals; use(another) first');
+      if (rest[0] !== entries[0]) fail('cannot remove the primary key; call use() with another key first');
       entries = rest;
     },
     replace(all) {

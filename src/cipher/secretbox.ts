@@ -1,6 +1,6 @@
 /**
- * XSalsa20-Poly1305 by tweetnacl: the fastest cipher that answers at once in browsers. For clusters without Go peers,
- * which do not know it. `[nonce 24][box]`.
+ * XSalsa20-Poly1305, using tweetnacl: the fastest synchronous cipher in browsers. Go peers do not support
+ * it. The format is `[nonce 24][box]`.
  */
 import nacl from 'tweetnacl';
 import type { KeyedCipher } from './cipher.js';
@@ -11,19 +11,19 @@ const NONCE_BYTES = nacl.secretbox.nonceLength;
 const ASSOCIATED_BYTES = 8;
 
 /**
- * Makes the secretbox cipher.
+ * Creates the secretbox cipher. Nonces are random, and long enough never to repeat.
  *
- * A secretbox has no associated data: it is put in front of the plaintext, inside the box, and compared on opening. So
- * what uses this cipher must give associated data of a fixed length, and up to 8 bytes of it count in `overheadBytes`.
- * Nonces are random and long enough never to repeat.
+ * The algorithm has no associated data, so that data is encrypted in front of the plaintext and compared
+ * after decryption. If you call `seal` yourself, use associated data of a fixed length. `overheadBytes`
+ * includes up to 8 bytes of it.
  *
- * @param keys - 32 bytes each; the first seals, all of them open. Copied.
- * @throws GossipError `ERR_KEY`: no key, or one of the wrong size.
+ * @param keys - 32 bytes each. The first key encrypts, and all keys decrypt. They are copied.
+ * @throws GossipError `ERR_KEY` if there is no key, or a key has the wrong size.
  * @example
  * ```ts
  * import { secretbox } from 'isogossip/cipher/secretbox';
  *
- * const key = crypto.getRandomValues(new Uint8Array(32)); // the same at all members
+ * const key = crypto.getRandomValues(new Uint8Array(32)); // use the same key on all members
  * const member = await createCluster({ transport, cipher: secretbox([key]) });
  * ```
  */

@@ -8,6 +8,7 @@ import type { Effect } from '../protocol/effect.js';
 import type { Packet, PacketSource } from '../protocol/input.js';
 import { NOBODY } from '../protocol/member-id.js';
 import type { FrameSource } from '../transport/transport.js';
+import { OtherCodecError } from '../wire/codec-identity.js';
 import type { Exchanges, Link } from './link.js';
 
 export class GoExchanges implements Exchanges {
@@ -22,10 +23,10 @@ export class GoExchanges implements Exchanges {
       this.#waiting.get(exchange)?.(packet);
       return;
     }
-    const { owner } = this.link;
+    const { link } = this;
     this.ask(effect.to, effect.packet, effect.timeoutMs).then(
-      (answer) => owner?.input({ type: 'exchange-done', exchange, packet: answer }),
-      (error: GossipError) => owner?.input({ type: 'exchange-done', exchange, error }),
+      (answer) => link.guard(() => link.owner?.input({ type: 'exchange-done', exchange, packet: answer })),
+      (error: GossipError) => link.guard(() => link.owner?.input({ type: 'exchange-done', exchange, error })),
     );
   }
 
@@ -43,7 +44,7 @@ export class GoExchanges implements Exchanges {
       const plain = carriage === 'v1-plain';
       const frame = await wire.encode(packet, plain);
       answer = await transport.request(part, frame, { timeoutMs });
-      return await wire.decode(answer, plain, packet.dialect === 'v1' ? packet.type : undefined);
+      return await this.link.decode(answer, plain, packet.dialect === 'v1' ? packet.type : undefined);
     } catch (error) {
       if (answer) this.link.dropFrame(error, to);
       throw toGossipError(error, 'ERR_UNREACHABLE');
@@ -58,15 +59,18 @@ export class GoExchanges implements Exchanges {
     refused = () => {},
   ): Promise<Uint8Array | undefined> {
     const exchange = ++this.#last;
+    let hasOtherCodec = false;
     const packet = await new Promise<Packet | undefined>((resolve) => {
       this.#waiting.set(exchange, resolve);
-      this.link.open(frame, { ...source, exchange }, plain, () => {
-        refused();
+      this.link.open(frame, { ...source, exchange }, plain, (error) => {
+        hasOtherCodec = error instanceof OtherCodecError;
+        if (!hasOtherCodec) refused();
         resolve(undefined);
       });
     });
     this.#waiting.delete(exchange);
-    const answer = packet && (await this.link.encode(packet, plain));
+    // A native peer then sends a native join, and learns from the reply which codecs differ.
+    const answer = await (hasOtherCodec ? this.link.nativeOnly(plain) : packet && this.link.encode(packet, plain));
     if (!answer) source.unanswered?.();
     return answer;
   }

@@ -24,7 +24,7 @@ export function watchKey(cluster: Cluster): void {
     const halves = Math.min(2, Math.floor((2 * sealed) / sealsMax));
     if (halves > halvesTold) {
       cluster.logger.warn(
-        `replace the key of the cluster: it has sealed about ${sealed} packets, and ${cipher.name} is safe for ${sealsMax}`,
+        `rotate the cluster's key: it has encrypted about ${sealed} packets, and ${cipher.name} is safe for ${sealsMax}`,
       );
     }
     // A new key starts at 0. The estimate also changes when members come and go, which must not repeat a warning.

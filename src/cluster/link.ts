@@ -3,19 +3,29 @@
  * asynchronous, so the link keeps packets from one peer to another in their order.
  */
 
-import type { GossipError, GossipErrorCode } from '../errors.js';
+import { GossipError, type GossipErrorCode } from '../errors.js';
 import type { Effect } from '../protocol/effect.js';
 import type { Packet, PacketSource } from '../protocol/input.js';
 import type { MemberId } from '../protocol/member-id.js';
 import type { FrameSource, SendOptions, Transport } from '../transport/transport.js';
 import type { FrameMaker } from '../wire/frame-maker.js';
 import { peekFrame } from '../wire/wire.js';
+import { frameDecoder } from './decode-frame.js';
 import { type LinkOwner, OpenLink } from './open-link.js';
 
 export type { LinkOwner } from './open-link.js';
 
 /** The queue of arriving frames in `#tails`, where the others are queues of addresses. No address is empty. */
 const OPENING = '';
+/** The memory of a queued frame beside its bytes: promises and closures. Source: measured in V8. */
+const QUEUED_OVERHEAD_BYTES = 1024;
+
+/** Frames that wait for an asynchronous cipher, or behind one that does. */
+interface Queue {
+  /** Resolves when the last frame has left the queue. Never rejects. */
+  tail: Promise<void>;
+  bytes: number;
+}
 
 /**
  * Counters for frames that could not be decrypted or decompressed, and the option that probably differs at the sender.
@@ -40,8 +50,9 @@ export interface Exchanges {
 }
 
 export class Link extends OpenLink {
-  /** The last packet in each queue: by address for packets to send, and `OPENING` for arriving ones. */
-  readonly #tails = new Map<string, Promise<void>>();
+  /** By address for packets to send, and `OPENING` for arriving ones. */
+  readonly #queues = new Map<string, Queue>();
+  readonly decode = frameDecoder(this.wire);
   #opening = 0;
   /** Set when the plug-in for Go peers is there. */
   exchanges: Exchanges | undefined;
@@ -65,59 +76,61 @@ export class Link extends OpenLink {
   ): void {
     // A Go peer reads one packet from a connection.
     const options: SendOptions = { reliable, connection: packet.dialect === 'v1' || alone ? 'single' : 'shared' };
+    const ping = packet.type === 'ping' ? packet.seq : undefined;
+    // One frame serves all addresses. A v1 packet has two forms: encrypted for sockets, and plain for HTTP.
     const frames: (Uint8Array | Promise<Uint8Array>)[] = [];
-    if (packet.dialect !== 'v1' && !alone && this.#tails.size === 0) {
-      // No queue, so the order is kept. One frame serves all addresses.
+    for (const address of to) {
+      const queue = this.#queues.get(address);
+      if (queue && queue.bytes + queuedBytes(packet) > this.wire.env.limits.sendQueueBytesMax) {
+        const message = `the encryption queue for ${address} is full (limits.sendQueueBytesMax)`;
+        this.owner?.drop('framesOverLimit', message);
+        if (!alone) this.notSent(address, options, new GossipError('ERR_OVERLOADED', message), done, ping);
+        continue;
+      }
       let frame: Uint8Array | Promise<Uint8Array>;
       try {
-        frame = this.wire.encode(packet, false);
-      } catch (error) {
-        for (const _ of to) this.notEncoded(error, done);
-        return;
-      }
-      if (!(frame instanceof Promise)) {
-        const ping = packet.type === 'ping' ? packet.seq : undefined;
-        for (const address of to) this.sendNow(address, frame, options, done, ping);
-        return;
-      }
-      frames[0] = frame;
-    }
-    for (const address of to) {
-      const plain = packet.dialect === 'v1' && this.transport.carriage(this.part(address)) === 'v1-plain';
-      // A v1 packet has two forms: sealed for sockets, and plain for HTTP.
-      const kind = Number(plain);
-      const send = (frame: Uint8Array) => {
-        if (alone) this.transport.send(this.part(address), frame, options).catch(() => {});
-        else this.sendNow(address, frame, options, done, packet.type === 'ping' ? packet.seq : undefined);
-      };
-      try {
-        frames[kind] ??= this.wire.encode(packet, plain);
+        const plain = packet.dialect === 'v1' && this.transport.carriage(this.part(address)) === 'v1-plain';
+        frame = frames[Number(plain)] ??= this.wire.encode(packet, plain);
       } catch (error) {
         this.notEncoded(error, done);
         continue;
       }
-      const frame = frames[kind] as Uint8Array | Promise<Uint8Array>;
-      if (frame instanceof Promise || this.#tails.has(address)) {
-        this.#afterOthers(address, frame, send, (error) => this.notEncoded(error, done));
+      const send = (ready: Uint8Array) => {
+        if (alone) this.#sendAlone(address, ready, options).catch(() => {});
+        else this.sendNow(address, ready, options, done, ping);
+      };
+      if (frame instanceof Promise || queue) {
+        void this.#enqueue(address, queuedBytes(packet), frame, send, (error) => this.notEncoded(error, done));
       } else send(frame);
     }
   }
 
-  /** Calls `next` with a value when it is ready and those before it in the same queue have been taken. */
-  #afterOthers<T>(
-    kind: string,
+  /** Rejects if the transport throws. */
+  async #sendAlone(address: string, frame: Uint8Array, options: SendOptions): Promise<void> {
+    await this.transport.send(this.part(address), frame, options);
+  }
+
+  /**
+   * Calls `next` with a value when it is ready and those before it in the same queue have been taken.
+   * @returns resolves after that call.
+   */
+  #enqueue<T>(
+    key: string,
+    bytes: number,
     value: T | Promise<T>,
     next: (value: T) => void,
     failed: (error: unknown) => void,
-  ): void {
-    const before = this.#tails.get(kind);
+  ): Promise<void> {
+    const queue = this.#queues.get(key) ?? { tail: Promise.resolve(), bytes: 0 };
+    this.#queues.set(key, queue);
+    queue.bytes += bytes;
     // `allSettled`: after a packet that fails, the next one must still wait for those before it.
-    const tail = Promise.allSettled([value, before]).then(([result]) => {
-      if (this.#tails.get(kind) === tail) this.#tails.delete(kind);
-      if (result.status === 'fulfilled') next(result.value);
-      else failed(result.reason);
+    queue.tail = Promise.allSettled([value, queue.tail]).then(([result]) => {
+      queue.bytes -= bytes;
+      if (queue.bytes === 0) this.#queues.delete(key);
+      this.guard(() => (result.status === 'fulfilled' ? next(result.value) : failed(result.reason)));
     });
-    this.#tails.set(kind, tail);
+    return queue.tail;
   }
 
   override part(address: string): string {
@@ -126,7 +139,7 @@ export class Link extends OpenLink {
   }
 
   override async flush(): Promise<void> {
-    await Promise.all(this.#tails.values());
+    await Promise.all([...this.#queues.values()].map(({ tail }) => tail));
     await super.flush();
   }
 
@@ -136,12 +149,20 @@ export class Link extends OpenLink {
     const peek = peekFrame(frame);
     const plain = carriage === 'v1-plain';
     if (peek.dialect === 'v1' && (carriage === 'native' || !this.exchanges)) {
-      this.owner?.drop('v1FramesRefused', `by a ${carriage} carrier`);
+      this.owner?.drop(
+        'v1FramesRefused',
+        carriage === 'native' ? 'this transport does not support v1' : 'the v1 option is not set',
+      );
       if (!peek.replyExpected) return undefined;
-      return this.encode({ type: 'native-only', from: this.selfId }, plain);
+      return this.nativeOnly(plain);
     }
     if (peek.replyExpected) return this.exchanges?.receive(frame, source, plain, refused);
     return this.open(frame, source, plain, refused);
+  }
+
+  /** The response that tells the sender of a v1 frame to use the native format. */
+  nativeOnly(plain: boolean): Promise<Uint8Array | undefined> {
+    return this.encode({ type: 'native-only', from: this.selfId }, plain);
   }
 
   /** Encodes an answer. @returns `undefined` when that fails: then there is no answer. */
@@ -159,32 +180,43 @@ export class Link extends OpenLink {
    * @param refused - called when the frame has no packet for the owner.
    * @returns resolves when the sender may send more; `undefined`: now.
    */
-  open(frame: Uint8Array, source: PacketSource, plain: boolean, refused?: () => void): Promise<undefined> | undefined {
+  open(
+    frame: Uint8Array,
+    source: PacketSource,
+    plain: boolean,
+    refused?: (error?: unknown) => void,
+  ): Promise<undefined> | undefined {
     /**
      * How many frames may be decoded at the same time. More of them arrive faster than they can be decoded. Source:
      * guess.
      */
     const OPENING_MAX = 4096;
-    if (this.#opening >= OPENING_MAX) {
+    const { sendQueueBytesMax } = this.wire.env.limits;
+    const queue = this.#queues.get(OPENING);
+    const bytes = frame.length + QUEUED_OVERHEAD_BYTES;
+    // All peers share this queue. Those that can be paused are paused long before it is full.
+    if (this.#opening >= OPENING_MAX || (queue && queue.bytes + bytes > 2 * sendQueueBytesMax)) {
       this.owner?.drop('framesOverLimit', source.address ?? '');
       refused?.();
       return undefined;
     }
     const refuse = (error: unknown) => {
       this.dropFrame(error, source.address);
-      refused?.();
+      refused?.(error);
     };
     let packet: Packet | Promise<Packet>;
     try {
-      packet = this.wire.decode(frame, plain);
+      packet = this.decode(frame, plain);
     } catch (error) {
       refuse(error);
       return undefined;
     }
-    if (!(packet instanceof Promise || this.#tails.has(OPENING))) return this.deliver(packet, source, refused);
+    if (!(packet instanceof Promise || queue)) return this.deliver(packet, source, refused);
     this.#opening++;
-    this.#afterOthers(
+    const isLong = this.#opening >= OPENING_MAX / 4 || (queue?.bytes ?? 0) + bytes > sendQueueBytesMax / 4;
+    const taken = this.#enqueue(
       OPENING,
+      bytes,
       packet,
       (opened) => {
         this.#opening--;
@@ -195,7 +227,7 @@ export class Link extends OpenLink {
         refuse(error);
       },
     );
-    return undefined;
+    return isLong && source.mayWait ? taken.then(() => undefined) : undefined;
   }
 
   protected override refusal(code: GossipErrorCode): string {
@@ -205,4 +237,12 @@ export class Link extends OpenLink {
   protected override hint(code: GossipErrorCode): string {
     return super.hint(code, OPTIONS[code]);
   }
+}
+
+/** Estimates the memory of a packet that is being encrypted. Only application data can be large. */
+function queuedBytes(packet: Packet): number {
+  const parts = packet.dialect === 'v1' ? [packet.message] : packet.type === 'gossip' ? packet.messages : [packet];
+  let bytes = QUEUED_OVERHEAD_BYTES;
+  for (const part of parts) if ('payload' in part) bytes += part.payload.length;
+  return bytes;
 }

@@ -100,15 +100,35 @@ export class OpenLink {
     sent.then(
       () => {
         settle();
-        done?.();
+        if (done) this.guard(done);
       },
       (error) => {
         settle();
-        const failure = toGossipError(error, 'ERR_UNREACHABLE');
-        this.owner?.input({ type: 'send-failed', address, reliable: options.reliable, error: failure, ping });
-        done?.(failure);
+        this.notSent(address, options, error, done, ping);
       },
     );
+  }
+
+  /** Tells the owner, and then the caller, that a frame was not sent. */
+  protected notSent(
+    address: string,
+    { reliable }: SendOptions,
+    cause: unknown,
+    done?: (error?: GossipError) => void,
+    ping?: number,
+  ): void {
+    const error = toGossipError(cause, 'ERR_UNREACHABLE');
+    this.guard(() => this.owner?.input({ type: 'send-failed', address, reliable, error, ping }));
+    this.guard(() => done?.(error));
+  }
+
+  /** Runs the callback of a promise that nobody awaits. An exception is counted and logged. */
+  guard(callback: () => unknown): void {
+    try {
+      callback();
+    } catch (error) {
+      this.owner?.drop('effectsFailed', `send: ${errorMessage(error)}`);
+    }
   }
 
   /**
@@ -164,6 +184,6 @@ export class OpenLink {
 
   /** For the log: the option that probably differs between the two members. */
   protected hint(code: GossipErrorCode, option = code === 'ERR_CODEC' ? 'codec' : ''): string {
-    return option ? `; is the option ${option} the same at all members?` : '';
+    return option ? `; check that all members use the same ${option} option` : '';
   }
 }

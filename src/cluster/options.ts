@@ -7,6 +7,7 @@ import type { Clock } from '../clock.js';
 import { plainClock } from '../clock.js';
 import type { Codec } from '../codec/codec.js';
 import { baseMsgpack } from '../codec/msgpack-base.js';
+import { hasLoneSurrogate } from '../codec/utf8.js';
 import type { Compressor } from '../compressor/compressor.js';
 import { checkBytes, GossipError } from '../errors.js';
 import { DEFAULT_LIMITS, type Limits } from '../limits.js';
@@ -263,6 +264,7 @@ export function resolveOptions(options: ClusterOptions, clock?: Clock): Resolved
   }
   if (clusterName.length > CLUSTER_NAME_MAX) bad('clusterName', `is above ${CLUSTER_NAME_MAX} characters`);
   // The name is sent as a tag.
+  checkShortString('clusterName', clusterName, limits);
   if (clusterName && tags.length === limits.tagsMax)
     bad('tags', 'needs room for clusterName: one less, or a larger limits.tagsMax');
   checkShortString('applicationVersion', applicationVersion, limits);
@@ -296,6 +298,7 @@ function bad(option: string, text: string): never {
 }
 
 export function checkShortString(option: string, value: string, limits: Limits): void {
+  if (hasLoneSurrogate(value)) bad(option, 'has an unpaired surrogate, which UTF-8 cannot represent');
   if (new TextEncoder().encode(value).length > limits.stringBytesMax) {
     bad(option, `has a value above limits.stringBytesMax (${limits.stringBytesMax} bytes)`);
   }

@@ -1,13 +1,19 @@
-/** A compressor makes payloads smaller. Compression happens before encryption, and only when it pays. */
+/**
+ * A compressor makes packets smaller. It runs before encryption. A packet is sent compressed only if
+ * that makes it smaller and the receiver is known to have the same compressor.
+ */
 
-/** Block compression of one payload; synchronous, because frames are small. */
+/** The interface of a compressor. Its methods are synchronous. You can write your own. */
 export interface Compressor {
+  /** The name of the format. Members compress for each other only if their compressors have the same name. */
   readonly name: string;
+  /** Compresses one block of bytes. */
   compress(bytes: Uint8Array): Uint8Array;
   /**
-   * Restores what `compress` made.
-   * @param bytesMax - the largest output allowed; a declared or real output above it is refused before it is allocated.
-   * @throws GossipError `ERR_COMPRESSED`: malformed or above `bytesMax`; `ERR_TOO_LARGE` is not used here.
+   * Decompresses a block made by `compress`.
+   * @param bytesMax - the maximum size of the output. Reject a larger declared or actual size before
+   *   allocating it.
+   * @throws GossipError `ERR_COMPRESSED` if the block is malformed or its output exceeds `bytesMax`.
    */
   decompress(bytes: Uint8Array, bytesMax: number): Uint8Array;
 }

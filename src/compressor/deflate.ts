@@ -1,7 +1,4 @@
-/**
- * Raw deflate by fflate, with the length of the original in front: `[u32 LE][deflate]`. Smaller than snappy and slower; for
- * clusters without Go peers, which do not know it.
- */
+/** Raw deflate, using fflate. Each block starts with its original length: `[u32 LE][deflate]`. */
 import { deflateSync, Inflate } from 'fflate';
 import { errorMessage, GossipError } from '../errors.js';
 import { readOptions } from '../read-options.js';
@@ -17,7 +14,8 @@ const EXPANSION_MAX = 1032;
 const STEP_BYTES = 4096;
 
 /**
- * Makes the deflate compressor.
+ * Creates the deflate compressor. It compresses better than Snappy but is slower, and Go peers do not
+ * support it. You can add it to a running cluster one member at a time.
  * @example
  * ```ts
  * import { deflate } from 'isogossip/compressor/deflate';
@@ -42,8 +40,9 @@ function compress(bytes: Uint8Array): Uint8Array {
 function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
   if (bytes.length <= LENGTH_BYTES) throw refuse('is truncated');
   const declared = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0, true);
-  if (declared > bytesMax) throw refuse(`declares ${declared} bytes, above the limit of ${bytesMax}`);
-  if (declared > bytes.length * EXPANSION_MAX) throw refuse(`declares ${declared} bytes, more than it can hold`);
+  if (declared > bytesMax) throw refuse(`declares ${declared} bytes, which exceeds the limit of ${bytesMax}`);
+  if (declared > bytes.length * EXPANSION_MAX)
+    throw refuse(`declares ${declared} bytes, more than its data can expand to`);
 
   const out = new Uint8Array(declared);
   let length = 0;

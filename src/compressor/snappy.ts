@@ -1,6 +1,6 @@
 /**
- * Snappy's block format, which Go peers use: `[uvarint: length of the original][literals and copies]`. Our own code, for the
- * reasons in docs/decisions/wire.md; written from google/snappy's format_description.txt.
+ * The Snappy block format, which Go peers also use: the original length as a varint, then literals and
+ * copies. Implemented from format_description.txt in google/snappy.
  */
 import { GossipError } from '../errors.js';
 import { readOptions } from '../read-options.js';
@@ -25,7 +25,8 @@ const TABLE_BITS_MAX = 14;
 const EXPANSION_MAX = 22;
 
 /**
- * Makes the snappy compressor; the one to use beside Go peers.
+ * Creates the Snappy compressor. It is fast, and the only one that Go peers support. You can add it to
+ * a running cluster one member at a time.
  * @example
  * ```ts
  * import { snappy } from 'isogossip/compressor/snappy';
@@ -133,8 +134,9 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
     declared += (byte & 0x7f) * scale;
     if (byte < 0x80) break;
   }
-  if (declared > bytesMax) throw refuse(`declares ${declared} bytes, above the limit of ${bytesMax}`);
-  if (declared > bytes.length * EXPANSION_MAX) throw refuse(`declares ${declared} bytes, more than it can hold`);
+  if (declared > bytesMax) throw refuse(`declares ${declared} bytes, which exceeds the limit of ${bytesMax}`);
+  if (declared > bytes.length * EXPANSION_MAX)
+    throw refuse(`declares ${declared} bytes, more than its data can expand to`);
 
   const out = new Uint8Array(declared);
   let length = 0;
@@ -153,7 +155,7 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
     }
     const size = kind === COPY_1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1;
     const offset = kind === COPY_1 ? ((tag >> 5) << 8) | uint(1) : uint(kind === COPY_2 ? 2 : 4);
-    if (offset === 0 || offset > length) throw refuse('copies from before its beginning');
+    if (offset === 0 || offset > length) throw refuse('has a copy with an invalid offset');
     if (size > declared - length) throw refuse('is longer than it declares');
     if (offset >= size) out.copyWithin(length, length - offset, length - offset + size);
     else for (let i = 0; i < size; i++) out[length + i] = out[length + i - offset] as number;

@@ -10,7 +10,7 @@ import { idOfProof } from '../cluster/uuid.js';
 import { errorMessage, type GossipError } from '../errors.js';
 import type { LeafEvent } from '../protocol/leaf/leaf-host.js';
 import { isMemberId, type MemberId } from '../protocol/member-id.js';
-import { type Metadata, NO_METADATA } from '../protocol/metadata.js';
+import { codecMismatch, type Metadata, NO_METADATA } from '../protocol/metadata.js';
 import { MUX_PROTOCOL } from '../transport/mux.js';
 import type { AcceptedInfo } from '../transport/websocket.js';
 import { CLOSE, WebSocketConnection, type WebSocketLike } from '../transport/websocket-connection.js';
@@ -249,6 +249,10 @@ export class LeafSession {
   async #attach(packet: Attach): Promise<void> {
     this.#phase = 'asked';
     const { gateway } = this;
+    if (packet.record.otherCodec !== undefined) {
+      this.#refuse(codecMismatch(packet.record.otherCodec, gateway.env.codec.name));
+      return;
+    }
     const request = this.#request(packet);
     this.#isAuthorizing = true;
     const verdict = await decide(gateway.authorize, request, (reason) => gateway.drop('authorizeFailed', reason));

@@ -16,6 +16,10 @@ export interface MachineConfig {
   /** Empty: none. */
   clusterName?: string;
   acceptUnnamed?: boolean;
+  /** Its name is announced to the other members. */
+  compressor?: { readonly name: string } | undefined;
+  /** The member has no UDP socket. */
+  tcpOnly?: boolean | undefined;
   metadata: Metadata;
   metadataBytes: number;
   timing: Timing;
@@ -51,6 +55,8 @@ export function ownRecord(config: MachineConfig, start: bigint): MemberRecord {
     address,
     tags,
     cluster: name ? { name, acceptUnnamed } : undefined,
+    compressor: config.compressor?.name,
+    tcpOnly: config.tcpOnly || undefined,
     protocolVersion: PROTOCOL_VERSION,
     applicationVersion,
     metadata,

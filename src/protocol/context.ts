@@ -62,36 +62,39 @@ export interface PacketSource {
   exchange?: number;
 }
 
-/** The timing of the protocol; all values in milliseconds unless the name says otherwise. */
+/** The timing of the protocol. Durations are in milliseconds. N is the number of members. */
 export interface Timing {
-  /** One probe of one member per interval. */
+  /** The interval between probes. Each probe checks one member. */
   probeIntervalMs: number;
-  /** Wait for a direct ack before asking others. */
+  /** How long to wait for a direct response to a probe before probing through other members. */
   probeTimeoutMs: number;
-  /** How many other members ping a silent one for us (SWIM's k). */
+  /** The number of members asked to probe a member that has not responded (SWIM's k). */
   indirectProbes: number;
-  /** Suspicion lasts at least `suspicionMult × max(1, log10 N) × probeIntervalMs`. */
+  /**
+   * A member stays suspect for at least `suspicionMult × max(1, log10 N) × probeIntervalMs` before it is
+   * declared dead.
+   */
   suspicionMult: number;
-  /** Unconfirmed, it lasts this many times longer (Lifeguard). */
+  /** Multiplies that time when no other member confirms the suspicion (Lifeguard). */
   suspicionMaxMult: number;
-  /** Waiting membership news is sent once in this interval … */
+  /** The interval at which pending membership updates are sent. */
   gossipIntervalMs: number;
-  /** … to this many members. */
+  /** The number of members that receive the pending updates in each interval. */
   gossipFanOut: number;
-  /** Each piece of news is sent `retransmitMult × ⌈log10(N + 1)⌉` times. */
+  /** Each membership update is sent `retransmitMult × ⌈log10(N + 1)⌉` times. */
   retransmitMult: number;
-  /** One digest exchange with a random member per interval. */
+  /** The interval at which the member table is compared with that of a random member. */
   syncIntervalMs: number;
-  /** One random dead member is probed per interval, until it is forgotten. */
+  /** The interval at which a random dead member is probed, to recover from partitions. */
   deadProbeIntervalMs: number;
-  /** A member that left is shown as leaving this long, then as dead. */
+  /** How long a member that left is shown as `leaving` before it becomes `dead`. */
   leavingTimeoutMs: number;
-  /** The dead are forgotten after this long. */
+  /** How long dead members stay in the member table. */
   tombstoneMs: number;
-  /** An address that is being joined must answer within this time. */
+  /** How long to wait for the response to a join request. */
   joinTimeoutMs: number;
-  /** Seeds are tried again this often while the member is alone. */
+  /** The interval at which seeds are retried while the member is alone. */
   seedRetryMs: number;
-  /** How wrong a clock may be. Another member's time is refused when it lies more than twice as far ahead. */
+  /** The maximum error of a member's clock. Timestamps more than twice this far ahead are rejected. */
   clockDriftMaxMs: number;
 }

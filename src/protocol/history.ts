@@ -16,7 +16,7 @@ interface HistoryContext extends Pick<Context, 'nowMs' | 'limits' | 'count' | 'd
 export class History {
   readonly #seen = new Map<MemberId, Set<bigint>>();
   /** All of them, oldest first, from `#first` on. */
-  #order: { sender: MemberId; messageId: bigint; atMs: number }[] = [];
+  #order: ({ sender: MemberId; messageId: bigint; atMs: number } | undefined)[] = [];
   #first = 0;
   /** Nothing minted at or before this HLC time is accepted: ids that old may have been forgotten for their number. */
   #floor = 0n;
@@ -67,6 +67,7 @@ export class History {
         if (this.size <= this.core.limits.historyMax) break;
         if (messageId > this.#floor) this.#floor = messageId;
       }
+      this.#order[this.#first] = undefined;
       const ofSender = this.#seen.get(sender);
       ofSender?.delete(messageId);
       if (ofSender?.size === 0) this.#seen.delete(sender);

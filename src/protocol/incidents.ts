@@ -44,7 +44,7 @@ export class Incidents {
   end(code: IncidentCode, member?: MemberId): void {
     const key = keyOf(code, member);
     const incident = this.#open.get(key);
-    if (incident && this.#open.delete(key)) this.#log('info', `over: ${incident.message}`, incident);
+    if (incident && this.#open.delete(key)) this.#log('info', `resolved: ${incident.message}`, incident);
   }
 
   #log(level: 'info' | 'warn', message: string, { code, member }: Incident): void {

@@ -10,7 +10,12 @@ import type { Metadata } from './metadata.js';
 export type { PacketSource };
 
 /** A packet of either dialect. */
-export type Packet = ({ dialect?: undefined } & NativePacket) | V1Packet;
+export type Packet = (({ dialect?: undefined } & NativePacket) | V1Packet) & {
+  /** When sending: all receivers can decompress what our compressor makes. */
+  compress?: boolean;
+  /** When received: our compressor has decompressed the frame. */
+  wasCompressed?: boolean;
+};
 
 /** A message of the application; the cluster's codec has encoded its `payload`. */
 export interface Outgoing {

@@ -5,8 +5,10 @@
 import { isRefused } from '../errors.js';
 import type { MemberState, NativePacket } from '../wire/packet.js';
 import { Broadcasts } from './broadcast/broadcasts.js';
+import { retainedBytes } from './broadcast/message-cache.js';
 import { Neighbours } from './broadcast/neighbours.js';
 import { Plumtree } from './broadcast/plumtree.js';
+import { Compression } from './compression.js';
 import { type MachineConfig, ownRecord } from './config.js';
 import { ConnectionChecks } from './failure/connection-checks.js';
 import { DeadMembers } from './failure/dead-members.js';
@@ -80,11 +82,11 @@ const INPUTS: Routes<Input> = {
   },
   disconnected: (core, { address }) => {
     core.neighbours.failed(address);
-    core.contacts.unreachable(address, 'it closed the connection');
+    core.contacts.unreachable(address, 'the peer closed the connection');
     for (const row of core.members.atAddress(address)) core.prober.ask(row, 'closed');
   },
   moved: (core, { address }) => {
-    core.emit({ type: 'log', level: 'info', message: `our address is ${address} now` });
+    core.emit({ type: 'log', level: 'info', message: `this member's address changed to ${address}` });
     core.members.updateSelf({ address });
   },
   join: ({ seeds }, { addresses, ref }) => seeds.join(addresses, ref),
@@ -185,6 +187,7 @@ export class Core extends Machine {
   readonly tree = new Plumtree(this);
   readonly broadcasts: Broadcasts = new Broadcasts(this);
   readonly unknownSenders: UnknownSenders = new UnknownSenders(this);
+  readonly compression: Compression = new Compression(this);
   readonly goRules: GoRules | undefined;
   pausedUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -215,7 +218,10 @@ export class Core extends Machine {
   override tooFarAhead(time: HlcTime): boolean {
     const aheadMs = this.aheadMs(time);
     if (aheadMs <= this.apartMaxMs) return false;
-    this.drop('clockDrift', `${Math.round(aheadMs)} ms ahead of this machine's clock: one of them is wrong`);
+    this.drop(
+      'clockDrift',
+      `${Math.round(aheadMs)} ms ahead of this host's clock; synchronize the clocks of all members`,
+    );
     return true;
   }
 
@@ -247,6 +253,11 @@ export class Core extends Machine {
   protected route(input: Input): void {
     if ('packet' in input) this.health.heard();
     (INPUTS[input.type] as Take<Input>)?.(this, input);
+    const packet = this.config.compressor && 'packet' in input && input.packet;
+    if (!packet) return;
+    // After the routing, which may have added the sender to the table.
+    const [from, kind] = packet.dialect === 'v1' ? [packet.senderId, packet.message.kind] : [packet.from, packet.type];
+    this.compression.received(from, packet.wasCompressed === true, kind === 'join');
   }
 
   receive(packet: NativePacket, source: PacketSource): void {
@@ -271,7 +282,11 @@ export class Core extends Machine {
   #hold(packet: NativePacket, source: PacketSource): void {
     const { from, type } = packet;
     const said = type === 'gossip' ? packet.messages : type === 'message' || type === 'request' ? [packet] : [];
-    const bytes = said.reduce((sum, { payload }) => sum + payload.length, 0);
+    // Each further message in the packet counts with the memory that it takes beside its payload.
+    const bytes = said.reduce(
+      (sum, one, i) => sum + (i > 0 && 'tag' in one ? retainedBytes(one) : one.payload.length),
+      0,
+    );
     if (said[0]) this.unknownSenders.hold(from, said[0].messageId, bytes, () => this.receive(packet, source));
     else this.drop('unknownSenders', from);
   }
@@ -336,7 +351,13 @@ export class Core extends Machine {
 
   #sendTo(rows: readonly KnownMember[], packet: Packet, reliable: boolean, ref: number | undefined): void {
     if (rows.length === 0) return;
-    this.emit({ type: 'send', to: rows.map(({ address }) => address), packet, reliable, ref });
+    const plain: string[] = [];
+    const compressed: string[] = [];
+    for (const row of rows) (this.compression.isAcceptedBy(row) ? compressed : plain).push(row.address);
+    if (plain.length > 0) this.emit({ type: 'send', to: plain, packet, reliable, ref });
+    if (compressed.length > 0) {
+      this.emit({ type: 'send', to: compressed, packet: { ...packet, compress: true }, reliable, ref });
+    }
     if (packet.dialect !== 'v1') this.connections.sent(rows as readonly MemberRow[], packet, reliable);
   }
 

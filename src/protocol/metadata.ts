@@ -1,6 +1,6 @@
-/** Metadata: the map of values that a member tells about itself. */
+/** Metadata: the key-value pairs that a member publishes about itself. */
 
-/** Metadata values are what the cluster's codec can carry: JSON's types plus `bigint`, `Uint8Array` and `Date`. */
+/** A member's metadata. Values may be any that the codec supports: the JSON types, `bigint`, `Uint8Array` and `Date`. */
 export type Metadata = Readonly<Record<string, unknown>>;
 
 /** The metadata of a member that set none. */
@@ -16,4 +16,9 @@ export function estimateBytes(value: unknown): number {
     return entries.reduce((sum, [key, item]) => sum + key.length + 3 + estimateBytes(item), 3);
   }
   return 9;
+}
+
+/** The reason for rejecting a member or a leaf whose codec is incompatible with the cluster's. */
+export function codecMismatch(joining: string, existing: string): string {
+  return `incompatible codecs: the joining member uses "${joining}" and the cluster uses "${existing}"; set the same codec option on all members`;
 }

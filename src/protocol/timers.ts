@@ -7,8 +7,8 @@ export interface Timer {
 
 export class Timers {
   /** Earliest first; equal times in the order in which they were scheduled. */
-  readonly #list: Timer[] = [];
-  /** The timers before this place have run. To remove each from a long array would move all others. */
+  readonly #list: (Timer | undefined)[] = [];
+  /** The timers before this place have run, and their places are empty. To remove each from a long array would move all others. */
   #first = 0;
 
   /** When the earliest timer is due, `Infinity` when there is none. */
@@ -38,7 +38,8 @@ export class Timers {
   /** Removes and returns the earliest timer if it is due at `nowMs`. */
   takeDue(nowMs: number): (() => void) | undefined {
     const list = this.#list;
-    const timer = this.nextMs > nowMs ? undefined : list[this.#first++];
+    const timer = this.nextMs > nowMs ? undefined : list[this.#first];
+    if (timer) list[this.#first++] = undefined;
     if (this.#first * 2 > list.length) {
       list.splice(0, this.#first);
       this.#first = 0;

@@ -13,7 +13,7 @@ const WAITING_MAX = 128;
 const BYTES_MAX = 64 * 1024;
 
 export class UnknownSenders {
-  readonly #waiting = new Map<string, { from: MemberId; retry: () => void }>();
+  readonly #waiting = new Map<string, { from: MemberId; retry: () => void; timer: object }>();
 
   constructor(private readonly context: Context) {}
 
@@ -28,13 +28,11 @@ export class UnknownSenders {
       this.context.drop('unknownSenders', from);
       return;
     }
-    const waiting = { from, retry };
-    this.#waiting.set(key, waiting);
-    this.context.schedule(WAIT_MS, () => {
-      if (this.#waiting.get(key) !== waiting) return;
+    const timer = this.context.schedule(WAIT_MS, () => {
       this.#waiting.delete(key);
       this.context.drop('unknownSenders', from);
     });
+    this.#waiting.set(key, { from, retry, timer });
   }
 
   /** A sender has become a member: its messages are taken as soon as the table has it. */
@@ -42,6 +40,7 @@ export class UnknownSenders {
     for (const [key, waiting] of this.#waiting) {
       if (waiting.from !== id) continue;
       this.#waiting.delete(key);
+      this.context.timers.cancel(waiting.timer);
       this.context.schedule(0, waiting.retry);
     }
   }

@@ -22,8 +22,6 @@ export interface WireEnv {
   limits: Limits;
   /** Writes packets one after the other: made when the first is encoded. */
   writer?: Writer;
-  /** Holds the payloads of broadcasts that came: made for the first. */
-  payloads?: Writer;
   /** The codec writes headers of v1 frames as `v1/header.ts` does: found out for the first. */
   headersAsMsgpack?: boolean;
   /** Reads the id that begins at an offset. Default: makes a new string. */
@@ -74,12 +72,17 @@ export function compressPayload(
   return compressed.length < payload.length ? compressed : undefined;
 }
 
+/** Whether so many bytes exceed the frame limit once they are encrypted. */
+export function exceedsFrame(bytes: number, { cipher, limits }: WireEnv): boolean {
+  return bytes + (cipher?.overheadBytes ?? 0) > limits.frameBytesMax;
+}
+
 /**
  * Restores a payload made by `compressPayload`, up to `bytesMax`.
  * @throws GossipError `ERR_COMPRESSED`: refused by the compressor, or there is none; the frame is dropped.
  */
 export function decompressPayload(compressed: Uint8Array, { compressor }: WireEnv, bytesMax: number): Uint8Array {
-  if (!compressor) throw new GossipError('ERR_COMPRESSED', 'no compressor is set');
+  if (!compressor) throw new GossipError('ERR_COMPRESSED', 'the frame is compressed with an unknown compressor');
   return attempt(compressor.name, 'ERR_COMPRESSED', () => compressor.decompress(compressed, bytesMax));
 }
 
@@ -92,7 +95,7 @@ export function sealBytes(plaintext: Uint8Array, associatedData: Uint8Array, cip
 export function openBytes(sealed: Uint8Array, associatedData: Uint8Array, cipher: Cipher): MaybePromise<Uint8Array> {
   const opened = attempt(cipher.name, 'ERR_CIPHER', () => cipher.open(sealed, associatedData));
   return andThen(opened, (plaintext) => {
-    if (!plaintext) throw new GossipError('ERR_CIPHER', 'no key opens it');
+    if (!plaintext) throw new GossipError('ERR_CIPHER', 'the frame cannot be decrypted with any key in the keyring');
     return plaintext;
   });
 }

@@ -1,4 +1,5 @@
 /** What a member's link needs to turn packets into frames and back: a full member's is `wire.ts`, a leaf's `native/open-frame.ts`. */
+import type { Compressor } from '../compressor/compressor.js';
 import type { Packet } from '../protocol/input.js';
 import type { WireEnv } from './env.js';
 import type { MaybePromise } from './maybe-promise.js';
@@ -13,7 +14,8 @@ export interface FrameMaker {
   encode(packet: Packet, plain: boolean): MaybePromise<Uint8Array>;
   /**
    * @param replyTo - type of the v1 request this frame must answer.
+   * @param compressor - used instead of the member's own.
    * @throws GossipError, at once or later: the frame is refused and nothing was changed.
    */
-  decode(frame: Uint8Array, plain: boolean, replyTo?: number): MaybePromise<Packet>;
+  decode(frame: Uint8Array, plain: boolean, replyTo?: number, compressor?: Compressor): MaybePromise<Packet>;
 }

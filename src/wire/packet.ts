@@ -5,44 +5,53 @@
 import type { MemberId } from '../protocol/member-id.js';
 import type { Metadata } from '../protocol/metadata.js';
 
-/** The states that travel. `removed` and `unknown` are local. Ordered: of the same incarnation the later one wins. */
+/**
+ * The state of a member. When two reports about the same incarnation differ, the state that comes later
+ * in this list wins.
+ */
 export type MemberState = 'alive' | 'suspect' | 'leaving' | 'dead';
 
-/** Which wire a member speaks. */
+/** The wire format of a member: `native` for this library, `v1` for the Go library. */
 export type Dialect = 'native' | 'v1';
 
-/** The cluster that a member is of. */
+/** The name of a member's cluster. */
 export interface ClusterName {
   readonly name: string;
-  /** Members without a name are let in as well. */
+  /** Members without a cluster name are accepted too. */
   readonly acceptUnnamed: boolean;
 }
 
 /**
- * Everything members tell each other about one of them: its state, by incarnation, and what it says about itself, by
- * version. The two are merged apart.
+ * The information that members exchange about one member. Its state is versioned by `incarnation`, and
+ * the other fields by `version`. The two parts are merged separately.
  */
 export interface MemberRecord {
   id: MemberId;
-  /** HLC time of the member's start or latest refutation; for a v1 member minted by whoever has heard from it. */
+  /** The hybrid logical clock time of the member's start or latest refutation. For a Go peer, the member that received its packet sets it. */
   incarnation: bigint;
   state: MemberState;
   dialect: Dialect;
-  /** A native member that speaks v1 too, so that v1 peers can be told of it and it can serve them. */
+  /** The member also supports the v1 format, so Go peers can connect to it. */
   bilingual: boolean;
-  /** Its gateway, when it cannot be dialled itself: it is a leaf, and only its gateway watches it. */
+  /** For a leaf, the id of its gateway. Only the gateway monitors the leaf. */
   via?: MemberId | undefined;
-  /** HLC time at which the member last changed anything below. */
+  /** The hybrid logical clock time of the latest change to the fields below. */
   version: bigint;
   address: string;
   tags: readonly string[];
-  /** Absent: a cluster without a name. */
+  /** Absent if the cluster has no name. */
   cluster?: ClusterName | undefined;
+  /** The name of the member's compressor, if it has announced one. */
+  compressor?: string | undefined;
+  /** The member has no UDP socket. */
+  tcpOnly?: boolean | undefined;
+  /** Only in a received handshake: the name of the sender's codec, if it is incompatible with ours. */
+  otherCodec?: string;
   protocolVersion: number;
   applicationVersion: string;
-  /** Absent when it was left out for its size; whoever needs it pulls it. */
+  /** Absent if it was too large to include. The receiver then requests it. */
   metadata?: Metadata | undefined;
-  /** Encoded size of the metadata, present or not. */
+  /** The encoded size of the metadata in bytes, even if it is absent. */
   metadataBytes: number;
 }
 
@@ -58,6 +67,8 @@ export interface Extensions {
   /** Of an answer to a joiner: the name of the codec, and of the compressor; empty when there is none. */
   codec?: string;
   compressor?: string;
+  /** In a join reply. Sent as the fingerprint of the codec; received as whether it equals ours. */
+  codecFormat?: boolean;
   /** Of a welcome: what the gateway allows the leaf. With it the gateway says what other members have by *taken*. */
   terms?: LeafTerms;
   /** … of how much of the time for which the leaf was away something that was said to it may be lost. */

@@ -3,6 +3,7 @@
  * its plug-in is.
  */
 
+import type { Compressor } from '../compressor/compressor.js';
 import type { Packet } from '../protocol/input.js';
 import type { NativeEnv, WireEnv } from './env.js';
 import type { FrameMaker } from './frame-maker.js';
@@ -12,7 +13,7 @@ import type { V1Packet } from './v1/packet.js';
 
 /** The part of the v1 plug-in that knows bytes. */
 export interface V1Wire {
-  encode(packet: V1Packet, env: WireEnv, options: { plain: boolean }): MaybePromise<Uint8Array>;
+  encode(packet: V1Packet, env: WireEnv, options: { plain: boolean; compress?: boolean }): MaybePromise<Uint8Array>;
   decode(frame: Uint8Array, env: WireEnv, options: { plain: boolean; replyTo?: number }): MaybePromise<V1Packet>;
 }
 
@@ -36,14 +37,16 @@ export class Wire implements FrameMaker {
   ) {}
 
   encode(packet: Packet, plain: boolean): MaybePromise<Uint8Array> {
-    if (packet.dialect !== 'v1') return encodeNativeFrame(packet, this.env);
+    const { compress = false } = packet;
+    if (packet.dialect !== 'v1') return encodeNativeFrame(packet, this.env, compress);
     // Only the plug-in's other half makes such packets.
-    return (this.v1 as V1Wire).encode(packet, this.env, { plain });
+    return (this.v1 as V1Wire).encode(packet, this.env, { plain, compress });
   }
 
-  decode(frame: Uint8Array, plain: boolean, replyTo?: number): MaybePromise<Packet> {
+  decode(frame: Uint8Array, plain: boolean, replyTo?: number, compressor?: Compressor): MaybePromise<Packet> {
+    const env = compressor ? { ...this.env, compressor } : this.env;
     // Without the plug-in a v1 frame is refused, as a native one of an unknown version.
-    if (peekFrame(frame).dialect === 'native' || !this.v1) return decodeNativeFrame(frame, this.env);
-    return this.v1.decode(frame, this.env, { plain, replyTo });
+    if (peekFrame(frame).dialect === 'native' || !this.v1) return decodeNativeFrame(frame, env);
+    return this.v1.decode(frame, env, { plain, replyTo });
   }
 }

@@ -6,7 +6,7 @@ import ts from 'typescript';
 
 /** What the page does not ask for, as it would be imported, and what stands in it alone. */
 export const UNWANTED: Record<string, RegExp> = {
-  'isogossip/full': /can it reach us at/,
+  'isogossip/full': /check that it can reach this member at/,
   'isogossip/gateway': /the member is a gateway already/,
   'isogossip/group': /no other member is in the group/,
   'isogossip/health': /no-store/,

@@ -151,7 +151,7 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     assert.ok(refuses(() => kind.create([]), 'no key').includes('at least one key'));
     refuses(() => kind.create(undefined as never), 'nothing');
     for (const bytes of [0, 1, 15, 17, 31, 33, 64]) refuses(() => kind.create([key(1, bytes)]), `${bytes} bytes`);
-    assert.ok(refuses(() => kind.create(key(1) as never), 'a key in no list').includes('pass a list'));
+    assert.ok(refuses(() => kind.create(key(1) as never), 'a key in no list').includes('must be an array'));
     refuses(() => kind.create(['a string of 32 characters, no key' as unknown as Uint8Array]), 'a string');
     const cipher = kind.create([key(1)]);
     refuses(() => cipher.keyring.add(key(1, 5)), 'add');

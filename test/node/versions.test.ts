@@ -214,7 +214,10 @@ await describeReleases('a released member and one of today', (released) => {
     const old = await start(released);
     const named = { clusterName: 'shop' };
     const strict = await start(today, named);
-    const refused = { code: 'ERR_JOIN_REJECTED', message: 'cluster "shop" takes no members without a clusterName' };
+    const refused = {
+      code: 'ERR_JOIN_REJECTED',
+      message: expect.stringMatching(/^cluster "shop" .* members without a clusterName$/),
+    };
     await expect(old.cluster.join(strict.cluster.address)).rejects.toMatchObject(refused);
     await expect(strict.cluster.join(old.cluster.address)).rejects.toMatchObject(refused);
     expect(strict.cluster.members()).toHaveLength(1);

@@ -52,6 +52,8 @@ const record: fc.Arbitrary<MemberRecord> = fc
     address: text,
     tags: fc.array(text, { maxLength: 5 }),
     cluster: fc.option(fc.record({ name: text.filter(Boolean), acceptUnnamed: fc.boolean() }), { nil: undefined }),
+    compressor: fc.option(text.filter(Boolean), { nil: undefined }),
+    tcpOnly: fc.constantFrom(true, undefined),
     protocolVersion: u32,
     applicationVersion: text,
     metadataBytes: u32,
@@ -142,7 +144,8 @@ const packet: fc.Arbitrary<NativePacket> = fc.oneof(
   fc.record({
     type: type('attach'),
     from: id,
-    record,
+    // On the wire this field names the leaf's codec.
+    record: record.map((one) => ({ ...one, address: '' })),
     hidden: fc.boolean(),
     fingerprint: u32,
     members: u32,
@@ -176,7 +179,7 @@ test('every packet is the same after the way through bytes, compressed or not', 
   fc.assert(
     fc.property(packet, (one) => {
       for (const wire of wires) {
-        const frame = wire.encode(one, false) as Uint8Array;
+        const frame = wire.encode({ ...one, compress: true }, false) as Uint8Array;
         expect(wire.decode(frame, false)).toEqual(one);
       }
     }),
@@ -275,6 +278,6 @@ test('a count above what the packet can hold is refused before anything is made 
     ['graft', 25, []],
   ] as const) {
     const bytes = Uint8Array.of(type, ...from, ...head, ...most, ...new Uint8Array(200));
-    expect(() => decodePacket(bytes, env), name).toThrow(/items|above|cannot/);
+    expect(() => decodePacket(bytes, env), name).toThrow(/exceeds the limit/);
   }
 });

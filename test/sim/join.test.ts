@@ -158,5 +158,5 @@ test('the dead and the departed keep nobody out of a full table, and who left go
   until(sim, () => sim.converged([0, 1, 2, ...servers]), 60_000);
   const late = sim.join(sim.addMember(), 1);
   sim.run(10_000);
-  expect(late.error?.message).toBe('full (limits.membersMax)');
+  expect(late.error?.message).toBe('the cluster is full (limits.membersMax)');
 });

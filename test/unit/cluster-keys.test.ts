@@ -27,7 +27,7 @@ describe.each(ciphers)('%s', (_, make) => {
     const cipher = other();
     const b = await h.member(cipher ? { cipher } : {});
     await expect(h.within(b.join('m0'), 10_000)).rejects.toEqual(
-      code('ERR_JOIN_FAILED', /^m0 did not answer; .* key\?$/),
+      code('ERR_JOIN_FAILED', /^m0 did not respond; .* encryption key/),
     );
     await h.clock.advance(20_000);
     expect(a.members()).toHaveLength(1);
@@ -42,24 +42,22 @@ describe.each(ciphers)('%s', (_, make) => {
   });
 });
 
-test('what is compressed beyond reason is refused, and a member without the compressor refuses all of it', async () => {
+test('a frame that decompresses beyond the limit is dropped', async () => {
   const h = new Harness();
   const compressor = snappy();
   const a = await h.member({ compressor });
   const b = await h.member({ compressor, limits: { decompressedBytesMax: 5000 } });
-  const c = await h.member();
-  for (const member of [b, c]) await h.within(member.join('m0'), 5000);
+  await h.within(b.join('m0'), 5000);
   await h.clock.advance(1000);
   const heard: string[] = [];
-  for (const member of [b, c]) member.on('message', ({ data }) => heard.push(`${member.address} ${data}`));
+  b.on('message', ({ data }) => heard.push(`${data}`));
   a.broadcast(defineMessage(200), 'x'.repeat(6000));
   // In the same turn they would be one packet.
   await h.clock.advance(10);
   a.broadcast(defineMessage(200), 'small');
   await h.clock.advance(1000);
-  expect(heard.sort()).toEqual(['m1 small', 'm2 small']);
+  expect(heard).toEqual(['small']);
   expect(b.stats().framesNotDecompressed).toBeGreaterThan(0);
-  expect(c.stats().framesNotDecompressed).toBeGreaterThan(0);
 });
 
 test('a member warns when half of what its key may seal is used up, and when all is', async () => {
@@ -79,14 +77,14 @@ test('a member warns when half of what its key may seal is used up, and when all
   const warnings = async (now: number) => {
     sealed = now;
     await h.clock.advance(600_000);
-    return log.lines.filter((line) => line.includes('replace the key')).length;
+    return log.lines.filter((line) => line.includes("rotate the cluster's key")).length;
   };
   // Two members, which have sealed as much each.
   const told = [];
   for (const now of [249, 250, 260, 400, 500, 900, 0, 249, 251]) told.push(await warnings(now));
   expect(told).toEqual([0, 1, 1, 1, 2, 2, 2, 2, 3]);
   expect(log.lines).toContain(
-    'warn: isogossip: replace the key of the cluster: it has sealed about 500 packets, and worn is safe for 1000',
+    "warn: isogossip: rotate the cluster's key: it has encrypted about 500 packets, and worn is safe for 1000",
   );
   expect(member.stats()).toMatchObject({ keys: 1, packetsSealed: 251 });
 });

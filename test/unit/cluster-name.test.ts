@@ -33,10 +33,10 @@ test('a name refuses every other name, and members without one', async () => {
   const none = await start('n');
   expect(await joins(shop2, 's')).toBe(1);
   const code = 'ERR_JOIN_REJECTED';
-  expect(await refusal(joins(mail, 's'))).toBe(`${code}: cluster "shop" takes no members of cluster "mail"`);
-  expect(await refusal(joins(shop, 'm'))).toBe(`${code}: cluster "mail" takes no members of cluster "shop"`);
-  expect(await refusal(joins(none, 's'))).toBe(`${code}: cluster "shop" takes no members without a clusterName`);
-  expect(await refusal(joins(shop, 'n'))).toBe(`${code}: cluster "shop" takes no members without a clusterName`);
+  expect(await refusal(joins(mail, 's'))).toBe(`${code}: cluster "shop" does not accept members of cluster "mail"`);
+  expect(await refusal(joins(shop, 'm'))).toBe(`${code}: cluster "mail" does not accept members of cluster "shop"`);
+  expect(await refusal(joins(none, 's'))).toBe(`${code}: cluster "shop" does not accept members without a clusterName`);
+  expect(await refusal(joins(shop, 'n'))).toBe(`${code}: cluster "shop" does not accept members without a clusterName`);
   expect([shop, mail, none].map((one) => one.members().map(({ address }) => address))).toEqual([
     ['s', 's2'],
     ['m'],
@@ -88,7 +88,7 @@ test('a name is introduced member by member', async () => {
     }
   }
   expect(members.map((one) => one.members().length)).toEqual([4, 4, 4, 4]);
-  expect(await refusal(joins(await start('stranger'), 'a'))).toMatch('takes no members without a clusterName');
+  expect(await refusal(joins(await start('stranger'), 'a'))).toMatch('does not accept members without a clusterName');
 });
 
 test('two names do not become one cluster by a member without a name that both let in', async () => {

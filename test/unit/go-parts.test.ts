@@ -33,6 +33,7 @@ function beside(others: readonly number[] = []) {
     mint: () => hlc.now(context.nowMs),
     tooFarAhead: () => false,
     config: { refuseVersion: () => undefined },
+    compression: { isAcceptedBy: () => false },
     contacts: { contact: (address: string) => void log.push(`contact ${address}`) },
     prober: { ask: (row: MemberRow) => void log.push(`ask ${row.address}`) },
     leaves: { host: undefined as { rows(): MemberRow[] } | undefined, handOver: (_: AddressedPacket) => undefined },
@@ -209,7 +210,11 @@ test('a Go peer that joins us is a member once it has answered a join of ours', 
   questions[0]?.reply(from(9, answer));
   questions[1]?.reply();
   questions[2]?.reply(undefined, new GossipError('ERR_UNREACHABLE', 'nobody'));
-  expect(found).toEqual(['go', 'native', expect.objectContaining({ message: 'm9: nobody' })]);
+  expect(found).toEqual([
+    'go',
+    'native',
+    expect.objectContaining({ message: expect.stringMatching(/^m9: nobody; .* encryption key/) }),
+  ]);
   expect(merged).toEqual(['m9']);
 });
 
@@ -240,7 +245,7 @@ describe('leaves', () => {
   test('a peer that does not know a leaf is joined in its name; what the leaf has for the peer waits for the answer', () => {
     const { context, log, questions, rules } = withLeaves();
     const presence = new Presence(context, rules);
-    presence.whenKnown(context.row(11), context.row(1), () => log.push('now'));
+    presence.whenKnown(context.row(11), context.row(1), 10, () => log.push('now'));
     presence.start();
     context.pass(1400);
     const asked = () =>
@@ -256,7 +261,7 @@ describe('leaves', () => {
     context.pass(1400);
     expect(questions.splice(0).map(({ question }) => question.senderId)).toEqual([again]);
     // What waits has a limit.
-    for (let i = 0; i < 600; i++) presence.whenKnown(context.row(12), context.row(1), () => log.push('late'));
+    for (let i = 0; i < 600; i++) presence.whenKnown(context.row(12), context.row(1), 10, () => log.push('late'));
     expect(context.counted.filter((name) => name === 'waitingOverLimit')).toHaveLength(100);
   });
 

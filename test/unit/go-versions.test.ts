@@ -1,5 +1,6 @@
 /** Go peers of each version, as our model plays them: members beside them stay members, and lose no message. */
 import { describe, expect, test } from 'vitest';
+import { snappy } from '../../src/compressor/snappy.js';
 import { defineMessage, defineRequest } from '../../src/index.js';
 import { gossipV1 } from '../../src/v1.js';
 import { VERSIONS } from '../../tools/go-like/frame.js';
@@ -36,6 +37,26 @@ describe.each(VERSIONS)('a Go peer of %s', (version) => {
     // Its farewell is news, though its clock is behind ours.
     go.leave();
     await harness.until(() => member.member(go.id)?.state === 'leaving', 1000);
+  });
+
+  test('peers that join at the same moment learn of each other', async () => {
+    const [harness] = await alone({ v1: gossipV1() });
+    const peers: MemoryGoPeer[] = [];
+    for (const n of [97, 98, 99])
+      peers.push(await MemoryGoPeer.start(harness, idOf(n), { version, address: `go${n}` }));
+    for (const peer of peers) peer.join('m0');
+    const knowsAll = (peer: MemoryGoPeer) => peers.every((other) => other === peer || peer.table.get(other.id));
+    await harness.until(() => peers.every(knowsAll), 500);
+  });
+
+  test('gets no compressed frames while it has sent none', async () => {
+    const [harness, member] = await alone({ v1: gossipV1(), compressor: snappy() });
+    const go = await MemoryGoPeer.start(harness, idOf(99), { version });
+    await harness.within(member.join('go'), 5000);
+    const text = defineMessage<string>(141);
+    await member.broadcast(text, 'x'.repeat(1000));
+    await member.send(go.id, text, 'x'.repeat(1000));
+    await harness.until(() => go.heard.length === 2, 1000);
   });
 
   test('without datagrams it hears everything from the first moment on; with them it gets them', async () => {

@@ -28,7 +28,7 @@ test('a second process with an id is refused, and both say so', async () => {
   await harness.clock.advance(1000);
   const second = await start('second', { id });
   await expect(joins(second, 'b')).rejects.toEqual(
-    code('ERR_JOIN_REJECTED', `somebody has this id: ${id} is alive at first`),
+    code('ERR_JOIN_REJECTED', `the id ${id} is already in use by a live member at first`),
   );
   await harness.clock.advance(60_000);
   expect(first.warnings()).toEqual([

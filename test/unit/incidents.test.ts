@@ -22,7 +22,7 @@ test('an incident is one warning, is open until it is over, and is told anew whe
   expect(lines()).toEqual(['warn a loses datagrams']);
   expect(incidents.open).toEqual([incident('a')]);
   for (let i = 0; i < 3; i++) incidents.end('datagrams-lost', 'a');
-  expect(lines()).toEqual(['info over: a loses datagrams']);
+  expect(lines()).toEqual(['info resolved: a loses datagrams']);
   expect(incidents.open).toEqual([]);
   incidents.begin(incident('a'));
   expect(lines()).toEqual(['warn a loses datagrams']);

@@ -149,7 +149,7 @@ describe('sending', () => {
     const { link, sent, counted } = linkWith({ cipher, ...plugIns });
     const record = recordOf(1, { metadata: { text: 'x'.repeat(1000) }, metadataBytes: 1007 });
     const to = Array.from({ length: 50 }, (_, i) => `a${i}`);
-    link.send(to, { type: 'news', from: ME, news: [{ kind: 'record', record }] }, false);
+    link.send(to, { type: 'news', from: ME, news: [{ kind: 'record', record }], compress: true }, false);
     expect(sent.map(({ address }) => address)).toEqual(to);
     expect([encode.mock.calls.length, compress.mock.calls.length, cipher.seals]).toEqual([1, 1, 1]);
     expect(sent[0]?.frame.length).toBeLessThan(300);
@@ -281,7 +281,10 @@ describe('opening', () => {
     expect(good).toEqual(frameOf(nack(1)));
     expect(leaf.decode(good, false)).toEqual(nack(1));
     expect(wire.decode(good, false)).toEqual(nack(1));
-    const compressed = new Wire({ ...env, compressor: snappy(), compressBytesMin: 0 }, undefined).encode(long, false);
+    const compressed = new Wire({ ...env, compressor: snappy(), compressBytesMin: 0 }, undefined).encode(
+      { ...long, compress: true },
+      false,
+    );
     expect((compressed as Uint8Array)[1]).toBe(0x80);
     for (const [frame, code] of [
       [compressed, 'ERR_FRAME'],

@@ -221,7 +221,7 @@ describe('contacts', () => {
     for (const [change, reason] of [
       [{ applicationVersion: 'old' }, 'too old'],
       [{ protocolVersion: 2 }, 'incompatible protocol version: 2 != 1'],
-      [{ cluster: { name: 'b', acceptUnnamed: false } }, 'cluster "b" takes no members without a clusterName'],
+      [{ cluster: { name: 'b', acceptUnnamed: false } }, 'cluster "b" does not accept members without a clusterName'],
       [{ metadata: undefined, metadataBytes: 5 }, expect.stringContaining('codec')],
     ] as const) {
       one.onJoin(joinOf(recordOf(1, change)));
@@ -249,7 +249,7 @@ describe('contacts', () => {
     expect(outcome((one, seq) => one.onJoinReply(reply(seq, false)))).toEqual(['no']);
     // The join comes back: the address is one of our own.
     expect(outcome((one, seq) => one.cameBack({ ...joinOf(recordOf(0)), from: idOf(0), seq }))).toEqual([idOf(0)]);
-    expect(outcome(() => {})).toEqual([expect.stringContaining('m1 did not answer')]);
+    expect(outcome(() => {})).toEqual([expect.stringContaining('m1 did not respond')]);
   });
 });
 

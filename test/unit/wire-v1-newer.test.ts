@@ -29,7 +29,7 @@ test.each(vectors.map((vector) => [vector.since, vector.codec, vector.name, vect
     const options = { plain: true, ...messageOf(vector)?.options };
     const frame = Uint8Array.from(Buffer.from(vector.frameHex, 'hex'));
     if (name === 'stream') {
-      expect(() => decodeV1Frame(frame, env, options)).toThrow('streams are not served');
+      expect(() => decodeV1Frame(frame, env, options)).toThrow('streams are not supported');
       return;
     }
     const packet = decodeV1Frame(frame, env, options) as V1Packet;

@@ -123,7 +123,7 @@ export class Broadcasts {
     const { origin, messageId, payload, from } = message;
     const parts = unpack(message);
     if (parts.length === 0) {
-      context.drop('packetsMalformed', 'a bundle');
+      context.drop('packetsMalformed', 'invalid bundle of broadcasts');
       return 'ignored';
     }
     if (!context.members.get(origin)) {

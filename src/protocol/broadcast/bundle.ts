@@ -15,7 +15,7 @@ export const PART_BYTES = 4;
 /** Puts messages together, in memory of their own, as they are remembered; one alone stays a message. All of them together must fit 64 KiB. */
 export function pack(parts: readonly Part[]): Part {
   const { messageType, payload: alone } = parts[0] as Part;
-  if (parts.length === 1) return { messageType, payload: alone.slice() };
+  if (parts.length === 1) return { messageType, payload: new Uint8Array(alone) };
   const payload = new Uint8Array(parts.reduce((bytes, part) => bytes + PART_BYTES + part.payload.length, 0));
   let at = 0;
   for (const { messageType: type, payload: bytes } of parts) {

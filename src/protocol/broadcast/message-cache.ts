@@ -8,6 +8,14 @@ const AGE_MS = 60_000;
 /** Messages kept at most. Source: guess, some seconds of what one member can send. */
 const COUNT_MAX = 65_536;
 
+/** The memory of an entry beside its payload and tag. Source: measured in 64-bit V8, with a margin. */
+const ENTRY_BYTES = 512;
+
+/** Estimates the memory that a stored broadcast takes. */
+export function retainedBytes({ payload, tag }: Pick<BroadcastMessage, 'payload' | 'tag'>): number {
+  return ENTRY_BYTES + payload.length + 2 * tag.length;
+}
+
 /** A broadcast that we have, and who has it. */
 export interface Held extends BroadcastMessage {
   /** Who pushed it to us; absent: it entered the tree here. */
@@ -19,8 +27,8 @@ export interface Held extends BroadcastMessage {
 
 export class MessageCache {
   readonly #byOrigin = new Map<MemberId, Map<bigint, Held>>();
-  /** Oldest first, from `#first` on. */
-  #order: Held[] = [];
+  /** Oldest first, from `#first` on. The places before are empty. */
+  #order: (Held | undefined)[] = [];
   #first = 0;
   #bytes = 0;
   /** When the latest one came that is not here any more, or could not come as we had not begun. */
@@ -50,13 +58,13 @@ export class MessageCache {
     }
     ofOrigin.set(held.messageId, held);
     this.#order.push(held);
-    this.#bytes += held.payload.length;
+    this.#bytes += retainedBytes(held);
     this.prune();
   }
 
   /** The youngest, at most so many, oldest first. */
   latest(count: number): Held[] {
-    return this.#order.slice(Math.max(this.#first, this.#order.length - count));
+    return this.#order.slice(Math.max(this.#first, this.#order.length - count)) as Held[];
   }
 
   /** Those that came since a moment, the latest first. */
@@ -73,9 +81,9 @@ export class MessageCache {
     const before = this.context.nowMs - AGE_MS;
     for (let oldest = this.#order[this.#first]; oldest; oldest = this.#order[this.#first]) {
       if (oldest.atMs > before && this.#bytes <= bytesMax && this.size <= COUNT_MAX) break;
-      this.#first++;
+      this.#order[this.#first++] = undefined;
       this.lostMs = oldest.atMs;
-      this.#bytes -= oldest.payload.length;
+      this.#bytes -= retainedBytes(oldest);
       const ofOrigin = this.#byOrigin.get(oldest.origin);
       ofOrigin?.delete(oldest.messageId);
       if (ofOrigin?.size === 0) this.#byOrigin.delete(oldest.origin);

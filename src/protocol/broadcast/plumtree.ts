@@ -15,7 +15,7 @@ import type { MemberId } from '../member-id.js';
 import type { MemberRow } from '../membership/row.js';
 import { fitting, PACKET_BYTES_MAX } from '../packet-bytes.js';
 import type { Broadcasts } from './broadcasts.js';
-import { type Held, MessageCache } from './message-cache.js';
+import { type Held, MessageCache, retainedBytes } from './message-cache.js';
 import { PendingGrafts } from './pending-grafts.js';
 
 /** Names of messages in one packet at most. Source: what the wire takes. */
@@ -60,6 +60,7 @@ export class Plumtree {
   #pushArmed = false;
   /** Messages that we have pushed and not announced yet. */
   #unannounced: Held[] = [];
+  #unannouncedBytes = 0;
   #announceArmed = false;
   /**
    * The root is the recent origin with the lowest id. Only duplicates of its messages cause prunes, as messages of several origins would cut a
@@ -214,12 +215,15 @@ export class Plumtree {
       for (const held of queue) {
         held.known = held.known.length > 0 ? [...held.known, ...pushed] : pushed;
         this.#unannounced.push(held);
+        this.#unannouncedBytes += retainedBytes(held);
       }
       this.#send(to, queue);
     }
     this.#outbox.clear();
     this.#outboxBytes = 0;
-    this.#announceSoon();
+    // Waiting longer would retain messages that the cache has dropped, and that no peer can ask for.
+    if (this.#unannouncedBytes > this.context.limits.broadcastCacheBytesMax / 2) this.#announceAll();
+    else this.#announceSoon();
   }
 
   #eagerPeers(except: MemberId | undefined): MemberRow[] {
@@ -266,10 +270,15 @@ export class Plumtree {
     const { context } = this;
     context.schedule(context.random.jitter(context.timing.gossipIntervalMs, 0.25), () => {
       this.#announceArmed = false;
-      const messages = this.#unannounced;
-      this.#unannounced = [];
-      for (const id of this.#links.keys()) this.#announce(id, messages);
+      this.#announceAll();
     });
+  }
+
+  #announceAll(): void {
+    const messages = this.#unannounced;
+    this.#unannounced = [];
+    this.#unannouncedBytes = 0;
+    for (const id of this.#links.keys()) this.#announce(id, messages);
   }
 
   /**

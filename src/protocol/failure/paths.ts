@@ -27,10 +27,10 @@ const CARRIERS = {
 } as const;
 type Carrier = keyof typeof CARRIERS;
 const MESSAGES: Record<Carrier, string> = {
-  datagram: 'is reached by connections, but datagrams are lost: let UDP pass in both directions',
-  reliable: 'answers datagrams, but connections to it fail: let TCP pass to its port',
-  large: 'is reached by small packets, but large ones of connections are lost: let ICMP pass, or set a smaller MTU',
-  any: 'answers other members, but nothing passes between it and this one: let UDP and TCP pass in both directions',
+  datagram: 'is reachable over TCP, but UDP packets are lost; allow UDP in both directions',
+  reliable: 'is reachable over UDP, but connections to it fail; allow TCP to its port',
+  large: 'receives small packets, but large TCP packets are lost; allow ICMP, or set a smaller MTU',
+  any: 'responds to other members, but not to this one; allow UDP and TCP in both directions',
 };
 /** Probe intervals between two tries until it is certain. Source: guess. */
 const PAUSE = 0.5;
@@ -56,8 +56,9 @@ export class Paths {
   constructor(private readonly context: PathContext) {}
 
   /** Whether what is for a member must not be sent by datagrams. */
-  losesDatagrams({ id }: { id: MemberId }): boolean {
+  losesDatagrams({ id, tcpOnly }: { id: MemberId; tcpOnly?: boolean | undefined }): boolean {
     const { nowMs, timing } = this.context;
+    if (tcpOnly) return true;
     if (this.#lost.size === 0) return false;
     return this.#lost.has(id) || nowMs - this.datagramMs > timing.probeIntervalMs * SILENCE;
   }

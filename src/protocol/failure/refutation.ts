@@ -133,7 +133,7 @@ export class Refutation {
         health.adjust(1);
         suspicion.restart();
       } else if (address !== undefined && address !== self.address) {
-        this.context.drop('idConflicts', `${address} uses our id ${self.id}`);
+        this.context.drop('idConflicts', `${address} uses this member's id ${self.id}`);
       }
       this.#renew('alive');
     }

@@ -15,7 +15,7 @@ export class Exchanges {
   ask(to: string, question: V1Packet, done: Done, timeoutMs = EXCHANGE_TIMEOUT_MS): void {
     const exchange = ++this.#latest;
     this.#open.set(exchange, done);
-    const packet = { ...question, ttl: 1, replyExpected: true };
+    const packet = { ...question, ttl: 1, replyExpected: true, ...this.#compression(question.targetId) };
     this.context.emit({ type: 'exchange', exchange, to, packet, timeoutMs });
   }
 
@@ -37,8 +37,13 @@ export class Exchanges {
     else {
       const { messageId, targetId } = question;
       const packet = { ...v1Packet(this.context, V1_TYPE.reply, message, targetId, senderId), messageId, ttl: 1 };
-      this.context.emit({ type: 'respond', exchange, packet });
+      this.context.emit({ type: 'respond', exchange, packet: { ...packet, ...this.#compression(question.senderId) } });
     }
+  }
+
+  #compression(peer: MemberId | undefined): { compress?: true } {
+    const { compression, members } = this.context;
+    return peer !== undefined && compression.isAcceptedBy(members.get(peer)) ? { compress: true } : {};
   }
 
   /** Refuses a request as the module of the Go library expects that sent it. Where no refusal is known, the connection is closed. */

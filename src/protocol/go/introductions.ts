@@ -2,7 +2,7 @@
  * Joins Go peers, answers their joins, and exchanges with them the members that each side knows. A peer that joins us is believed once it has
  * answered a join of ours. When a peer names a member that we do not know, we join that member. No peer can make us suspect one.
  */
-import { type GossipError, joinFailure } from '../../errors.js';
+import { type GossipError, isRefused, joinFailure } from '../../errors.js';
 import { V1_TYPE, type V1Message, type V1Packet, type V1StateEntry } from '../../wire/v1/packet.js';
 import { v1Part } from '../addresses.js';
 import type { MemberId } from '../member-id.js';
@@ -40,11 +40,26 @@ export class Introductions {
   /** Tells a Go peer of others. Source: simulation; after a partition of 60 s peers find each other after 9 s, and after 17 s without this. */
   #pushPull(): void {
     const { context } = this;
-    const { exchanges, peers } = this.rules;
+    const { peers } = this.rules;
     const [peer] = context.random.sample(peers.active(), 1, ({ state }) => state === 'alive');
-    if (!peer) return;
-    const question = v1Packet(context, V1_TYPE.pushPull, this.onPushPull(peer, []), peer.id);
-    exchanges.ask(peer.address, question, (reply) => {
+    if (peer) this.#exchangeMembers(peer, this.#sample(peer));
+  }
+
+  /**
+   * Tells a new peer of the members that appeared while it joined. Our reply to its join could not
+   * name them: they enter the table only when they have answered our own join.
+   */
+  #tellOfNewcomers(id: MemberId, sinceMs: number): void {
+    const peer = this.context.members.get(id);
+    if (peer?.dialect !== 'v1' || peer.state !== 'alive') return;
+    // Members with a native record join the peer themselves.
+    const entries = this.#sample(peer, (row) => row.dialect === 'v1' && row.stateMs >= sinceMs);
+    if (entries.length > 0) this.#exchangeMembers(peer, entries);
+  }
+
+  #exchangeMembers(peer: MemberRow, entries: readonly V1StateEntry[]): void {
+    const question = v1Packet(this.context, V1_TYPE.pushPull, { kind: 'push-pull', entries }, peer.id);
+    this.rules.exchanges.ask(peer.address, question, (reply) => {
       if (reply?.message.kind === 'push-pull') this.onPushPull(peer, reply.message.entries);
     });
   }
@@ -54,7 +69,7 @@ export class Introductions {
     const join = joinPacket(this.context, this.context.self, address);
     this.rules.exchanges.ask(address, join, (reply, error) => {
       if (reply) done(this.#met(address, reply));
-      else done(error ? joinFailure(`${address}: ${error.message}`) : 'native');
+      else done(error ? joinFailure(`${address}: ${error.message}${hintFor(error)}`) : 'native');
     });
   }
 
@@ -64,11 +79,11 @@ export class Introductions {
     const { members, self } = context;
     const { peers } = this.rules;
     if (message.kind !== 'join-reply' || message.id !== senderId) {
-      return joinFailure(`${address}: the answer to our join is not one`);
+      return joinFailure(`${address}: the response is not a valid join reply`);
     }
     if (message.id === self.id && message.iso === undefined) {
-      context.drop('idConflicts', `the answer from ${address} bears our own id ${message.id}`);
-      return joinFailure(`${address}: the answer to our join bears our own id`);
+      context.drop('idConflicts', `the join reply from ${address} has this member's own id ${message.id}`);
+      return joinFailure(`${address}: the join reply has this member's own id`);
     }
     if (!message.accepted) return joinFailure(`${address}: ${message.reason}`, true);
     // The native join that follows brings the whole table. It also finds out when the address is our own, where we answer ourselves.
@@ -76,12 +91,12 @@ export class Introductions {
     this.#joinUnknown(message.nodes);
     const { metadataTime: version, metadata, tags } = message;
     if ([messageId, version].some((time) => context.tooFarAhead(time))) {
-      return joinFailure(`${address}: its clock is too far ahead of ours`);
+      return joinFailure(`${address}: its clock is too far ahead of this member's`);
     }
     const at = message.address || address;
     const info = { version, metadata, tags };
     const row = members.merge(peers.record(message.id, at, info), self.id);
-    if (!row) return joinFailure(`${address}: the table of members is full`);
+    if (!row) return joinFailure(`${address}: the member table is full (limits.membersMax)`);
     // Since v0.31 an answer has the id of its question, which says nothing of the peer's own clock.
     Object.assign(peers.get(row), { latestId: version, introduced: true });
     members.heard(row.id);
@@ -113,7 +128,7 @@ export class Introductions {
   }
 
   #refusal(packet: V1Packet, message: Join): string | undefined {
-    if (message.id !== packet.senderId) return 'the joiner is not the sender';
+    if (message.id !== packet.senderId) return "the id in the join request is not the sender's";
     if (message.iso !== undefined) return undefined;
     if (message.id === this.context.self.id) return 'unable to join self';
     if (message.protocolVersion !== V1_PROTOCOL_VERSION) {
@@ -128,7 +143,12 @@ export class Introductions {
     const { peers } = this.rules;
     const row = context.members.get(message.id);
     if (row?.dialect !== 'v1' || row.address !== message.address || !isActive(row)) {
-      context.contacts.contact(message.address);
+      const { id } = message;
+      const sinceMs = context.nowMs;
+      context.contacts.contact(message.address, (error) => {
+        // The pause lets updates arrive about peers that join other members at the same time.
+        if (!error) context.schedule(context.timing.gossipIntervalMs, () => this.#tellOfNewcomers(id, sinceMs));
+      });
       return;
     }
     const { metadataTime: version, metadata, tags, applicationVersion } = message;
@@ -153,11 +173,11 @@ export class Introductions {
   }
 
   /** Some of the members that are alive, for a peer that asks. */
-  #sample({ id: peer, address }: Pick<MemberRow, 'id' | 'address'>) {
+  #sample({ id: peer, address }: Pick<MemberRow, 'id' | 'address'>, isWanted = (_: MemberRow) => true) {
     const { context } = this;
     const { hlc, members, random } = context;
     const isTold = (row: MemberRow) =>
-      row.state === 'alive' && row.id !== peer && v1Address(context, row) !== undefined;
+      row.state === 'alive' && row.id !== peer && isWanted(row) && v1Address(context, row) !== undefined;
     return random.sample(members.active(), joinReplySize(members.count('alive')), isTold).map((row) => ({
       id: row.id,
       address: v1Address(context, row, address) ?? '',
@@ -172,6 +192,12 @@ export class Introductions {
   introduce(row: MemberRow): void {
     if (!this.rules.peers.get(row).introduced) this.context.contacts.contact(row.address);
   }
+}
+
+/** A peer with another key or codec closes the connection, or sends a response that cannot be read. */
+function hintFor(error: GossipError): string {
+  const isNotReached = isRefused(error) || error.code === 'ERR_RESOLVE' || error.code === 'ERR_ADDRESS';
+  return isNotReached ? '' : '; check that both sides use the same encryption key (the cipher option) and codec';
 }
 
 /** Members that a peer is told of at a time. @source calculateJoinResponseSize of the Go library */

@@ -24,10 +24,12 @@ export class LeafRequests {
     const { context, exchanges } = this;
     const { senderId, messageId } = packet;
     const key = requestKey(leaf.id, senderId, messageId);
+    // The deadline's timer must not retain the payload.
+    const question: V1Packet = { ...packet, message: { kind: 'data', payload: new Uint8Array() } };
     const answer = (reply?: Uint8Array) => {
       if (!this.#open.delete(key)) return;
-      if (reply) exchanges.answer(source, packet, { kind: 'data', payload: reply }, leaf.id);
-      else exchanges.refuse(source, packet, leaf.id);
+      if (reply) exchanges.answer(source, question, { kind: 'data', payload: reply }, leaf.id);
+      else exchanges.refuse(source, question, leaf.id);
     };
     const full = this.#open.size >= context.limits.incomingRequestsMax;
     if (full) context.drop('incomingRequestsOverLimit', senderId);

@@ -39,7 +39,8 @@ export interface GoContext extends Context {
     mergeState(row: MemberRow, incarnation: bigint, state: MemberState, by: MemberId): void;
     setAddress(row: MemberRow, address: string): void;
   };
-  readonly contacts: { contact(address: string): void };
+  readonly compression: { isAcceptedBy(row: MemberRow | undefined): boolean };
+  readonly contacts: { contact(address: string, done?: (error?: GossipError) => void): void };
   readonly leaves: {
     readonly host: { rows(): MemberRow[] } | undefined;
     handOver(packet: AddressedPacket): string | undefined;
@@ -77,7 +78,7 @@ export interface Rules {
     answer(source: PacketSource, question: V1Packet, message: V1Message, senderId: MemberId): void;
     refuse(source: PacketSource, question: V1Packet, senderId: MemberId): void;
   };
-  readonly presence: { whenKnown(leaf: MemberRow, peer: MemberRow, run: () => void): void };
+  readonly presence: { whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void };
 }
 
 /** Called once with the answer to a question. Without a packet and an error, a member has answered that speaks our own dialect only. */

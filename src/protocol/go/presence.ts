@@ -38,11 +38,15 @@ const KEEPALIVE_METADATA_BYTES_MAX = 1000;
 const PARTS = 10;
 /** Packets that wait until a peer has answered a leaf's join. Source: what a leaf may send within `EXCHANGE_TIMEOUT_MS`, about. */
 const WAITING_MAX = 500;
+/** The memory of a waiting packet beside its payload. Source: estimated from its objects and closures. */
+const WAITING_OVERHEAD_BYTES = 768;
 
 export class Presence {
   readonly #metadataDue = new Set<MemberId>();
   /** Joins without an answer yet. */
   #joining = 0;
+  /** The memory of all packets that wait for such answers. */
+  #waitingBytes = 0;
   #part = 0;
   #armed = false;
 
@@ -93,11 +97,17 @@ export class Presence {
   }
 
   /** Runs something once a peer knows a leaf: a peer drops packets of members that it does not know. */
-  whenKnown(leaf: MemberRow, peer: MemberRow, run: () => void): void {
+  whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void {
     const join = this.#joinAt(leaf, peer);
+    const held = bytes + WAITING_OVERHEAD_BYTES;
     if (join.answeredMs !== undefined) run();
-    else if (join.waiting.length < WAITING_MAX) join.waiting.push(run);
-    else this.context.drop('waitingOverLimit', leaf.id);
+    else if (join.waiting.length < WAITING_MAX && this.#waitingBytes + held <= this.context.limits.sendQueueBytesMax) {
+      this.#waitingBytes += held;
+      join.waiting.push(() => {
+        this.#waitingBytes -= held;
+        run();
+      });
+    } else this.context.drop('waitingOverLimit', leaf.id);
   }
 
   /** Joins the peers that do not know a leaf yet, in its name. */

@@ -39,7 +39,7 @@ export class Relay {
     packet.messageId = messageId;
     if (tag !== '') packet.tag = tag;
     if (origin?.via) {
-      for (const row of to) presence.whenKnown(origin, row, () => sender.send([row], packet, reliable));
+      for (const row of to) presence.whenKnown(origin, row, payload.length, () => sender.send([row], packet, reliable));
     } else sender.send(to, packet, reliable);
   }
 

@@ -227,7 +227,7 @@ class V1Rules implements GoRules, Rules {
         return;
       }
       if (error?.code === 'ERR_UNREACHABLE') this.context.prober.ask(row, 'failed');
-      const text = 'the answer is not from the member that was asked';
+      const text = 'the response is not from the member that was called';
       done({ error: error ?? new GossipError('ERR_PACKET', text) });
     };
     this.exchanges.ask(row.address, packet, onReply, timeoutMs);
@@ -246,7 +246,7 @@ class V1Rules implements GoRules, Rules {
     }
     const leaf = this.context.members.get(from);
     if (!leaf) return;
-    this.presence.whenKnown(leaf, row, () => {
+    this.presence.whenKnown(leaf, row, passed.payload.length, () => {
       const packet = this.#dataPacket(row, passed, from);
       if (type === 'message') this.sender.send([row], packet, true);
       else this.#ask(row, packet, PASSED_TIMEOUT_MS, answered);

@@ -7,6 +7,7 @@ import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.j
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
 import type { MemberId } from '../member-id.js';
+import { codecMismatch } from '../metadata.js';
 import type { IdConflicts } from './id-conflicts.js';
 import type { Members } from './members.js';
 import { type MemberRow, otherCluster, toRecord } from './row.js';
@@ -62,6 +63,8 @@ interface ContactContext extends Context {
 
 /** A join is sent this many times within `joinTimeoutMs`: a busy seed drops some. Source: guess. */
 const JOIN_TRIES = 5;
+/** Callbacks per join that packets of other members may add. Source: guess; there is usually one. */
+const CALLERS_MAX = 16;
 
 /** Reasons that may end at any moment, when somebody sets a clock. A joiner may find them itself. Released members say `its clock`. */
 const CLOCK_AHEAD = "the joiner's clock is too far ahead";
@@ -90,11 +93,13 @@ export class Contacts {
     const { goRules, limits, random, self, timing } = this.context;
     const waiting = this.#joins.get(address);
     if (sharesPart(address, self.address)) done(undefined, self.id);
-    else if (waiting) waiting.callers.push(done);
-    else if (!ours && this.pending >= limits.pendingContactsMax) {
+    else if (waiting) {
+      if (ours || waiting.callers.length < CALLERS_MAX) waiting.callers.push(done);
+      else done(joinFailure(`a join to ${address} is already in progress`));
+    } else if (!ours && this.pending >= limits.pendingContactsMax) {
       this.context.drop('contactsOverLimit', address);
-      done(joinFailure('too many joins at once'));
-    } else if (!ours && this.refusers.has(address)) done(joinFailure(`${address} has just refused us`, true));
+      done(joinFailure('too many joins in progress (limits.pendingContactsMax)'));
+    } else if (!ours && this.refusers.has(address)) done(joinFailure(`${address} recently rejected this member`, true));
     else {
       const join: Join = { address, seq: random.uint32(), callers: [done], alone: this.alone };
       this.#joins.set(address, join);
@@ -105,7 +110,7 @@ export class Contacts {
         }
         this.#ask(join);
         this.context.schedule(timing.joinTimeoutMs, () => {
-          const why = `${address} did not answer; can it reach us at ${self.address} with our key?`;
+          const why = `${address} did not respond; check that it can reach this member at ${self.address}, and that both use the same encryption key and codec`;
           // Once accepted we are a member, though the table is still on its way.
           this.#finish(join, join.accepted ? undefined : joinFailure(why));
         });
@@ -195,7 +200,7 @@ export class Contacts {
 
   /** Accepts a joiner, or refuses it for a reason. `idInUseAt`: the address of another living process with its id. */
   #answer({ seq, from, record, extensions }: JoinPacket, reason = '', idInUseAt?: string): void {
-    if (reason) this.context.drop(reason === OTHER_CODEC ? 'packetsNotDecoded' : 'joinsRejected', `${from}: ${reason}`);
+    if (reason) this.context.drop(isUnread(record) ? 'packetsNotDecoded' : 'joinsRejected', `${from}: ${reason}`);
     if (reason && !this.#hasExtraReply()) return;
     const verify = reason ? 0 : this.#verify(record);
     if (verify === undefined) return;
@@ -209,7 +214,8 @@ export class Contacts {
         accepted: !reason,
         reason,
         verify,
-        record: toRecord(this.context.self, true),
+        // A joiner with another codec could not decode the reply if it had metadata.
+        record: toRecord(this.context.self, !isUnread(record)),
         ...(extensions && {
           extensions: { time: hlc.physical(nowMs), ...this.#formats(), ...(idInUseAt !== undefined && { idInUseAt }) },
         }),
@@ -268,24 +274,27 @@ export class Contacts {
     return row;
   }
 
-  #formats(): Pick<Extensions, 'codec' | 'compressor'> {
+  #formats(): Pick<Extensions, 'codec' | 'compressor' | 'codecFormat'> {
     const { codec, compressor } = this.context.config;
-    return codec ? { codec: codec.name, compressor: compressor?.name ?? '' } : {};
+    return codec ? { codec: codec.name, compressor: compressor?.name ?? '', codecFormat: true } : {};
   }
 
-  /** Warns when the member that accepted us has another codec or compressor: we could not read each other's data. */
-  #compareFormats({ record, extensions = {} }: Extract<NativePacket, { type: 'join-reply' }>): void {
-    for (const [option, ours] of Object.entries(this.#formats())) {
-      const theirs = extensions[option as 'codec' | 'compressor'];
-      if (theirs === undefined || theirs === ours) continue;
-      const message = `option ${option} is ${ours || 'not set'} here and ${theirs || 'not set'} at ${record.address}`;
-      const why = 'members do not read all that the others send; set the same at all';
-      this.context.emit({ type: 'log', level: 'warn', message: `${message}: ${why}` });
-    }
+  /** Returns why we could not read the data of the member that has answered our join, if so. */
+  #otherFormat({ record, extensions = {} }: Extract<NativePacket, { type: 'join-reply' }>): string | undefined {
+    const { codec, compressor } = this.context.config;
+    if (!codec) return undefined;
+    const theirs = extensions.codec ?? record.otherCodec ?? codec.name;
+    if (theirs !== codec.name && !extensions.codecFormat) return codecMismatch(codec.name, theirs);
+    if (isUnread(record)) return UNREADABLE_METADATA;
+    // A member without this extension compresses whether or not the receiver can decompress.
+    const forced = extensions.codecFormat === undefined && extensions.compressor;
+    if (!forced || ['snappy', 'deflate', compressor?.name].includes(forced)) return undefined;
+    return `${record.address} runs an older version with the compressor "${forced}"; upgrade it, or set the same compressor option here`;
   }
 
   #refusal(from: MemberId, record: MemberRecord): string | undefined {
-    if (record.id !== from || record.dialect !== 'native' || record.via) return 'not its own record';
+    if (record.id !== from || record.dialect !== 'native' || record.via)
+      return "the join request does not contain the sender's own record";
     const { protocolVersion } = this.context.self;
     if (record.protocolVersion !== protocolVersion) {
       return `incompatible protocol version: ${record.protocolVersion} != ${protocolVersion}`;
@@ -297,8 +306,9 @@ export class Contacts {
       this.context.members.merge(record, from);
       return other;
     }
-    if (isUnread(record)) return OTHER_CODEC;
-    if (!this.context.members.hasRoom) return 'full (limits.membersMax)';
+    if (record.otherCodec) return codecMismatch(record.otherCodec, this.context.config.codec?.name ?? '');
+    if (isUnread(record)) return UNREADABLE_METADATA;
+    if (!this.context.members.hasRoom) return 'the cluster is full (limits.membersMax)';
     return this.context.config.refuseVersion(record.applicationVersion);
   }
 
@@ -309,11 +319,9 @@ export class Contacts {
       return;
     }
     // Members of older versions know no cluster names, and accept everybody.
-    const refusal = packet.accepted
-      ? (otherCluster(this.context.self, packet.record) ??
-        this.#wrongClock(packet) ??
-        (isUnread(packet.record) ? OTHER_CODEC : undefined))
-      : packet.reason;
+    const refusal =
+      this.#otherFormat(packet) ??
+      (packet.accepted ? (otherCluster(this.context.self, packet.record) ?? this.#wrongClock(packet)) : packet.reason);
     if (refusal !== undefined) {
       const { idInUseAt } = packet.extensions ?? {};
       this.#finish(join, joinFailure(refusal, true));
@@ -324,7 +332,6 @@ export class Contacts {
       return;
     }
     join.accepted = packet.from;
-    this.#compareFormats(packet);
     const row = this.#met(packet.record);
     if (row) this.context.send(row, { type: 'ack', seq: packet.verify, from: this.context.self.id, news: [] }, true);
   }
@@ -352,12 +359,12 @@ export class Contacts {
 }
 
 /** The joiner has metadata, and we cannot read them. */
-const OTHER_CODEC = 'metadata cannot be read: the option codec must be the same at all members';
+const UNREADABLE_METADATA = 'metadata cannot be decoded; set the same codec option on all members';
 
 function isUnread({ metadata, metadataBytes }: MemberRecord): boolean {
   return metadata === undefined && metadataBytes > 0;
 }
 
 function idInUse({ id, address }: MemberRow): string {
-  return `somebody has this id: ${id} is alive at ${address}`;
+  return `the id ${id} is already in use by a live member at ${address}`;
 }

@@ -312,8 +312,10 @@ export class Members {
       return;
     }
     const { metadata = NO_METADATA } = this.self;
-    const set = Object.fromEntries(keys.filter((key) => key in metadata).map((key) => [key, metadata[key]]));
-    const deleted = keys.filter((key) => !(key in metadata));
+    const set = Object.fromEntries(
+      keys.filter((key) => Object.hasOwn(metadata, key)).map((key) => [key, metadata[key]]),
+    );
+    const deleted = keys.filter((key) => !Object.hasOwn(metadata, key));
     this.context.news.addChange(this.self, { kind: 'change', id, from, version, set, deleted });
   }
 

@@ -17,6 +17,8 @@ const CHANGE_BYTES_MAX = 1000;
  * suspicions would end before their refutations arrive. Source: simulation; 200 leaves of a dead gateway are suspected 748 times, not 1,225.
  */
 const STORM = 64;
+/** Replaced pieces are removed after this many additions, at least. Source: guess, about a megabyte. */
+const COMPACT_AFTER = 1024;
 
 interface NewsContext extends Context {
   readonly neighbours: { all(): Iterable<{ readonly id: MemberId }> };
@@ -38,6 +40,8 @@ export class NewsQueue {
   /** The same pieces by how often they were sent, the newest last, and pieces that were replaced since. */
   #bySent: Waiting[][] = [];
   #added = 0;
+  /** The value of `#added` at which replaced pieces are next removed. */
+  #compactAt = COMPACT_AFTER;
   #armed = false;
   #gossipedMs = Number.NEGATIVE_INFINITY;
   #pauseMs = 0;
@@ -60,13 +64,17 @@ export class NewsQueue {
     if (waits?.kind === 'change' && waits.version === from) {
       // A member that has the earlier change can apply both together too.
       from = waits.from;
-      deleted = [...new Set([...waits.deleted.filter((key) => !(key in set)), ...deleted])];
+      deleted = [...new Set([...waits.deleted.filter((key) => !Object.hasOwn(set, key)), ...deleted])];
       set = Object.fromEntries(Object.entries({ ...waits.set, ...set }).filter(([key]) => !deleted.includes(key)));
     }
     const news = { ...change, from, set, deleted };
     const bytes = newsBytes(news);
     const whole = row.metadataBytes <= NEWS_METADATA_BYTES_MAX && bytes >= recordBytes(toRecord(row, true));
-    if (whole || bytes > CHANGE_BYTES_MAX || this.#waiting.has(`r${row.id}`)) this.addRecord(row);
+    // The packet's string fields cannot carry every key that a codec can.
+    const isPlainKey = (key: string) =>
+      key.length * 3 <= this.context.limits.stringBytesMax && !/^\ufeff|\p{Surrogate}/u.test(key);
+    if (whole || !deleted.every(isPlainKey) || bytes > CHANGE_BYTES_MAX || this.#waiting.has(`r${row.id}`))
+      this.addRecord(row);
     else this.#add('c', row.id, news);
   }
 
@@ -95,7 +103,22 @@ export class NewsQueue {
     const key = kind + id;
     this.#waiting.delete(key);
     this.#put({ key, news, sent: 0, bytes: newsBytes(news), age: this.#added++ });
+    if (this.#added >= this.#compactAt) this.#compact();
     this.#arm();
+  }
+
+  /**
+   * Removes replaced pieces, which `take` never reaches while newer ones fill each packet. When members
+   * come and go faster than news is sent, it also removes the pieces about forgotten members.
+   */
+  #compact(): void {
+    const { limits, members } = this.context;
+    // A member has up to three pieces: record, state and change.
+    if (this.size > 3 * limits.membersMax) {
+      for (const key of this.#waiting.keys()) if (!members.get(key.slice(1))) this.#waiting.delete(key);
+    }
+    this.#bySent = this.#bySent.map((pieces) => pieces.filter((item) => this.#waiting.get(item.key) === item));
+    this.#compactAt = this.#added + Math.max(COMPACT_AFTER, this.size);
   }
 
   #put(item: Waiting): void {

@@ -20,19 +20,30 @@ export function outranks(aIncarnation: bigint, a: MemberState, bIncarnation: big
 export function otherCluster(ours: Pick<MemberRecord, 'cluster' | 'dialect'>, theirs: typeof ours): string | undefined {
   const [a, b] = [ours.cluster, theirs.cluster];
   if (ours.dialect === 'v1' || theirs.dialect === 'v1' || a?.name === b?.name) return undefined;
-  if (a && b) return `cluster "${a.name}" takes no members of cluster "${b.name}"`;
+  if (a && b) return `cluster "${a.name}" does not accept members of cluster "${b.name}"`;
   const named = (a ?? b) as ClusterName;
-  return named.acceptUnnamed ? undefined : `cluster "${named.name}" takes no members without a clusterName`;
+  return named.acceptUnnamed ? undefined : `cluster "${named.name}" does not accept members without a clusterName`;
 }
 
 /** What many members have in common. Members that are alike share one object. */
 export type MemberTraits = Readonly<
-  Pick<MemberRecord, 'dialect' | 'bilingual' | 'via' | 'tags' | 'cluster' | 'protocolVersion' | 'applicationVersion'>
+  Pick<
+    MemberRecord,
+    | 'dialect'
+    | 'bilingual'
+    | 'via'
+    | 'tags'
+    | 'cluster'
+    | 'compressor'
+    | 'tcpOnly'
+    | 'protocolVersion'
+    | 'applicationVersion'
+  >
 >;
 
 function traitsOf(record: Readonly<MemberRecord>): MemberTraits {
-  const { dialect, bilingual, via, tags, cluster, protocolVersion, applicationVersion } = record;
-  return { dialect, bilingual, via, tags, cluster, protocolVersion, applicationVersion };
+  const { dialect, bilingual, via, tags, cluster, compressor, tcpOnly, protocolVersion, applicationVersion } = record;
+  return { dialect, bilingual, via, tags, cluster, compressor, tcpOnly, protocolVersion, applicationVersion };
 }
 
 /** One member. All fields are set from the start: V8 needs three times the memory for an object that gets more later. */
@@ -89,6 +100,14 @@ export class MemberRow {
     return this.traits.cluster;
   }
 
+  get compressor(): string | undefined {
+    return this.traits.compressor;
+  }
+
+  get tcpOnly(): boolean | undefined {
+    return this.traits.tcpOnly;
+  }
+
   get protocolVersion(): number {
     return this.traits.protocolVersion;
   }
@@ -117,6 +136,8 @@ export function toRecord(row: MemberRow, withMetadata: boolean): MemberRecord {
     address: row.address,
     tags: row.tags,
     cluster: row.cluster,
+    compressor: row.compressor,
+    tcpOnly: row.tcpOnly,
     protocolVersion: row.protocolVersion,
     applicationVersion: row.applicationVersion,
     metadata: withMetadata ? row.metadata : undefined,

@@ -114,7 +114,11 @@ export class Seeds {
       const others = [...seed.places.keys()].filter((address) => address !== name || found.length === 1);
       const open = again ? this.#open(seed, others) : others;
       if (open.length === 0) {
-        done(again ? 'met' : joinFailure(`nobody is behind ${name}, or there is no room (limits.seedAddressesMax)`));
+        done(
+          again
+            ? 'met'
+            : joinFailure(`${name} has no addresses, or there are too many seed addresses (limits.seedAddressesMax)`),
+        );
       } else {
         this.#joinAll(seed, open, (outcome) => {
           if (outcome instanceof GossipError && others.length < seed.places.size) this.#joinAll(seed, [name], done);
@@ -174,8 +178,8 @@ export class Seeds {
     const seed = this.#seeds.get(name);
     if (!seed || seed.warned) return;
     seed.warned = true;
-    const message = `the seed ${name} leads to no member; it is tried again`;
-    this.context.emit({ type: 'log', level: 'warn', message, fields: { reason } });
+    const message = `could not join through the seed ${name}; retrying in the background`;
+    this.context.emit({ type: 'log', level: 'warn', message, fields: { seed: name, reason } });
   }
 
   #arm(): void {

@@ -1,10 +1,11 @@
 /** Reading and writing the primitive fields of native packets. Reads are checked before anything is allocated. */
 
-import { GossipError, toGossipError } from '../../errors.js';
+import { GossipError } from '../../errors.js';
 import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../protocol/member-id.js';
 
 const UTF8 = new TextEncoder();
-const FROM_UTF8 = new TextDecoder('utf-8', { fatal: true });
+/** Without `fatal`, which common polyfills for React Native reject. */
+const FROM_UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 /** Here 64 bits become two numbers and two numbers 64 bits: a view of each packet would take longer to make than the packet to read. */
 const LONG = new DataView(new ArrayBuffer(8));
 
@@ -68,6 +69,11 @@ export class Writer {
 
   finish(): Uint8Array {
     const written = this.#bytes.subarray(this.#start, this.#at);
+    // A later short packet would retain a long buffer for as long as it is queued.
+    if (this.#bytes.length > SHARED_BYTES) {
+      this.#bytes = new Uint8Array();
+      this.#at = 0;
+    }
     this.#start = this.#at;
     return written;
   }
@@ -132,7 +138,7 @@ export class Reader {
       value += (byte & 127) * unit;
       if (byte < 128 && value <= 0xffffffff) return value;
     }
-    throw new GossipError('ERR_PACKET', 'bad varint');
+    throw new GossipError('ERR_PACKET', 'invalid varint');
   }
 
   id(): MemberId {
@@ -142,36 +148,39 @@ export class Reader {
   /** A view into the source; `slice`: a copy. */
   bytes(max: number, how: 'subarray' | 'slice' = 'subarray'): Uint8Array {
     const length = this.varint();
-    if (length > max) throw new GossipError('ERR_PACKET', `${length} bytes, above ${max}`);
+    if (length > max) throw new GossipError('ERR_PACKET', `field length ${length} exceeds the limit of ${max} bytes`);
     const at = this.#take(length);
-    return this.source[how](at, at + length);
+    const view = this.source.subarray(at, at + length);
+    // `slice` of a Node Buffer would not copy.
+    return how === 'slice' ? new Uint8Array(view) : view;
   }
 
   /** A copy of everything that is left. */
   rest(): Uint8Array {
-    return this.source.slice(this.#take(this.left));
+    return new Uint8Array(this.source.subarray(this.#take(this.left)));
   }
 
   string(max: number): string {
     const bytes = this.bytes(max);
     if (bytes.length === 0) return '';
-    try {
-      return FROM_UTF8.decode(bytes);
-    } catch (error) {
-      throw toGossipError(error, 'ERR_PACKET');
+    const text = FROM_UTF8.decode(bytes);
+    if (text.includes('\ufffd') && UTF8.encode(text).join() !== bytes.join()) {
+      throw new GossipError('ERR_PACKET', 'a string is not valid UTF-8');
     }
+    return text;
   }
 
   /** A count of items that take at least `bytesEach`; refused when the rest of the packet cannot hold them. */
   count(max: number, bytesEach: number): number {
     const count = this.varint();
-    if (count > max || count * bytesEach > this.left) throw new GossipError('ERR_PACKET', `${count} items`);
+    if (count > max || count * bytesEach > this.left)
+      throw new GossipError('ERR_PACKET', `item count ${count} exceeds the limit or the packet's size`);
     return count;
   }
 
   #take(bytes: number): number {
     const at = this.#at;
-    if (bytes > this.source.length - at) throw new GossipError('ERR_PACKET', 'truncated');
+    if (bytes > this.source.length - at) throw new GossipError('ERR_PACKET', 'the packet is truncated');
     this.#at = at + bytes;
     return at;
   }

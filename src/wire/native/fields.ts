@@ -45,7 +45,7 @@ export function checkType(type: number): number {
   const MESSAGE_TYPE_MIN = 64;
   const MESSAGE_TYPE_MAX = 0xffff;
   if (type >= MESSAGE_TYPE_MIN && type <= MESSAGE_TYPE_MAX) return type;
-  throw new GossipError('ERR_PACKET', `message type ${type}`);
+  throw new GossipError('ERR_PACKET', `invalid message type ${type}`);
 }
 
 /** One of a few words, as its place in the list. */
@@ -54,7 +54,7 @@ export function oneOf<T extends string>(words: readonly T[]): Field<T> {
     write: (w, value) => w.u8(words.indexOf(value)),
     read(r) {
       const word = words[r.u8()];
-      if (!word) throw new GossipError('ERR_PACKET', `none of ${words}`);
+      if (!word) throw new GossipError('ERR_PACKET', `invalid value; expected one of ${words}`);
       return word;
     },
   };
@@ -70,7 +70,7 @@ export function list<T>(item: Field<T>, max: number | keyof Limits, bytesEach: n
     read(r, env) {
       // Only the application's data may be as large as a frame allows, and it holds no lists.
       if (r.left > LIST_BYTES_MAX + ownBytesMax(env.limits)) {
-        throw new GossipError('ERR_TOO_LARGE', `${r.left} bytes`);
+        throw new GossipError('ERR_TOO_LARGE', `a protocol packet with ${r.left} bytes of lists is too large`);
       }
       const count = r.count(typeof max === 'number' ? max : env.limits[max], bytesEach);
       return Array.from({ length: count }, () => item.read(r, env));
@@ -128,7 +128,7 @@ export function union<K extends string, P extends Readonly<Record<K, string>>>(
     read(r, env) {
       const code = r.u8();
       const one = structs.get(code);
-      if (!one) throw new GossipError('ERR_PACKET', `${key} ${code}`);
+      if (!one) throw new GossipError('ERR_PACKET', `unknown packet ${key} ${code}`);
       return one.read(r, env) as P;
     },
   };

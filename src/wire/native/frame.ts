@@ -2,7 +2,7 @@
  * Native frames: `[version u8][u8: 0x80 when compressed][body]`. A body is a packet, compressed as a whole when that
  * pays, then sealed with the first two bytes as associated data, so that nothing on the wire is unauthenticated.
  */
-import { compressPayload, decompressPayload, type NativeEnv, openBytes, sealBytes } from '../env.js';
+import { compressPayload, decompressPayload, exceedsFrame, type NativeEnv, openBytes, sealBytes } from '../env.js';
 import { andThen, type MaybePromise } from '../maybe-promise.js';
 import { COMPRESSED, FRAME_VERSION, type NativePacket } from '../packet.js';
 import { checkFrame, HEAD_BYTES, plainFrame, readHead } from './open-frame.js';
@@ -10,14 +10,16 @@ import { decodePacket } from './packet-codec.js';
 
 /**
  * Encodes, compresses and seals one packet.
+ * @param compress - `false`: compress only a packet that would otherwise be too large to send.
  * @throws GossipError `ERR_TOO_LARGE`: above `limits.frameBytesMax`; `ERR_CODEC`. Nothing was sent.
  */
-export function encodeNativeFrame(packet: NativePacket, env: NativeEnv): MaybePromise<Uint8Array> {
+export function encodeNativeFrame(packet: NativePacket, env: NativeEnv, compress = true): MaybePromise<Uint8Array> {
   const plain = plainFrame(packet, env);
-  const compressed = env.compressor && compressPayload(plain.subarray(HEAD_BYTES), env);
+  const compressed =
+    env.compressor && (compress || exceedsFrame(plain.length, env)) && compressPayload(plain.subarray(HEAD_BYTES), env);
   if (!compressed && !env.cipher) return checkFrame(plain, env);
   const head = Uint8Array.of(FRAME_VERSION, compressed ? COMPRESSED : 0);
-  const body = compressed ?? plain.subarray(HEAD_BYTES);
+  const body = compressed || plain.subarray(HEAD_BYTES);
   return andThen(env.cipher ? sealBytes(body, head, env.cipher) : body, (sealed) => {
     const frame = new Uint8Array(HEAD_BYTES + sealed.length);
     frame.set(head);

@@ -3,6 +3,7 @@
  * need not carry them.
  */
 import type { ByeWhy, LeafPacket, LeafTerms, NativePacket } from '../packet.js';
+import { attachRecord } from './attach-record.js';
 import {
   bool,
   type Field,
@@ -37,7 +38,7 @@ const extensions = extensionsOf({
 export const WITH_LEAVES: Table<'type', LeafPacket> = {
   attach: {
     from: id,
-    record: ownRecord,
+    record: attachRecord,
     hidden: bool,
     fingerprint: u32,
     members: varint,

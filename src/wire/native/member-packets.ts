@@ -5,7 +5,8 @@
 import { GossipError } from '../../errors.js';
 import type { MemberId } from '../../protocol/member-id.js';
 import type { Metadata } from '../../protocol/metadata.js';
-import { encodeValue, type WireEnv } from '../env.js';
+import { codecFingerprint, isOwnFingerprint } from '../codec-identity.js';
+import { encodeValue } from '../env.js';
 import {
   IDS_MAX,
   type LeafPacket,
@@ -19,7 +20,6 @@ import {
   PARTS_MAX,
   type SharedPacket,
 } from '../packet.js';
-import { Writer } from './bytes.js';
 import {
   bool,
   checkType,
@@ -69,7 +69,7 @@ function messages<M extends MessageName>(field: Field<Omit<M, 'origin'>>, max: n
       const values: M[] = [];
       for (let left = r.count(max, 1 + bytesEach); left > 0; left--) {
         if (r.u8() === 1) origin = r.id();
-        if (origin === undefined) throw new GossipError('ERR_PACKET', 'a message of nobody');
+        if (origin === undefined) throw new GossipError('ERR_PACKET', 'the first message in a packet has no origin');
         const message = field.read(r, env) as { -readonly [K in keyof M]: M[K] };
         message.origin = origin;
         values.push(message);
@@ -87,18 +87,6 @@ type Of<T extends NativePacket['type'], P = Extract<NativePacket, { type: T }>> 
 
 /** What names a message has beside its origin, which {@link messages} puts in. */
 const named = <M extends MessageName>(fields: Fields<Omit<M, 'origin'>>) => struct(fields, { origin: '' });
-
-/**
- * A copy, so that a payload keeps no frame. Those of broadcasts share memory, as all of them are kept for about as long.
- */
-function keep(bytes: Uint8Array, env: WireEnv): Uint8Array {
-  /** A longer one has memory of its own. Source: as of the codec. */
-  const SHARING_BYTES_MAX = 1024;
-  if (bytes.length > SHARING_BYTES_MAX) return bytes.slice();
-  env.payloads ??= new Writer();
-  env.payloads.raw(bytes);
-  return env.payloads.finish();
-}
 
 /** Written out, as most of what members say to each other is this: by a table of fields it takes twice as long. */
 const broadcast: Field<Omit<Of<'gossip'>, 'origin'>> = {
@@ -118,14 +106,26 @@ const broadcast: Field<Omit<Of<'gossip'>, 'origin'>> = {
       hops: r.u8(),
       reliable: r.u8() === 1,
       tag: r.string(env.limits.stringBytesMax),
-      payload: keep(r.bytes(r.left), env),
+      // A copy, so that a cached payload retains nothing else.
+      payload: r.bytes(r.left, 'slice'),
     };
     return message;
   },
 };
 
+const codecFormat: Field<boolean> = {
+  write: (w, _, env) => w.u32(codecFingerprint(env)),
+  read: (r, env) => isOwnFingerprint(r.u32(), env),
+};
+
 /** A bundler for pages leaves out what only these tables use, because their calls are marked as pure. */
-const extensions = /* @__PURE__ */ extensionsOf({ idInUseAt: string, time: hlc, codec: string, compressor: string });
+const extensions = /* @__PURE__ */ extensionsOf({
+  idInUseAt: string,
+  time: hlc,
+  codec: string,
+  compressor: string,
+  codecFormat,
+});
 
 /** What only full members say. */
 export const OWN_PACKETS: Table<'type', Exclude<NativePacket, LeafPacket | SharedPacket>> = /* @__PURE__ */ (() => ({

@@ -49,7 +49,7 @@ export function readHead(frame: Uint8Array, env: WireEnv, known: number): number
   const version = frame[0];
   const flags = frame[1] as number;
   if (frame.length > HEAD_BYTES && version === FRAME_VERSION && !(flags & ~known)) return flags;
-  throw new GossipError('ERR_FRAME', `frame version ${version}, flags ${flags}`);
+  throw new GossipError('ERR_FRAME', `empty or unsupported frame (version ${version}, flags ${flags})`);
 }
 
 /** @returns the frame. @throws GossipError `ERR_TOO_LARGE` */

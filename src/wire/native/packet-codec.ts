@@ -6,6 +6,7 @@
 
 import { GossipError } from '../../errors.js';
 import { type Metadata, NO_METADATA } from '../../protocol/metadata.js';
+import { encodeEmptyMap, guessOtherCodec, isMap } from '../codec-identity.js';
 import { decodeValue, encodeValue, type NativeEnv, type WireEnv } from '../env.js';
 import {
   BILINGUAL,
@@ -45,35 +46,24 @@ import {
   union,
   varint,
 } from './fields.js';
+import { takeHiddenTags, withHiddenTags } from './hidden-tags.js';
 
 const STATES: readonly MemberState[] = ['alive', 'suspect', 'leaving', 'dead'];
 export const state = oneOf(STATES);
 const tags = list(string, 'tagsMax', 1);
 
-/**
- * The name of a member's cluster travels as its last tag: members of before there were names pass on a record's tags, and nothing that they do
- * not know. `~`: members without a name are let in.
- */
-const CLUSTER_TAG = 'isogossip:cluster';
-
-function withCluster(value: MemberRecord): MemberRecord {
-  const { cluster, tags } = value;
-  if (!cluster) return value;
-  return { ...value, tags: [...tags, `${CLUSTER_TAG}${cluster.acceptUnnamed ? '~' : '='}${cluster.name}`] };
-}
-
-function takeCluster(value: { -readonly [K in keyof MemberRecord]: MemberRecord[K] }): void {
-  const tag = value.tags.at(-1);
-  if (!tag?.startsWith(CLUSTER_TAG)) return;
-  const [sign, ...name] = tag.slice(CLUSTER_TAG.length);
-  if (name.length === 0) return;
-  value.tags = value.tags.slice(0, -1);
-  value.cluster = { name: name.join(''), acceptUnnamed: sign === '~' };
-}
-
 type RecordBody = Omit<
   MemberRecord,
-  'state' | 'dialect' | 'bilingual' | 'via' | 'cluster' | 'metadata' | 'metadataBytes'
+  | 'state'
+  | 'dialect'
+  | 'bilingual'
+  | 'via'
+  | 'cluster'
+  | 'compressor'
+  | 'tcpOnly'
+  | 'otherCodec'
+  | 'metadata'
+  | 'metadataBytes'
 >;
 /** All that a record has, so that each is made in one piece. */
 const blank: Omit<MemberRecord, keyof RecordBody> = {
@@ -82,6 +72,8 @@ const blank: Omit<MemberRecord, keyof RecordBody> = {
   bilingual: false,
   via: undefined,
   cluster: undefined,
+  compressor: undefined,
+  tcpOnly: undefined,
   metadata: undefined,
   metadataBytes: 0,
 };
@@ -96,7 +88,7 @@ const recordFields: Fields<RecordBody> = {
 };
 const recordBody = struct<RecordBody>(recordFields, blank);
 
-function writeRecord(w: Writer, value: MemberRecord, env: WireEnv, moreBits = 0): void {
+function writeRecord(w: Writer, value: MemberRecord, env: WireEnv, isHandshake = false): void {
   const { metadata, metadataBytes } = value;
   w.u8(
     STATES.indexOf(value.state) |
@@ -104,15 +96,21 @@ function writeRecord(w: Writer, value: MemberRecord, env: WireEnv, moreBits = 0)
       (metadata ? HAS_METADATA : 0) |
       (value.bilingual ? BILINGUAL : 0) |
       (value.via ? LEAF : 0) |
-      moreBits,
+      (isHandshake ? EXTENSIBLE : 0),
   );
   if (value.via) w.id(value.via);
-  recordBody.write(w, withCluster(value), env);
+  recordBody.write(w, withHiddenTags(value, env.limits), env);
   if (metadata && metadataBytes > 0) w.bytes(encodeValue(metadata, env));
+  else if (metadata && isHandshake) w.bytes(encodeEmptyMap(env));
   else w.varint(metadata ? 0 : metadataBytes);
 }
 
-function readRecord(r: Reader, env: WireEnv, decodeMetadata: typeof metadataOf = readMetadata): MemberRecord {
+/** @param unreadable - called when the metadata cannot be decoded. Default: the error is thrown. */
+export function readRecord(
+  r: Reader,
+  env: WireEnv,
+  unreadable?: (record: MemberRecord, error: unknown) => void,
+): MemberRecord {
   const bits = r.u8();
   r.extensible = (bits & EXTENSIBLE) !== 0;
   const via = bits & LEAF ? r.id() : undefined;
@@ -121,14 +119,21 @@ function readRecord(r: Reader, env: WireEnv, decodeMetadata: typeof metadataOf =
   value.dialect = bits & DIALECT_V1 ? 'v1' : 'native';
   value.bilingual = (bits & BILINGUAL) !== 0;
   value.via = via;
-  takeCluster(value);
+  takeHiddenTags(value);
   if (!(bits & HAS_METADATA)) {
     value.metadataBytes = r.varint();
     return value;
   }
   const bytes = r.bytes(env.limits.metadataBytesMax);
-  value.metadata = decodeMetadata(bytes, env);
   value.metadataBytes = bytes.length;
+  try {
+    value.metadata = readMetadata(bytes, env);
+    if (value.metadata === NO_METADATA) value.metadataBytes = 0;
+  } catch (error) {
+    if (!unreadable) throw error;
+    value.otherCodec = guessOtherCodec(bytes, env);
+    unreadable(value, error);
+  }
   return value;
 }
 
@@ -140,7 +145,7 @@ const record: Field<MemberRecord> = {
 
 /** The record in a handshake. */
 export const ownRecord: Field<MemberRecord> = {
-  write: (w, value, env) => writeRecord(w, value, env, EXTENSIBLE),
+  write: (w, value, env) => writeRecord(w, value, env, true),
   read: record.read,
 };
 
@@ -150,16 +155,8 @@ export const ownRecord: Field<MemberRecord> = {
  */
 export const joinRecord: Field<MemberRecord> = {
   write: ownRecord.write,
-  read: (r, env) => readRecord(r, env, metadataOf),
+  read: (r, env) => readRecord(r, env, () => {}),
 };
-
-function metadataOf(bytes: Uint8Array, env: WireEnv): Metadata | undefined {
-  try {
-    return readMetadata(bytes, env);
-  } catch {
-    return undefined;
-  }
-}
 
 type Known = [keyof Extensions, Field<unknown>][];
 
@@ -197,11 +194,9 @@ export function extensionsOf(fields: Partial<Fields<Required<Extensions>>>): Fie
 export function readMetadata(bytes: Uint8Array, env: WireEnv): Metadata {
   if (bytes.length === 0) return NO_METADATA;
   const value = decodeValue(bytes, env);
-  // Neither null nor a list, bytes or a date.
-  if (Object.prototype.toString.call(value) !== '[object Object]') {
-    throw new GossipError('ERR_PACKET', 'metadata is not a map');
-  }
-  return value as Metadata;
+  if (!isMap(value)) throw new GossipError('ERR_PACKET', 'metadata is not a map');
+  for (const _ in value as Metadata) return value as Metadata;
+  return NO_METADATA;
 }
 
 const STATUSES: readonly ReplyStatus[] = ['ok', 'no-handler', 'failed', 'unreachable', 'refused'];
@@ -257,6 +252,6 @@ export function encodePacket(packet: NativePacket, env: NativeEnv, room = 0): Ui
 export function decodePacket(bytes: Uint8Array, env: NativeEnv, at = 0): NativePacket {
   const r = new Reader(bytes, env.readId, at);
   const packet = env.packets.read(r, env);
-  if (r.left > 0) throw new GossipError('ERR_PACKET', `${r.left} bytes after a ${packet.type} packet`);
+  if (r.left > 0) throw new GossipError('ERR_PACKET', `${r.left} extra bytes after a ${packet.type} packet`);
   return packet;
 }

@@ -107,7 +107,7 @@ function checkString(value: unknown, key: string, limits: Limits): string {
   const max = limits.stringBytesMax;
   // A UTF-16 unit is at most three bytes of UTF-8, so most strings need no counting.
   if (value.length > max || (value.length * 3 > max && new TextEncoder().encode(value).length > max)) {
-    throw tooLarge(key, `is above ${max} bytes`);
+    throw tooLarge(key, `exceeds ${max} bytes`);
   }
   return value;
 }
@@ -120,7 +120,7 @@ export function readTags(fields: Fields, limits: Limits): string[] {
 /** Reads a list of at most `max` items; nil is empty. @throws GossipError `ERR_PACKET`, `ERR_TOO_LARGE` */
 function readList(value: unknown, key: string, max: number): readonly unknown[] {
   if (isNil(value)) return [];
-  if (!Array.isArray(value)) throw wrong(key, 'is not a list');
+  if (!Array.isArray(value)) throw wrong(key, 'is not an array');
   if (value.length > max) throw tooLarge(key, `has more than ${max} items`);
   return value;
 }
@@ -144,7 +144,7 @@ export function readMetadata(fields: Fields, payloadBytes: number, env: WireEnv)
   if (isNil(fields.md)) return {};
   const metadata = asFields(fields.md, 'md');
   const max = env.limits.metadataBytesMax;
-  if (payloadBytes > max && encodeValue(metadata, env).length > max) throw tooLarge('md', `is above ${max} bytes`);
+  if (payloadBytes > max && encodeValue(metadata, env).length > max) throw tooLarge('md', `exceeds ${max} bytes`);
   return metadata;
 }
 
@@ -168,9 +168,9 @@ export function isNil(value: unknown): value is null | undefined {
 }
 
 function wrong(key: string, what: string): GossipError {
-  return new GossipError('ERR_PACKET', `v1: ${key} ${what}`);
+  return new GossipError('ERR_PACKET', `v1: field ${key} ${what}`);
 }
 
 function tooLarge(key: string, what: string): GossipError {
-  return new GossipError('ERR_TOO_LARGE', `v1: ${key} ${what}`);
+  return new GossipError('ERR_TOO_LARGE', `v1: field ${key} ${what}`);
 }

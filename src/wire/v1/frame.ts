@@ -3,6 +3,7 @@
  * sealed when there is a cipher. The Go library neither encrypts nor authenticates the first two bytes.
  */
 import { GossipError } from '../../errors.js';
+import { guessOtherCodec, OtherCodecError } from '../codec-identity.js';
 import {
   compressPayload,
   decodeValue,
@@ -34,6 +35,8 @@ const NO_BYTES = new Uint8Array(0);
 export interface V1FrameOptions {
   /** By HTTP: neither sealed, as the Go library seals nothing there, nor compressed, as versions before v0.20 could not read it. */
   plain: boolean;
+  /** `false`: the receiver is not known to have our compressor. Default `true`. */
+  compress?: boolean;
 }
 
 /**
@@ -45,7 +48,7 @@ export function encodeV1Frame(packet: V1Packet, env: WireEnv, options: V1FrameOp
   const payload = encodeMessage(packet.message, env);
   // Members refuse a payload that is larger than this when decompressed.
   if (payload.length > env.limits.decompressedBytesMax) throw tooLarge(payload.length, env.limits.decompressedBytesMax);
-  const compressed = options.plain ? undefined : compressPayload(payload, env);
+  const compressed = options.plain || options.compress === false ? undefined : compressPayload(payload, env);
   const body = compressed ?? payload;
   env.writer ??= new Writer();
   const { writer } = env;
@@ -54,7 +57,7 @@ export function encodeV1Frame(packet: V1Packet, env: WireEnv, options: V1FrameOp
   writer.raw(body);
   const plaintext = writer.finish();
   const headerBytes = plaintext.length - FLAGS_BYTES - body.length;
-  if (headerBytes > HEADER_BYTES_MASK) throw new GossipError('ERR_TOO_LARGE', 'v1: the header is above 8,191 bytes');
+  if (headerBytes > HEADER_BYTES_MASK) throw new GossipError('ERR_TOO_LARGE', 'v1: the header exceeds 8,191 bytes');
   const flags = headerBytes | (compressed ? FLAG_COMPRESSED : 0) | (packet.replyExpected ? FLAG_REPLY_EXPECTED : 0);
   plaintext[0] = flags & 0xff;
   plaintext[1] = flags >> 8;
@@ -83,7 +86,7 @@ const BY_CODEC: HeaderCodec = {
       env,
     ),
   decode(bytes, env) {
-    const header = asFields(decodeValue(bytes, env), 'header');
+    const header = asFields(decodeHeaderValue(bytes, env), 'header');
     return {
       type: readInteger(header, 'mt', V1_TYPE.max),
       senderId: readId(header, 'si', env),
@@ -95,6 +98,17 @@ const BY_CODEC: HeaderCodec = {
   },
 };
 
+function decodeHeaderValue(bytes: Uint8Array, env: WireEnv): unknown {
+  try {
+    return decodeValue(bytes, env);
+  } catch (cause) {
+    const other = guessOtherCodec(bytes, env);
+    if (!other) throw cause;
+    const message = `v1: the sender appears to use the codec "${other}", but this member uses "${env.codec.name}"`;
+    throw new OtherCodecError('ERR_CODEC', message, { cause });
+  }
+}
+
 function checkSize(frame: Uint8Array, env: WireEnv): Uint8Array {
   if (frame.length > env.limits.frameBytesMax) throw tooLarge(frame.length, env.limits.frameBytesMax);
   return frame;
@@ -103,7 +117,7 @@ function checkSize(frame: Uint8Array, env: WireEnv): Uint8Array {
 /**
  * Decodes one frame into a packet.
  *
- * @param frame - not retained beyond the packet; the `payload` of a `data` message may be a view of it.
+ * @param frame - not retained: payloads are copies.
  * @param options.replyTo - the type of the request this frame must answer: then it must be a reply, and its payload is
  *   read as that request's answer. Without it a reply's payload is left as it is, for the core to say that nobody asked.
  * @throws GossipError `ERR_FRAME`, `ERR_CIPHER`, `ERR_COMPRESSED`, `ERR_PACKET`, `ERR_CODEC`, `ERR_TOO_LARGE`; thrown, or as a
@@ -115,10 +129,10 @@ export function decodeV1Frame(
   options: V1FrameOptions & { replyTo?: number },
 ): MaybePromise<V1Packet> {
   if (frame.length > env.limits.frameBytesMax) throw tooLarge(frame.length, env.limits.frameBytesMax);
-  if (frame.length < FLAGS_BYTES + HEADER_BYTES_MIN) throw new GossipError('ERR_FRAME', 'v1: truncated');
+  if (frame.length < FLAGS_BYTES + HEADER_BYTES_MIN) throw new GossipError('ERR_FRAME', 'v1: the frame is truncated');
   const flags = (frame[0] as number) | ((frame[1] as number) << 8);
   if ((flags & HEADER_BYTES_MASK) < HEADER_BYTES_MIN) throw new GossipError('ERR_FRAME', 'v1: header too short');
-  if (flags & FLAG_STREAM) throw new GossipError('ERR_FRAME', 'v1: streams are not served here');
+  if (flags & FLAG_STREAM) throw new GossipError('ERR_FRAME', 'v1: streams are not supported');
   if (options.plain || !env.cipher) return decodePacket(flags, frame, FLAGS_BYTES, env, options.replyTo);
   return andThen(openBytes(frame.subarray(FLAGS_BYTES), NO_BYTES, env.cipher), (opened) =>
     decodePacket(flags, opened, 0, env, options.replyTo),
@@ -140,7 +154,7 @@ function decodePacket(
     BY_CODEC.decode(bytes.subarray(from, end), env);
   const { type, senderId, targetId, tag, messageId, ttl } = header;
   if (replyTo !== undefined && type !== V1_TYPE.reply) {
-    throw new GossipError('ERR_PACKET', `v1: type ${type} where a reply is due`);
+    throw new GossipError('ERR_PACKET', `v1: expected a reply, received message type ${type}`);
   }
   const rest = bytes.subarray(end);
   const bytesMax = payloadBytesMax(type, replyTo, env.limits);
@@ -155,5 +169,5 @@ function decodePacket(
 }
 
 function tooLarge(bytes: number, max: number): GossipError {
-  return new GossipError('ERR_TOO_LARGE', `v1: ${bytes} bytes, above the limit of ${max}`);
+  return new GossipError('ERR_TOO_LARGE', `v1: size ${bytes} exceeds the limit of ${max} bytes`);
 }

@@ -118,7 +118,7 @@ export function payloadBytesMax(type: number, replyTo: number | undefined, limit
 /**
  * Decodes the payload of a packet of `type`.
  * @param replyTo - for type 0, the type of the request that was sent; it decides how the payload is read.
- * @param payload - decompressed; the `payload` of a `data` message is a view of it.
+ * @param payload - decompressed; copied into a `data` message, which must not retain the frame.
  * @throws GossipError `ERR_PACKET`, `ERR_TOO_LARGE`, `ERR_CODEC`: the packet is dropped.
  */
 export function decodeMessage(type: number, replyTo: number | undefined, payload: Uint8Array, env: WireEnv): V1Message {
@@ -131,7 +131,7 @@ export function decodeMessage(type: number, replyTo: number | undefined, payload
       case V1_TYPE.ping:
         return readPong(mapOf(payload, env), payload.length, env);
       default:
-        return { kind: 'data', payload };
+        return { kind: 'data', payload: new Uint8Array(payload) };
     }
   }
   switch (type) {
@@ -151,7 +151,7 @@ export function decodeMessage(type: number, replyTo: number | undefined, payload
     }
   }
   if (type < V1_TYPE.dataMin) throw new GossipError('ERR_PACKET', `v1: message type ${type} is reserved`);
-  return { kind: 'data', payload };
+  return { kind: 'data', payload: new Uint8Array(payload) };
 }
 
 function readJoin(fields: Fields, payloadBytes: number, env: WireEnv): V1Message {

@@ -1,0 +1,31 @@
+/**
+ * The record in a leaf's attach packet. Released gateways reject extensions there, and ignore the
+ * leaf's address. So the address field carries the fingerprint and the name of the leaf's codec.
+ */
+import { codecFingerprint, isOwnFingerprint } from '../codec-identity.js';
+import type { MemberRecord } from '../packet.js';
+import type { Field } from './fields.js';
+import { ownRecord, readRecord } from './packet-codec.js';
+
+/** Longer names are cut, to stay below `limits.stringBytesMax`. */
+const NAME_MAX = 32;
+
+/** A received record has `otherCodec` if the leaf's codec is incompatible with ours. */
+export const attachRecord: Field<MemberRecord> = {
+  write(w, value, env) {
+    const address = `codec ${codecFingerprint(env)} ${env.codec.name.slice(0, NAME_MAX)}`;
+    ownRecord.write(w, { ...value, address }, env);
+  },
+  read(r, env) {
+    const namedCodec = ({ address }: MemberRecord): string | undefined => {
+      const [, fingerprint, name] = /^codec (\d+) (.{0,32})$/.exec(address) ?? [];
+      const isOurs = name === env.codec.name.slice(0, NAME_MAX) || isOwnFingerprint(Number(fingerprint), env);
+      return isOurs ? undefined : name;
+    };
+    const record = readRecord(r, env, (unread, error) => {
+      if ((namedCodec(unread) ?? unread.otherCodec) === undefined) throw error;
+    });
+    const otherCodec = namedCodec(record) ?? record.otherCodec;
+    return { ...record, address: '', ...(otherCodec !== undefined && { otherCodec }) };
+  },
+};

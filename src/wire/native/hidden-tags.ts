@@ -1,0 +1,37 @@
+/**
+ * Fields of a member's record that travel as its last tags. Released members pass on a record's tags,
+ * and nothing else that they do not know.
+ */
+import type { Limits } from '../../limits.js';
+import type { MemberRecord } from '../packet.js';
+
+/** Followed by `=NAME`, or by `~NAME` if members without a name are accepted. Always the last tag. */
+const CLUSTER = 'isogossip:cluster';
+const COMPRESSOR = 'isogossip:compressor=';
+const TCP_ONLY = 'isogossip:tcp-only';
+
+/** Returns the record with these fields added to its tags. */
+export function withHiddenTags(record: MemberRecord, limits: Limits): MemberRecord {
+  const { cluster, compressor, tcpOnly } = record;
+  if (!cluster && !compressor && !tcpOnly) return record;
+  const last = cluster ? [`${CLUSTER}${cluster.acceptUnnamed ? '~' : '='}${cluster.name}`] : [];
+  // A member works without these tags, so they are left out rather than exceed a limit.
+  const optional = [...(tcpOnly ? [TCP_ONLY] : []), ...(compressor ? [COMPRESSOR + compressor] : [])]
+    .filter((tag) => new TextEncoder().encode(tag).length <= limits.stringBytesMax)
+    .slice(0, Math.max(0, limits.tagsMax - record.tags.length - last.length));
+  return { ...record, tags: [...record.tags, ...optional, ...last] };
+}
+
+/** Moves these fields from the tags of a received record to its properties. */
+export function takeHiddenTags(record: { -readonly [K in keyof MemberRecord]: MemberRecord[K] }): void {
+  const take = (prefix: string, lengthMin: number): string | undefined => {
+    const tag = record.tags.at(-1);
+    if (!tag?.startsWith(prefix) || tag.length < prefix.length + lengthMin) return undefined;
+    record.tags = record.tags.slice(0, -1);
+    return tag.slice(prefix.length);
+  };
+  const cluster = take(CLUSTER, 2);
+  if (cluster) record.cluster = { name: cluster.slice(1), acceptUnnamed: cluster[0] === '~' };
+  record.compressor = take(COMPRESSOR, 1);
+  if (take(TCP_ONLY, 0) !== undefined) record.tcpOnly = true;
+}
