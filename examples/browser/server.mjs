@@ -1,4 +1,4 @@
-// One process: a member that is a gateway, and the web server of both pages. Ctrl-C ends it.
+// Serves both pages, and runs a member with a gateway for them. Stop it with Ctrl-C.
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { fileURLToPath } from 'node:url';
@@ -27,7 +27,7 @@ const files = {
 const server = createServer(async ({ url }, response) => {
   const [type, read] = files[url] ?? [];
   response.writeHead(read ? 200 : 404, { 'content-type': type ?? 'text/plain' });
-  response.end(read ? await read() : 'not here: try /plain/ or /bundled/\n');
+  response.end(read ? await read() : 'not found: try /plain/ or /bundled/\n');
 });
 await new Promise((resolve) => server.listen(Number(process.env.PORT ?? 8080), '127.0.0.1', resolve));
 

@@ -1,4 +1,4 @@
-// A full member by UDP and TCP whose web server is a gateway for pages.
+// A full member over UDP and TCP. Its web server is also a gateway for browser tabs.
 import { createCluster, defineRequest } from 'isogossip';
 import { createGateway } from 'isogossip/gateway';
 import { socketTransport } from 'isogossip/transport/socket';

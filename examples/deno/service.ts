@@ -1,14 +1,16 @@
-// A service that is a full member by WebSocket and by UDP and TCP; it reaches each peer by the first that both have.
+// A full member over UDP and TCP and over WebSocket. It uses the first transport that a peer has too.
 import { createCluster, defineRequest } from 'isogossip';
 import { several } from 'isogossip/transport/several';
 import { socketTransport } from 'isogossip/transport/socket';
 import { webSocketTransport } from 'isogossip/transport/websocket';
 
 const server = Deno.serve({ hostname: '127.0.0.1', port: 0, onListen() {} }, (request) => {
-  if (request.headers.get('upgrade') !== 'websocket') return new Response('this is a WebSocket\n', { status: 426 });
-  // Copied before the upgrade, after which Deno's request cannot be read any more.
+  if (request.headers.get('upgrade') !== 'websocket') return new Response('WebSocket only\n', { status: 426 });
+  // Copy these now: Deno's request cannot be read after the upgrade.
   const info = { url: request.url, headers: new Headers(request.headers) };
-  const { socket, response } = Deno.upgradeWebSocket(request);
+  // A client that offers subprotocols needs one of them in the response.
+  const protocol = request.headers.get('sec-websocket-protocol')?.split(',')[0];
+  const { socket, response } = Deno.upgradeWebSocket(request, { protocol });
   webSocket.accept(socket, info);
   return response;
 });

@@ -1,9 +1,9 @@
-// A page in which everybody sees everybody's pointer. Each tab is a member; its name and colour are its metadata.
+// Shows the pointers of all connected tabs. Each tab is a member, with its name and colour as metadata.
 import { createCluster, defineMessage, type Member } from 'isogossip';
 import { createDataGroup } from 'isogossip/group';
 import { webSocketTransport } from 'isogossip/transport/websocket';
 
-/** In hundredths of the window. */
+/** A position, in percent of the window's width and height. */
 interface Place {
   x: number;
   y: number;
@@ -17,7 +17,7 @@ const cluster = await createCluster({
   metadata: { name, colour: `hsl(${Math.floor(Math.random() * 360)} 80% 40%)` },
 });
 
-/** A cursor for each member that has a colour, for as long as it is there. */
+/** One cursor element for each live member that has a colour. */
 const cursors = createDataGroup(cluster, {
   where: { colour: '*' },
   create({ metadata }) {
@@ -38,17 +38,17 @@ function place(member: Member, { x, y }: Place): void {
 }
 cluster.on(moved, ({ data, from }) => place(from, data));
 
-/** Where our pointer is, when that has not been told yet: not more often than there are pictures. */
-let untold: Place | undefined;
+/** The position that has not been sent yet. At most one is sent per animation frame. */
+let unsent: Place | undefined;
 addEventListener('pointermove', ({ clientX, clientY }) => {
-  if (!untold) requestAnimationFrame(tell);
-  untold = { x: (clientX / innerWidth) * 100, y: (clientY / innerHeight) * 100 };
+  if (!unsent) requestAnimationFrame(send);
+  unsent = { x: (clientX / innerWidth) * 100, y: (clientY / innerHeight) * 100 };
 });
-function tell(): void {
-  if (!untold) return;
-  void cluster.broadcast(moved, untold);
-  place(cluster.self, untold);
-  untold = undefined;
+function send(): void {
+  if (!unsent) return;
+  void cluster.broadcast(moved, unsent);
+  place(cluster.self, unsent);
+  unsent = undefined;
 }
 
 function count(): void {

@@ -1,4 +1,4 @@
-// One process: a member that is a gateway, and the web server of the page. Ctrl-C ends it.
+// Serves the page, and runs a member with a gateway for it. Stop it with Ctrl-C.
 import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { fileURLToPath } from 'node:url';

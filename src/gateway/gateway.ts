@@ -1,7 +1,6 @@
 /**
- * A gateway: the endpoint of a member through which browsers, and others that cannot be dialled, take part in the
- * cluster. It accepts WebSockets from any server, or listens by itself, and gives each connection a session
- * (`leaf-session.ts`). The protocol's rules for leaves are in `protocol/leaf/gateway-rules.ts`.
+ * Gateways. A gateway lets leaves, such as browser tabs, join the cluster through a full member.
+ * It accepts their WebSockets through a listener or from your own server.
  */
 
 import type { Cluster } from '../cluster/cluster.js';
@@ -18,7 +17,7 @@ import type { AcceptedInfo, WebSocketListenFunction } from '../transport/websock
 import { CLOSE, refuseSocket, type WebSocketLike } from '../transport/websocket-connection.js';
 import { checkUrl, type WebSocketListening } from '../transport/websocket-links.js';
 import type { WebSocketAcceptor } from '../transport/websocket-pushed.js';
-import { type AcceptedRequest, readRequest } from '../transport/websocket-request.js';
+import { type AcceptedRequest, readRequest, UNREADABLE_REQUEST } from '../transport/websocket-request.js';
 import type { NativeEnv } from '../wire/env.js';
 import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import { encodeOpenFrame } from '../wire/native/open-frame.js';
@@ -41,45 +40,65 @@ export { LEAF_LIMITS } from './admission.js';
 
 /** Options of {@link createGateway}. */
 export interface GatewayOptions {
-  /** The URL leaves dial. Default: what `listen` reports. Behind a load balancer: its URL. */
+  /**
+   * The URL that leaves connect to. Behind a load balancer, use its URL. Default: the listener's
+   * URL.
+   */
   url?: string;
-  /** Accepts connections, for instance `webSocketListener({ bind })`. Default: nothing does, and the application calls `accept`. */
+  /**
+   * Accepts connections, such as `webSocketListener({ bind })`. Without it, pass your own server's
+   * sockets to `accept`.
+   */
   listen?: WebSocketListenFunction;
-  /** Decides who may be a leaf. Default: every page of an allowed origin, and every program. */
+  /**
+   * Admits or rejects each leaf. Default: admits every browser tab of an allowed origin, and every
+   * other program.
+   */
   authorize?: Authorize;
-  /** Origins of pages, `*` for any. Default: the gateway's own host alone. */
+  /** The origins whose pages may connect, or `*` for all. Default: only the gateway's own host. */
   origins?: readonly string[] | '*';
-  /** Single limits on top of {@link LEAF_LIMITS}, for each leaf. */
+  /** Limits for each leaf. They override those in {@link LEAF_LIMITS}. */
   limits?: Partial<LeafLimits>;
-  /** What leaves may send, and whom they see. Default: everything and everybody. */
+  /**
+   * Restricts the messages that leaves may send and the members they see. Default: no restrictions.
+   */
   policy?: LeafPolicy;
-  /** Leaves at the same time; connections that are not admitted yet count as well. Default 20,000. Source: guess, twice the largest tested. */
+  /** The maximum number of connected leaves, including those not admitted yet. Default: 20,000. */
   leavesMax?: number;
-  /** A leaf that is gone is declared dead within twice this time. Default 5,000 ms. Source: guess; a tenth of socket.io's pings' time. */
+  /**
+   * Interval between pings. A leaf that is gone is declared dead within twice this time. Default:
+   * 5,000 ms.
+   */
   pingIntervalMs?: number;
   /**
-   * A leaf that was disconnected for no longer than this gets what it has missed; 0: it gets nothing. Default 60,000 ms, which is also the most,
-   * because members keep broadcasts for that long. Source: guess, a lift or a tunnel.
+   * A leaf that reconnects within this time receives the messages it missed; 0 disables that.
+   * Default and maximum: 60,000 ms, which is how long members keep broadcasts.
    */
   resumeMs?: number;
-  /** Changes of the membership are told to leaves this often. Default 100 ms. Source: guess, below what a person notices. */
+  /** Interval at which membership updates are sent to leaves. Default: 100 ms. */
   batchMs?: number;
 }
 
-/** A running gateway. `bunWebSockets` and `hibernatingWebSockets` take it as it is. */
+/** A running gateway. It can be passed to `bunWebSockets` and `hibernatingWebSockets`. */
 export interface Gateway extends WebSocketAcceptor, AsyncDisposable {
-  /** The URL leaves dial. */
+  /** The URL that leaves connect to. */
   readonly url: string;
-  /** The number of leaves. A leaf whose connection has broken counts until it is declared dead or attaches to another gateway. */
+  /**
+   * The number of leaves. A disconnected leaf counts until it is declared dead or connects to
+   * another gateway.
+   */
   readonly leaves: number;
   /**
-   * Takes over a WebSocket that a server accepted: of one leaf, or with the subprotocol `isogossip.mux` of all tabs of a
-   * browser (`sharedTabs()`); a server that chooses among subprotocols should choose that one.
-   * @param info - its request, or what is known of it. Without headers there is no origin to be checked, no cookie and no
-   *   ticket but the leaf's own. Never throws.
+   * Takes over a WebSocket that your server accepted. Never throws. If the client offers the
+   * subprotocol `isogossip.mux`, select it, so that tabs with `sharedTabs()` share the connection.
+   * @param info - the socket's HTTP request. Without its headers the origin cannot be checked, and
+   *   `authorize` sees no cookies. If `origins` is an array, the socket is then rejected.
    */
   accept(socket: WebSocketLike, info?: AcceptedInfo | Request): void;
-  /** Sends its leaves to other gateways and closes. Idempotent; happens by itself when the member leaves. */
+  /**
+   * Hands its leaves over to other gateways, then closes. Idempotent. `cluster.leave()` does this
+   * too.
+   */
   close(): Promise<void>;
 }
 
@@ -106,16 +125,17 @@ const KINDS: Kinds<GatewayOptions> = {
 };
 
 /**
- * Makes a member a gateway.
- * @throws GossipError `ERR_OPTION`: no `url` to be known by, a leaf, or a member that is one already; `ERR_CLOSED`; what
- *   `listen` throws. Nothing was left open.
+ * Starts a gateway on a full member. If it fails, nothing is left open.
+ * @throws GossipError `ERR_OPTION` if neither `url` nor `listen` is given, or if the member is a
+ *   leaf or already a gateway; `ERR_CLOSED` if the member is closed; any error from `listen`.
  * @example
  * ```ts
  * import { createGateway } from 'isogossip/gateway';
  * import { webSocketListener } from 'isogossip/transport/websocket-listener';
  *
+ * // Pass authorize before you make this reachable from other hosts.
  * const gateway = await createGateway(cluster, { listen: webSocketListener({ bind: '127.0.0.1:0', path: '/gossip' }) });
- * console.log(gateway.url); // for webSocketTransport({ gateways }) in pages
+ * console.log(gateway.url); // leaves pass this to webSocketTransport({ gateways })
  * ```
  */
 export async function createGateway(cluster: Cluster, given: GatewayOptions = {}): Promise<Gateway> {
@@ -139,7 +159,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
   if (options.url !== undefined) checkUrl(options.url);
   checkMember(core, closed);
   if (options.url === undefined && !options.listen) {
-    throw new GossipError('ERR_OPTION', 'pass url, which leaves dial, or listen, such as webSocketListener({ bind })');
+    throw new GossipError('ERR_OPTION', 'createGateway needs option url (which leaves connect to) or listen (webSocketListener())');
   }
   let rules: GatewayRules | undefined;
   const sessions = new Map<number, LeafSession>();
@@ -304,7 +324,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
 
 /** Returns why a request fails the origin check, or an empty string if it passes. */
 function originProblem(origins: Origins, request: AcceptedRequest | undefined, hasHeaders: boolean): string {
-  if (!request) return 'the request passed to accept() cannot be read; copy its headers before the upgrade';
+  if (!request) return UNREADABLE_REQUEST;
   if (!hasHeaders && Array.isArray(origins)) return 'option origins needs the request headers; pass them to accept()';
   const { origin, host } = request;
   if (origin === undefined || allowsOrigin(origins, origin, host)) return '';

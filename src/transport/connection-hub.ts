@@ -73,7 +73,7 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
               if (kind === KIND.close) forget(channel);
               toTab(channel, kind, payload);
             }, isOwn);
-            if (!post) return refuse(channel, 'no room', CLOSE.full);
+            if (!post) return refuse(channel, 'too many channels', CLOSE.full);
             posts.set(channel, post);
             carried++;
           } catch (error) {
@@ -95,7 +95,7 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
     },
 
     close() {
-      for (const mux of [...muxes.values()]) mux.close('the leader left');
+      for (const mux of [...muxes.values()]) mux.close('the leading tab closed it');
     },
   };
 }

@@ -1,4 +1,6 @@
-/** The sending half of the HTTP transport: it posts frames with `fetch`, in batches for each peer. */
+/**
+ * The sending half of the HTTP transport: it posts frames with `fetch`, in batches for each peer.
+ */
 import { checkBytes, errorMessage, GossipError } from '../errors.js';
 import { blockedPort } from './blocked-ports.js';
 import { createDeadline, type Deadline } from './deadline.js';
@@ -186,7 +188,10 @@ function rethrowForSend(error: unknown): never {
   throw isLate ? new GossipError('ERR_UNREACHABLE', error.message, { cause: error }) : error;
 }
 
-/** The URLs to try for an address. An SRV record supplies only the port, because TLS checks the host. */
+/**
+ * The URLs to try for an address. An SRV record supplies only the port, because TLS checks the
+ * host.
+ */
 async function targets(address: UrlAddress, path: string | undefined, lookup: Lookup): Promise<string[]> {
   const host = address.host.includes(':') ? `[${address.host}]` : address.host;
   const at = (port: number | undefined) =>

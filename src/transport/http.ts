@@ -34,7 +34,10 @@ export type HttpListenFunction = (handler: HttpHandler, context: HttpListenConte
 
 /** Options of {@link httpTransport}. */
 export interface HttpTransportOptions {
-  /** The URL that peers connect to. Required without `listen`. Default: the listener's URL, with `path`. */
+  /**
+   * The URL that peers connect to. Required without `listen`. Default: the listener's URL, with
+   * `path`.
+   */
   advertise?: string;
   /**
    * The URL path that all members use. It replaces the path of every peer's URL, because Go peers
@@ -55,7 +58,10 @@ export interface HttpTransportOptions {
    * none: they join one of the hosts behind a name, and reject `srv+` addresses.
    */
   resolver?: Resolver;
-  /** Starts a server, such as `httpListener({ bind })`. Without it, pass your own server's requests to `handler`. */
+  /**
+   * Starts a server, such as `httpListener({ bind })`. Without it, pass your own server's requests
+   * to `handler`.
+   */
   listen?: HttpListenFunction;
   /** Time that a peer has to accept a request. Default: 5,000 ms, as in the Go library. */
   timeoutMs?: number;

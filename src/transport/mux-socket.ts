@@ -106,7 +106,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     this.#queuedBytes += cost(message.payload);
     this.#pump();
     if (this.#queuedBytes + (this.#queue.size - 1) * FRAME_OVERHEAD_BYTES > this.#options.limits.sendQueueBytesMax) {
-      this.#fail('stalledConnections', CLOSE.slow, 'the peer takes less than it is sent');
+      this.#fail('stalledConnections', CLOSE.slow, 'the peer reads too slowly');
     }
   }
 
@@ -141,21 +141,21 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     } else if ((kind === KIND.text || kind === KIND.binary) && this.#state !== CONNECTING) {
       this.#onMessage(kind, payload);
     } else {
-      this.#fail('badFrames', CLOSE.protocol, `kind ${kind} of ${payload.length} bytes in state ${this.#state}`);
+      this.#fail('badFrames', CLOSE.protocol, `unexpected message of kind ${kind} and ${payload.length} bytes in state ${this.#state}`);
     }
   }
 
   #onMessage(kind: number, payload: Uint8Array): void {
     const { frameBytesMax } = this.#options.limits;
     if (payload.length > frameBytesMax) {
-      this.#fail('oversizedFrames', CLOSE.tooLarge, `a frame has at most ${frameBytesMax} bytes`);
+      this.#fail('oversizedFrames', CLOSE.tooLarge, `the frame exceeds the limit of ${frameBytesMax} bytes`);
       return;
     }
     let data: string | ArrayBufferLike;
     try {
       data = kind === KIND.text ? FROM_STRICT_UTF8.decode(payload) : payload.slice().buffer;
     } catch {
-      this.#fail('badFrames', CLOSE.protocol, 'a text is not UTF-8');
+      this.#fail('badFrames', CLOSE.protocol, 'a text message is not valid UTF-8');
       return;
     }
     this.#tell('message', { data });

@@ -81,12 +81,12 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
   /** Who dialled knows that no other channel is coming; who accepted waits a while for one. */
   const onEmpty = (): void => {
     if (!accept) {
-      end(CLOSE.done, 'nothing to carry');
+      end(CLOSE.done, 'no channels left');
       return;
     }
     clearTimeout(emptyTimer);
     emptyTimer = setTimeout(() => {
-      if (channels.size === 0) refuse('slowConnections', CLOSE.idle, 'no channel');
+      if (channels.size === 0) refuse('slowConnections', CLOSE.idle, 'no channel was opened');
     }, EMPTY_MS);
     // A number in browsers and workers.
     (emptyTimer as { unref?(): void }).unref?.();
@@ -97,7 +97,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     try {
       const buffered = socket.bufferedAmount ?? 0;
       if (buffered + frames.overheadBytes(buffered) > bufferedMax) {
-        refuse('stalledConnections', CLOSE.slow, 'the peer takes less than it is sent');
+        refuse('stalledConnections', CLOSE.slow, 'the peer reads too slowly');
         socket.terminate?.();
         return;
       }
@@ -129,18 +129,18 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     ready = true;
     if (accept) return;
     if (socket.protocol === MUX_PROTOCOL) for (const channel of channels.keys()) announce(channel);
-    else refuse('badHellos', CLOSE.protocol, `the server does not speak ${MUX_PROTOCOL}`);
+    else refuse('badHellos', CLOSE.protocol, `the server did not select the subprotocol ${MUX_PROTOCOL}`);
   };
 
   const onChannel = (channel: number, isOwn: boolean): void => {
     if (!accept || channel <= last) {
-      refuse('badFrames', CLOSE.protocol, `channel ${channel} after ${last}`);
+      refuse('badFrames', CLOSE.protocol, `unexpected open of channel ${channel}; the last one was ${last}`);
       return;
     }
     last = channel;
     if (channels.size >= CHANNELS_MAX) {
-      count('refusedConnections', `${CHANNELS_MAX} channels`);
-      write(channel, KIND.close, closePayload('no room', CLOSE.full));
+      count('refusedConnections', `a shared connection has reached its limit of ${CHANNELS_MAX} channels`);
+      write(channel, KIND.close, closePayload('too many channels', CLOSE.full));
       return;
     }
     // It may speak, and even close, before it is known what hears it.
@@ -153,7 +153,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     if (ended) return;
     const frame = data instanceof ArrayBuffer ? decode(new Uint8Array(data)) : undefined;
     if (!frame) {
-      refuse('badFrames', CLOSE.protocol, 'not a channel and a kind');
+      refuse('badFrames', CLOSE.protocol, 'the message has no valid channel header');
       return;
     }
     const { channel, kind, payload } = frame;
@@ -173,12 +173,12 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
   socket.addEventListener('open', onOpen);
   socket.addEventListener('message', ({ data }) => onMessage(data));
   // Node's own client tells of a failed dial by nothing else.
-  socket.addEventListener('error', ({ message }) => end(CLOSE.done, message || 'it failed'));
+  socket.addEventListener('error', ({ message }) => end(CLOSE.done, message || 'connection error'));
   socket.addEventListener('close', ({ code, reason }) => {
     end(CLOSE.done, `closed with ${code} ${reason ?? ''}`.trim(), code);
   });
   if (socket.readyState === OPEN) onOpen();
-  else if (socket.readyState > OPEN) queueMicrotask(() => end(CLOSE.done, 'closed before it was used'));
+  else if (socket.readyState > OPEN) queueMicrotask(() => end(CLOSE.done, 'the socket was already closed'));
   if (accept) onEmpty();
 
   return {

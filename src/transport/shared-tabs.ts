@@ -1,7 +1,7 @@
 /**
- * One WebSocket for all tabs of an origin. The tabs elect a leader with a Web Lock; it dials, and the others reach it by
- * BroadcastChannel. Each tab holds a lock of its own for as long as it lives, so that whoever waits for it knows at once
- * that a tab has closed, crashed or been frozen: no heartbeat, no timer.
+ * Shares one WebSocket among all tabs of an origin. The tabs elect a leader with a Web Lock. The
+ * leader opens the connection, and the others reach it through a BroadcastChannel. Each tab also
+ * holds a lock of its own, so the others notice at once when it closes, crashes or is frozen.
  */
 import { GossipError } from '../errors.js';
 import { DEFAULT_LIMITS, type Limits } from '../limits.js';
@@ -13,11 +13,11 @@ import type { WebSocketConstructor } from './websocket-client.js';
 
 /** Options of {@link sharedTabs}. */
 export interface SharedTabsOptions {
-  /** Tabs that pass the same name share. Default: `isogossip`. */
+  /** Tabs with the same name share a connection. Default: `isogossip`. */
   name?: string;
-  /** The client with which the leader dials. Default: the runtime's own. */
+  /** The client for the real connection. Default: the global `WebSocket`. */
   WebSocket?: WebSocketConstructor;
-  /** As passed to `createCluster`. */
+  /** The `limits` that you pass to `createCluster`, if any. */
   limits?: Partial<Limits>;
 }
 
@@ -49,11 +49,13 @@ interface Session {
 }
 
 /**
- * Makes a WebSocket for `webSocketTransport({ WebSocket: sharedTabs() })` whose sockets are channels over one real one
- * per URL and origin; the server must accept the subprotocol `isogossip.mux`, as gateways do. In workers each is a tab
- * of its own. When the leading tab goes, the sockets of all close and may be dialled again at once. Where there are no
- * Web Locks or no BroadcastChannel it is the real one.
- * @throws {GossipError} `ERR_OPTION` when the runtime has no WebSocket and none is given.
+ * Creates a WebSocket class for `webSocketTransport({ WebSocket: sharedTabs() })`. Its sockets are
+ * channels of one real connection per URL and origin. Each worker counts as a tab. When the leading
+ * tab closes, the sockets of all tabs close and can reconnect at once.
+ *
+ * Sharing needs Web Locks, BroadcastChannel and a server that selects the subprotocol
+ * `isogossip.mux`, as `webSocketListener` does. Otherwise each tab opens its own connection.
+ * @throws {GossipError} `ERR_OPTION` if there is no global `WebSocket` and none is given.
  * @example
  * ```ts
  * import { sharedTabs } from 'isogossip/transport/shared-tabs';
@@ -66,7 +68,7 @@ interface Session {
 export function sharedTabs(given: SharedTabsOptions = {}): WebSocketConstructor {
   const options = readOptions(given, { name: 'text', WebSocket: 'function', limits: 'object' });
   const Real = options.WebSocket ?? globalThis.WebSocket;
-  if (!Real) throw new GossipError('ERR_OPTION', 'this runtime has no WebSocket of its own: pass WebSocket');
+  if (!Real) throw new GossipError('ERR_OPTION', 'this runtime has no WebSocket of its own; pass option WebSocket');
   const { locks } = (globalThis.navigator ?? {}) as { locks?: LockManager };
   if (!locks || !globalThis.BroadcastChannel) return Real;
   const socketOptions = { limits: { ...DEFAULT_LIMITS, ...options.limits }, count() {} };

@@ -30,8 +30,8 @@ export function parseUrl(text: string, address = text): URL {
   } catch (cause) {
     throw invalid(address, 'it is not a valid URL; write scheme://host[:port]/path', cause);
   }
-  if (url.username !== '' || url.password !== '') throw invalid(address, 'it must not carry a user name or password');
-  if (url.port === '0') throw invalid(address, 'port 0 cannot be dialled; write the port the peer listens on');
+  if (url.username !== '' || url.password !== '') throw invalid(address, 'it must not contain a user name or password');
+  if (url.port === '0') throw invalid(address, 'port 0 is not a destination; write the port that the peer listens on');
   return url;
 }
 
@@ -42,7 +42,7 @@ export function parseUrl(text: string, address = text): URL {
 export function parseUrlAddress(text: string): UrlAddress {
   const srv = /^srv\+/i.test(text);
   const url = parseUrl(srv ? text.slice(4) : text, text);
-  if (srv && url.port !== '') throw invalid(text, 'the port of an srv+ URL is looked up; write it without one');
+  if (srv && url.port !== '') throw invalid(text, 'an srv+ URL gets its port from DNS; remove the port');
   return {
     kind: 'url',
     scheme: url.protocol.slice(0, -1) as UrlAddress['scheme'],
@@ -69,7 +69,7 @@ export function readPath(text: string): string {
   if (path.startsWith('/') && url && !path.includes('#')) return url.pathname + url.search;
   throw new GossipError(
     'ERR_OPTION',
-    `option path is ${JSON.stringify(text)}; it must begin with /, as /gossip does, and have no #`,
+    `option path is ${JSON.stringify(text)}; it must begin with / and contain no #, such as /gossip`,
   );
 }
 

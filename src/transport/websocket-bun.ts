@@ -1,6 +1,6 @@
 /**
- * WebSockets of `Bun.serve` for `webSocketTransport`. Bun calls handlers that all its sockets share; here each becomes a
- * socket of its own again.
+ * Connects the WebSockets of `Bun.serve` to a `webSocketTransport` or a gateway. Bun has one set of
+ * handlers for all sockets, and this adapter turns them into standard sockets.
  */
 import { DEFAULT_LIMITS } from '../limits.js';
 import { PushedSocket, upgradeHeaders, upgradeRequired, type WebSocketAcceptor } from './websocket-pushed.js';
@@ -8,13 +8,13 @@ import type { AcceptedInfo } from './websocket-request.js';
 
 export type { WebSocketAcceptor } from './websocket-pushed.js';
 
-/** What is used of Bun's `Server`. */
+/** The subset of Bun's `Server` that is needed. */
 export interface BunServer {
   upgrade(request: Request, options: { data: object; headers: Headers }): boolean;
   requestIP(request: Request): { readonly address: string } | null;
 }
 
-/** What is used of Bun's `ServerWebSocket`. */
+/** The subset of Bun's `ServerWebSocket` that is needed. */
 export interface BunSocket {
   readonly data: unknown;
   readonly readyState: number;
@@ -25,27 +25,32 @@ export interface BunSocket {
   getBufferedAmount(): number;
 }
 
-/** The handlers and settings of `Bun.serve`'s sockets. */
+/** The `websocket` option of `Bun.serve`. */
 export interface BunWebSocketHandlers {
-  /** Bytes of a message, above which Bun closes. Raise it with `limits.frameBytesMax`, whose default it has. */
+  /**
+   * The largest message in bytes. It is the default of `limits.frameBytesMax`; raise both together.
+   */
   maxPayloadLength: number;
-  /** None of Bun's own: the queue is bounded by `limits.sendQueueBytesMax`. */
+  /** Zero, which disables Bun's own limit. `limits.sendQueueBytesMax` bounds the queue. */
   backpressureLimit: number;
   open(socket: BunSocket): void;
   message(socket: BunSocket, message: string | Uint8Array<ArrayBuffer> | ArrayBuffer): void;
   close(socket: BunSocket, code: number, reason: string): void;
 }
 
-/** The two parts of `Bun.serve` that WebSockets need. */
+/** The request handler and the `websocket` option for `Bun.serve`. */
 export interface BunWebSockets {
-  /** To be returned by `fetch` for the path of the cluster: nothing if it has become a socket, else a refusal. */
+  /**
+   * Call this from `fetch` for the cluster's path, and return its result: `undefined` after an
+   * upgrade, or a 426 response.
+   */
   upgrade(request: Request, server: BunServer): Response | undefined;
-  /** To be passed to `Bun.serve`; sockets that were not upgraded here are left alone. */
+  /** Pass this to `Bun.serve`. It ignores sockets that `upgrade` did not create. */
   websocket: BunWebSocketHandlers;
 }
 
 /**
- * Makes both parts; what is upgraded goes to the acceptor with its URL, headers and address.
+ * Creates the adapter. It passes each socket to `acceptor`, with its URL, headers and IP address.
  * @example
  * ```ts
  * import { webSocketTransport } from 'isogossip/transport/websocket';

@@ -5,7 +5,7 @@
 import type { WebSocketLike } from './websocket-connection.js';
 import { PacedSocket } from './websocket-paced.js';
 
-/** A standard WebSocket client, such as `globalThis.WebSocket`. */
+/** A WebSocket client class, such as `globalThis.WebSocket`. */
 export type WebSocketConstructor = new (url: string, protocols?: string[]) => WebSocketLike;
 
 /**

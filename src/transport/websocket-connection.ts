@@ -8,22 +8,25 @@ import { BufferedFrames } from './buffered-frames.js';
 import type { Flow } from './flow.js';
 import { Window } from './websocket-window.js';
 
-/** What is used of a standard WebSocket; the global one, `ws` and `Deno.upgradeWebSocket`'s all fit. */
+/**
+ * The subset of the WebSocket API that is needed. The global `WebSocket`, `ws` and Deno's server
+ * sockets all fit.
+ */
 export interface WebSocketLike {
   binaryType: string;
   readonly readyState: number;
-  /** The subprotocol that was chosen, if any. */
+  /** The selected subprotocol, if any. */
   readonly protocol?: string;
-  /** Absent where the runtime does not tell (workerd). */
+  /** Bytes queued for sending. workerd does not report this. */
   readonly bufferedAmount?: number;
   send(data: string | Uint8Array<ArrayBuffer>): void;
   close(code?: number, reason?: string): void;
-  /** Ends it without a handshake, where there is such a thing (`ws`). */
+  /** Closes the socket without a closing handshake. Not standard; `ws` has it. */
   terminate?(): void;
   addEventListener(type: 'open' | 'message' | 'close' | 'error', listener: (event: WebSocketLikeEvent) => void): void;
 }
 
-/** What is used of the events of a WebSocket; each has only some of it. */
+/** The fields that are read from WebSocket events. Each event type has only some of them. */
 export interface WebSocketLikeEvent {
   readonly type: string;
   readonly data?: unknown;
@@ -133,7 +136,7 @@ export class WebSocketConnection {
     });
     socket.addEventListener('error', ({ message, error }) => {
       this.#onError(
-        message || 'the connection failed; does this URL take WebSockets?',
+        message || 'the connection failed; check that this URL accepts WebSocket connections',
         (error as { code?: unknown } | undefined)?.code,
       );
     });
@@ -141,7 +144,7 @@ export class WebSocketConnection {
       this.#end(code === CLOSE.idle, `closed with ${code}${reason ? `, ${reason}` : ''}`, code);
     });
     if (socket.readyState === OPEN) this.#onOpen();
-    else if (socket.readyState >= CLOSING) queueMicrotask(() => this.#end(false, 'closed before it was used'));
+    else if (socket.readyState >= CLOSING) queueMicrotask(() => this.#end(false, 'the socket was already closed'));
   }
 
   /** No send waits. What is queued would still go before a close. */
@@ -219,17 +222,17 @@ export class WebSocketConnection {
     if (this.#closingSinceMs !== undefined) {
       if (nowMs - this.#closingSinceMs <= LINGER_MS) return;
       this.#terminate();
-      this.#end(this.#closedByUs, 'the peer did not close');
+      this.#end(this.#closedByUs, 'the peer did not complete the closing handshake');
     } else if (!this.#greeted) {
       if (nowMs - this.bornMs <= timeoutMs) return;
-      const why = `no hello within ${timeoutMs} ms`;
+      const why = `no handshake message within ${timeoutMs} ms`;
       if (role === 'accepted') this.#refuse('slowConnections', CLOSE.protocol, why);
       else this.destroy(why);
     } else if (this.#stalledSinceMs !== undefined) {
       if (nowMs - this.#stalledSinceMs <= timeoutMs) return;
       count('stalledConnections');
       this.#terminate();
-      this.#end(false, `the peer took nothing for ${timeoutMs} ms`);
+      this.#end(false, `the peer read no data for ${timeoutMs} ms`);
     } else if (nowMs - this.#activeMs > idleTimeoutMs) {
       if (role === 'accepted') count('slowConnections');
       this.close(CLOSE.idle, 'idle');
@@ -279,9 +282,9 @@ export class WebSocketConnection {
     } else if (typeof data === 'string') {
       this.#onText(data);
     } else if (!(data instanceof ArrayBuffer)) {
-      this.#refuse('badFrames', CLOSE.protocol, 'not an ArrayBuffer');
+      this.#refuse('badFrames', CLOSE.protocol, 'a binary message is not an ArrayBuffer');
     } else if (data.byteLength > limits.frameBytesMax) {
-      this.#refuse('oversizedFrames', CLOSE.tooLarge, `a frame has at most ${limits.frameBytesMax} bytes`);
+      this.#refuse('oversizedFrames', CLOSE.tooLarge, `the frame exceeds the limit of ${limits.frameBytesMax} bytes`);
     } else {
       onFrame(new Uint8Array(data));
       this.#received(data.byteLength);
@@ -290,11 +293,11 @@ export class WebSocketConnection {
 
   #onText(text: string): void {
     if (this.#socket.bufferedAmount !== undefined) {
-      this.#refuse('textMessages', CLOSE.protocol, 'frames are binary');
+      this.#refuse('textMessages', CLOSE.protocol, 'unexpected text message; frames must be binary');
     } else if (this.#window.told(text)) {
       this.#received(text.length);
     } else {
-      this.#refuse('badWindows', CLOSE.protocol, 'that was not sent, or told before');
+      this.#refuse('badWindows', CLOSE.protocol, 'invalid acknowledgement of received bytes');
     }
   }
 
@@ -304,7 +307,7 @@ export class WebSocketConnection {
     const text = this.#tells && this.usable ? this.#window.due() : undefined;
     if (text === undefined) return;
     if (this.#retainedBytes + text.length > this.#options.limits.sendQueueBytesMax) {
-      this.#refuse('stalledConnections', CLOSE.full, 'you do not read');
+      this.#refuse('stalledConnections', CLOSE.full, 'the peer sends but does not read');
       return;
     }
     try {

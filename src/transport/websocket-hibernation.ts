@@ -1,31 +1,31 @@
 /**
- * WebSockets of a Durable Object by its hibernation API, for `webSocketTransport`: the object's methods are called for all
- * sockets; here each becomes a socket of its own again. Sockets outlive the object in memory, a member does not: those
- * that an earlier one left are closed, so that peers connect anew.
+ * Connects the WebSockets of a Durable Object to a `webSocketTransport` or a gateway, using the
+ * hibernation API. These sockets outlive the object's memory, but a member does not. Sockets left
+ * by an earlier member are therefore closed, so that their peers reconnect.
  */
 import { CLOSE, closeSocket } from './websocket-connection.js';
 import { PushedSocket, upgradeHeaders, upgradeRequired, type WebSocketAcceptor } from './websocket-pushed.js';
 
 export type { WebSocketAcceptor } from './websocket-pushed.js';
 
-/** What is used of workerd's `WebSocket`. */
+/** The subset of workerd's `WebSocket` that is needed. */
 export interface HibernatableSocket {
   readonly readyState: number;
   send(data: string | Uint8Array<ArrayBuffer>): void;
   close(code?: number, reason?: string): void;
 }
 
-/** What is used of a `DurableObjectState`. */
+/** The subset of `DurableObjectState` that is needed. */
 export interface HibernationContext {
   acceptWebSocket(socket: HibernatableSocket, tags: string[]): void;
   getWebSockets(tag: string): HibernatableSocket[];
 }
 
-/** What a Durable Object calls from its methods of the same names, and from `fetch`. */
+/** Handlers to call from the Durable Object's methods of the same names, and from its `fetch`. */
 export interface HibernatingWebSockets {
-  /** To be returned by `fetch` for the path of the cluster. */
+  /** Call this from `fetch` for the cluster's path, and return the response. */
   upgrade(request: Request): Response;
-  /** Sockets that were not upgraded here are left alone, by all three. */
+  /** Ignores sockets that `upgrade` did not create, as do the other two handlers. */
   webSocketMessage(socket: HibernatableSocket, message: string | ArrayBuffer): void;
   webSocketClose(socket: HibernatableSocket, code: number, reason: string): void;
   webSocketError(socket: HibernatableSocket, error: unknown): void;
@@ -38,13 +38,14 @@ declare const WebSocketPair: new () => { 0: object; 1: HibernatableSocket };
 const TAG = 'isogossip';
 
 /**
- * To be called in the object's constructor; what is upgraded goes to the acceptor with its request.
+ * Creates the adapter; call it in the object's constructor. It passes each socket to `acceptor`,
+ * with its request.
  * @example
  * ```ts
  * import { webSocketTransport } from 'isogossip/transport/websocket';
  * import { hibernatingWebSockets } from 'isogossip/transport/websocket-hibernation';
  *
- * // In the constructor of a Durable Object, whose context this is.
+ * // In the constructor of a Durable Object; context is its first argument.
  * const sockets = hibernatingWebSockets(context, webSocketTransport({ advertise: 'wss://example.com/' }));
  * ```
  */

@@ -18,9 +18,9 @@ export function leafTransport(
   retry?: (attempt: () => Promise<void>) => Promise<void>,
 ): WebSocketTransport {
   const { advertise, listen, gateways, ticket, protocols, idleTimeoutMs, timeoutMs } = options;
-  if (advertise !== undefined || listen) throw new GossipError('ERR_OPTION', 'nobody dials a leaf');
+  if (advertise !== undefined || listen) throw new GossipError('ERR_OPTION', 'a leaf accepts no connections; remove options advertise and listen');
   const urls = Array.isArray(gateways) ? readAddresses(gateways) : [];
-  if (urls.length === 0) throw new GossipError('ERR_OPTION', 'pass gateways: a list of URLs');
+  if (urls.length === 0) throw new GossipError('ERR_OPTION', 'option gateways must be a non-empty array of URLs');
   for (const url of urls) checkUrl(url);
   return {
     ...createWebSocketLinks({
@@ -32,6 +32,6 @@ export function leafTransport(
       client: (frameBytesMax) => options.WebSocket ?? client(frameBytesMax),
     }),
     gateways: { urls, ...(ticket && { ticket: () => (typeof ticket === 'function' ? ticket() : ticket) }) },
-    accept: (socket) => refuseSocket(socket, CLOSE.full, 'no room'),
+    accept: (socket) => refuseSocket(socket, CLOSE.full, 'a leaf accepts no connections'),
   };
 }

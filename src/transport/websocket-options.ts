@@ -1,4 +1,4 @@
-/** What `webSocketTransport` takes and gives, in every build of it. */
+/** The options and types of `webSocketTransport`, shared by all its builds. */
 import type { Kinds } from '../read-options.js';
 import type { Resolver } from './resolver.js';
 import type { ListenContext, Transport } from './transport.js';
@@ -7,53 +7,73 @@ import type { WebSocketLike } from './websocket-connection.js';
 import type { WebSocketListening } from './websocket-links.js';
 import type { AcceptedInfo } from './websocket-request.js';
 
-/** What a listener needs of the transport. */
+/** The limits and callbacks that a transport or gateway passes to its listener. */
 export interface WebSocketListenContext extends ListenContext {
-  /** Whether a page of this origin may connect to the host it asked for. Other programs than browsers have no origin. */
+  /**
+   * Returns whether a web page of this origin may connect to the requested host. Only browsers send
+   * an origin.
+   */
   allowsOrigin(origin: string, host: string): boolean;
   /**
-   * Browsers tell a page nothing of an answer that is no WebSocket. With this the sockets of pages are accepted all the same: `accept` closes
-   * those of other origins with its reason, and the listener those that ask for another path.
+   * Rejects browsers with a close frame instead of an HTTP status, which a page cannot read. The
+   * listener then completes the upgrade: `accept` closes the socket if its origin is not allowed,
+   * and the listener closes it if its path is wrong. Gateways set this.
    */
   tellsPages?: boolean;
-  /** Chooses one of the subprotocols that a client offers, or none. Default: the first. */
+  /** Selects one of the subprotocols that a client offers, or none. Default: the first. */
   protocol?(offered: readonly string[]): string | undefined;
   /** Logs a warning. */
   warn?(message: string): void;
-  /** Takes over a socket that was accepted. */
+  /** Takes over an accepted socket. */
   accept(socket: WebSocketLike, info?: AcceptedInfo): void;
 }
 
-/** Starts to accept; rejects with a `GossipError` when it cannot. `webSocketListener()` makes one. */
+/**
+ * Starts accepting connections, or rejects with a `GossipError`. `webSocketListener()` returns such
+ * a function.
+ */
 export type WebSocketListenFunction = (context: WebSocketListenContext) => Promise<WebSocketListening>;
 
 /** Options of {@link webSocketTransport}. */
 export interface WebSocketTransportOptions {
-  /** The URL peers dial. Default: what `listen` reports. Without `listen` it must be given. */
+  /**
+   * The URL that peers connect to. A full member needs this or `listen`. Default: the listener's
+   * URL.
+   */
   advertise?: string;
   /**
-   * Looks up who is behind the name of a URL that is joined, and the ports of `srv+wss://` ones. Default: `systemResolver()` on
-   * Node, Deno and Bun; elsewhere none, and of those behind a name one is joined.
+   * Resolves the host name of a seed URL to all its addresses, and looks up the ports of
+   * `srv+wss://` URLs. Default: `systemResolver()` on Node.js, Deno and Bun. Other runtimes have
+   * none, and join one of the hosts behind a name.
    */
   resolver?: Resolver;
-  /** Accepts connections. Default: nothing does, and the application passes its own server's sockets to `accept`. */
+  /**
+   * Accepts connections, such as `webSocketListener({ bind })`. Without it, pass your own server's
+   * sockets to `accept`.
+   */
   listen?: WebSocketListenFunction;
   /**
-   * URLs of gateways, the preferred first: this member cannot be dialled, and takes part as a leaf of one of them. Excludes
-   * `advertise` and `listen`.
+   * Gateway URLs, in order of preference. This makes the member a leaf: it accepts no connections,
+   * and takes part through one of these gateways. Cannot be combined with `advertise` or `listen`.
    */
   gateways?: readonly string[];
-  /** With `gateways`: what the gateway's `authorize` is to see, or a function that is asked at each attempt and may take its time. */
+  /**
+   * A credential that a leaf sends to the gateway's `authorize`. A function is called before each
+   * connection attempt, and may be async.
+   */
   ticket?: string | (() => string | Promise<string>);
-  /** Subprotocols to offer when dialling. Default: none. */
+  /** Subprotocols to offer when connecting. Default: none. */
   protocols?: string[];
-  /** A connection without traffic ends after this. Default: 300,000 ms. Source: as `socketTransport`. */
+  /** Time without traffic after which a connection is closed. Default: 300,000 ms. */
   idleTimeoutMs?: number;
-  /** A connection must be open, and have said hello, within this. Default: 10,000 ms. Source: as `socketTransport`. */
+  /** Time allowed for opening a connection and for its handshake. Default: 10,000 ms. */
   timeoutMs?: number;
-  /** The client to dial with. Default: the runtime's own; `ws` where there is none. */
+  /**
+   * The WebSocket client. Default: `ws` on Node.js, and on Deno with `--allow-env`; otherwise the
+   * global `WebSocket`.
+   */
   WebSocket?: WebSocketConstructor;
-  /** From 0 to below 1; spreads the pauses after failed dials. Default: `Math.random`. */
+  /** Returns a number in [0, 1), for the jitter of reconnect delays. Default: `Math.random`. */
   random?: () => number;
 }
 
@@ -71,12 +91,13 @@ export const KINDS: Kinds<WebSocketTransportOptions> = {
   random: 'function',
 };
 
-/** The transport, and the method that takes in what a server accepted. */
+/** A transport that can take over sockets from your own server. */
 export interface WebSocketTransport extends Transport {
   /**
-   * Takes over a socket that a server accepted, open or about to be, or closes it when there is no room. Never throws.
-   * @param info - pass the `Request` where there is one: then pages of other sites are closed out. Deno's cannot be read
-   *   after the upgrade: copy its headers before.
+   * Takes over an accepted socket, which may still be opening. Closes it if the connection limit
+   * is reached. Never throws.
+   * @param info - the socket's `Request`. Pass it so that web pages of other origins are rejected.
+   *   On Deno, copy its URL and headers before the upgrade, which makes the request unreadable.
    */
   accept(socket: WebSocketLike, info?: AcceptedInfo): void;
 }

@@ -25,7 +25,7 @@ export class WebSocketPeers {
   /** Ends the oldest connection of a stranger. @returns whether there was one. */
   makeRoom(): boolean {
     const [oldest] = this.#strangers;
-    oldest?.destroy('another peer needs its place');
+    oldest?.destroy('closed to accept a new connection');
     return oldest !== undefined;
   }
 

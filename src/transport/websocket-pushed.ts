@@ -5,10 +5,11 @@
 import type { WebSocketLike, WebSocketLikeEvent } from './websocket-connection.js';
 import type { AcceptedInfo } from './websocket-request.js';
 
-/** Who takes over accepted sockets; a `webSocketTransport` is one. */
+/** An object that takes over accepted sockets: a `webSocketTransport` or a gateway. */
 export interface WebSocketAcceptor {
+  /** Takes over an accepted socket. `info` is its HTTP request. */
   accept(socket: WebSocketLike, info?: AcceptedInfo): void;
-  /** Chooses one of the subprotocols that a client offers, or none. Default: the first. */
+  /** Selects one of the subprotocols that a client offers, or none. Default: the first. */
   protocol?(offered: readonly string[]): string | undefined;
 }
 
@@ -46,7 +47,7 @@ export function upgradeHeaders(acceptor: WebSocketAcceptor, { headers }: Request
 
 /** The answer to what is no request for a WebSocket. */
 export function upgradeRequired(): Response {
-  return new Response('this is a WebSocket\n', {
+  return new Response('this URL accepts only WebSocket connections\n', {
     status: 426,
     headers: { connection: 'Upgrade', upgrade: 'websocket' },
   });

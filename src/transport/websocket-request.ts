@@ -4,12 +4,13 @@
  */
 import { isIp } from './address.js';
 
-/** What is known of a socket that a server accepted. A standard `Request` is one. */
+/** The HTTP request of an accepted WebSocket. A standard `Request` fits this type. */
 export interface AcceptedInfo {
-  /** The URL that was asked for; its host is what the server or the client calls itself, and no proof of anything. */
+  /** The requested URL. Do not trust its host, which the client may have chosen. */
   readonly url?: string;
+  /** The request headers. The origin check needs them. */
   readonly headers?: Headers;
-  /** Whom it came from. */
+  /** The client's IP address. */
   readonly remoteAddress?: string;
 }
 
@@ -21,6 +22,9 @@ export interface AcceptedRequest extends AcceptedInfo {
   /** Whom it asked, or nothing. */
   readonly host: string;
 }
+
+/** The reason for refusing a socket when {@link readRequest} fails. */
+export const UNREADABLE_REQUEST = 'the request passed to accept() cannot be read; copy its headers before the upgrade';
 
 /** Reads it, or gives nothing when that cannot be done any more: Deno's requests are closed by the upgrade. */
 export function readRequest(info: AcceptedInfo): AcceptedRequest | undefined {

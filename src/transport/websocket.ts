@@ -1,7 +1,7 @@
 /**
- * The transport every runtime has: frames over WebSocket, one lasting connection per peer that serves both directions.
- * It dials with the platform's client, and takes in the sockets that any server has accepted. Browsers get
- * `websocket.browser.ts` in its place.
+ * The WebSocket transport, which works in every runtime. It keeps one connection to each peer and
+ * uses it in both directions. It accepts connections through a listener or from your own server.
+ * Browser bundles get a smaller version that supports only leaves.
  */
 import { errorMessage, GossipError } from '../errors.js';
 import { readOptions } from '../read-options.js';
@@ -15,10 +15,11 @@ import { advertisedAt, parseUrlAddress, type UrlAddress } from './url-address.js
 import { platformWebSocket } from './websocket-client.js';
 import { CLOSE, refuseSocket, type WebSocketConnection, type WebSocketLike } from './websocket-connection.js';
 import { leafTransport } from './websocket-leaf.js';
-import { type AcceptingLinks, checkUrl, createWebSocketLinks, type Dialled } from './websocket-links.js';
+import { checkUrl, createWebSocketLinks } from './websocket-links.js';
+import type { Dialled, WebSocketPool } from './websocket-pool.js';
 import { KINDS, type WebSocketTransport, type WebSocketTransportOptions } from './websocket-options.js';
 import { WebSocketPeers } from './websocket-peers.js';
-import { isOwnPage, readRequest } from './websocket-request.js';
+import { isOwnPage, readRequest, UNREADABLE_REQUEST } from './websocket-request.js';
 
 export type { WebSocketConstructor } from './websocket-client.js';
 export type { WebSocketLike, WebSocketLikeEvent } from './websocket-connection.js';
@@ -40,9 +41,9 @@ const REDIAL_MS = 1_500;
 const SRV = /^srv\+/i;
 
 /**
- * Makes the transport; nothing is opened before `start`.
- * @param resolver - the platform's, for options without one.
- * @throws {GossipError} `ERR_ADDRESS`, `ERR_OPTION` when an option cannot work.
+ * Creates a WebSocket transport. It opens nothing until the member starts.
+ * @param resolver - the default for the `resolver` option.
+ * @throws {GossipError} `ERR_OPTION` or `ERR_ADDRESS` for an invalid option.
  * @example
  * ```ts
  * import { webSocketTransport } from 'isogossip/transport/websocket';
@@ -58,11 +59,11 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
   if (gateways) return leafTransport(options, platformWebSocket, retryKept);
   if (advertise !== undefined) checkUrl(advertise);
   else if (!listen) {
-    const text = 'pass gateways, or advertise, the URL peers dial, or listen, such as webSocketListener()';
+    const text = 'webSocketTransport needs option gateways (for a leaf), listen (webSocketListener()) or advertise (the URL that peers connect to)';
     throw new GossipError('ERR_OPTION', text);
   }
   let host: TransportHost | undefined;
-  let links: AcceptingLinks | undefined;
+  let links: WebSocketPool | undefined;
   let accepted = 0;
   const peers = new WebSocketPeers();
   /** Connections that have gone silent, and the earliest time at which to dial a replacement. */
@@ -77,7 +78,7 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
 
   /** Takes a socket in if there is room, or a stranger has a place. */
   const adopt = (socket: WebSocketLike): boolean => {
-    if (!hasRoom() && peers.makeRoom()) host?.count('refusedConnections', 'a stranger makes room');
+    if (!hasRoom() && peers.makeRoom()) host?.count('refusedConnections', 'closed an unauthenticated connection to accept a new one');
     if (!links || !hasRoom()) return false;
     accepted++;
     peers.add(
@@ -92,11 +93,11 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
     const request = readRequest(info);
     // A page of another site must not speak to us with its visitor's reach.
     if (!request || (request.origin !== undefined && !allowsOrigin(request.origin, request.host))) {
-      host?.count('foreignOrigins', request?.origin ?? 'the request cannot be read any more');
+      host?.count('foreignOrigins', request?.origin ?? UNREADABLE_REQUEST);
       refuseSocket(socket, CLOSE.refused, 'origin not allowed');
     } else if (!adopt(socket)) {
       host?.count('refusedConnections', request.remoteAddress);
-      refuseSocket(socket, CLOSE.full, 'no room');
+      refuseSocket(socket, CLOSE.full, 'too many connections');
     }
   };
 
@@ -180,5 +181,5 @@ function evict(host: TransportHost, dialled: Map<string, Dialled>, used: { has(a
   }
   const { connectionsMax } = host.limits;
   host.count('connectionsFull');
-  throw new GossipError('ERR_OVERLOADED', `all ${connectionsMax} connections are busy (connectionsMax)`);
+  throw new GossipError('ERR_OVERLOADED', `all ${connectionsMax} connections are busy (limits.connectionsMax)`);
 }

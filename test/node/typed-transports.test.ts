@@ -99,7 +99,7 @@ describe('a mistake names the option and the way out', () => {
     ],
     [
       () => webSocketListener({ bind, path: '/a#b' }),
-      'option path is "/a#b"; it must begin with /, as /gossip does, and have no #',
+      'option path is "/a#b"; it must begin with / and contain no #, such as /gossip',
     ],
     [() => httpTransport({ advertise: 'https://a/', path: 'gossip' }), 'option path is "gossip"; it must begin with /'],
   ];

@@ -214,7 +214,7 @@ test('accepted connections fill three quarters of the table and no more', async 
   for (let i = 0; i < 3; i++) await rawClient(a.address, 'isogossip 1 -', frame);
   await a.host.frames(3);
   const fourth = await rawClient(a.address, 'isogossip 1 -');
-  assert.deepEqual(await fourth.closed, { code: 4013, reason: 'no room' });
+  assert.deepEqual(await fourth.closed, { code: 4013, reason: 'too many connections' });
   assert.equal(a.host.counts.get('refusedConnections'), 1);
 });
 

@@ -136,7 +136,7 @@ describe('a mistake is named with the way out', () => {
 test('a leaf takes a list of gateways, and says so', () => {
   for (const gateways of [[], 'wss://gateway/'])
     expect(() => webSocketTransport({ gateways: gateways as never })).toThrow(
-      expect.objectContaining({ code: 'ERR_OPTION', message: 'pass gateways: a list of URLs' }),
+      expect.objectContaining({ code: 'ERR_OPTION', message: 'option gateways must be a non-empty array of URLs' }),
     );
 });
 

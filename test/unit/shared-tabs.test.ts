@@ -268,7 +268,7 @@ describe('hostile or odd surroundings', () => {
     vi.stubGlobal('BroadcastChannel', undefined);
     expect(sharedTabs(given)).toBe(Real);
     vi.stubGlobal('WebSocket', undefined);
-    expect(() => sharedTabs()).toThrow('pass WebSocket');
+    expect(() => sharedTabs()).toThrow('pass option WebSocket');
     vi.unstubAllGlobals();
   });
 });

@@ -1,9 +1,9 @@
 import { createCluster, defineMessage, defineRequest, webSocketTransport } from './isogossip.js';
 
 const element = (id) => document.getElementById(id);
-const list = (id, lines) =>
+const list = (id, items) =>
   element(id).replaceChildren(
-    ...lines.map((line) => Object.assign(document.createElement('li'), { textContent: line })),
+    ...items.map((item) => Object.assign(document.createElement('li'), { textContent: item })),
   );
 
 const name = `page ${Math.floor(Math.random() * 1000)}`;
@@ -12,10 +12,10 @@ const cluster = await createCluster({
   metadata: { name },
 });
 const chat = defineMessage(129);
-const said = [];
+let lines = [];
 const say = (who, text) => {
-  said.push(`${who}: ${text}`);
-  list('chat', said.slice(-50));
+  lines = [...lines.slice(-49), `${who}: ${text}`];
+  list('chat', lines);
 };
 cluster.on(chat, ({ data, from }) => say(from.metadata.name, data));
 cluster.handle(defineRequest(130), () => document.title);

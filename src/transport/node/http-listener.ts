@@ -1,6 +1,6 @@
 /**
- * An HTTP or HTTPS server for `httpTransport({ listen })` on Node. It turns Node's messages into Request and Response;
- * what a client can hold is bounded by the server and, for the bytes of a request, by the handler.
+ * An HTTP or HTTPS server for `httpTransport({ listen })` on Node.js. It limits the number of
+ * connections and the duration of a request.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { HttpHandler, HttpListenFunction } from '../http.js';
@@ -9,8 +9,9 @@ import { type HttpServerOptions, openHttpServer, toHeaders } from './http-server
 export type { HttpServerOptions as HttpListenerOptions } from './http-server.js';
 
 /**
- * Makes the function that `httpTransport({ listen })` takes.
- * @throws {GossipError} `ERR_ADDRESS` for a bind address that cannot be read; when started also `ERR_ADDRESS_IN_USE`.
+ * Creates the `listen` option of `httpTransport`.
+ * @throws {GossipError} `ERR_ADDRESS` for an invalid bind address. Starting fails with
+ *   `ERR_ADDRESS_IN_USE` if the port is taken.
  * @example
  * ```ts
  * import { httpTransport } from 'isogossip/transport/http';

@@ -13,15 +13,18 @@ import type { ListenContext } from '../transport.js';
 import { bindError } from './bind-error.js';
 import { dialableHost, followAddress, readBind } from './interfaces.js';
 
-/** Where a server listens, and how. */
+/** Options of a listener that opens its own port. */
 export interface HttpServerOptions {
-  /** Where to listen: `ip:port`, `[v6]:port`, `name:port`, `:port` or `port`. Port 0 picks a free one. */
+  /**
+   * The address to listen on: `ip:port`, `[v6]:port`, `name:port`, `:port` or `port`. Port 0 picks
+   * a free one.
+   */
   bind: string;
-  /** Key and certificate in PEM; with them the server speaks HTTPS. */
+  /** Private key and certificate in PEM format. Enables HTTPS. */
   tls?: { key: string | Uint8Array; cert: string | Uint8Array };
-  /** Bind and advertise IPv6 where there is a choice. Default: `false`. */
+  /** Binds and advertises an IPv6 address if the host has both kinds. Default: `false`. */
   preferIPv6?: boolean;
-  /** A request must be complete within this. Default: 10,000 ms. Source: as `socketTransport`. */
+  /** Time allowed for receiving a whole request. Default: 10,000 ms. */
   timeoutMs?: number;
 }
 
@@ -167,7 +170,7 @@ function secureServer(
   try {
     return createTlsServer({ ...settings, key: asText(key), cert: asText(cert) }, listener);
   } catch (cause) {
-    const why = 'key and cert must be what the files contain, in PEM, and belong together';
+    const why = 'key and cert must be a matching pair in PEM format; pass the file contents, not the paths';
     throw new GossipError('ERR_OPTION', `option tls: ${why} (${errorMessage(cause)})`, { cause });
   }
 }

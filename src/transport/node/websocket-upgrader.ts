@@ -34,7 +34,9 @@ const makeFrame = (ws as unknown as { Sender?: { frame?: MakeFrame } }).Sender?.
 const BINARY = { fin: true, opcode: 2, mask: false, rsv1: false, readOnly: true };
 /** Memory that a chunk takes beyond its bytes. Source: measured, a Buffer and its ArrayBuffer. */
 const CHUNK_OVERHEAD_BYTES = 256;
-/** Two reads, which may also hold parts of the neighbouring messages. Source: libuv reads 64 KiB. */
+/**
+ * Two reads, which may also hold parts of the neighbouring messages. Source: libuv reads 64 KiB.
+ */
 const READ_SLACK_BYTES = 2 * (65_536 + CHUNK_OVERHEAD_BYTES);
 
 /** The path of a request, without its query string. */

@@ -1,11 +1,11 @@
-/** `isogossip/transport/websocket` where there are name servers to ask: Node, Deno and Bun. */
+/** `isogossip/transport/websocket` for Node.js, Deno and Bun, which have a DNS resolver. */
 import { webSocketTransport as transport } from '../websocket.js';
 import type { WebSocketTransport, WebSocketTransportOptions } from '../websocket-options.js';
 import { systemResolver } from './resolver.js';
 
 /**
- * Makes the transport; nothing is opened before `start`.
- * @throws {GossipError} `ERR_ADDRESS`, `ERR_OPTION` when an option cannot work.
+ * Creates a WebSocket transport. It opens nothing until the member starts.
+ * @throws {GossipError} `ERR_OPTION` or `ERR_ADDRESS` for an invalid option.
  */
 export function webSocketTransport(options?: WebSocketTransportOptions): WebSocketTransport {
   return transport(options, systemResolver());
