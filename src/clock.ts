@@ -1,16 +1,19 @@
 /** Time as an argument: the platform's clock by default, a virtual one in a simulation. */
 
-/** Monotonic time, one-shot timers, and what the wall clock shows. */
+/** A source of monotonic time, timers and wall-clock time. Tests and simulations can pass their own. */
 export interface Clock {
-  /** Unix milliseconds at monotonic zero. Read it anew each time, after `now`, because the wall clock may be set. */
+  /**
+   * The Unix time in milliseconds at which `now()` was 0. It changes when the wall clock is set, so
+   * read it after each `now()`.
+   */
   readonly epochMs: number;
   /** Monotonic milliseconds. */
   now(): number;
   /** Calls `run` once, after `delayMs` at the earliest. @returns a function that cancels the call. */
   schedule(delayMs: number, run: () => void): () => void;
   /**
-   * Calls `run` when everything has been read that came in this turn of the event loop. Without it, a timer of 0 ms is
-   * used.
+   * Calls `run` after the I/O of the current event loop turn, as `setImmediate` does. Default: a
+   * timer of 0 ms.
    */
   afterTurn?(run: () => void): void;
 }

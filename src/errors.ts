@@ -1,38 +1,48 @@
 /**
- * The one error type of isogossip. Everything a caller can meet is a {@link GossipError} with a `code` from a closed
- * union, so that a program can branch on it; the message names the option or address concerned and the way out.
+ * The error type of isogossip. Every failed call gives a {@link GossipError} with a `code` that
+ * programs can branch on. The message names the option or address concerned, and the fix.
  */
 
 /**
- * What went wrong. Each line says what happened to the state.
+ * The cause of an error, and its effect.
  *
- * - `ERR_OPTION`: an option has a value that cannot work; nothing was started.
- * - `ERR_CLOSED`: the cluster or carrier has been closed; nothing was sent.
- * - `ERR_ABORTED`: the caller's `AbortSignal` fired; a frame already on the wire is not called back.
- * - `ERR_TIMEOUT`: no answer within the deadline; the peer may or may not have acted.
- * - `ERR_ADDRESS`: an address cannot be read; nothing was sent.
- * - `ERR_RESOLVE`: a name has no usable address right now; nothing was sent.
- * - `ERR_UNREACHABLE`: the peer refused, reset or could not be dialled; nothing is known to have arrived.
- * - `ERR_ADDRESS_IN_USE`: the bind address is taken; nothing was started.
- * - `ERR_OVERLOADED`: a queue or table is at its limit; the newest item was dropped and counted.
- * - `ERR_TOO_LARGE`: a payload or frame is above a limit; nothing was sent, or the frame was dropped.
- * - `ERR_FRAME`: bytes that are not a frame (truncated, bad flags, bad lengths); dropped.
- * - `ERR_PACKET`: a well-framed packet whose fields are wrong; dropped.
- * - `ERR_CODEC`: a value cannot be encoded, or bytes cannot be decoded, by the codec; dropped.
- * - `ERR_COMPRESSED`: bytes the decompressor refuses; dropped before anything large was allocated.
- * - `ERR_CIPHER`: no key of the keyring opens the frame, or it is not sealed at all; dropped.
- * - `ERR_KEY`: a key of the wrong size, a missing key, or removing the last one; the keyring is unchanged.
- * - `ERR_JOIN_FAILED`: no address answered; they are retried in the background while the member is alone.
- * - `ERR_JOIN_REJECTED`: a peer refused, with its reason; a seed is asked again after 5 minutes.
- * - `ERR_UNKNOWN_MEMBER`: no member with that id; nothing was sent.
- * - `ERR_NO_HANDLER`: the peer has no handler for the request's type; it did nothing.
- * - `ERR_HANDLER`: the peer's handler failed; why, its own log says.
- * - `ERR_REFUSED`: a leaf's gateway did not let it through, by its policy or for a limit; nothing was sent on.
- * - `ERR_STORAGE`: what is kept cannot be opened or read, or another process has it; nothing was started.
- * - `ERR_CLOCK`: a store's clock has been ahead by more than others accept; nothing was written.
- * - `ERR_INVALID_DATA`: a message's schema refused the data; nothing was sent or delivered.
- * - `ERR_NO_QUORUM`: no majority of the voters answered in time; a lock was not granted.
- * - `ERR_LOCK_LOST`: the lock's time ran out before the voters confirmed it again; others may have it.
+ * - `ERR_OPTION`: an option or argument is invalid. Nothing was started or changed.
+ * - `ERR_CLOSED`: the member, transport or module is closed. A new call did nothing.
+ * - `ERR_ABORTED`: the caller's `AbortSignal` aborted. A request that was already sent may still
+ *   run.
+ * - `ERR_TIMEOUT`: no response arrived in time. The peer may or may not have acted.
+ * - `ERR_ADDRESS`: an address is malformed or cannot be used. Nothing was sent.
+ * - `ERR_RESOLVE`: a DNS name has no usable address at the moment. Nothing was sent.
+ * - `ERR_UNREACHABLE`: the peer cannot be reached, is leaving or has died. Delivery is not
+ *   confirmed.
+ * - `ERR_ADDRESS_IN_USE`: another socket uses the bind address. Nothing was started.
+ * - `ERR_OVERLOADED`: a queue or table is full. The new item was dropped and counted.
+ * - `ERR_TOO_LARGE`: a payload or frame exceeds a limit. Nothing was sent, or the received frame
+ *   was dropped.
+ * - `ERR_FRAME`: received bytes are not a valid frame. They were dropped.
+ * - `ERR_PACKET`: a received packet has invalid fields. It was dropped.
+ * - `ERR_CODEC`: the codec cannot encode a value or decode received bytes. The data was dropped.
+ * - `ERR_COMPRESSED`: received bytes cannot be decompressed. They were dropped.
+ * - `ERR_CIPHER`: no key decrypts a received frame, or the frame is not encrypted. It was dropped.
+ * - `ERR_KEY`: a key is missing or has the wrong size, or the last key was to be removed. The
+ *   keyring is unchanged.
+ * - `ERR_JOIN_FAILED`: no seed responded. Seeds are retried in the background while the member is
+ *   alone.
+ * - `ERR_JOIN_REJECTED`: a peer refused the join, and the message has its reason. That seed is
+ *   retried after 5 minutes.
+ * - `ERR_UNKNOWN_MEMBER`: no other live member has this id. Nothing was sent.
+ * - `ERR_NO_HANDLER`: the peer has no handler for the request type. The request did not run.
+ * - `ERR_HANDLER`: the peer's handler failed. The peer's log has the cause.
+ * - `ERR_REFUSED`: a gateway's policy or limits forbid the message, or a voter refuses the command.
+ *   It was not delivered.
+ * - `ERR_STORAGE`: saved data cannot be opened or read, or another process has it open. Nothing was
+ *   started.
+ * - `ERR_CLOCK`: this member's clock has been further ahead than other members accept. Nothing was
+ *   written to the store.
+ * - `ERR_INVALID_DATA`: a request, response or snapshot failed validation. It was not delivered or
+ *   restored.
+ * - `ERR_NO_QUORUM`: no majority of the voters responded in time. The lock was not granted.
+ * - `ERR_LOCK_LOST`: the lock expired before the voters renewed it. Another member may hold it.
  */
 export type GossipErrorCode =
   | 'ERR_OPTION'
@@ -63,7 +73,7 @@ export type GossipErrorCode =
   | 'ERR_CLOCK'
   | 'ERR_INVALID_DATA';
 
-/** The error every part of isogossip throws or rejects with; `cause` holds the underlying one, if any. */
+/** The error that isogossip throws or rejects with. `cause` holds the underlying error, if there is one. */
 export class GossipError extends Error {
   override readonly name = 'GossipError';
   readonly code: GossipErrorCode;
@@ -100,7 +110,7 @@ export function joinFailure(text: string, refused = false): GossipError {
 /** Compares a size with its limit. @throws GossipError `ERR_TOO_LARGE`, which names the limit. */
 export function checkBytes(what: string, bytes: number, max: number, limit: string): void {
   if (bytes > max) {
-    throw new GossipError('ERR_TOO_LARGE', `${what} of ${bytes} bytes is above limits.${limit} (${max})`);
+    throw new GossipError('ERR_TOO_LARGE', `${what} of ${bytes} bytes exceeds limits.${limit} (${max})`);
   }
 }
 
@@ -109,7 +119,7 @@ export function errorMessage(error: unknown): string {
   try {
     return String(error instanceof Error ? error.message : error);
   } catch {
-    return 'no text';
+    return 'unprintable error';
   }
 }
 

@@ -1,9 +1,12 @@
-/** Answers to the probes of an orchestrator or load balancer, for every server that speaks `Request` and `Response`. */
+/**
+ * Readiness and liveness probes over HTTP, for any server that uses the Fetch API `Request` and
+ * `Response`.
+ */
 import type { Cluster } from './cluster/cluster.js';
 
 /**
- * Makes a handler for probes: 200 or 503 and `cluster.health()` as JSON. A path that ends with `/live` asks whether the process should be
- * restarted, any other whether it should get traffic.
+ * Creates a handler for health probes. It responds with status 200 or 503, and `cluster.health()` as
+ * JSON. A path that ends with `/live` is a liveness probe. Any other path is a readiness probe.
  *
  * @example
  * ```ts

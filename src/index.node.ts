@@ -1,4 +1,4 @@
-/** The public face on Node, Deno and Bun: the same, with files for the option `rememberPeers`. */
+/** The main entry for Node, Deno and Bun. It adds files for the `rememberPeers` option. */
 import type { Cluster } from './cluster/cluster.js';
 import { createMember } from './cluster/create-cluster.js';
 import type { ClusterOptions } from './cluster/options.js';
@@ -6,7 +6,7 @@ import { checkPath } from './read-options.js';
 
 export * from './public-api.js';
 
-/** Starts a member, as `createCluster` of `index.ts` says. */
+/** Starts a member. `rememberPeers` names a file. */
 export function createCluster(options: ClusterOptions): Promise<Cluster> {
   return createMember(options, (path) => {
     checkPath('option rememberPeers', path);

@@ -1,3 +1,3 @@
-/** The public face of isogossip: everything an application needs that works on every platform. */
+/** The main entry of isogossip, for every platform. */
 export { createCluster } from './cluster/create-cluster.js';
 export * from './public-api.js';

@@ -1,6 +1,6 @@
 /**
- * All that a page needs for a leaf, in one file with its libraries, for pages without a bundler: from a CDN or any static
- * server, by `<script type="module">`.
+ * A browser build in one file, with its dependencies, for pages without a bundler. Load it from a
+ * CDN or any static server with `<script type="module">`.
  */
 export * from './index.browser.js';
 export { webSocketTransport } from './transport/websocket.browser.js';

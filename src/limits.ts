@@ -1,54 +1,68 @@
 /**
- * Every limit in one place. Nothing that comes from the network or from a caller may grow anything beyond these; what
- * is refused because of one is counted in `cluster.stats()` under a name of its own.
+ * The `limits` option. Data from the network or from a caller never grows a queue or table beyond
+ * these limits. Each refusal has its own counter in `cluster.stats()`.
  */
 
-/** Upper bounds of one member. All sizes in bytes, all ages in milliseconds, everything else a count. */
+/** The limits of one member. Sizes are in bytes, ages in milliseconds, and everything else is a count. */
 export interface Limits {
-  /** Largest frame on a reliable carrier; the same at all members, since none knows what another one takes. Source: TCPMaxPacketSize of the Go library. */
+  /**
+   * The largest frame over TCP, HTTP or WebSocket. Use the same value at all members. Default: 4
+   * MiB, as in the Go library.
+   */
   frameBytesMax: number;
   /**
-   * Largest frame sent as a datagram; from this size on the reliable carrier is used. Source: RFC 8200, 1,280 bytes, which every
-   * path must carry, without the headers of IPv6 and UDP. Tunnels drop larger datagrams, some without a word.
+   * The largest frame sent over UDP; larger frames use TCP. Default: 1,232, which is the minimum
+   * IPv6 MTU (RFC 8200) without the IPv6 and UDP headers. Some tunnels silently drop larger
+   * datagrams.
    */
   datagramBytesMax: number;
-  /** Largest payload after decompression. Source: as `frameBytesMax`, so that compression never admits more. */
+  /** The largest payload after decompression. Default: 4 MiB, as `frameBytesMax`. */
   decompressedBytesMax: number;
-  /** Deepest nesting of decoded values. Source: guess; application data above 64 levels is a mistake or an attack. */
+  /** The deepest nesting of decoded values. Default: 64. */
   depthMax: number;
-  /** Members in the table, ourselves and the dead included. Source: guess, four times the largest tested cluster. */
+  /** Members in the member table, including this one and dead ones. Default: 40,000. */
   membersMax: number;
-  /** Unknown members being contacted at the same time before they are believed. Source: JoinQueueSize of the Go library × 2.5. */
+  /** Joining members whose address is being verified at the same time. Default: 256. */
   pendingContactsMax: number;
-  /** Addresses held that seeds led to, or that a former life of ours knew. Source: guess, the pods behind a large service. */
+  /** Addresses kept from resolving seeds and from `rememberPeers`. Default: 256. */
   seedAddressesMax: number;
-  /** Requests of ours without an answer yet. Source: guess. */
+  /** Requests of the application that wait for a response. Default: 10,000. */
   pendingRequestsMax: number;
-  /** Requests of others being worked on; for each handler with a schema also messages being checked. Source: guess. */
+  /**
+   * Requests that the application's handlers process at the same time (up to 256 MiB in all). It
+   * also limits the messages that wait for the schema of one handler (up to 64 MiB). Default:
+   * 1,000.
+   */
   incomingRequestsMax: number;
-  /** Encoded size of one member's own metadata. Source: guess; memberlist allows 512 B, we fetch what does not fit a datagram. */
+  /** The encoded size of one member's metadata. Default: 64 KiB. */
   metadataBytesMax: number;
-  /** Tags of one member. Source: guess. */
+  /** Tags of one member. Default: 64. */
   tagsMax: number;
-  /** UTF-8 bytes of one tag, of an address, of a version. Source: guess; a DNS name has 255. */
+  /** UTF-8 bytes of one tag, address or application version. Default: 1,024. */
   stringBytesMax: number;
-  /** Remembered message ids. Source: guess; 100,000 entries are about 10 MB. */
+  /** Message ids remembered to detect duplicates. Default: 100,000, which takes about 10 MB. */
   historyMax: number;
-  /** Age beyond which a message id is forgotten and an older message refused. Source: four times MsgHistoryMaxAge of the Go library. */
+  /** How long a message id is remembered. Older messages are refused. Default: 120,000. */
   historyAgeMs: number;
-  /** Payload of broadcasts kept for members whom they have not reached. Source: guess, a second of 1,000 messages of 16 KiB. */
+  /** Memory for recent broadcasts, which are kept for members that missed them. Default: 16 MiB. */
   broadcastCacheBytesMax: number;
-  /** Payload of broadcasts, once for each neighbour, that carriers have not taken yet; what is above is refused. Source: as `sendQueueBytesMax`. */
+  /**
+   * Broadcast payload that the transport has not accepted yet, counted once per neighbor. Further
+   * broadcasts are refused. Default: 16 MiB.
+   */
   broadcastQueueBytesMax: number;
-  /** Bytes queued towards one peer before new frames for it are dropped. Source: guess, four of the largest frames. */
+  /** Bytes queued for one peer. Further frames for that peer are dropped. Default: 16 MiB. */
   sendQueueBytesMax: number;
-  /** Open connections of one carrier, both directions. Source: guess, below the usual descriptor limit of 1,024. */
+  /**
+   * Incoming and outgoing connections of one transport. Default: 900, below the common limit of
+   * 1,024 file descriptors.
+   */
   connectionsMax: number;
-  /** Events an `events()` iterator may be behind before its oldest are dropped. Source: guess. */
+  /** Events that an `events()` iterator may fall behind before its oldest are dropped. Default: 10,000. */
   eventQueueMax: number;
 }
 
-/** The limits of a member that sets none; where each comes from stands at {@link Limits}. */
+/** The default value of each of the {@link Limits}. */
 export const DEFAULT_LIMITS = {
   frameBytesMax: 4 * 1024 * 1024,
   datagramBytesMax: 1232,

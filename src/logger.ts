@@ -1,23 +1,24 @@
 /**
- * What isogossip says to a log. The default says nothing; `console` and pino fit as they are, because every method
- * takes a message and optional fields and `trace`, `with` and `withGroup` may be missing. Pino, known by its `bindings`,
- * is given the fields first, as it wants them.
+ * Logging. By default nothing is logged. `console` and pino work as they are: every method takes a
+ * message and optional fields, and `trace`, `with` and `withGroup` are optional. Pino is detected
+ * by its `bindings` method, and gets the fields as the first argument.
  */
 
-/** One line: a message and the fields that belong to it. */
+/** Logs one message with optional structured fields. */
 export type LogMethod = (message: string, fields?: Record<string, unknown>) => void;
 
-/** The levels, from the most talkative. */
+/** The log levels, from the most verbose. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
 
-/** So that `logger: pino()` compiles: its types make of every method asked for one that returns nothing. */
+/** Lets `logger: pino()` compile, whose types give every unknown method the return type `void`. */
 type Nothing = ReturnType<LogMethod>;
 
 /**
- * What an application passes as `logger`.
+ * The interface of the `logger` option.
  *
- * `with` returns a logger that adds fields to each line, `withGroup` one that prefixes each line with a name; both are
- * optional, a logger without them (such as `console`) gets the fields and names in the line.
+ * `with` returns a logger that adds fields to each line. `withGroup` returns one that prefixes each
+ * line with a name. Both are optional: a logger without them, such as `console`, receives the
+ * fields and prefixes with each call.
  */
 export interface Logger {
   trace?: LogMethod;
@@ -29,7 +30,7 @@ export interface Logger {
   withGroup?(name: string): Logger | Nothing;
 }
 
-/** A logger with every method, as used inside. */
+/** A logger with all optional methods filled in, as transports receive it. */
 export interface ResolvedLogger extends Required<Logger> {
   with(fields: Record<string, unknown>): ResolvedLogger;
   withGroup(name: string): ResolvedLogger;

@@ -1,4 +1,4 @@
-/** What every build of isogossip shows, but for `createCluster`: that differs where a member can only be a leaf. */
+/** The exports that all main entries share. Each entry adds its own `createCluster`. */
 
 export type { Cipher, KeyedCipher, Keyring } from './cipher/cipher.js';
 export type { Clock } from './clock.js';

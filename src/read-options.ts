@@ -9,8 +9,8 @@ const is = (type: string) => (value: unknown) => typeof value === type;
 /** What an option can be: how an error names it, and its test. */
 const KINDS = {
   text: ['a string', is('string')],
-  texts: ['a list of strings', (value: unknown) => Array.isArray(value) && value.every(is('string'))],
-  list: ['a list', Array.isArray],
+  texts: ['an array of strings', (value: unknown) => Array.isArray(value) && value.every(is('string'))],
+  list: ['an array', Array.isArray],
   flag: ['true or false', is('boolean')],
   number: ['a number', is('number')],
   positive: ['a number above 0', (value: unknown) => typeof value === 'number' && value > 0],
@@ -18,9 +18,9 @@ const KINDS = {
   address: ['an address', (value: unknown) => typedAddress(value) !== ''],
   function: ['a function', is('function')],
   /** Nobody would take a list for metadata, and of a Map there would be nothing. */
-  map: ['an object with keys', (value: unknown) => Object.prototype.toString.call(value) === '[object Object]'],
+  map: ['a plain object', (value: unknown) => Object.prototype.toString.call(value) === '[object Object]'],
   object: ['an object', is('object')],
-  signal: ['the signal of an AbortController', (value: unknown) => is('boolean')((value as AbortSignal).aborted)],
+  signal: ['an AbortSignal', (value: unknown) => is('boolean')((value as AbortSignal).aborted)],
   schema: ['a Standard Schema', (value: unknown) => '~standard' in Object(value)],
   any: ['', () => true],
 } as const satisfies Record<string, readonly [string, (value: unknown) => boolean]>;
@@ -41,7 +41,7 @@ export function readOptions<T extends object>(options: T | null | undefined, kin
   const read: Record<string, unknown> = {};
   if (options == null) return read as T;
   if (typeof options !== 'object')
-    wrong(group ? `option ${group.slice(0, -1)}` : 'what is passed as options', options, 'object');
+    wrong(group ? `option ${group.slice(0, -1)}` : 'the options argument', options, 'object');
   for (const name of Object.keys(options)) {
     if (options[name as keyof T] != null) checkKnown(`option ${group}${name}`, name, kinds);
   }
@@ -68,7 +68,7 @@ export function checkKnown(what: string, name: string, known: object): void {
   const [meant] = names
     .filter((one) => likeness(one, name) >= NEAR)
     .sort((a, b) => likeness(b, name) - likeness(a, name));
-  const hint = meant ? `did you mean ${meant}? There are` : 'there are';
+  const hint = meant ? `did you mean ${meant}? Valid names:` : 'valid names:';
   throw new GossipError('ERR_OPTION', `${what} is unknown; ${hint} ${names.join(', ') || 'none'}`);
 }
 
@@ -131,10 +131,10 @@ export function isYes(result: unknown): boolean {
 export function checkPath(option: string, path: string): void {
   const [, unread] = /^(~[^/\\]*|\$\w+|\$\{\w+\}|%\w+%|file:)[/\\]/.exec(path) ?? [];
   if (unread === undefined) return;
-  const why = `a program takes ${unread} for the name of a folder`;
+  const why = `${unread} is not expanded and would become a folder name`;
   throw new GossipError(
     'ERR_OPTION',
-    `${option} is ${path}: ${why}; write the whole path, or ./${path} if you mean that`,
+    `${option} is ${path}: ${why}; pass the full path, or ./${path} if that folder is intended`,
   );
 }
 

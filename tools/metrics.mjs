@@ -5,10 +5,11 @@ import { buildSync } from 'esbuild';
 
 const INTRO = `# Metrics
 
-\`cluster.stats()\` returns these numbers. A counter is 0 when the member starts, and only grows. A gauge is the value of the moment.
+\`cluster.stats()\` returns the numbers on this page. A counter is 0 when the member starts, and only increases. A gauge is a current value. A *leaf* is a member
+that connects through a gateway, such as a browser tab.
 
-Each kind of bad input has a counter: the member drops it, counts it, and tells the logger once. Each carrier counts as \`transport.NAME\`. A gateway counts the
-connections of its leaves as \`leaf.NAME\`.
+Each kind of invalid input has a counter: the member drops the input, counts it, and logs the first occurrence. Transports count under \`transport.NAME\`. A
+gateway counts the same events on its leaf connections under \`leaf.NAME\`.
 
 Names that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are sums over all instances of that module at this member. Elections and
 locks are built on quorums, so they also count under \`quorum.\`. The \`stats()\` of one instance returns its own numbers, without the prefix.
@@ -33,7 +34,7 @@ export function page(metrics) {
     '',
     `## ${title}`,
     '',
-    '| name | unit | what it is |',
+    '| name | unit | description |',
     '|---|---|---|',
     ...rows.map(([name, { unit, help }]) => `| \`${name}\` | ${unit.replace(/[{}]/g, '')} | ${help} |`),
   ];

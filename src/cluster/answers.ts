@@ -70,7 +70,7 @@ export class Answers {
     checkType(type, 0);
     checkKind('handler', handler, 'function');
     if (this.#handlers.has(type)) {
-      throw new GossipError('ERR_OPTION', `requests of type ${type} have a handler already`);
+      throw new GossipError('ERR_OPTION', `request type ${type} already has a handler`);
     }
     const entry: Entry = { schema, handler: handler as Entry['handler'], timeoutMs };
     this.#handlers.set(type, entry);
@@ -143,7 +143,7 @@ export class Answers {
       // The request has timed out, or its handler was removed, during validation.
       if (!this.#working.has(exchange)) return;
       refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
-      if (refused) throw new Error('its handler was stopped');
+      if (refused) throw new Error('the handler was removed');
       return entry.handler(new LazyRequest(data, from, deadline));
     };
     this.#applicationRequests += ofApplication;
@@ -157,7 +157,7 @@ export class Answers {
         const timeoutMs = entry.timeoutMs?.(value) ?? options.requestTimeoutMs;
         cancel = options.clock.schedule(timeoutMs, () => {
           const limit = entry.timeoutMs ? `${timeoutMs} ms` : 'requestTimeoutMs';
-          stop(new GossipError('ERR_TIMEOUT', `longer than ${limit}`));
+          stop(new GossipError('ERR_TIMEOUT', `the handler took longer than ${limit}`));
         });
         work().then(resolve, reject);
       });

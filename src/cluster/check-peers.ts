@@ -23,7 +23,7 @@ export function checkPeers(cluster: Cluster): void {
   const link = cluster.shell.link as Link;
   const { cipher, transport, v1 } = options;
   if (v1 && cipher && transport.carriage('http://peer/') === 'native')
-    cluster.logger.info('Go peers that come by HTTP need a bearerToken: the cipher does not protect v1 there');
+    cluster.logger.info('Go peers that connect over HTTP need a bearerToken: the cipher does not encrypt v1 over HTTP');
   const questions = new WeakMap<AddressClaim, Question>();
 
   const ask = (packet: Packet & { dialect?: undefined }, address: string, claim: AddressClaim): void => {

@@ -19,12 +19,12 @@ import { type Parts, startMember } from './start-member.js';
 import { systemClock } from './system-clock.js';
 
 /**
- * Starts a member. It is alone until it joins another member or another one joins it. With a transport that has
- * `gateways` it is a leaf, and joins by itself.
+ * Starts a member. It is alone until it joins another member, or another member joins it. If the
+ * transport has `gateways`, the member is a leaf (such as a browser tab) and connects automatically.
  *
- * @returns the running member. End it with `leave()`, or declare it with `await using`.
- * @throws GossipError `ERR_OPTION`, `ERR_KEY`, `ERR_ADDRESS`, `ERR_ADDRESS_IN_USE`, `ERR_TOO_LARGE` (metadata): nothing
- *   was left open.
+ * @returns the running member. Stop it with `leave()`, or declare it with `await using`.
+ * @throws GossipError `ERR_OPTION`, `ERR_KEY`, `ERR_ADDRESS`, `ERR_ADDRESS_IN_USE`, `ERR_TOO_LARGE`
+ *   (metadata). No socket is left open.
  * @example
  * ```ts
  * import { createCluster } from 'isogossip';

@@ -5,26 +5,26 @@ import type { Metadata } from '../protocol/metadata.js';
 import type { Dialect, MemberState } from '../wire/packet.js';
 import type { StatusEvent } from './status.js';
 
-/**
- * A member at the time when it was asked for: a plain object, deeply frozen. Bytes and dates in its metadata are
- * copies.
- */
+/** A snapshot of a member: a plain, deeply frozen object. Bytes and dates in its metadata are copies. */
 export interface Member {
   readonly id: MemberId;
-  /** The address that other members dial. */
+  /** The address at which other members connect to it. */
   readonly address: string;
-  /** The id of its gateway, if it is a leaf. */
+  /**
+   * The id of its gateway, if it is a leaf (a member that connects through a gateway, such as a
+   * browser tab).
+   */
   readonly via: MemberId | undefined;
   /**
-   * The person who uses this page. The gateway's `authorize` returns it, and all tabs and devices of one person have
-   * the same. A message with the tag `user=` and this id reaches them all.
+   * The user of a leaf, as returned by the gateway's `authorize`. All tabs and devices of one user
+   * have the same value. A broadcast with the tag `user=` followed by this value reaches them all.
    */
   readonly user?: string | undefined;
   readonly state: MemberState | 'removed';
   readonly tags: readonly string[];
   readonly metadata: Metadata;
   readonly applicationVersion: string;
-  /** `v1`: a peer of the Go library. */
+  /** `native` for an isogossip member, `v1` for a peer that runs the Go library. */
   readonly protocol: Dialect;
 }
 
@@ -33,56 +33,61 @@ export type ClusterEvent =
   /** A member appeared, or came back after it was dead or leaving. */
   | { readonly type: 'joined'; readonly member: Member; readonly previous: VisibleState }
   /**
-   * A member became suspect, alive again, or dead. When this member itself becomes dead, its own link has failed; it
-   * becomes alive again when the link works.
+   * A member became suspect, alive again, or dead. If the local member becomes dead, its own
+   * network connection has failed; it becomes alive again when the connection works.
    */
   | { readonly type: 'state'; readonly member: Member; readonly previous: VisibleState }
   /** A member changed its metadata; or, after a restart with the same id, its tags, gateway or version. */
   | { readonly type: 'metadata'; readonly member: Member }
-  /** A member said that it leaves. */
+  /** A member announced that it is leaving. */
   | { readonly type: 'left'; readonly member: Member; readonly previous: VisibleState }
-  /** A member was forgotten. `asked`: because of `cluster.forget`. Otherwise because it was dead for long. */
+  /**
+   * A member was removed from the member table. `asked` is true if `cluster.forget` removed it;
+   * otherwise it has been gone for a long time.
+   */
   | { readonly type: 'removed'; readonly member: Member; readonly previous: VisibleState; readonly asked?: true }
   /**
-   * Only at a leaf: it had lost every gateway and is attached again. The members are current again, and the messages of
-   * that time have arrived. Messages of the first `missedMs` may be lost; 0: none is. The event comes again with a
-   * higher `missedMs` when a loss is found later.
+   * A leaf has reconnected after it lost all gateways. Its member list is current again, and the
+   * messages sent meanwhile have arrived. Messages from the first `missedMs` of the outage may be
+   * lost; 0 means that none were. If a loss is detected later, the event is emitted again with a
+   * higher `missedMs`.
    */
   | { readonly type: 'resumed'; readonly member: Member; readonly awayMs: number; readonly missedMs: number };
 
-/** An application message as it arrives. */
+/** A received application message. */
 export interface Message<T> {
   readonly type: number;
   readonly data: T;
-  /** The member that sent it, not one that relayed it. */
+  /** The original sender, not a member that relayed the message. */
   readonly from: Member;
   /** The tag that it was broadcast to. Empty for a broadcast to all, and for a direct message. */
   readonly tag: string;
-  /** It was sent to this member alone. */
+  /** True if it was sent with `send()`, false for a broadcast. */
   readonly direct: boolean;
 }
 
-/** The names for `cluster.on(name, handler)`. `message` is every application message. */
+/**
+ * The events of `cluster.on(name, handler)`. `message` receives every application message, of any
+ * type from 128 on.
+ */
 export type EventMap = {
   [E in ClusterEvent as E['type']]: E;
 } & {
   message: Message<unknown>;
   status: StatusEvent;
   /**
-   * Something that `members()`, `self` or `status` shows has changed. Changes that happen together are one event.
+   * `members()`, `self` or `status` has changed. Changes that happen together cause one event.
    *
    * @example
    * ```ts
    * cluster.on('change', () => render(cluster.members()));
-   * // React:
-   * const members = useSyncExternalStore((listener) => cluster.on('change', listener), () => cluster.members());
    * ```
    */
   change: undefined;
   /**
-   * Another living process has the id of this member, for instance after a machine's image was copied. `member` is this
-   * member, and `address` is that of the other process. Give one of the two another id. The event comes once a minute
-   * at most.
+   * Another running process has the id of this member, for example because a VM image was cloned.
+   * `member` is this member, and `address` is the address of the other process. Give one of them a
+   * new id. The event is emitted at most once a minute.
    */
   conflict: { readonly member: Member; readonly address: string };
 };

@@ -61,7 +61,7 @@ export class Inbox {
     let isStopped = false;
     const remove = this.#subscribers.add(type, ({ read, bytes }: Arrival) => {
       if (waiting >= limits.incomingRequestsMax || waitingBytes >= WAITING_BYTES_MAX) {
-        this.owner.drop('messagesOverLimit', `type ${type} waits for its schema`);
+        this.owner.drop('messagesOverLimit', `too many messages of type ${type} are waiting for validation`);
         return;
       }
       const message = read();

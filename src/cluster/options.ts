@@ -24,21 +24,21 @@ import type { Exchanges, Link } from './link.js';
 import type { PeerMemory } from './peer-memory.js';
 import { randomSeed, uuidV7 } from './uuid.js';
 
-/** The dialect of the Go library. Made by `gossipV1()` from `isogossip/v1`. */
+/** Support for the wire protocol of the Go library. Created by `gossipV1()` from `isogossip/v1`. */
 export interface V1Plugin {
   readonly wire: V1Wire;
   readonly exchanges: (link: Link) => Exchanges;
   readonly rules: GoRulesFactory;
 }
 
-/** Named sets of timing: `local` is one machine, `lan` one data centre, `wan` the internet. */
+/** Named sets of timing values: `local` for one host, `lan` for one data center, `wan` for the internet. */
 export type Preset = 'local' | 'lan' | 'wan';
 
 /** The options of `createCluster`. Only `transport` is required. */
 export interface ClusterOptions {
-  /** Moves the bytes, for instance `socketTransport({ bind: '127.0.0.1:8000' })`. */
+  /** Sends and receives packets, for example `socketTransport({ bind: '127.0.0.1:8000' })`. */
   transport: Transport;
-  /** Encodes application data and metadata. The same at all members. Default `msgpack()`. */
+  /** Encodes application data and metadata. All members must use compatible codecs. Default: `msgpack()`. */
   codec?: Codec;
   /** Encrypts all packets, for instance `aesGcm([key])`. Default: no encryption. */
   cipher?: Cipher;
@@ -49,49 +49,57 @@ export interface ClusterOptions {
   /** Lets peers of the Go library join the same cluster: `gossipV1()` from `isogossip/v1`. */
   v1?: V1Plugin;
   /**
-   * Addresses of other members, in any form that `cluster.join` takes. They are tried until one answers, and looked up
-   * again now and then. A seed that does not answer is only logged: `await cluster.join(…)` waits for the first answer.
+   * Seed addresses of other members, in any form that `cluster.join` accepts. They are retried
+   * until one responds, and DNS names are resolved again periodically. A seed that does not respond
+   * is only logged; use `await cluster.join(…)` to wait for the first response.
    */
   join?: string | readonly string[];
   /**
-   * Saves the addresses of known members, to find the cluster after a restart when no seed answers. On Node, Deno and
-   * Bun: the path of a small file. In a page: the name of a database, which saves the gateways. Or an object of your
-   * own.
+   * Saves the addresses of known members, so that a restarted member finds the cluster even if no
+   * seed responds. On Node, Deno and Bun, pass a file path. In a browser, pass the name of an
+   * IndexedDB database, which stores gateway URLs. For other storage, pass a {@link PeerMemory}.
    */
   rememberPeers?: string | PeerMemory;
-  /** A UUID. Default: a new UUIDv7. A member that keeps its id over restarts stays the same member. */
+  /** A UUID. Default: a new UUIDv7. A member that restarts with the same id counts as the same member. */
   id?: MemberId;
-  /** Names by which broadcasts select their receivers. They cannot change while the member runs. */
+  /** Labels by which broadcasts and groups select members. They cannot change while the member runs. */
   tags?: readonly string[];
-  /** The first metadata of this member, by key. Values may be anything that the codec can encode. */
+  /** The initial metadata of this member. Values may be anything that the codec can encode. */
   metadata?: object;
   /**
-   * Separates clusters that can reach each other. A member with a name refuses members with another name or none. At
-   * most 64 characters. Default: no name, which refuses nobody. Go peers have no names, and are accepted.
+   * Keeps clusters on the same network apart. A member with a cluster name refuses members with a
+   * different name or none. At most 64 characters. Default: no name, which refuses nobody. Go peers
+   * have no cluster name, and are accepted.
    */
   clusterName?: string;
   /**
-   * Accepts members without a `clusterName` as well, so that a name can be introduced member by member. Default
-   * `false`.
+   * Also accepts members without a `clusterName`, so that you can roll a name out member by member.
+   * Default: `false`.
    */
   acceptUnnamed?: boolean;
-  /** The version of your application. Other members see it, and check it when this member joins. */
+  /** The version of your application. Other members can read it, and pass it to their `acceptVersion`. */
   applicationVersion?: string;
-  /** Decides by its application version whether a member may join: `true`, `false`, or a string that says why not. */
+  /**
+   * Decides synchronously whether a member with this application version may join. Return `true` to
+   * accept it, and `false` or a string with the reason to refuse it.
+   */
   acceptVersion?: (applicationVersion: string) => boolean | string;
-  /** Default `lan`. */
+  /** The set of timing values. Default: `lan`. */
   preset?: Preset;
-  /** Overrides single values of the preset. */
+  /** Overrides individual values of the preset. */
   timing?: Partial<Timing>;
-  /** Overrides single limits. */
+  /** Overrides individual limits. */
   limits?: Partial<Limits>;
-  /** Default: no log. `console` and pino fit. */
+  /** Receives log lines. `console` and pino work as they are. Default: nothing is logged. */
   logger?: Logger;
-  /** Makes the member leave and close when it fires. */
+  /** Calls `leave()` when it aborts. */
   signal?: AbortSignal;
-  /** The default deadline of requests, and the deadline of all handlers at this member. Default 10,000 ms. */
+  /**
+   * The default timeout of requests, and the deadline of the application's request handlers at this
+   * member. It does not affect stores, locks and elections. Default: 10,000 ms.
+   */
   requestTimeoutMs?: number;
-  /** Time, for tests and simulations. Default: the platform's clock. */
+  /** The source of time, for tests and simulations. Default: the platform's clock. */
   clock?: Clock;
   /** The seed of the protocol's random numbers, for tests and simulations. Default: random. */
   seed?: number;
@@ -177,7 +185,8 @@ const LAN = {
 } as const satisfies Timing;
 
 /**
- * The presets. `local` and `wan` change the values of `lan` as memberlist's DefaultLocalConfig and DefaultWANConfig do.
+ * The timing values of each preset. They are based on the LAN, local and WAN defaults of
+ * HashiCorp's memberlist.
  */
 export const PRESETS = {
   lan: LAN,
@@ -244,7 +253,7 @@ export function resolveOptions(options: ClusterOptions, clock?: Clock): Resolved
     seed: randomSeed(),
   } satisfies Record<keyof ClusterOptions, unknown>;
   const seeds = [given.join ?? []].flat();
-  if (seeds.some((seed) => typeof seed !== 'string')) bad('join', 'must be an address or a list of addresses');
+  if (seeds.some((seed) => typeof seed !== 'string')) bad('join', 'must be an address or an array of addresses');
   const resolved = { ...defaults, ...given, join: readAddresses(seeds), timing, limits } as ResolvedClusterOptions;
   const { tags, clusterName, applicationVersion, compressBytesMin } = resolved;
   if (timing.probeTimeoutMs >= timing.probeIntervalMs) {
@@ -266,7 +275,7 @@ export function resolveOptions(options: ClusterOptions, clock?: Clock): Resolved
   // The name is sent as a tag.
   checkShortString('clusterName', clusterName, limits);
   if (clusterName && tags.length === limits.tagsMax)
-    bad('tags', 'needs room for clusterName: one less, or a larger limits.tagsMax');
+    bad('tags', 'leaves no place for clusterName, which counts as a tag; remove one tag or raise limits.tagsMax');
   checkShortString('applicationVersion', applicationVersion, limits);
   if (!(compressBytesMin >= 0)) bad('compressBytesMin', `is ${compressBytesMin}; it must be a number of bytes`);
   return resolved;

@@ -27,7 +27,7 @@ export class PendingCalls {
         whenAborted(signal, () => {
           this.owner.input({ type: 'cancel', ref });
           const cause = signal.reason;
-          this.settle(ref, undefined, new GossipError('ERR_ABORTED', 'the signal fired', { cause }));
+          this.settle(ref, undefined, new GossipError('ERR_ABORTED', 'the operation was aborted', { cause }));
         });
       this.#waiting[ref] = (value, error) => {
         stop?.();

@@ -24,7 +24,7 @@ export class Pressure {
    */
   refuse(bytes: number, drop: (why: string) => void): Promise<never> | undefined {
     if (this.bytes + bytes <= this.bytesMax) return undefined;
-    const why = 'limits.broadcastQueueBytesMax wait to be sent; await broadcast()';
+    const why = 'the broadcast queue is full (limits.broadcastQueueBytesMax); await broadcast()';
     drop(why);
     const refused = Promise.reject(new GossipError('ERR_OVERLOADED', why));
     refused.catch(() => {});

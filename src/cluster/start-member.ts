@@ -74,7 +74,7 @@ export async function startMember(
     if (memory) {
       import('./remember-peers.js')
         .then(({ keepPeers }) => keepPeers(cluster, memory, log))
-        .catch((error) => log.error('peers not remembered', { reason: errorMessage(error) }));
+        .catch((error) => log.error('rememberPeers failed', { reason: errorMessage(error) }));
     }
     return cluster;
   } catch (error) {
@@ -84,5 +84,8 @@ export async function startMember(
 }
 
 function noFiles(): never {
-  throw new GossipError('ERR_OPTION', 'option rememberPeers: no files here; pass an object with load() and save()');
+  throw new GossipError(
+    'ERR_OPTION',
+    'option rememberPeers: this platform has no file system; pass an object with load() and save()',
+  );
 }

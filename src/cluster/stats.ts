@@ -2,8 +2,8 @@
 import type { metrics } from '../metrics.js';
 
 /**
- * Every name of `isogossip/metrics` with its present value. In a page, an object of the counters that were increased;
- * all other names read as 0.
+ * The current value of every name in `isogossip/metrics`. In a browser, only the counters that have
+ * increased are own properties; all other names read as 0.
  */
 export type Stats = { [Name in keyof typeof metrics]: number } & Record<string, number>;
 

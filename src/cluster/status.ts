@@ -5,11 +5,14 @@ import type { Machine } from '../protocol/machine.js';
 import type { MemberId } from '../protocol/member-id.js';
 
 /**
- * - `connecting`: it has seeds or gateways, and none of them has answered yet. When the only answering seed is this
- *   member itself, it is the first member.
- * - `connected`: it knows other living members; or it is the first one; or all others have left.
- * - `isolated`: all other members are dead for it, or its own link has failed.
- * - `leaving`: `leave()` was called, and waits for the work under way.
+ * The connection status of a member.
+ *
+ * - `connecting`: it has seeds or gateways, and none has responded yet. If the only seed that
+ *   responds is the member itself, it counts as the first member.
+ * - `connected`: it knows other live members, or it is the first member, or all others have left
+ *   gracefully.
+ * - `isolated`: it considers all other members dead, or its own network connection has failed.
+ * - `leaving`: `leave()` is waiting for requests to finish or for modules to close.
  * - `closed`: it has left, or `close()` was called.
  */
 export type ClusterStatus = 'connecting' | 'connected' | 'isolated' | 'leaving' | 'closed';
@@ -21,18 +24,19 @@ export interface StatusEvent {
   readonly previous: ClusterStatus;
 }
 
-/** What `cluster.health()` returns. */
+/** The result of `cluster.health()`. */
 export interface Health {
   readonly status: ClusterStatus;
   /**
-   * Whether the member can do its work: it is connected, or was. An isolated member stays ready, because the survivor
-   * of two cannot tell whether the other member or its own link has failed. A service that cannot work alone should
-   * look at `status`. A restarted voter of locks, elections or quorums is ready when the next voter may be restarted.
+   * Whether the member should receive traffic: its status is `connected` or `isolated`. An isolated
+   * member stays ready, because the survivor of two members cannot tell whether the other member or
+   * its own network has failed. A service that cannot work alone should check `status`. A restarted
+   * voter of locks, elections or quorums becomes ready when it is safe to restart the next voter.
    */
   readonly ready: boolean;
-  /** False when the member is closed. Only a new process helps then. */
+  /** False when the member is closed, so that the process needs a restart. */
   readonly live: boolean;
-  /** Why it is not ready, and the warnings of the moment. */
+  /** The reasons why the member is not ready, followed by recent warnings. */
   readonly reasons: readonly string[];
 }
 
@@ -85,9 +89,9 @@ export class Status {
       if (this.core.nowMs - atMs > WARNING_MS || (isOfSeed && this.#others.size > 0)) this.#warnings.delete(text);
     }
     const why: Record<ClusterStatus, string[]> = {
-      connecting: [`nobody has answered yet${this.#why && `: ${this.#why}`}`],
+      connecting: [`no seed or gateway has responded yet${this.#why && `: ${this.#why}`}`],
       connected: [],
-      isolated: ['no other member answers'],
+      isolated: ['no other member responds'],
       leaving: ['this member is leaving'],
       closed: ['this member is closed'],
     };

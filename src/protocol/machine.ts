@@ -167,7 +167,7 @@ export abstract class Machine {
     /** A pause this long. Source: guess, above the pauses of periodic packets. */
     const OVER_MS = 30 * 60_000;
     if (this.nowMs - (this.#droppedMs.get(name) ?? Number.NEGATIVE_INFINITY) > OVER_MS) {
-      const message = `dropped: ${name} (told once, counted in stats)`;
+      const message = `dropped: ${name} (logged once, counted in stats)`;
       this.emit({
         type: 'log',
         level: EVERYDAY.includes(name) ? 'info' : 'warn',

@@ -10,7 +10,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/gateway': /the member is a gateway already/,
   'isogossip/group': /no other member is in the group/,
   'isogossip/health': /no-store/,
-  'isogossip/metrics': /Members known/,
+  'isogossip/metrics': /Known members, including/,
   'isogossip/v1': /v1: message type/,
   'isogossip/store': /not a message of a store/,
   'isogossip/store/file': /it is not an isogossip store file/,

@@ -115,8 +115,11 @@ describe('JSON lines', () => {
 
   test.each([
     ['{"cmd":"broadcast","type":129,"tags":["web"]}', 'tags of broadcast is unknown; did you mean tag?'],
-    ['{"cmd":"broadcast","type":129,"message":"x"}', 'message of broadcast is unknown; there are cmd, ref, type, data'],
-    ['{"cmd":"meta","zone":"eu"}', 'zone of meta is unknown; there are cmd, ref, set, delete'],
+    [
+      '{"cmd":"broadcast","type":129,"message":"x"}',
+      'message of broadcast is unknown; valid names: cmd, ref, type, data',
+    ],
+    ['{"cmd":"meta","zone":"eu"}', 'zone of meta is unknown; valid names: cmd, ref, set, delete'],
     ['{"cmd":"broadcast","type":129,"data":123456789012345678901234}', '$int must be a 64-bit decimal integer'],
   ])('%s is refused', async (command, message) => {
     const [answer] = await answers(`${command}\n`);

@@ -73,10 +73,10 @@ describe('a mistake names the option and the way out', () => {
       'option gateway is unknown; did you mean gateways?',
     ],
     [() => webSocketListener({ bind, paths: '/' } as never), 'option paths is unknown; did you mean path?'],
-    [() => httpListener({ bind, tsl: {} } as never), 'option tsl is unknown; there are bind, tls, '],
+    [() => httpListener({ bind, tsl: {} } as never), 'option tsl is unknown; valid names: bind, tls, '],
     [
       () => httpListener({ bind, tls: { key: 'k', certificate: 'c' } as never }),
-      'option tls.certificate is unknown; did you mean cert? There are key, cert',
+      'option tls.certificate is unknown; did you mean cert? Valid names: key, cert',
     ],
     [() => socketTransport({ bind, advertise: 8000 as never }), 'option advertise is 8000; it must be an address'],
     [() => socketTransport({ bind: '' }), 'option bind is the string ""; it must be an address'],
@@ -95,7 +95,7 @@ describe('a mistake names the option and the way out', () => {
     ],
     [
       () => systemResolver({ servers: '127.0.0.1' as never }),
-      'option servers is the string "127.0.0.1"; it must be a list of strings',
+      'option servers is the string "127.0.0.1"; it must be an array of strings',
     ],
     [
       () => webSocketListener({ bind, path: '/a#b' }),

@@ -194,7 +194,7 @@ describe('schemas', () => {
       expect(unchecked).toEqual(['text', 1, null, 2]);
       expect(c.stats().messagesInvalid).toBe(2);
       const told = logger.lines.filter((line) => line.includes('messagesInvalid'));
-      expect(told).toEqual(['warn: isogossip: dropped: messagesInvalid (told once, counted in stats)']);
+      expect(told).toEqual(['warn: isogossip: dropped: messagesInvalid (logged once, counted in stats)']);
       expect(logger.fields[logger.lines.indexOf(told[0] as string)]).toEqual({
         detail: 'type 300: string is no number',
       });
@@ -296,7 +296,7 @@ describe('requests', () => {
   test('have one handler a type; its stop() removes it and never its successor', async () => {
     const [, a, b] = await pair();
     const stop = b.handle(add, () => 1);
-    expect(() => b.handle(add, () => 2)).toThrow(code('ERR_OPTION', 'requests of type 130 have a handler already'));
+    expect(() => b.handle(add, () => 2)).toThrow(code('ERR_OPTION', 'request type 130 already has a handler'));
     stop();
     await expect(a.request(b.id, add, { a: 1, b: 1 })).rejects.toEqual(code('ERR_NO_HANDLER'));
     expect(b.stats().requestsWithoutHandler).toBe(1);

@@ -38,11 +38,11 @@ test('without a URL, or a listener that has one, nothing starts', async () => {
 });
 
 test.each([
-  [{ autorize: () => false }, /^option autorize is unknown; did you mean authorize\? There are url, /],
-  [{ policy: { sends: () => false } }, /^option policy.sends is unknown; did you mean send\? There are send, see$/],
-  [{ limits: { messagePerS: 1 } }, /^option limits.messagePerS is unknown; did you mean messagesPerS\? There are /],
+  [{ autorize: () => false }, /^option autorize is unknown; did you mean authorize\? Valid names: url, /],
+  [{ policy: { sends: () => false } }, /^option policy.sends is unknown; did you mean send\? Valid names: send, see$/],
+  [{ limits: { messagePerS: 1 } }, /^option limits.messagePerS is unknown; did you mean messagesPerS\? Valid names: /],
   [{ limits: { bytesPerS: Number.NaN } }, /^option limits.bytesPerS is NaN; it must be a number above 0$/],
-  [{ limits: { types: 129 } }, /^option limits.types is 129; it must be a list$/],
+  [{ limits: { types: 129 } }, /^option limits.types is 129; it must be an array$/],
   [{ origins: 'https://example.org' }, /^option origins must be an array/],
   [{ origins: ['a.test'] }, /^option origins contains "a.test", which is not an origin: use the form https:\/\/host/],
   [{ resumeMs: 60_001 }, /^option resumeMs is 60001; it must be from 0 to 60000$/],

@@ -76,20 +76,20 @@ test.each(['local', 'lan', 'wan'] as const)(
 describe('a mistake is named with the way out', () => {
   const cases: [message: RegExp, options: Partial<ClusterOptions> | Record<string, unknown>][] = [
     [/^option transport is missing: pass socketTransport/, { transport: undefined }],
-    [/^option preset moon is unknown; there are lan, local, wan$/, { preset: 'moon' }],
+    [/^option preset moon is unknown; valid names: lan, local, wan$/, { preset: 'moon' }],
     [/^option id is "me", not a UUID$/, { id: 'me' }],
     [/^option tags has 2 entries, above limits.tagsMax \(1\)$/, { tags: ['a', 'b'], limits: { tagsMax: 1 } }],
     [/^option tags must be non-empty strings$/, { tags: [''] }],
-    [/^option tags is an object \(Array\); it must be a list of strings$/, { tags: [1] }],
+    [/^option tags is an object \(Array\); it must be an array of strings$/, { tags: [1] }],
     [/^option tags .* limits.stringBytesMax \(1024 bytes\)$/, { tags: ['ü'.repeat(513)] }],
     [/^option applicationVersion .* limits.stringBytesMax/, { applicationVersion: 'x'.repeat(1025) }],
     [/^option requestTimeoutMs is 0; it must be a number above 0$/, { requestTimeoutMs: 0 }],
     [/^option requestTimeoutMs is the string "5"; it must be a number above 0$/, { requestTimeoutMs: '5' }],
-    [/^option ciper is unknown; did you mean cipher\? There are transport, codec, /, { ciper: {} }],
+    [/^option ciper is unknown; did you mean cipher\? Valid names: transport, codec, /, { ciper: {} }],
     [/^option compressor is a function; it must be an object$/, { compressor: () => {} }],
-    [/^option tags is the string "web"; it must be a list of strings$/, { tags: 'web' }],
+    [/^option tags is the string "web"; it must be an array of strings$/, { tags: 'web' }],
     [/^option logger is a function; it must be an object$/, { logger: () => {} }],
-    [/^option metadata is the string "zone=eu"; it must be an object with keys$/, { metadata: 'zone=eu' }],
+    [/^option metadata is the string "zone=eu"; it must be a plain object$/, { metadata: 'zone=eu' }],
     [/^option acceptVersion is the string "1"; it must be a function$/, { acceptVersion: '1' }],
     [/^option id is 7; it must be a string$/, { id: 7 }],
     [/^option limits.depthMax is the string "10"; it must be a number/, { limits: { depthMax: '10' } }],
@@ -99,9 +99,9 @@ describe('a mistake is named with the way out', () => {
     [/^option compressBytesMin is -1; it must be a number of bytes$/, { compressBytesMin: -1 }],
     [/^option limits.membersMax is 0; it must be a number above 0$/, { limits: { membersMax: 0 } }],
     [/^option limits.depthMax is NaN; it must be/, { limits: { depthMax: Number.NaN } }],
-    [/^option limits.memberMax is unknown; did you mean membersMax\? There are /, { limits: { memberMax: 1 } }],
+    [/^option limits.memberMax is unknown; did you mean membersMax\? Valid names: /, { limits: { memberMax: 1 } }],
     [/^option timing.probeIntervalMs is -5; it must be/, { timing: { probeIntervalMs: -5 } }],
-    [/^option timing.pingMs is unknown; there are .*probeIntervalMs/, { timing: { pingMs: 5 } }],
+    [/^option timing.pingMs is unknown; valid names: .*probeIntervalMs/, { timing: { pingMs: 5 } }],
     [/^option timing.probeTimeoutMs .* timing.probeIntervalMs/, { timing: { probeTimeoutMs: 1000 } }],
     [/^option limits.datagramBytesMax .* limits.frameBytesMax/, { limits: { frameBytesMax: 1000 } }],
   ];
@@ -122,7 +122,7 @@ describe('a mistake is named with the way out', () => {
       await expect(member).rejects.toMatchObject({
         code: 'ERR_OPTION',
         message: expect.stringMatching(
-          /^option metadata is an object \((Array|Map|Uint8Array)\); it must be an object with keys$/,
+          /^option metadata is an object \((Array|Map|Uint8Array)\); it must be a plain object$/,
         ),
       });
     },

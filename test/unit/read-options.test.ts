@@ -58,24 +58,21 @@ test('an address loses the white space and the byte-order mark around it; a URL 
 
 describe('a mistake names the option, the value and the way out', () => {
   test.each([
-    [{ timeout: 5 }, 'option timeout is unknown; did you mean timeoutMs? There are tag, tags, reliable, timeoutMs'],
+    [{ timeout: 5 }, 'option timeout is unknown; did you mean timeoutMs? Valid names: tag, tags, reliable, timeoutMs'],
     [{ token: 'x' }, 'option token is unknown; did you mean bearerToken?'],
     [{ advertize: 'x' }, 'option advertize is unknown; did you mean advertise?'],
     [{ TAG: 'x' }, 'option TAG is unknown; did you mean tag?'],
-    [{ x: 1 }, 'option x is unknown; there are tag, tags, reliable'],
+    [{ x: 1 }, 'option x is unknown; valid names: tag, tags, reliable'],
     [{ timeoutMs: '500' }, 'option timeoutMs is the string "500"; it must be a number above 0'],
     [{ timeoutMs: Number.NaN }, 'option timeoutMs is NaN; it must be a number above 0'],
     [{ tag: 7 }, 'option tag is 7; it must be a string'],
-    [{ tags: 'web' }, 'option tags is the string "web"; it must be a list of strings'],
+    [{ tags: 'web' }, 'option tags is the string "web"; it must be an array of strings'],
     [{ reliable: 'yes' }, 'option reliable is the string "yes"; it must be true or false'],
     [{ listen: {} }, 'option listen is an object (Object); it must be a function'],
     [{ advertise: ' ' }, 'option advertise is the string " "; it must be an address'],
     [{ advertise: 8000 }, 'option advertise is 8000; it must be an address'],
-    [
-      { signal: new AbortController() },
-      'option signal is an object (AbortController); it must be the signal of an AbortController',
-    ],
-    ['web', 'what is passed as options is the string "web"; it must be an object'],
+    [{ signal: new AbortController() }, 'option signal is an object (AbortController); it must be an AbortSignal'],
+    ['web', 'the options argument is the string "web"; it must be an object'],
   ])('%j', (options, message) => {
     const error = { code: 'ERR_OPTION', message: expect.stringContaining(message) };
     expect(() => read(options)).toThrow(expect.objectContaining(error));
@@ -116,6 +113,6 @@ test.each([
 
 test('a path as only a shell reads it is refused, and others are not', () => {
   for (const path of ['~/a', '~ada/a', '$HOME/a', `\${HOME}/a`, '%APPDATA%\\a', 'file:///a'])
-    expect(() => checkPath('option path', path), path).toThrow(`write the whole path, or ./${path}`);
+    expect(() => checkPath('option path', path), path).toThrow(`pass the full path, or ./${path}`);
   for (const path of ['a', '/a/~/b', './~/a', '~a', '$a', 'C:\\a', 'a file: b/c']) checkPath('option path', path);
 });

@@ -24,7 +24,7 @@ test('the first member is connected, one whose seeds do not answer is connecting
   expect(first.health()).toEqual({ status: 'connected', ready: true, live: true, reasons: [] });
   await expect(h.within(second.join('m7'), 10_000)).rejects.toThrow();
   expect(second.health()).toMatchObject({ status: 'connecting', ready: false, live: true });
-  expect(second.health().reasons).toEqual([expect.stringMatching(/^nobody has answered yet: .*m7/)]);
+  expect(second.health().reasons).toEqual([expect.stringMatching(/^no seed or gateway has responded yet: .*m7/)]);
   await h.within(second.join('m0'), 5000);
   await second.leave();
   expect(seen).toEqual(['connected', 'connecting', 'connected', 'closed']);
@@ -55,7 +55,7 @@ test('a member that loses all others is isolated and stays ready, one whom all h
     status: 'isolated',
     ready: true,
     live: true,
-    reasons: ['no other member answers'],
+    reasons: ['no other member responds'],
   });
   const d = await h.member();
   await h.within(d.join('m0'), 5000);
@@ -96,7 +96,7 @@ test('a leaf whose gateway does not answer says why, and one that may see nobody
   expect(leaf.health()).toMatchObject({
     status: 'connecting',
     ready: false,
-    reasons: expect.arrayContaining([expect.stringMatching(/^nobody has answered yet: not authorized/)]),
+    reasons: expect.arrayContaining([expect.stringMatching(/^no seed or gateway has responded yet: not authorized/)]),
   });
   ticket = 'yes';
   await h.until(() => leaf.status !== 'connecting', 120_000);

@@ -40,36 +40,33 @@ const any = (value: unknown) => value as never;
 const startWith = (rememberPeers: string) =>
   createCluster({ transport: createMemoryNetwork().transport(), rememberPeers });
 const stop = new AbortController();
-const notASignal = 'option signal is an object (AbortController); it must be the signal of an AbortController';
+const notASignal = 'option signal is an object (AbortController); it must be an AbortSignal';
 const note = defineMessage(129);
 const question = defineRequest(130);
 
 describe('a mistake names the option and the way out', () => {
   const cases: [message: string, call: () => unknown][] = [
     [
-      'option tags is unknown; did you mean tag? There are tag, reliable',
+      'option tags is unknown; did you mean tag? Valid names: tag, reliable',
       () => cluster.broadcast(note, 1, any({ tags: ['web'] })),
     ],
     ['option tag is an object (Array); it must be a string', () => cluster.broadcast(note, 1, { tag: any(['web']) })],
-    ['option tag is unknown; there are reliable', () => cluster.send(cluster.id, note, 1, any({ tag: 'web' }))],
+    ['option tag is unknown; valid names: reliable', () => cluster.send(cluster.id, note, 1, any({ tag: 'web' }))],
     [
       'option timeout is unknown; did you mean timeoutMs?',
       () => cluster.request(cluster.id, question, 1, any({ timeout: 5 })),
     ],
     [notASignal, () => cluster.request(cluster.id, question, 1, { signal: any(stop) })],
     [notASignal, () => cluster.join('b', { signal: any(stop) })],
-    ['what is passed as options is the string "b:2"; it must be an object', () => cluster.join('a:1', any('b:2'))],
-    ['event join is unknown; did you mean joined? There are joined, state', () => cluster.on(any('join'), () => {})],
+    ['the options argument is the string "b:2"; it must be an object', () => cluster.join('a:1', any('b:2'))],
+    ['event join is unknown; did you mean joined? Valid names: joined, state', () => cluster.on(any('join'), () => {})],
     ['option handler is undefined; it must be a function', () => cluster.on(note, any(undefined))],
     ['option handler is undefined; it must be a function', () => cluster.handle(question, any(undefined))],
-    [
-      'option metadata is the string "zone=eu"; it must be an object with keys',
-      () => cluster.setMetadata(any('zone=eu')),
-    ],
-    ['option metadata is null; it must be an object with keys', () => cluster.setMetadata(any(null))],
-    ['option ttl is unknown; did you mean ttlMs? There are ttlMs, acks', () => store.set('k', 1, any({ ttl: 5 }))],
+    ['option metadata is the string "zone=eu"; it must be a plain object', () => cluster.setMetadata(any('zone=eu'))],
+    ['option metadata is null; it must be a plain object', () => cluster.setMetadata(any(null))],
+    ['option ttl is unknown; did you mean ttlMs? Valid names: ttlMs, acks', () => store.set('k', 1, any({ ttl: 5 }))],
     ['option ttlMs is the string "5"; it must be a number', () => store.register('k').set(1, { ttlMs: any('5') })],
-    ['option ttlMs is unknown; there are acks, timeoutMs', () => store.delete('k', any({ ttlMs: 5 }))],
+    ['option ttlMs is unknown; valid names: acks, timeoutMs', () => store.delete('k', any({ ttlMs: 5 }))],
     ['option ack is unknown; did you mean acks?', () => store.map('k').set('f', 1, any({ ack: 1 }))],
     ['option element is an object (Object); it must be a string', () => store.setOf('k').add(any({ id: 1 }))],
     ['option by is the string "1"; it must be a number', () => store.counter('k').increment(any('1'))],
@@ -78,7 +75,7 @@ describe('a mistake names the option and the way out', () => {
     ['option prefix is undefined; it must be a string', () => store.watch(any({}), () => {})],
     ['option schema is an object (Object); it must be a Standard Schema', () => defineMessage(129, any({ a: 1 }))],
     // Without the error questions would not be checked.
-    ['option ~standard is unknown; there are request, response', () => defineRequest(130, any({ '~standard': {} }))],
+    ['option ~standard is unknown; valid names: request, response', () => defineRequest(130, any({ '~standard': {} }))],
     ['option reqest is unknown; did you mean request?', () => defineRequest(130, any({ reqest: {} }))],
     ['option response is an object (Object); it must be', () => defineRequest(130, any({ response: {} }))],
     [notASignal, () => store.changes('k', { signal: any(stop) })],
@@ -91,7 +88,7 @@ describe('a mistake names the option and the way out', () => {
     ['option rememberPeers is ~/peers.json: a program takes ~', () => startWith('~/peers.json')],
     ['option rememberPeers.load is undefined; it must be a function', () => startWith(any(new URL('file:///peers')))],
     ['--key-file is ~/key: a program takes ~', () => readArgs(['member', '--key-file=~/key'])],
-    ['option file is unknown; there are path, sync', () => fileStorage(any({ file: 'x' }))],
+    ['option file is unknown; valid names: path, sync', () => fileStorage(any({ file: 'x' }))],
     ['option name is missing or empty', () => indexedDbStorage({ name: '' })],
     ['option timeout is unknown; did you mean timeoutMs?', () => locks.acquire('l', any({ timeout: 5 }))],
     [
@@ -112,16 +109,16 @@ describe('a mistake names the option and the way out', () => {
     ],
     ['option stands is unknown; did you mean stand?', () => followGoLeader(cluster, any({ stands: true }))],
     [
-      'event leader is unknown; there are changed',
+      'event leader is unknown; valid names: changed',
       () => followGoLeader(cluster, { stand: false }).on(any('leader'), () => {}),
     ],
     ['option timeout is unknown; did you mean timeoutMs?', () => cluster.leave(any({ timeout: 5 }))],
     ['option depth is unknown; did you mean depthMax?', () => msgpack(any({ depth: 5 }))],
     ['option depth is unknown; did you mean depthMax?', () => msgpackRaw(any({ depth: 5 }))],
     ['option depth is unknown; did you mean depthMax?', () => json(any({ depth: 5 }))],
-    ['option level is unknown; there are none', () => (deflate as (options: object) => unknown)({ level: 9 })],
-    ['option level is unknown; there are none', () => (snappy as (options: object) => unknown)({ level: 9 })],
-    ['option codec is unknown; there are datagrams', () => (gossipV1 as (options: object) => unknown)({ codec: 1 })],
+    ['option level is unknown; valid names: none', () => (deflate as (options: object) => unknown)({ level: 9 })],
+    ['option level is unknown; valid names: none', () => (snappy as (options: object) => unknown)({ level: 9 })],
+    ['option codec is unknown; valid names: datagrams', () => (gossipV1 as (options: object) => unknown)({ codec: 1 })],
     ['option adress is unknown; did you mean address?', () => createMemoryNetwork().transport(any({ adress: 'a' }))],
     ['option member is unknown; did you mean members?', () => createSimulation(any({ seed: 1, member: 3 }))],
     [
@@ -130,7 +127,7 @@ describe('a mistake names the option and the way out', () => {
     ],
     ['option tag is unknown; did you mean tags?', () => createSimulation({ seed: 1 }).addMember(any({ tag: ['a'] }))],
     ['event enter is unknown; did you mean entered?', () => group.on(any('enter'), () => {})],
-    ['option tag is unknown; there are reliable', () => group.broadcast(note, 1, any({ tag: 'web' }))],
+    ['option tag is unknown; valid names: reliable', () => group.broadcast(note, 1, any({ tag: 'web' }))],
     ['option timeout is unknown; did you mean timeoutMs?', () => group.request(question, 1, any({ timeout: 5 }))],
     ['option wher is unknown; did you mean where?', () => createGroup(cluster, any({ wher: {} }))],
     ['option creates is unknown; did you mean create?', () => createDataGroup(cluster, any({ creates: () => 1 }))],

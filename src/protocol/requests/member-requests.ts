@@ -21,7 +21,7 @@ export class MemberRequests extends Requests {
   protected override target(to: MemberId, ref: number): KnownMember | undefined {
     const row = super.target(to, ref);
     if (row?.dialect !== 'v1' || this.context.goRules) return row;
-    this.fail(ref, 'ERR_UNREACHABLE', `${to} speaks v1: pass option v1`);
+    this.fail(ref, 'ERR_UNREACHABLE', `${to} is a Go peer; pass the v1 option`);
     return undefined;
   }
 

@@ -45,9 +45,9 @@ type Asker = (status: ReplyStatus, payload: Uint8Array) => void;
 /** The errors of requests that a member or its gateway could not answer. */
 export const FAILURES: Record<Exclude<ReplyStatus, 'ok'>, [GossipErrorCode, string]> = {
   'no-handler': ['ERR_NO_HANDLER', 'has no handler for this type'],
-  failed: ['ERR_HANDLER', 'failed to answer'],
+  failed: ['ERR_HANDLER', 'failed to handle the request; see its log'],
   unreachable: ['ERR_UNREACHABLE', 'is leaving, or could not be reached by a gateway'],
-  refused: ['ERR_REFUSED', 'cannot be asked: our gateway does not allow it'],
+  refused: ['ERR_REFUSED', 'cannot be reached: the gateway does not allow it'],
 };
 
 export class Requests {
@@ -91,7 +91,11 @@ export class Requests {
     const free = this.core.capacity.outgoing.reserve(input.messageType, 0);
     if (!free) {
       this.core.count('requestsOverLimit');
-      this.fail(input.ref, 'ERR_OVERLOADED', 'limits.pendingRequestsMax are open');
+      this.fail(
+        input.ref,
+        'ERR_OVERLOADED',
+        'too many requests are waiting for a response (limits.pendingRequestsMax)',
+      );
       return;
     }
     this.core.count('requestsSent');
@@ -107,7 +111,7 @@ export class Requests {
     // Not `input`, whose payload the timer would keep in memory.
     const { timeoutMs } = input;
     return this.core.schedule(timeoutMs, () => {
-      this.#end(messageId, 'ERR_TIMEOUT', `${row.id} did not answer within ${timeoutMs} ms`);
+      this.#end(messageId, 'ERR_TIMEOUT', `${row.id} did not respond within ${timeoutMs} ms`);
     });
   }
 
@@ -115,7 +119,7 @@ export class Requests {
   protected target(to: MemberId, ref: number): KnownMember | undefined {
     const row = this.core.members.get(to);
     if (!row || row === this.core.self || row.state === 'dead') {
-      this.fail(ref, 'ERR_UNKNOWN_MEMBER', `${to} is no other living member`);
+      this.fail(ref, 'ERR_UNKNOWN_MEMBER', `${to} is not a live member, or is this member itself`);
     } else if (row.state === 'leaving') this.fail(ref, 'ERR_UNREACHABLE', `${to} has left`);
     else return row;
     return undefined;
