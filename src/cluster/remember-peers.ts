@@ -4,6 +4,7 @@
  */
 import { errorMessage } from '../errors.js';
 import type { ResolvedLogger } from '../logger.js';
+import { readAddresses } from '../read-options.js';
 import type { Cluster } from './cluster.js';
 import type { PeerMemory } from './peer-memory.js';
 
@@ -52,7 +53,7 @@ export async function keepPeers(
     }
   };
   await attempt(async () => {
-    saved = await memory.load();
+    saved = readAddresses(await memory.load());
     cluster.shell.input({ type: 'remember', addresses: saved });
   });
 }

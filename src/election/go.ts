@@ -206,7 +206,11 @@ class GoElectionMember implements GoElection {
     const saidAtMs = this.#wallMs();
     this.#follow(this.cluster.id, saidAtMs);
     this.#host.count('heartbeatsSent');
-    this.cluster.broadcast(HEARTBEAT, { ts: new Date(saidAtMs), term: this.#term }).catch(() => {});
+    // A codec throws synchronously, and this runs in a timer.
+    const send = async () => this.cluster.broadcast(HEARTBEAT, { ts: new Date(saidAtMs), term: this.#term });
+    send().catch((error) => {
+      if (!this.#closed) this.#host.failed('handlersFailed', 'a heartbeat could not be sent', error, 'warn');
+    });
   }
 
   /** As the Go library's `handleLeaderHeartbeat`. */

@@ -8,7 +8,7 @@ import { Driver, End } from '../drive.js';
 import { errorMessage } from '../errors.js';
 import { type Cluster, GossipError, type Member } from '../index.js';
 import type { CounterOf, GaugeOf } from '../modules/metrics.js';
-import { readOptions } from '../read-options.js';
+import { isYes, readOptions } from '../read-options.js';
 import { idOf, type Kind } from './cell.js';
 import type { Backing, WriteOptions } from './handles.js';
 import type { Effect, Input, Write } from './machine.js';
@@ -315,15 +315,25 @@ export class Shell implements Backing {
   /** The answer of the application's function; false when it throws. */
   #chooses(member: Member): boolean {
     try {
-      return this.#options.members(member);
+      return isYes(this.#options.members(member));
     } catch (error) {
       this.#host.failed('membersFailed', 'option members failed', error);
       return false;
     }
   }
 
+  /** Checks a receiver again, because the application's function may change its answer at any time. */
+  #mayReceive(id: string): boolean {
+    const member = this.#cluster.member(id);
+    if (member && this.#chooses(member)) return true;
+    this.#lookSoon();
+    return false;
+  }
+
   async #answer(from: Member, what: Question, message: unknown): Promise<object | undefined> {
     if (!this.#belongs(from) || !this.#started) return undefined;
+    // The application's function may have admitted this member since the last update.
+    if (what === 'compare' && !this.#replica.alive.includes(from.id)) this.#lookSoon();
     const ref = ++this.#refs;
     let answer: object | undefined;
     this.#answers.set(ref, (given) => {
@@ -382,7 +392,9 @@ export class Shell implements Backing {
         if (this.#end.begun) return;
         const answered = (answer: unknown) => this.#driver.tell({ type: 'answered', from: to, message: answer, ref });
         const how = { timeoutMs: ANSWER_MS, signal: this.#closing.signal };
-        this.#cluster.request(to, QUESTIONS[what], message, how).then(
+        const request = async () =>
+          this.#mayReceive(to) ? this.#cluster.request(to, QUESTIONS[what], message, how) : undefined;
+        request().then(
           (answer: unknown) => answered(answer),
           (error: unknown) => answered((error as GossipError).code === 'ERR_NO_HANDLER' ? null : undefined),
         );
@@ -418,17 +430,19 @@ export class Shell implements Backing {
    */
   #tell(message: CellsMessage): void {
     const { tag } = this.#options;
-    const failed = () => this.#host.count('tellsFailed');
-    if (this.#byBroadcast) {
+    const attempt = async (send: () => Promise<void>) => {
       try {
-        this.#cluster.broadcast(CHANGED, message, tag ? { tag } : {}).catch(failed);
+        await send();
       } catch {
-        failed();
+        this.#host.count('tellsFailed');
       }
+    };
+    if (this.#byBroadcast) {
+      void attempt(() => this.#cluster.broadcast(CHANGED, message, tag ? { tag } : {}));
       return;
     }
     for (const to of this.#replica.alive) {
-      this.#cluster.send(to, CHANGED, message, { reliable: true }).catch(failed);
+      if (this.#mayReceive(to)) void attempt(() => this.#cluster.send(to, CHANGED, message, { reliable: true }));
     }
   }
 }

@@ -104,7 +104,7 @@ export class Watchers {
       end();
       return queue;
     }
-    stop = this.add(what, undefined, (change) => queue.push(change));
+    stop = this.add(what, undefined, (change, bytes) => queue.push(change, bytes));
     this.#queues.add(queue);
     signal?.addEventListener('abort', end);
     return queue;

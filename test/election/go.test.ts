@@ -1,9 +1,10 @@
 /** The Go library's election in virtual time: its rules, as far as they are ours to keep. Live peers: test/interop/election.live.ts. */
 import { expect, test } from 'vitest';
+import { msgpack } from '../../src/codec/msgpack.js';
 import { followGoLeader, type GoElectionOptions } from '../../src/election/go.js';
 import { ElectorateSize } from '../../src/election/go-size.js';
 import type { Cluster, MessageType } from '../../src/index.js';
-import { Harness } from '../unit/cluster-harness.js';
+import { Harness, recorder } from '../unit/cluster-harness.js';
 
 const HEARTBEAT: MessageType<unknown> = { type: 65, schema: undefined };
 
@@ -139,4 +140,16 @@ test('it ends with its cluster, and nothing of it goes on', async () => {
   await cluster.close();
   await harness.clock.advance(0);
   expect([standing.isLeader, standing.told, harness.clock.pending]).toEqual([false, ['m0', undefined], 0]);
+});
+
+test('logs a heartbeat that the codec cannot encode', async () => {
+  const harness = new Harness();
+  const [logger, base] = [recorder(), msgpack()];
+  const encode = (value: unknown) => {
+    if ((value as { ts?: unknown } | null)?.ts) throw new Error('no dates');
+    return base.encode(value);
+  };
+  take(harness, await harness.member({ logger, codec: { ...base, encode } }), { stand: true });
+  await harness.clock.advance(6000);
+  expect(logger.lines.filter((line) => line.includes('a heartbeat could not be sent'))).toHaveLength(1);
 });

@@ -1,7 +1,7 @@
 /** Wrong arguments, retries and lowered limits give the right result or an error, and lose no data. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { Store, StoredChange, StorePersistence, WriteOptions } from '../../src/store/store.js';
-import { alone, code, settled } from './cluster-harness.js';
+import { alone, code, pair, settled } from './cluster-harness.js';
 import { closeStores, storeOn, stores } from './open-stores.js';
 
 closeStores();
@@ -134,4 +134,35 @@ test('sends writes without delay when a page unloads', async () => {
   await h.clock.advance(1);
   await settled();
   expect(b.keys()).toEqual(['before', 'during']);
+});
+
+describe('the members function', () => {
+  test.each([
+    ['undefined', () => undefined],
+    ['an error', () => new Error('no')],
+    ['an empty array', () => []],
+    ['a promise', async () => false],
+    ['a rejected promise', () => Promise.reject(new Error('no'))],
+  ])('admits nobody when it returns %s', async (_name, members) => {
+    const [h, m0, m1] = await pair();
+    const [a, b] = [await storeOn(h, m0, { members: members as never }), await storeOn(h, m1)];
+    a.set('secret', 1);
+    b.set('foreign', 1);
+    await h.clock.advance(30_000);
+    expect([a.keys(), b.keys()]).toEqual([['secret'], ['foreign']]);
+  });
+
+  test('may change its answer without a membership event', async () => {
+    let isAdmitted = true;
+    const [h, m0, m1] = await pair();
+    const [a, b] = [await storeOn(h, m0, { members: () => isAdmitted }), await storeOn(h, m1)];
+    await h.clock.advance(1000);
+    isAdmitted = false;
+    const written = a.set('secret', 1, { acks: 1, timeoutMs: 500 });
+    await expect(h.within(written, 1000)).rejects.toEqual(code('ERR_TIMEOUT'));
+    expect(b.keys()).toEqual([]);
+    isAdmitted = true;
+    await h.within(a.set('shared', 1, { acks: 1, timeoutMs: 30_000 }), 30_000);
+    expect(b.get('shared')).toBe(1);
+  });
 });

@@ -105,6 +105,18 @@ test('bytesMax bounds the writes that wait for acks', async () => {
   await expect(h.within(a.set('k', large(0), { acks: 1, timeoutMs: 100 }), 200)).rejects.toEqual(code('ERR_TIMEOUT'));
 });
 
+test.each([60_000, 10])('an unread iterator stays bounded with values of %i bytes', async (length) => {
+  const { h, a } = await stores(1, { limits, members });
+  const changes = a.changes();
+  const retained = await retainedBy(async () => {
+    for (let i = 0; i < (length > 10 ? 1000 : 30_000); i++) a.set('k', large(i, length));
+    await h.clock.advance(100);
+  });
+  expect(retained).toBeLessThan(length > 10 ? 20 * MIB : 4 * MIB);
+  expect(a.stats().changesDropped).toBeGreaterThan(0);
+  await changes.return?.();
+});
+
 test('deletions that a broken disk cannot take stay bounded', async () => {
   const times = { tombstoneMs: 2000, clockDriftMaxMs: 1000, syncIntervalMs: 1000 };
   const { h, a } = await stores(1, {
