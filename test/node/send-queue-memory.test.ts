@@ -94,6 +94,29 @@ test('frame readers and their frames keep no consumed chunks', async () => {
   expect(kept[0]?.slice(1)).toEqual([Uint8Array.of(1), undefined]);
 });
 
+test('many incomplete large frames wait their turn, and all arrive', { timeout: 30_000 }, async () => {
+  let accept = (_: Duplex) => {};
+  const { host } = await member({
+    async listen(_host, _port, onConnection) {
+      accept = onConnection;
+      return { port: 1, close() {} };
+    },
+  });
+  const bytes = withLength(new Uint8Array(2 ** 20));
+  const streams = Array.from({ length: 100 }, () => new Duplex({ read() {}, write() {} }));
+  cleanups.push(() => streams.map((stream) => stream.destroy()));
+  const before = await retainedMiB();
+  for (const stream of streams) {
+    accept(stream);
+    for (let at = 0; at < 2 ** 20; at += 2 ** 16) stream.push(bytes.subarray(at, at + 2 ** 16));
+  }
+  await vi.waitFor(() => expect(streams[0]?.readableLength).toBe(0));
+  expect((await retainedMiB()) - before).toBeLessThan(30);
+  streams[0]?.destroy();
+  for (const stream of streams.slice(1)) stream.push(bytes.subarray(2 ** 20));
+  expect(await host.frames(99)).toHaveLength(99);
+});
+
 test('the lookup cache and backoff table stay small', { timeout: 30_000 }, async () => {
   const lookup = createLookup({ resolver: { lookupIp: async () => ['127.0.0.1', '127.0.0.2'], lookupSrv: never } });
   const backoff = createBackoff();

@@ -33,6 +33,8 @@ export interface ConnectionOptions {
   /** `accepted`: the first frame is due at once and silence is counted. `dialled`: silence is normal. */
   role: 'accepted' | 'dialled';
   onFrame(frame: Uint8Array): undefined | Promise<Uint8Array | undefined>;
+  /** Asked with the bytes held of an incomplete frame. `false` pauses until {@link Connection.resume}. */
+  mayHold?(bytes: number): boolean;
   /** Called once, when the stream has closed. `error` is undefined for an orderly end. */
   onClose(by: 'us' | 'peer', error: Error | undefined): void;
   /** The connection may begin to wait for its peer: its deadlines need a {@link Connection.check} soon. */
@@ -208,6 +210,11 @@ export class Connection {
     this.end();
   }
 
+  /** Reads on after `mayHold` has paused it. */
+  resume(): void {
+    if (!this.#busy) this.#stream.resume();
+  }
+
   /** Closes at once. */
   destroy(error?: Error): void {
     this.#closedByUs = true;
@@ -268,7 +275,7 @@ export class Connection {
       this.#frameSinceMs = performance.now();
       this.#options.onWait();
     }
-    if (this.#busy) this.#stream.pause();
+    if (this.#busy || this.#options.mayHold?.(this.#reader.held) === false) this.#stream.pause();
     else if (this.#stream.isPaused()) this.#stream.resume();
   }
 

@@ -51,6 +51,11 @@ export class FrameReader {
     return this.#prefixHave > 0 || this.#input.length > 0;
   }
 
+  /** The bytes that have arrived of the frame being read. */
+  get held(): number {
+    return this.#have;
+  }
+
   /** Takes what has arrived; nothing is cut before {@link next}. */
   push(chunk: Uint8Array): void {
     if (this.#input.length === 0) {

@@ -11,6 +11,7 @@ import { SendQueues } from '../send-queues.js';
 import type { FrameSource, RequestOptions, TransportHost } from '../transport.js';
 import { Connection, type ConnectionOptions } from './connection.js';
 import { type DialFunction, dialFirst, type Listening } from './dial.js';
+import { ReadSlots, SMALL_FRAME_BYTES } from './read-slots.js';
 
 // The share of `connectionsMax` kept free for connections of our own, so that a flood cannot silence us. Source: guess.
 const OUTGOING_SHARE = 0.25;
@@ -76,6 +77,7 @@ export function createTcp({ host, lookup, dial, parse, idleTimeoutMs, timeoutMs,
   const incoming = new Set<Connection>();
   /** Those of them that have brought nothing of a member yet, the oldest first. */
   const strangers = new Set<Connection>();
+  const slots = new ReadSlots();
   const outgoing = new Set<Connection>();
   const shared = new Map<string, Shared>();
   /** When a connection was last dialled that is to replace the one to an address. */
@@ -119,7 +121,7 @@ export function createTcp({ host, lookup, dial, parse, idleTimeoutMs, timeoutMs,
   const adopt = (
     into: Set<Connection>,
     stream: Duplex,
-    options: Pick<ConnectionOptions, 'role' | 'idleTimeoutMs' | 'onFrame' | 'onClose'>,
+    options: Pick<ConnectionOptions, 'role' | 'idleTimeoutMs' | 'onFrame' | 'mayHold' | 'onClose'>,
   ): Connection => {
     const connection = new Connection(stream, {
       ...options,
@@ -305,11 +307,18 @@ export function createTcp({ host, lookup, dial, parse, idleTimeoutMs, timeoutMs,
           from = member;
         },
       };
-      const connection = adopt(incoming, stream, {
+      const connection: Connection = adopt(incoming, stream, {
         role: 'accepted',
         idleTimeoutMs: idleTimeoutMs * ACCEPTED_PATIENCE,
-        onFrame: (frame) => host.receive(frame, from),
-        onClose: () => void strangers.delete(connection),
+        onFrame(frame) {
+          slots.release(connection);
+          return host.receive(frame, from);
+        },
+        mayHold: (bytes) => bytes <= SMALL_FRAME_BYTES || !strangers.has(connection) || slots.take(connection),
+        onClose() {
+          strangers.delete(connection);
+          slots.release(connection);
+        },
       });
       strangers.add(connection);
     },
