@@ -4,8 +4,8 @@
 import { GossipError } from '../errors.js';
 import type { TransportHost } from './transport.js';
 
-/** A queued frame also holds promises and closures, which take about this much memory. */
-const FRAME_COST_MIN = 512;
+/** A queued frame also holds promises and closures, which take 1 to 2 KiB. */
+const FRAME_COST_MIN = 1024;
 /** This many frames are charged only their bytes, so that a short queue can use the whole limit. */
 const FRAMES_FREE = 64;
 

@@ -62,7 +62,7 @@ describe.each(Object.entries(QUEUES))('the queue for %s', (_name, open) => {
       if (n % 16 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
     const grown = (await retainedMiB()) - before;
-    expect(grown).toBeLessThan(4 * LIMIT_MIB);
+    expect(grown).toBeLessThan(3 * LIMIT_MIB);
     expect(failure).toBe('ERR_OVERLOADED');
   });
 });
