@@ -71,7 +71,12 @@ const FULL_MEMBER: Parts = {
   },
   machine: (config, nowMs, options) =>
     new Core(
-      { ...config, refuseVersion: (version) => refuseVersion(options, version), goRules: options.v1?.rules },
+      {
+        ...config,
+        refuseVersion: (version) => refuseVersion(options, version),
+        goRules: options.v1?.rules,
+        tcpOnly: options.transport.tcpOnly,
+      },
       nowMs,
     ),
   stats: metrics,
