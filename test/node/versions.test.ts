@@ -138,6 +138,22 @@ await describeReleases('a released member and one of today', (released) => {
     );
   });
 
+  test('report an invalid request as ERR_HANDLER in both directions', async () => {
+    const validate = () => ({ issues: [{ message: 'never valid' }] });
+    const strict = defineRequest(131, { request: { '~standard': { version: 1, vendor: 'test', validate } } });
+    const all = [await start(released), await start(today)] as const;
+    const [old, now] = clustersOf(all) as [Cluster, Cluster];
+    await now.join(old.address);
+    await together(all);
+    for (const [from, to] of [
+      [old, now],
+      [now, old],
+    ] as const) {
+      to.handle(strict, () => 1);
+      await expect(from.request(to.id, strict, 1)).rejects.toMatchObject({ code: 'ERR_HANDLER' });
+    }
+  });
+
   test('have leaves at each other’s gateways, groups and stores', async () => {
     const old = await start(released, { tags: ['worker'] });
     const now = await start(today, { tags: ['worker'] });

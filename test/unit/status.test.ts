@@ -31,6 +31,15 @@ test('the first member is connected, one whose seeds do not answer is connecting
   expect(second.health()).toEqual({ status: 'closed', ready: false, live: false, reasons: ['this member is closed'] });
 });
 
+test('a silent seed is no longer a reason after joining', async () => {
+  const [h, early] = await alone({ join: 'm1' });
+  await h.clock.advance(20_000);
+  expect(early.health().reasons).toHaveLength(2);
+  await h.member();
+  await h.until(() => early.status === 'connected', 60_000);
+  expect(early.health().reasons).toEqual([]);
+});
+
 test('with the option join a member is connecting until its seeds lead to somebody, if only to itself', async () => {
   const [h, first] = await alone({ join: 'm0' });
   const early = await h.member({ join: 'm2' });
