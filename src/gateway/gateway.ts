@@ -4,23 +4,17 @@
  */
 
 import type { Cluster } from '../cluster/cluster.js';
-import { errorMessage, GossipError } from '../errors.js';
+import { GossipError } from '../errors.js';
 import { GatewayRules } from '../protocol/leaf/gateway-rules.js';
 import type { Machine } from '../protocol/machine.js';
 import { Core } from '../protocol/member.js';
 import { type Kinds, readOptions } from '../read-options.js';
 import { warnOfBlockedPort } from '../transport/blocked-ports.js';
-import { createDeadline } from '../transport/deadline.js';
-import { acceptMux, MUX_PROTOCOL } from '../transport/mux.js';
 import { advertisedAt } from '../transport/url-address.js';
 import type { AcceptedInfo, WebSocketListenFunction } from '../transport/websocket.js';
-import { CLOSE, refuseSocket, type WebSocketLike } from '../transport/websocket-connection.js';
+import type { WebSocketLike } from '../transport/websocket-connection.js';
 import { checkUrl, type WebSocketListening } from '../transport/websocket-links.js';
 import type { WebSocketAcceptor } from '../transport/websocket-pushed.js';
-import { type AcceptedRequest, readRequest, UNREADABLE_REQUEST } from '../transport/websocket-request.js';
-import type { NativeEnv } from '../wire/env.js';
-import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
-import { encodeOpenFrame } from '../wire/native/open-frame.js';
 import {
   type Authorize,
   allowsOrigin,
@@ -28,11 +22,10 @@ import {
   LEAF_LIMITS,
   type LeafLimits,
   type LeafPolicy,
-  type Origins,
   readLeafLimits,
   readOrigins,
 } from './admission.js';
-import { type GatewayShell, LeafSession } from './leaf-session.js';
+import { Sessions } from './sessions.js';
 
 export type { WebSocketAcceptor } from '../transport/websocket-pushed.js';
 export type { Admission, Authorize, LeafLimits, LeafMessage, LeafPolicy, LeafRequest, Verdict } from './admission.js';
@@ -106,7 +99,6 @@ export interface Gateway extends WebSocketAcceptor, AsyncDisposable {
 const HAND_OVER_MS = 5000;
 /** After that, how long those that are still here have to end their connection. Source: as the transports' flush. */
 const CLOSE_MS = 1000;
-const CHECK_MS = 1000;
 
 /** The largest `resumeMs`. Source: members keep broadcasts for so long. */
 const RESUME_MAX_MS = 60_000;
@@ -139,105 +131,27 @@ const KINDS: Kinds<GatewayOptions> = {
  * ```
  */
 export async function createGateway(cluster: Cluster, given: GatewayOptions = {}): Promise<Gateway> {
-  const options = readOptions(given, KINDS);
-  const { core, options: own } = cluster.shell;
-  const { closed } = cluster;
-  const {
-    leavesMax = 20_000,
-    pingIntervalMs = 5000,
-    batchMs = 100,
-    resumeMs = RESUME_MAX_MS,
-    policy = {},
-    authorize,
-  } = options;
-  if (!(resumeMs >= 0 && resumeMs <= RESUME_MAX_MS)) {
-    throw new GossipError('ERR_OPTION', `option resumeMs is ${resumeMs}; it must be from 0 to ${RESUME_MAX_MS}`);
-  }
-  checkPolicy(policy);
-  const leafLimits = readLeafLimits(options.limits);
-  const origins = readOrigins(options.origins);
-  if (options.url !== undefined) checkUrl(options.url);
+  const { url, listen, timing, ...admission } = readGatewayOptions(given);
+  const { shell, closed, logger } = cluster;
+  const { core } = shell;
   checkMember(core, closed);
-  if (options.url === undefined && !options.listen) {
-    throw new GossipError('ERR_OPTION', 'createGateway needs option url (which leaves connect to) or listen (webSocketListener())');
+  if (url === undefined && !listen) {
+    const message = 'createGateway needs option url (which leaves connect to) or listen (webSocketListener())';
+    throw new GossipError('ERR_OPTION', message);
   }
-  let rules: GatewayRules | undefined;
-  const sessions = new Map<number, LeafSession>();
-  let lastSession = 0;
-  let onEmpty = () => {};
-  const empty = () =>
-    new Promise<void>((resolve) => {
-      onEmpty = resolve;
-      if (sessions.size === 0) resolve();
-    });
-  let leaving: Promise<void> | undefined;
-  // Toward leaves nothing is sealed: TLS does that, and they have no key.
-  const env: NativeEnv = {
-    codec: own.codec,
-    compressBytesMin: Number.POSITIVE_INFINITY,
-    limits: own.limits,
-    packets: ALL_PACKETS,
-  };
-  const shell: GatewayShell = {
-    id: cluster.id,
-    env,
-    clock: own.clock,
-    limits: { ...LEAF_LIMITS, ...leafLimits },
-    policy,
-    authorize,
-    encode: (packet) => encodeOpenFrame(packet, env) as Uint8Array<ArrayBuffer>,
-    event: (event) => cluster.shell.input({ type: 'leaf', event }),
-    member: (id) => cluster.member(id),
-    drop: (name, detail) => cluster.shell.drop(name, detail),
-    ended({ number }) {
-      sessions.delete(number);
-      if (sessions.size === 0) onEmpty();
-    },
-  };
-
-  const { limits } = own;
-  const count = (name: string, detail = '') => cluster.shell.drop(`leaf.${name}`, detail);
-  // Each session enforces its own queue limit, which `authorize` may raise.
-  const sendQueueBytesMax = Math.max(shell.limits.queueBytesMax, limits.sendQueueBytesMax);
-  const muxOptions = { limits: { ...limits, sendQueueBytesMax }, count };
-
-  const admit = (socket: WebSocketLike, request: AcceptedRequest) => {
-    if (!rules || core.leaves.host !== rules || leaving || closed.aborted) {
-      cluster.shell.drop('leavesRefused', 'the gateway is not open');
-      refuseSocket(socket, CLOSE.going, 'the gateway is not open');
-    } else if (sessions.size >= leavesMax) {
-      cluster.shell.drop('leavesOverLimit', `leavesMax, ${leavesMax}, are here`);
-      refuseSocket(socket, CLOSE.full, 'no room');
-    } else {
-      const session = new LeafSession(++lastSession, socket, request, shell);
-      sessions.set(session.number, session);
-    }
-  };
-
-  const accept: Gateway['accept'] = (socket, info = {}) => {
-    const request = readRequest(info);
-    const problem = originProblem(origins, request, request !== undefined && info.headers != null);
-    if (!request || problem) {
-      cluster.shell.drop('foreignOrigins', problem);
-      refuseSocket(socket, CLOSE.refused, problem);
-    } else if (isShared(socket, request)) {
-      acceptMux(socket, (one) => admit(one, request), muxOptions);
-    } else {
-      admit(socket, request);
-    }
-  };
-
+  const sessions = new Sessions(shell, admission);
+  const config = { url: '', ...timing };
   const moved = (now: string) => {
     config.url = now;
   };
-  const listening = await options.listen?.({
-    limits: { ...limits, connectionsMax: leavesMax },
-    count,
-    warn: (message) => cluster.logger.warn(message),
-    accept,
-    allowsOrigin: (origin, host) => allowsOrigin(origins, origin, host),
+  const listening = await listen?.({
+    limits: { ...shell.options.limits, connectionsMax: admission.leavesMax },
+    count: sessions.count,
+    warn: (message) => logger.warn(message),
+    accept: sessions.accept,
+    allowsOrigin: (origin, host) => allowsOrigin(admission.origins, origin, host),
     tellsPages: true,
-    ...(options.url === undefined ? { moved } : advertisedAt(options.url)),
+    ...(url === undefined ? { moved } : advertisedAt(url)),
   });
   try {
     // Meanwhile the member may have been closed, or another call may have made it a gateway.
@@ -246,98 +160,79 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
     await listening?.close();
     throw error;
   }
-  const config = { url: options.url ?? (listening as WebSocketListening).url, pingIntervalMs, batchMs, resumeMs };
-  warnOfBlockedPort(config.url, cluster.logger);
-  const host = new GatewayRules(core, config);
-  core.leaves.host = rules = host;
-  const tick = setInterval(() => {
-    const nowMs = performance.now();
-    for (const session of sessions.values()) session.check(nowMs);
-  }, CHECK_MS);
-  (tick as { unref?(): void }).unref?.();
-  // The rules have set a timer in the core, and the shell learns of it with the next input.
-  cluster.shell.input({ type: 'tick' });
+  config.url = url ?? (listening as WebSocketListening).url;
+  warnOfBlockedPort(config.url, logger);
+  const rules = new GatewayRules(core, config);
+  const close = run(cluster, core, rules, sessions, listening);
+  return {
+    get url() {
+      return config.url;
+    },
+    get leaves() {
+      return rules.rows().length;
+    },
+    accept: sessions.accept,
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
 
+/** Validates the options and applies the defaults. @throws GossipError `ERR_OPTION`, `ERR_ADDRESS` */
+function readGatewayOptions(given: GatewayOptions) {
+  const options = readOptions(given, KINDS);
+  const { url, listen, authorize, policy = {}, leavesMax = 20_000 } = options;
+  const { pingIntervalMs = 5000, batchMs = 100, resumeMs = RESUME_MAX_MS } = options;
+  if (!(resumeMs >= 0 && resumeMs <= RESUME_MAX_MS)) {
+    throw new GossipError('ERR_OPTION', `option resumeMs is ${resumeMs}; it must be from 0 to ${RESUME_MAX_MS}`);
+  }
+  checkPolicy(policy);
+  const limits = { ...LEAF_LIMITS, ...readLeafLimits(options.limits) };
+  const origins = readOrigins(options.origins);
+  if (url !== undefined) checkUrl(url);
+  return { url, listen, authorize, policy, leavesMax, limits, origins, timing: { pingIntervalMs, batchMs, resumeMs } };
+}
+
+/** Attaches a gateway to its member. @returns the function that closes the gateway. */
+function run(
+  { shell, closed }: Cluster,
+  core: Core,
+  rules: GatewayRules,
+  sessions: Sessions,
+  listening: WebSocketListening | undefined,
+): () => Promise<void> {
+  core.leaves.host = rules;
+  sessions.open();
+  // The rules have set a timer in the core, and the shell learns of it with the next input.
+  shell.input({ type: 'tick' });
+  let handedOver: Promise<void> | undefined;
   let stopped: Promise<void> | undefined;
-  const stop = (politely: boolean) => {
+  const handOver = () => {
+    sessions.stopAccepting();
+    handedOver ??= (async () => {
+      shell.input({ type: 'leaf', event: { kind: 'hand-over' } });
+      await sessions.emptied(HAND_OVER_MS);
+    })();
+    return sessions.size > 0 ? handedOver : undefined;
+  };
+  const stop = (graceful: boolean) => {
     stopped ??= (async () => {
-      const patience = createDeadline(politely ? CLOSE_MS : 0, 'leaves did not go');
-      await patience.race(empty()).catch(() => {});
-      patience.done();
-      clearInterval(tick);
-      for (const session of sessions.values()) session.connection.destroy('the gateway was closed');
+      await sessions.emptied(graceful ? CLOSE_MS : 0);
+      sessions.destroy();
       await listening?.close();
     })();
     return stopped;
   };
-  const handOver = () => {
-    leaving ??= (async () => {
-      cluster.shell.input({ type: 'leaf', event: { kind: 'hand-over' } });
-      const patience = createDeadline(HAND_OVER_MS, 'leaves did not go');
-      await patience.race(empty()).catch(() => {});
-      patience.done();
-    })();
-    return sessions.size > 0 ? leaving : undefined;
-  };
-  const detach = cluster.shell.extend({
-    drain: handOver,
-    perform(effect) {
-      if (effect.type === 'leaf-send' && effect.packet.type === 'taken') {
-        sessions.get(effect.sessions[0] as number)?.confirm(effect.packet);
-      } else if (effect.type === 'leaf-send') {
-        let frame: Uint8Array<ArrayBuffer>;
-        try {
-          frame = shell.encode(effect.packet);
-        } catch (error) {
-          cluster.shell.drop('packetsNotEncoded', `for a leaf: ${errorMessage(error)}`);
-          return;
-        }
-        for (const session of effect.sessions) sessions.get(session)?.send(frame);
-      } else if (effect.type === 'leaf-close') {
-        sessions.get(effect.session)?.close(effect.why, effect.reason);
-      }
-    },
-    stop,
-  });
-  const close = async () => {
+  const detach = shell.extend({ drain: handOver, perform: (effect) => sessions.perform(effect), stop });
+  return async () => {
     if (!closed.aborted) await handOver();
-    if (core.leaves.host === host) {
-      cluster.shell.input({ type: 'leaf', event: { kind: 'close' } });
+    if (core.leaves.host === rules) {
+      shell.input({ type: 'leaf', event: { kind: 'close' } });
       core.leaves.host = undefined;
     }
     // A closing member still waits for `stop`.
     if (!closed.aborted) detach();
     return stop(true);
   };
-  return {
-    get url() {
-      return config.url;
-    },
-    get leaves() {
-      return host.rows().length;
-    },
-    accept,
-    close,
-    [Symbol.asyncDispose]: close,
-  };
-}
-
-/** Returns why a request fails the origin check, or an empty string if it passes. */
-function originProblem(origins: Origins, request: AcceptedRequest | undefined, hasHeaders: boolean): string {
-  if (!request) return UNREADABLE_REQUEST;
-  if (!hasHeaders && Array.isArray(origins)) return 'option origins needs the request headers; pass them to accept()';
-  const { origin, host } = request;
-  if (origin === undefined || allowsOrigin(origins, origin, host)) return '';
-  return `${origin} is not in the gateway's option origins`;
-}
-
-/**
- * Whether a socket carries the channels of shared tabs. The sockets of workerd do not know which
- * subprotocol the response named. The offer decides then: a tab disconnects if it was not chosen.
- */
-function isShared({ protocol }: WebSocketLike, { headers }: AcceptedRequest): boolean {
-  const protocols = protocol || (headers.get('sec-websocket-protocol') ?? '');
-  return protocols.split(',').some((one) => one.trim() === MUX_PROTOCOL);
 }
 
 /** @throws GossipError when a member cannot become a gateway. */

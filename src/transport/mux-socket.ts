@@ -141,7 +141,11 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     } else if ((kind === KIND.text || kind === KIND.binary) && this.#state !== CONNECTING) {
       this.#onMessage(kind, payload);
     } else {
-      this.#fail('badFrames', CLOSE.protocol, `unexpected message of kind ${kind} and ${payload.length} bytes in state ${this.#state}`);
+      this.#fail(
+        'badFrames',
+        CLOSE.protocol,
+        `unexpected message of kind ${kind} and ${payload.length} bytes in state ${this.#state}`,
+      );
     }
   }
 

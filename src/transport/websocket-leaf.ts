@@ -18,7 +18,8 @@ export function leafTransport(
   retry?: (attempt: () => Promise<void>) => Promise<void>,
 ): WebSocketTransport {
   const { advertise, listen, gateways, ticket, protocols, idleTimeoutMs, timeoutMs } = options;
-  if (advertise !== undefined || listen) throw new GossipError('ERR_OPTION', 'a leaf accepts no connections; remove options advertise and listen');
+  if (advertise !== undefined || listen)
+    throw new GossipError('ERR_OPTION', 'a leaf accepts no connections; remove options advertise and listen');
   const urls = Array.isArray(gateways) ? readAddresses(gateways) : [];
   if (urls.length === 0) throw new GossipError('ERR_OPTION', 'option gateways must be a non-empty array of URLs');
   for (const url of urls) checkUrl(url);

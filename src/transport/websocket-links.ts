@@ -41,7 +41,8 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
     datagramBytesMax: 0,
 
     async start(host) {
-      if (started || closing) throw new GossipError('ERR_OPTION', 'this transport was already started; create a new one');
+      if (started || closing)
+        throw new GossipError('ERR_OPTION', 'this transport was already started; create a new one');
       started = true;
       const Client = await options.client(host.limits.frameBytesMax);
       const pool = new WebSocketPool(host, {

@@ -183,7 +183,9 @@ export class WebSocketPool {
     peers?.ended(address, connection);
     if (address === undefined || claim) return;
     if (this.dialled.get(address)?.connection === connection) this.dialled.delete(address);
-    const hasOther = [this.dialled.get(address)?.connection, peers?.connection(address)].some((one) => one && !one.ended);
+    const hasOther = [this.dialled.get(address)?.connection, peers?.connection(address)].some(
+      (one) => one && !one.ended,
+    );
     if (!quietly && this.#isRunning && !hasOther) this.host.disconnected(address);
   }
 

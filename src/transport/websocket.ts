@@ -16,9 +16,9 @@ import { platformWebSocket } from './websocket-client.js';
 import { CLOSE, refuseSocket, type WebSocketConnection, type WebSocketLike } from './websocket-connection.js';
 import { leafTransport } from './websocket-leaf.js';
 import { checkUrl, createWebSocketLinks } from './websocket-links.js';
-import type { Dialled, WebSocketPool } from './websocket-pool.js';
 import { KINDS, type WebSocketTransport, type WebSocketTransportOptions } from './websocket-options.js';
 import { WebSocketPeers } from './websocket-peers.js';
+import type { Dialled, WebSocketPool } from './websocket-pool.js';
 import { isOwnPage, readRequest, UNREADABLE_REQUEST } from './websocket-request.js';
 
 export type { WebSocketConstructor } from './websocket-client.js';
@@ -59,7 +59,8 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
   if (gateways) return leafTransport(options, platformWebSocket, retryKept);
   if (advertise !== undefined) checkUrl(advertise);
   else if (!listen) {
-    const text = 'webSocketTransport needs option gateways (for a leaf), listen (webSocketListener()) or advertise (the URL that peers connect to)';
+    const text =
+      'webSocketTransport needs option gateways (for a leaf), listen (webSocketListener()) or advertise (the URL that peers connect to)';
     throw new GossipError('ERR_OPTION', text);
   }
   let host: TransportHost | undefined;
@@ -78,7 +79,8 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
 
   /** Takes a socket in if there is room, or a stranger has a place. */
   const adopt = (socket: WebSocketLike): boolean => {
-    if (!hasRoom() && peers.makeRoom()) host?.count('refusedConnections', 'closed an unauthenticated connection to accept a new one');
+    if (!hasRoom() && peers.makeRoom())
+      host?.count('refusedConnections', 'closed an unauthenticated connection to accept a new one');
     if (!links || !hasRoom()) return false;
     accepted++;
     peers.add(

@@ -1,0 +1,161 @@
+/**
+ * The connections of a gateway. It checks the origin of each socket, splits a shared connection
+ * into its channels, gives each leaf a session, and passes the protocol's effects to the sessions.
+ */
+import type { Shell } from '../cluster/shell.js';
+import { errorMessage } from '../errors.js';
+import type { LeafEffect, NetworkEffect } from '../protocol/effect.js';
+import { createDeadline } from '../transport/deadline.js';
+import { acceptMux, MUX_PROTOCOL } from '../transport/mux.js';
+import { CLOSE, refuseSocket, type WebSocketLike } from '../transport/websocket-connection.js';
+import { type AcceptedInfo, type AcceptedRequest, readRequest, UNREADABLE_REQUEST } from '../transport/websocket-request.js';
+import type { NativeEnv } from '../wire/env.js';
+import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
+import { encodeOpenFrame } from '../wire/native/open-frame.js';
+import { allowsOrigin, type Origins } from './admission.js';
+import { type GatewayShell, LeafSession } from './leaf-session.js';
+
+/** The gateway's validated options. */
+export interface SessionsOptions extends Pick<GatewayShell, 'limits' | 'policy' | 'authorize'> {
+  readonly origins: Origins;
+  readonly leavesMax: number;
+}
+
+const CHECK_MS = 1000;
+
+export class Sessions {
+  readonly #sessions = new Map<number, LeafSession>();
+  readonly #gateway: GatewayShell;
+  readonly #onEmpty = new Set<() => void>();
+  #last = 0;
+  #isOpen = false;
+  #tick: ReturnType<typeof setInterval> | undefined;
+
+  constructor(
+    private readonly member: Shell,
+    private readonly options: SessionsOptions,
+  ) {
+    const { codec, limits, clock } = member.options;
+    // Frames for leaves are not encrypted: they have no key, and use TLS.
+    const env: NativeEnv = { codec, compressBytesMin: Number.POSITIVE_INFINITY, limits, packets: ALL_PACKETS };
+    this.#gateway = {
+      id: member.self.id,
+      env,
+      clock,
+      limits: options.limits,
+      policy: options.policy,
+      authorize: options.authorize,
+      encode: (packet) => encodeOpenFrame(packet, env) as Uint8Array<ArrayBuffer>,
+      event: (event) => member.input({ type: 'leaf', event }),
+      member: (id) => member.member(id),
+      drop: (name, detail) => member.drop(name, detail),
+      ended: ({ number }) => {
+        this.#sessions.delete(number);
+        if (this.#sessions.size === 0) for (const resolve of this.#onEmpty) resolve();
+      },
+    };
+  }
+
+  get size(): number {
+    return this.#sessions.size;
+  }
+
+  /** Counts an event of a leaf's connection. */
+  readonly count = (name: string, detail = ''): void => this.member.drop(`leaf.${name}`, detail);
+
+  /** As `Gateway.accept`. */
+  readonly accept = (socket: WebSocketLike, info: AcceptedInfo = {}): void => {
+    const request = readRequest(info);
+    const problem = request ? originProblem(this.options.origins, request, info.headers != null) : UNREADABLE_REQUEST;
+    if (!request || problem) {
+      this.member.drop('foreignOrigins', problem);
+      refuseSocket(socket, CLOSE.refused, problem);
+    } else if (isShared(socket, request)) {
+      const { limits } = this.member.options;
+      // Each session enforces its own queue limit, which `authorize` may raise.
+      const sendQueueBytesMax = Math.max(this.options.limits.queueBytesMax, limits.sendQueueBytesMax);
+      const muxOptions = { limits: { ...limits, sendQueueBytesMax }, count: this.count };
+      acceptMux(socket, (channel) => this.#add(channel, request), muxOptions);
+    } else {
+      this.#add(socket, request);
+    }
+  };
+
+  /** Starts to accept leaves, and to check the deadlines of their sessions. */
+  open(): void {
+    this.#isOpen = true;
+    this.#tick = setInterval(() => {
+      const nowMs = performance.now();
+      for (const session of this.#sessions.values()) session.check(nowMs);
+    }, CHECK_MS);
+    // A number in workers.
+    (this.#tick as { unref?(): void }).unref?.();
+  }
+
+  /** Refuses new leaves from now on. */
+  stopAccepting(): void {
+    this.#isOpen = false;
+  }
+
+  perform(effect: LeafEffect | NetworkEffect): void {
+    const sessions = this.#sessions;
+    if (effect.type === 'leaf-send' && effect.packet.type === 'taken') {
+      sessions.get(effect.sessions[0] as number)?.confirm(effect.packet);
+    } else if (effect.type === 'leaf-send') {
+      let frame: Uint8Array<ArrayBuffer>;
+      try {
+        frame = this.#gateway.encode(effect.packet);
+      } catch (error) {
+        this.member.drop('packetsNotEncoded', `for a leaf: ${errorMessage(error)}`);
+        return;
+      }
+      for (const session of effect.sessions) sessions.get(session)?.send(frame);
+    } else if (effect.type === 'leaf-close') {
+      sessions.get(effect.session)?.close(effect.why, effect.reason);
+    }
+  }
+
+  /** Resolves when no session is left, or after the timeout. */
+  async emptied(timeoutMs: number): Promise<void> {
+    if (this.#sessions.size === 0) return;
+    const deadline = createDeadline(timeoutMs, 'leaves did not disconnect');
+    await deadline.race(new Promise<void>((resolve) => this.#onEmpty.add(resolve))).catch(() => {});
+    deadline.done();
+  }
+
+  /** Terminates all remaining connections. */
+  destroy(): void {
+    clearInterval(this.#tick);
+    for (const session of this.#sessions.values()) session.connection.destroy('the gateway was closed');
+  }
+
+  #add(socket: WebSocketLike, request: AcceptedRequest): void {
+    const { leavesMax } = this.options;
+    if (!this.#isOpen || this.member.closed.aborted) {
+      this.member.drop('leavesRefused', 'the gateway is not open');
+      refuseSocket(socket, CLOSE.going, 'the gateway is not open');
+    } else if (this.#sessions.size >= leavesMax) {
+      this.member.drop('leavesOverLimit', `the gateway is full: option leavesMax is ${leavesMax}`);
+      refuseSocket(socket, CLOSE.full, 'the gateway is full');
+    } else {
+      const session = new LeafSession(++this.#last, socket, request, this.#gateway);
+      this.#sessions.set(session.number, session);
+    }
+  }
+}
+
+/** Returns why a request fails the origin check, or an empty string if it passes. */
+function originProblem(origins: Origins, { origin, host }: AcceptedRequest, hasHeaders: boolean): string {
+  if (!hasHeaders && Array.isArray(origins)) return 'option origins needs the request headers; pass them to accept()';
+  if (origin === undefined || allowsOrigin(origins, origin, host)) return '';
+  return `${origin} is not in the gateway's option origins`;
+}
+
+/**
+ * Whether a socket carries the channels of shared tabs. The sockets of workerd do not know which
+ * subprotocol the response named. The offer decides then: a tab disconnects if it was not selected.
+ */
+function isShared({ protocol }: WebSocketLike, { headers }: AcceptedRequest): boolean {
+  const protocols = protocol || (headers.get('sec-websocket-protocol') ?? '');
+  return protocols.split(',').some((one) => one.trim() === MUX_PROTOCOL);
+}
