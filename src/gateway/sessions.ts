@@ -8,7 +8,12 @@ import type { LeafEffect, NetworkEffect } from '../protocol/effect.js';
 import { createDeadline } from '../transport/deadline.js';
 import { acceptMux, MUX_PROTOCOL } from '../transport/mux.js';
 import { CLOSE, refuseSocket, type WebSocketLike } from '../transport/websocket-connection.js';
-import { type AcceptedInfo, type AcceptedRequest, readRequest, UNREADABLE_REQUEST } from '../transport/websocket-request.js';
+import {
+  type AcceptedInfo,
+  type AcceptedRequest,
+  readRequest,
+  UNREADABLE_REQUEST,
+} from '../transport/websocket-request.js';
 import type { NativeEnv } from '../wire/env.js';
 import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import { encodeOpenFrame } from '../wire/native/open-frame.js';

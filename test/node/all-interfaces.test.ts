@@ -42,17 +42,18 @@ async function ownServer(): Promise<WebSocketListenerOptions> {
   return { server };
 }
 
-test.each(['http', 'ws', 'gateway'])('%s: an advertised IPv6 address is listened on', async (kind) => {
+test.each(['http', 'ws', 'gateway'] as const)('%s: an advertised IPv6 address is listened on', async (kind) => {
   outside = '192.0.2.1';
   const port = await freePort();
   const [bind, at] = [`:${port}`, `[::1]:${port}`];
   const transport = {
     http: () => httpTransport({ listen: httpListener({ bind }), advertise: `http://${at}/` }),
     ws: () => webSocketTransport({ listen: webSocketListener({ bind }), advertise: `ws://${at}/` }),
-  }[kind]?.();
-  const cluster = await createCluster({ transport: transport ?? createMemoryNetwork().transport() });
+    gateway: () => createMemoryNetwork().transport(),
+  }[kind]();
+  const cluster = await createCluster({ transport });
   after(() => cluster.close());
-  if (!transport) await createGateway(cluster, { listen: webSocketListener({ bind }), url: `ws://${at}/` });
+  if (kind === 'gateway') await createGateway(cluster, { listen: webSocketListener({ bind }), url: `ws://${at}/` });
   assert.equal((await fetch(`http://${at}/`)).status, kind === 'http' ? 405 : 426);
 });
 

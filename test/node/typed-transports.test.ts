@@ -113,7 +113,10 @@ describe('a mistake names the option and the way out', () => {
       httpTransport({ listen: httpListener({ bind, tls }) }),
       webSocketTransport({ listen: webSocketListener({ bind, tls }) }),
     ]) {
-      const error = { code: 'ERR_OPTION', message: expect.stringContaining('option tls: key and cert must be what') };
+      const error = {
+        code: 'ERR_OPTION',
+        message: expect.stringContaining('option tls: key and cert must be a matching pair'),
+      };
       await expect(started(transport)).rejects.toMatchObject(error);
     }
   });
