@@ -79,7 +79,7 @@ test('what cannot be an address is refused with the input quoted', () => {
     ['[::1]x', /./],
     ['srv+', /DNS name/],
     ['srv+name:80', /without a port/],
-    ['srv+https://h:80/', /without one/],
+    ['srv+https://h:80/', /remove the port/],
     ['https://', /valid URL/],
     ['https://u:p@h/', /user name/],
     ['https://h:0/', /port 0/],
