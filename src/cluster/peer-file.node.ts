@@ -30,8 +30,10 @@ export function peerFile(path: string): PeerMemory {
       try {
         content = JSON.parse(text);
       } catch (cause) {
-        const isDamaged = /^\s*\{\s*"(isogossip peers|addresses)"/.test(text) && text.includes(`"${KEY}"`);
-        if (isDamaged) throw refuse(`is damaged (${errorMessage(cause)}); it will be replaced`);
+        if (text.includes(`"${KEY}"`)) {
+          isOurs = /^\s*\{\s*"(isogossip peers|addresses)"/.test(text);
+          throw refuse(`is damaged (${errorMessage(cause)}); it will ${isOurs ? 'be replaced' : 'not be changed'}`);
+        }
       }
       const { [KEY]: version, addresses } = content ?? {};
       isOurs = version === VERSION;

@@ -32,7 +32,7 @@ export async function keepPeers(
     try {
       await work();
     } catch (error) {
-      log.warn('remembered peers not read', { reason: errorMessage(error) });
+      log.warn('could not read the remembered peers', { reason: errorMessage(error) });
     }
     if (!closed.aborted) cancel = options.clock.schedule(pauseMs, () => void attempt(save));
     pauseMs = Math.min(PAUSE_MS_MAX, pauseMs * 2);
@@ -48,7 +48,7 @@ export async function keepPeers(
       isFailing = false;
     } catch (error) {
       // A failure that goes on, such as a full disk, is logged once.
-      if (!isFailing) log.error('remembered peers not saved', { reason: errorMessage(error) });
+      if (!isFailing) log.error('could not save the remembered peers', { reason: errorMessage(error) });
       isFailing = true;
     }
   };

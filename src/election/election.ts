@@ -1,6 +1,6 @@
 /**
- * Leader election. One of a known set of voters leads at a time. It has a lease from a majority of them, and a fencing
- * token that increases with each leader. The election is a quorum whose log has no commands.
+ * Leader election. At most one of a known set of voters leads at a time. The leader holds a lease
+ * from a majority of them, and a fencing token that increases with each new leader.
  */
 
 import type { ModuleEvents } from '../cluster/module-host.js';
@@ -14,112 +14,125 @@ import { type Kinds, readOptions } from '../read-options.js';
 
 /** The options of {@link createElection}. */
 export interface ElectionOptions {
-  /** The name of the election, the same at all members. A cluster may have several. 1 to 64 characters. */
+  /**
+   * The name of the election, 1 to 64 characters. Use the same name on all members. A cluster can
+   * run several elections.
+   */
   name: string;
   /**
-   * The first voters: 1 to 9 addresses or member ids, the same list at all members, in any order. Use the kind of name
-   * that stays the same when a voter restarts. Voters vote and may lead. Other members only follow who leads, until
-   * `changeVoters` makes them voters.
+   * The initial voters: 1 to 9 addresses or member ids. Pass the same list, in any order, on all
+   * members. Use whichever kind of name survives a restart. Only voters can vote and lead. Other
+   * members observe the election until `changeVoters` adds them.
    */
   voters: readonly string[];
   /**
-   * Whether this member may lead. It is called again and again with this member, for example `({ tags }) =>
-   * tags.includes('db')` or `({ metadata }) => metadata.zone === 'eu'`. A leader that may no longer lead hands over.
-   * Default: yes.
+   * Decides whether this member may lead, for example `({ tags }) => tags.includes('db')`. It is
+   * called repeatedly with this member and must return a boolean synchronously. A leader that stops
+   * being eligible hands over to another voter. Default: always eligible.
    */
   eligible?: (self: Member) => boolean;
   /**
-   * How long a leader leads without an answer from a majority, in ms: 100 to 600,000, the same at all members. Default
-   * 2000. After a leader has failed, a new one leads within 1.25 to 3 times this. The clocks of the voters may differ
-   * in speed by 10 %.
+   * How long a leader stays in office without a response from a majority, in milliseconds (100 to
+   * 600,000). Use the same value on all members. Default 2,000. Replacing a failed leader takes
+   * 1.25 to 3 times this long. The voters' clock rates may differ by 10%.
    */
   leaseMs?: number;
-  /** Saves the state of a voter. Use it at all voters or at none: see the guide. */
+  /** Persists a voter's state. Use it on all voters or on none. */
   storage?: QuorumStorage;
-  /** Resigns and closes when it fires. */
+  /** Aborting this signal resigns and closes the election. */
   signal?: AbortSignal;
-  /** Monotonic time, for tests and simulations. Default: the platform's clock. */
+  /** The time source, for tests and simulations. Default: the platform's monotonic clock. */
   clock?: Clock;
   /** Returns random numbers in [0, 1), for tests and simulations. Default: `Math.random`. */
   random?: () => number;
 }
 
-/** The leader, as one member knows it. */
+/** The leader, as seen by one member. */
 export interface Leader {
-  /** Its name among the voters: an address or a member id. */
+  /** The leader's name in `voters`: an address or a member id. */
   readonly name: string;
-  /** The member itself; `undefined` when this member does not know it. */
+  /** The leader's entry in the member list, or `undefined` if this member has none for it. */
   readonly member: Member | undefined;
-  /** Its fencing token. */
+  /** The leader's fencing token. */
   readonly token: number;
-  /** This member is the leader. */
+  /** Whether this member is the leader. */
   readonly mine: boolean;
 }
 
-/** A leadership of this member. */
+/** One period in which this member is the leader. */
 export interface Lease {
   /**
-   * The fencing token. It is higher than that of every earlier leader. Send it with every change that the leader makes
-   * to an outside system, and let that system refuse a token lower than the highest one it has seen. Nothing else stops
-   * a change that was sent before and arrives late.
+   * The fencing token, which is higher than that of any earlier leader. Send it with every write to
+   * an external system, and have that system reject tokens lower than the highest it has seen.
+   * Nothing else can stop a delayed write from a former leader.
    */
   readonly token: number;
   /**
-   * Fires when the leadership is over. A process that stood still notices that late, so call `isValid` before anything
-   * that must not happen twice.
+   * Aborts when the lease ends. A paused process notices this late, so call `isValid` before any
+   * action that must not happen twice.
    */
   readonly signal: AbortSignal;
-  /** Whether this member leads at this moment, by its clock. */
+  /** Checks the clock and returns whether the lease is still valid. */
   isValid(): boolean;
 }
 
 /** The events of an election, by name. */
 export interface ElectionEvents {
-  /** This member leads. A new handler is also called for a leadership that has already begun. */
+  /** This member has become the leader. A handler added while it leads is also called. */
   elected: Lease;
-  /** This member no longer leads: it has resigned, was replaced, or has lost contact with the majority. */
+  /**
+   * This member is no longer the leader: it resigned, was replaced, or lost contact with the
+   * majority.
+   */
   lost: Lease;
   /**
-   * This member knows of another leader than before; `undefined`: it knows of none. A new handler is also called for a
-   * leader that was known before `createElection` resolved.
+   * The known leader has changed. `leader` is `undefined` if there is none. A new handler is also
+   * called for a leader that was known before `createElection` resolved.
    */
   changed: { readonly leader: Leader | undefined; readonly before: Leader | undefined };
 }
 
-/** An election at one member. Made by {@link createElection}. */
+/** One member's view of an election. Create it with {@link createElection}. */
 export interface Election extends AsyncDisposable {
-  /** The leader, as far as this member knows. News takes a moment to arrive, and the leader may have changed since. */
+  /** The leader known to this member. Updates take time to arrive, so it may be out of date. */
   readonly leader: Leader | undefined;
-  /** The leadership of this member, while it leads. */
+  /** This member's lease, or `undefined` if it is not the leader. */
   readonly lease: Lease | undefined;
-  /** The token of this member, while it leads. */
+  /** This member's fencing token, or `undefined` if it is not the leader. */
   readonly token: number | undefined;
-  /** Whether this member leads at this moment. It reads the clock, and is false as soon as the lease has run out. */
+  /**
+   * Returns whether this member is the leader. It checks the clock, so it is false as soon as the
+   * lease expires.
+   */
   isLeader(): boolean;
-  /** The names of the voters, as far as this member knows. */
+  /** The names of the current voters, as known to this member. */
   readonly voters: readonly string[];
   /**
-   * Calls a handler for an event. A handler that fails is counted (`handlersFailed`) and logged. @returns a function
-   * that removes the handler.
+   * Adds an event handler. Errors in handlers are logged and counted in `handlersFailed`.
+   * @returns a function that removes the handler.
    */
   on<K extends keyof ElectionEvents>(event: K, handler: (event: ElectionEvents[K]) => unknown): () => void;
   /**
-   * If this member leads, hands over to a voter that may lead. Resolves when it no longer leads, within half a lease.
-   * It may be elected again later.
+   * Hands leadership to another eligible voter, if this member is the leader. Resolves within half
+   * of `leaseMs`, once it no longer leads. It may be elected again later.
    */
   resign(): Promise<void>;
   /**
-   * Replaces the set of voters by joint consensus. Any member may call this. Without `storage`, the new voters must be
-   * among those of the option `voters`.
-   * @throws GossipError `ERR_OPTION`: the list is not valid. `ERR_REFUSED`: this member is a leaf that does not vote.
-   *   `ERR_UNREACHABLE`: there is no leader, or a new voter has not caught up; nothing was changed. `ERR_TIMEOUT`: the
-   *   change may or may not have happened. `ERR_ABORTED`, `ERR_CLOSED`.
+   * Replaces the set of voters, using Raft's joint consensus. Any member can call it. Without
+   * `storage`, the new voters must all be listed in the `voters` option.
+   * @throws GossipError
+   * - `ERR_OPTION`: the list is invalid.
+   * - `ERR_REFUSED`: this member connects through a gateway and is not a voter.
+   * - `ERR_UNREACHABLE`: there is no leader, or a new voter has not caught up. Nothing changed.
+   * - `ERR_TIMEOUT`: the change may or may not have happened.
+   * - `ERR_ABORTED` or `ERR_CLOSED`.
    */
   changeVoters(voters: readonly string[], options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<void>;
-  /** Every counter, and the present size of everything that can grow. */
+  /** Returns the election's counters and current sizes. */
   stats(): Record<string, number>;
   /**
-   * Resigns, waits until the other voters can decide without this one (at most five `leaseMs`), and stops. Idempotent.
+   * Resigns, waits up to five times `leaseMs` until the other voters can form a majority without
+   * this one, and stops. Safe to call more than once.
    */
   close(): Promise<void>;
 }
@@ -139,9 +152,11 @@ const KINDS: Kinds<ElectionOptions> = {
 const NOTHING = { apply: () => null, snapshot: () => null, restore: () => {} };
 
 /**
- * Takes part in an election. At a voter this resolves when the next voter may be restarted. The first voters resolve at
- * once. A restarted one resolves when the others have added it again, after about two leases.
- * @throws GossipError `ERR_OPTION`, `ERR_STORAGE` (the saved state is damaged), and errors of `storage.load`.
+ * Joins an election. On a new cluster it resolves immediately. On a restarted voter it resolves
+ * once the others have added it again, after about twice `leaseMs`. It is then safe to restart the
+ * next voter.
+ * @throws GossipError `ERR_OPTION` if an option is invalid, or `ERR_STORAGE` if the saved state is
+ *   corrupt. Errors from `storage.load` are passed on.
  * @example
  * ```ts
  * import { createElection } from 'isogossip/election';

@@ -1,8 +1,9 @@
 /**
- * The Go library's own leader election, for clusters whose Go peers use it. It follows the leader that Go peers
- * announce in their heartbeats (type 65). It can also stand as a candidate by the Go library's rules. These rules have
- * no votes, so they cannot prevent two leaders.
- * @source github.com/paularlott/gossip v0.12.7 and v0.21.0, leader/election.go; its defaults are the defaults here
+ * The Go library's leader election, for clusters whose Go peers use it. A member follows the leader
+ * that Go peers announce in heartbeats (message type 65), and can also be a candidate. The
+ * algorithm has no voting, so it cannot prevent two leaders.
+ * @source github.com/paularlott/gossip v0.12.7 and v0.21.0, leader/election.go; the defaults are
+ *   the same
  */
 
 import { type ModuleEvents, ModuleHost } from '../cluster/module-host.js';
@@ -16,55 +17,75 @@ import { ElectorateSize } from './go-size.js';
 /** The options of {@link followGoLeader}. */
 export interface GoElectionOptions {
   /**
-   * Stand as a candidate. The living candidate with the lowest id leads. Use this at each member that the Go peers take
-   * for a candidate: they wait for the lowest id, whether it stands or not. Default: only follow.
+   * Makes this member a candidate. The live candidate with the lowest id leads. Set it on every
+   * member that the Go peers consider a candidate, because they wait for the lowest id either way.
+   * Default `false`: only follows the leader.
    */
   stand?: boolean;
-  /** Which members are candidates, as the `MetadataCriteria` of the Go peers; the same at all members. Default: all. */
+  /**
+   * Selects the candidates, like `MetadataCriteria` in Go. It must choose the same ones on all
+   * members. Default: all members.
+   */
   eligible?: (member: Member) => boolean;
   /**
-   * The `MinClusterSize` of Go peers since v0.21, the same at all members. A leader must then see at least this many
-   * candidates, and more than half of those that there were. Pass it, even if it is 0, exactly when the Go peers are
-   * v0.21 or newer. Default: the rule of v0.12 and v0.20, by which a member that is alone leads.
+   * The Go peers' `MinClusterSize`. A leader must see at least this many candidates, and more than
+   * half of those known earlier. Set it, even to 0, if and only if the Go peers run v0.21 or newer,
+   * and use the same value on all members. Default: the rule of v0.12 and v0.20, under which an
+   * isolated member leads.
    */
   minClusterSize?: number;
-  /** The time between two heartbeats of a leader. Default 1000 ms, `LeaderCheckInterval`. */
+  /**
+   * The interval between a leader's heartbeats, in milliseconds (`LeaderCheckInterval` in Go).
+   * Default 1,000.
+   */
   checkIntervalMs?: number;
-  /** A leader that is silent for this long no longer counts. Default 3000 ms, `LeaderTimeout`. */
+  /**
+   * How long a leader stays valid without a heartbeat, in milliseconds (`LeaderTimeout` in Go).
+   * Default 3,000.
+   */
   leaderTimeoutMs?: number;
-  /** Stops it when it fires. */
+  /** Aborting this signal closes the election. */
   signal?: AbortSignal;
-  /** Monotonic time, for tests. Default: the clock of the cluster. */
+  /** The time source, for tests. Default: the cluster's clock. */
   clock?: Clock;
 }
 
-/** The leader by the Go library's rules. */
+/** A leader chosen by the Go library's election. */
 export interface GoLeader {
   readonly member: Member;
   /**
-   * The term of this leader. This is **no fencing token**: two leaders may have the same term, and it starts at 1 again
-   * when the Go peers restart.
+   * The leader's term. It is **not a fencing token**: two leaders can have the same term, and it
+   * starts from 1 again when the Go peers restart.
    */
   readonly term: number;
 }
 
-/** The leader has changed; `undefined`: no leader is known. */
+/** A change of leader. `undefined` means that no leader is known. */
 export interface GoLeaderChange {
   readonly leader: GoLeader | undefined;
   readonly before: GoLeader | undefined;
 }
 
-/** The Go library's election at one member. Made by {@link followGoLeader}. */
+/** One member's view of the Go library's election. Create it with {@link followGoLeader}. */
 export interface GoElection extends Disposable {
-  /** The leader in the latest heartbeat, if it is alive and the heartbeat is not older than `leaderTimeoutMs`. */
+  /**
+   * The sender of the latest heartbeat, if it is alive and the heartbeat is within
+   * `leaderTimeoutMs`.
+   */
   readonly leader: GoLeader | undefined;
-  /** This member leads. By these rules another member may lead as well. */
+  /** Whether this member is a leader. Another member may be one at the same time. */
   readonly isLeader: boolean;
-  /** Calls a handler for each change of the leader. @returns a function that removes the handler. */
+  /**
+   * Calls a handler whenever the leader changes.
+   * @returns a function that removes the handler.
+   */
   on(event: 'changed', handler: (change: GoLeaderChange) => unknown): () => void;
-  /** Every counter. */
+  /** Returns the election's counters and the current term. */
   stats(): Record<string, number>;
-  /** Stops. A leader sends no more heartbeats. Idempotent. It stops by itself when the cluster closes. */
+  /**
+   * Stops following the election and sending heartbeats. Safe to call more than once. It also stops
+   * when the cluster closes.
+   */
   close(): void;
 }
 
@@ -82,7 +103,8 @@ const KINDS: Kinds<GoElectionOptions> = {
 };
 
 /**
- * Follows the leader that Go peers elect, or stands as a candidate. @throws GossipError `ERR_OPTION`
+ * Follows the leader that Go peers elect, and optionally makes this member a candidate.
+ * @throws GossipError `ERR_OPTION` if an option is invalid.
  * @example
  * ```ts
  * import { followGoLeader } from 'isogossip/election/go';

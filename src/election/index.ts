@@ -1,4 +1,4 @@
-/** `isogossip/election`: one leader at a time among voters, with a lease, a fencing token and events. */
+/** `isogossip/election`: leader election among a set of voters, with leases and fencing tokens. */
 export type { QuorumStorage } from '../quorum/index.js';
 export {
   createElection,

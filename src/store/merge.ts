@@ -93,7 +93,7 @@ export class Merge {
     }
     if (late > 0) {
       replica.count('cellsLate', late);
-      const message = `${late} keys came from a member that was away for longer than deletes are remembered (tombstoneMs); keys that others deleted meanwhile may be back`;
+      const message = `${late} keys arrived from a member that was disconnected for longer than tombstoneMs; keys deleted during that time may have reappeared`;
       replica.effects.push({ type: 'warn', message });
     }
     if (taken.length > 0) replica.save(taken, []);

@@ -6,35 +6,48 @@ import type { StorePersistence } from './persistence.js';
 
 /** Options of {@link createStore}. */
 export interface StoreOptions {
-  /** Members with a store of the same name share its data. Default `default`. */
+  /**
+   * The name of the store, 1 to 255 characters. Stores with the same name share their data. Default
+   * `'default'`.
+   */
   name?: string;
-  /** Only members with this tag keep the store. This member needs it too. */
+  /** Replicates the store only to members with this tag. This member must have it too. */
   tag?: string;
   /**
-   * Selects the members that keep the store. It is not called for this member. Default: all members of this library, or
-   * those with the tag.
+   * Selects the other members that replicate the store. It must return a boolean synchronously; a
+   * member is excluded if it throws or returns an object or a promise. Cannot be combined with
+   * `tag`. Default: all members except Go peers.
    */
   members?: (member: Member) => boolean;
-  /** Saves the store on this machine. Without it, a restarted member gets all data from the others. */
+  /** Saves the store locally. Without it, a restarted member fetches all data from the others. */
   persistence?: StorePersistence;
-  /** Upper bounds; see {@link StoreLimits}. */
+  /** Size and rate limits: see {@link StoreLimits}. */
   limits?: Partial<StoreLimits>;
-  /** How often the table is compared with that of another member, on average. Default 10,000. Source: guess. */
+  /**
+   * The average interval between syncs with another member, in milliseconds. A sync fetches writes
+   * that this member has missed. Default 10,000.
+   */
   syncIntervalMs?: number;
-  /** How long a tombstone is kept after all members have it. Default: one day. Source: guess, as Riak. */
+  /**
+   * How long a deletion is remembered after all members have received it, in milliseconds. Must
+   * exceed `clockDriftMaxMs`. Default: one day.
+   */
   tombstoneMs?: number;
   /**
-   * Writes that are dated further into the future are refused. Default 60,000. Source: guess, far above the error of
-   * NTP.
+   * How far another member's clock may be ahead of this one's, in milliseconds. Writes from a clock
+   * that is further ahead are rejected until their time comes within the limit. Default 60,000.
    */
   clockDriftMaxMs?: number;
-  /** Time, for tests. Default: the clock of the cluster. `epochMs` is read anew each time, because the wall clock may be set. */
+  /**
+   * The time source, for tests. Its `epochMs` may change, like a wall clock. Default: the cluster's
+   * clock.
+   */
   clock?: Clock;
   /** Returns random numbers in [0, 1), for tests. */
   random?: () => number;
 }
 
-/** The default limits of a store. {@link StoreLimits} says where each number comes from. */
+/** The default {@link StoreLimits}. */
 export const DEFAULT_STORE_LIMITS: StoreLimits = Object.freeze({
   cellsMax: 100_000,
   keyBytesMax: 1024,
@@ -75,7 +88,7 @@ export function resolveStoreOptions(given: StoreOptions) {
   const { name = 'default', tag } = options;
   const limits = readOptions<Partial<StoreLimits>>(options.limits, LIMIT_KINDS, 'limits.');
   if (name === '' || name.length > 255) {
-    throw new GossipError('ERR_OPTION', 'name must be a string of 1 to 255 characters');
+    throw new GossipError('ERR_OPTION', 'option name must be a string of 1 to 255 characters');
   }
   for (const method of options.persistence ? (['open', 'save'] as const) : []) {
     checkKind(`persistence.${method}`, options.persistence?.[method], 'function');
@@ -85,11 +98,12 @@ export function resolveStoreOptions(given: StoreOptions) {
   if (!(tombstoneMs > clockDriftMaxMs)) {
     throw new GossipError(
       'ERR_OPTION',
-      `tombstoneMs (${tombstoneMs}) must be above clockDriftMaxMs (${clockDriftMaxMs})`,
+      `tombstoneMs (${tombstoneMs}) must be greater than clockDriftMaxMs (${clockDriftMaxMs})`,
     );
   }
-  if (tag === '') throw new GossipError('ERR_OPTION', 'tag of a store is empty; leave it out for members of any tag');
-  if (tag && options.members) throw new GossipError('ERR_OPTION', 'give tag or members, not both');
+  if (tag === '')
+    throw new GossipError('ERR_OPTION', 'option tag is empty; omit it to replicate the store to all members');
+  if (tag && options.members) throw new GossipError('ERR_OPTION', 'pass either option tag or option members, not both');
   return {
     name,
     tag,

@@ -144,7 +144,7 @@ export class Shell implements Backing {
       // The first error says more than one from closing.
       await this.#writeBehind?.close().catch(() => {});
       if ((error as GossipError).code !== 'ERR_INVALID_DATA') throw error;
-      const why = 'the saved store cannot be read; restore a copy, or start without it';
+      const why = "the store's saved data is invalid; restore a backup, or remove the saved data";
       throw new GossipError('ERR_STORAGE', why, { cause: error });
     }
     this.#started = true;
@@ -227,10 +227,7 @@ export class Shell implements Backing {
   async #saved(untilMs: number): Promise<void> {
     const timeoutMs = Math.min(Math.max(0, untilMs - this.#nowMs), WAIT_MS_MAX);
     if (!this.#writeBehind || (await this.#writeBehind.saved(timeoutMs))) return;
-    throw new GossipError(
-      'ERR_TIMEOUT',
-      'other members have confirmed the write in time, but the disk of this one has not saved it yet',
-    );
+    throw new GossipError('ERR_TIMEOUT', 'other members confirmed the write, but this member did not save it in time');
   }
 
   visible(kind: Kind, key: string, field: string): unknown {

@@ -1,7 +1,7 @@
 /**
- * `isogossip/store`: keys and values that all members of a cluster hold in memory, or those of a group. This member
- * sees its writes at once, and the others soon. A member that was cut off gets the same state as the others when it is
- * back. The rules are in `replica.ts`, a pure state machine. `shell.ts` connects it to the cluster.
+ * `isogossip/store`: a replicated, eventually consistent key-value store. Every member, or a chosen
+ * group of them, holds all data in memory. A write is visible locally at once and replicates in the
+ * background. Members converge again after a partition.
  */
 // TypeScript before 5.2 does not know `AsyncDisposable`.
 /// <reference lib="esnext.disposable" preserve="true" />
@@ -22,16 +22,18 @@ export { DEFAULT_STORE_LIMITS, type StoreOptions } from './options.js';
 export type { StoredCell, StoredChange, StoreOwner, StorePersistence } from './persistence.js';
 export type { StoreChange, Watched } from './watch.js';
 
-/** The whole content of a store, as plain values that every codec can carry. */
+/** The full contents of a store, as plain values. */
 export interface StoreSnapshot {
   readonly version: 1;
   readonly cells: readonly StoredCell[];
 }
 
 /**
- * Opens a store on a member, which may be a leaf.
- * @returns the store, when saved data has been read. Data of the other members comes later: see {@link Store.ready}.
- * @throws GossipError `ERR_OPTION`, `ERR_STORAGE`.
+ * Opens a store on a member. It also works on a leaf, a member that connects through a gateway.
+ * @returns the store, once its saved data is loaded. Data from other members arrives later: see
+ *   {@link Store.ready}.
+ * @throws GossipError `ERR_OPTION` if an option is invalid, or `ERR_STORAGE` if the saved data
+ *   cannot be opened.
  * @example
  * ```ts
  * import { createStore } from 'isogossip/store';
@@ -39,7 +41,7 @@ export interface StoreSnapshot {
  * const store = await createStore(cluster);
  * await store.ready;
  * store.set('motd', 'hello');
- * console.log(store.get('motd')); // hello, soon at all members
+ * console.log(store.get('motd')); // 'hello' here now, and soon on all members
  * ```
  */
 export async function createStore(cluster: Cluster, options: StoreOptions = {}): Promise<Store> {
@@ -47,7 +49,7 @@ export async function createStore(cluster: Cluster, options: StoreOptions = {}):
   if (resolved.tag && !cluster.self.tags.includes(resolved.tag)) {
     throw new GossipError(
       'ERR_OPTION',
-      `this member does not have the tag "${resolved.tag}" of the store; pass it to createCluster`,
+      `this member lacks the store's tag "${resolved.tag}"; add it to the tags option of createCluster`,
     );
   }
   const shell = new Shell(cluster, resolved);
@@ -55,7 +57,7 @@ export async function createStore(cluster: Cluster, options: StoreOptions = {}):
   return new Store(shell);
 }
 
-/** A store at one member. Made by {@link createStore}. */
+/** One member's replica of a store. Create it with {@link createStore}. */
 export class Store implements AsyncDisposable {
   readonly #shell: Shell;
 
@@ -65,41 +67,42 @@ export class Store implements AsyncDisposable {
   }
 
   /**
-   * Resolves when this member has everything that another one had. When there is no other member, it resolves as soon
-   * as the cluster no longer looks for one.
+   * Resolves after the first complete sync with another member. If there is no other member, it
+   * resolves once the cluster stops looking for one, after five seconds at most.
    */
   get ready(): Promise<void> {
     return this.#shell.ready;
   }
 
-  /** The value of a key. The same as `register(key).get()`. */
+  /** Returns the value of a key, or `undefined`. Shorthand for `register(key).get()`. */
   get<T = unknown>(key: string): T | undefined {
     return this.register<T>(key).get();
   }
 
   /**
-   * Writes a value. The call need not be awaited. The same as `register(key).set(value)`.
-   * @returns resolves when the requested acks have arrived, and this member's disk has the value if it saves the store.
-   *   By default at once.
-   * @throws GossipError at once: `ERR_OPTION`, `ERR_TOO_LARGE`, `ERR_CODEC`, `ERR_OVERLOADED`, `ERR_CLOCK`,
-   *   `ERR_CLOSED`: nothing was written. Rejects with `ERR_TIMEOUT` when too few members have confirmed the write. It
-   *   stays written, and still reaches the others.
+   * Writes a value. You do not have to await the call. Shorthand for `register(key).set(value)`.
+   * @returns a promise that by default resolves immediately. With `acks`, it resolves once those
+   *   have arrived and this member has saved the value. It rejects with `ERR_TIMEOUT` if too few
+   *   members confirm in time, `ERR_OVERLOADED` if too many writes are waiting, or `ERR_CLOSED`.
+   *   The write stays applied in these cases.
+   * @throws GossipError synchronously, with nothing written: `ERR_OPTION`, `ERR_TOO_LARGE`,
+   *   `ERR_CODEC`, `ERR_OVERLOADED`, `ERR_CLOCK` or `ERR_CLOSED`.
    */
   set<T>(key: string, value: T, options: RegisterOptions = {}): Promise<void> {
     return this.register<T>(key).set(value, options);
   }
 
-  /** Removes the value of a key. */
+  /** Deletes the value of a key. Shorthand for `register(key).delete()`. */
   delete(key: string, options: WriteOptions = {}): Promise<void> {
     return this.register(key).delete(options);
   }
 
-  /** All keys that have a value, or those that begin with a prefix. */
+  /** Returns the keys of all registers that have a value, optionally filtered by prefix. */
   keys(options: { prefix?: string } = {}): string[] {
     return this.entries(options).map(([key]) => key);
   }
 
-  /** The keys and values of all registers, or of those whose keys begin with a prefix. */
+  /** Returns the keys and values of all registers, optionally filtered by key prefix. */
   entries<T = unknown>(options: { prefix?: string } = {}): [string, T][] {
     const { prefix = '' } = readOptions(options, { prefix: 'text' });
     const found: [string, T][] = [];
@@ -110,29 +113,29 @@ export class Store implements AsyncDisposable {
     return found;
   }
 
-  /** The register of a key: one value. */
+  /** Returns the register with this key. A register holds a single value. */
   register<T = unknown>(key: string): Register<T> {
     return new Register(this.#shell, key);
   }
 
-  /** The set of a key. It is independent of a register or map with the same key. */
+  /** Returns the set with this key. It is independent of a register or map with the same key. */
   setOf<T extends string | number = string>(key: string): StoreSet<T> {
     return new StoreSet(this.#shell, key);
   }
 
-  /** The map of a key. */
+  /** Returns the map with this key. */
   map<V = unknown>(key: string): StoreMap<V> {
     return new StoreMap(this.#shell, key);
   }
 
-  /** The counter of a key. */
+  /** Returns the counter with this key. */
   counter(key: string): Counter {
     return new Counter(this.#shell, key);
   }
 
   /**
-   * Calls a handler for every change of a key, or of all keys that begin with a prefix. @returns a function that
-   * removes the handler, as the signal does.
+   * Calls a handler on every change to a key, or to any key with a prefix.
+   * @returns a function that removes the handler. Aborting `signal` does the same.
    */
   watch(what: Watched, handler: (change: StoreChange) => unknown, options: { signal?: AbortSignal } = {}): () => void {
     const { signal } = readOptions(options, { signal: 'signal' });
@@ -141,15 +144,15 @@ export class Store implements AsyncDisposable {
   }
 
   /**
-   * Iterates over all changes from now on. An iterator that is 10,000 changes behind loses the oldest ones
-   * (`changesDropped`).
+   * Iterates over future changes. An iterator that falls more than 10,000 changes or 16 MiB behind
+   * loses the oldest ones, which are counted in `changesDropped`.
    */
   changes(what: Watched = { prefix: '' }, options: { signal?: AbortSignal } = {}): AsyncIterableIterator<StoreChange> {
     const { signal } = readOptions(options, { signal: 'signal' });
     return this.#shell.watchers.iterate(what, signal);
   }
 
-  /** The whole content of the store, with its tombstones. */
+  /** Returns the full contents of the store, including the markers of deleted keys. */
   snapshot(): StoreSnapshot {
     const readOnly = new ReadOnly();
     return {
@@ -159,44 +162,48 @@ export class Store implements AsyncDisposable {
   }
 
   /**
-   * Adds the content of a snapshot, here and at the other members. Newer values stay, and what was removed since stays
-   * removed.
-   * @throws GossipError `ERR_INVALID_DATA`: this is no snapshot, or a cell is dated beyond `clockDriftMaxMs`. Nothing
-   *   was restored.
+   * Merges a snapshot into the store and replicates it. Newer values and later deletions are kept.
+   * @throws GossipError with nothing restored: `ERR_INVALID_DATA` if the snapshot is malformed or
+   *   an entry is dated more than `clockDriftMaxMs` in the future, and `ERR_TOO_LARGE` or
+   *   `ERR_OVERLOADED` if it exceeds the store's limits.
    */
   restore(snapshot: StoreSnapshot): void {
     if (snapshot?.version !== 1 || !Array.isArray(snapshot.cells)) {
-      throw new GossipError('ERR_INVALID_DATA', 'this is not a snapshot of a store');
+      throw new GossipError('ERR_INVALID_DATA', 'restore() needs an object returned by snapshot()');
     }
     this.#shell.restore(snapshot.cells);
   }
 
   /**
-   * Waits until this member's disk has everything.
-   * @returns `members`: how many other members have said that they have everything that was written here. They say so
-   *   when they compare.
+   * Waits until this member has saved all changes. It keeps waiting while saves fail, and rejects
+   * with `ERR_CLOSED` if the store closes first.
+   * @returns `members`, the number of other members that had all of this member's writes at their
+   *   last sync.
    */
   async flush(): Promise<{ members: number }> {
     return { members: await this.#shell.flush() };
   }
 
   /**
-   * A member that has crashed and will not come back no longer counts for a majority. Pass its id when the cluster has
-   * already forgotten it. The other members are told. `cluster.forget` does the same for members that the cluster still
-   * knows.
+   * Stops counting a permanently failed member toward `acks: 'majority'`, on all members. Pass its
+   * id if the cluster no longer lists it. `cluster.forget` has the same effect for a member that is
+   * still listed.
    */
   forget(member: Member | string): void {
     this.#shell.forget(typeof member === 'string' ? member : member?.id);
   }
 
-  /** Every counter, and the present size of everything that can grow. */
+  /** Returns the store's counters and current sizes. */
   stats(): Record<string, number> {
     return this.#shell.stats();
   }
 
   /**
-   * Sends the last writes to the others, saves everything and closes. The other members keep the data. Idempotent. When
-   * the cluster closes, the store closes by itself; it can then send nothing.
+   * Sends pending writes, saves all changes and closes the store. The other members keep the data.
+   * If the last save fails, this logs an error and still resolves. Safe to call more than once.
+   *
+   * The store also closes with its cluster. `cluster.leave()` sends pending writes first;
+   * `cluster.close()` does not.
    */
   close(): Promise<void> {
     return this.#shell.close();

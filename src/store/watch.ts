@@ -5,19 +5,22 @@ import { AsyncQueue } from '../subscribers.js';
 import type { Kind } from './cell.js';
 import type { Change } from './machine.js';
 
-/** A change that readers of a store see. */
+/** A change to a store, as passed to watchers. */
 export interface StoreChange {
   readonly kind: Kind;
   readonly key: string;
   /** The field of a map, or the element of a set. */
   readonly field: string | number | undefined;
-  /** The new value. `undefined`: it was removed. `true` for an element of a set, the sum for a counter. */
+  /**
+   * The new value, or `undefined` after a deletion. For a set element it is `true`, and for a
+   * counter the total.
+   */
   readonly value: unknown;
-  /** This member wrote it. */
+  /** Whether this member made the change. */
   readonly local: boolean;
 }
 
-/** One key, or all keys that begin with a prefix. An empty prefix selects all keys. */
+/** A single key, or all keys with a prefix. An empty prefix matches every key. */
 export type Watched = string | { readonly prefix: string };
 
 /** The longest queue of an iterator. Source: `limits.eventQueueMax` of a cluster. */

@@ -74,6 +74,7 @@ test.each([
 test.each([
   ['of somebody else', 'PASSWORD=secret\n', /is not a file of remembered peers/],
   ['other JSON', '{"addresses":["127.0.0.1:2"]}', /is not a file of remembered peers/],
+  ['commented', '// seeds\n{"isogossip peers":1}', /is damaged .*JSON.*not be changed/s],
   ['newer', '{"isogossip peers":2,"addresses":{"other":"form"}}', /has an unsupported version \(2, not 1\)/],
 ])('a file that is %s is a line in the log, and stays as it is', async (_what, content, reason) => {
   const { warnings } = await startWith(content);
@@ -134,7 +135,7 @@ test('a disk that is full for a while is one line in the log, and is tried again
   await h.until(() => saved.length > 0, 60_000);
   assert.deepEqual(saved, [b.address]);
   assert.equal(log.lines.filter((line) => line.startsWith('error')).length, 1);
-  assert.deepEqual(log.fields[log.lines.indexOf('error: isogossip: remembered peers not saved')], {
+  assert.deepEqual(log.fields[log.lines.indexOf('error: isogossip: could not save the remembered peers')], {
     reason: 'the disk is full',
   });
   await a.leave();
