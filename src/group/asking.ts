@@ -3,14 +3,14 @@ import { whenAborted } from '../drive.js';
 import { GossipError, type GossipErrorCode } from '../errors.js';
 import type { Cluster, Member, MemberId, RequestType } from '../index.js';
 
-/** Options of a request, as of `Cluster.request`. */
+/** Options for a request to a group; see `Cluster.request`. */
 export interface AskOptions {
-  /** The deadline for each member. Default: `requestTimeoutMs` of the cluster. */
+  /** Timeout for each member, in ms. Default: the cluster's `requestTimeoutMs`. */
   timeoutMs?: number;
   signal?: AbortSignal;
 }
 
-/** The result of a request at one member. */
+/** The result of a request to one member: its response (`answer`) or an `error`. */
 export type GroupAnswer<A> =
   | { readonly member: Member; readonly answer: A; readonly error?: undefined }
   | { readonly member: Member; readonly answer?: undefined; readonly error: GossipError };

@@ -7,27 +7,27 @@ import type { Member } from '../index.js';
 import { isYes, readOptions } from '../read-options.js';
 
 /**
- * The condition for a metadata value.
+ * A condition on one metadata value.
  *
- * - `'*'`: any value
- * - `'~part'`: its text contains `part`
- * - another string, a number, a boolean or a Date: it has the same text. 3, `3n` and `'3'` are equal, as in the Go
- *   library.
- * - a RegExp: its text matches
- * - a function: it returns true for the value
+ * - `'*'`: matches any value.
+ * - `'~part'`: the value's string form contains `part`.
+ * - Any other string, or a number, boolean or Date: the string forms are equal. As in the Go
+ *   library, `3`, `3n` and `'3'` match each other.
+ * - A RegExp: it matches the value's string form.
+ * - A function: it returns true for the value.
  *
- * Strings, numbers, booleans and Dates (RFC 3339 in seconds) have a text. For lists, maps and bytes use a function or
- * `'*'`.
+ * Only strings, numbers, booleans and Dates (RFC 3339, whole seconds) have a string form. To match
+ * arrays, maps or bytes, use a function or `'*'`.
  */
 export type Criterion = string | number | bigint | boolean | Date | RegExp | ((value: unknown) => unknown);
 
-/** Which members are in a group. Without conditions, all are. */
+/** Selects the members of a group. With no conditions, the group contains every member. */
 export interface GroupCriteria {
   /** The tag that a member must have. */
   tag?: string;
   /**
-   * By key: the conditions for a member's metadata. All of them must hold. A member without the key is not in the
-   * group.
+   * Conditions on a member's metadata, by key. All of them must match. A member that lacks one of
+   * the keys is not in the group.
    */
   where?: Readonly<Record<string, Criterion>>;
 }
@@ -38,9 +38,8 @@ export interface GroupCriteria {
  */
 export function matcher(criteria: GroupCriteria): (member: Member) => boolean {
   const { tag, where = {} } = readOptions(criteria, { tag: 'any', where: 'object' });
-  if (tag !== undefined && typeof tag !== 'string')
-    throw new GossipError('ERR_OPTION', 'tag of a group must be a string');
-  if (tag === '') throw new GossipError('ERR_OPTION', 'tag of a group is empty; leave it out for members of any tag');
+  if (tag !== undefined && typeof tag !== 'string') throw new GossipError('ERR_OPTION', 'option tag must be a string');
+  if (tag === '') throw new GossipError('ERR_OPTION', 'option tag is empty; omit it to match members with any tag');
   const tests = Object.entries(where).map(([key, criterion]) => [key, compile(key, criterion)] as const);
   return ({ tags, metadata }) =>
     (tag === undefined || tags.includes(tag)) &&
@@ -59,8 +58,8 @@ function compile(key: string, criterion: Criterion): (value: unknown) => unknown
   if (criterion instanceof RegExp) return (value) => (textOf(value)?.search(criterion) ?? -1) >= 0;
   const wanted = textOf(criterion);
   if (wanted === undefined) {
-    const kinds = 'a text, number, boolean, Date, RegExp or function';
-    throw new GossipError('ERR_OPTION', `where.${key} of a group must be ${kinds}`);
+    const kinds = 'a string, number, boolean, Date, RegExp or function';
+    throw new GossipError('ERR_OPTION', `option where.${key} must be ${kinds}`);
   }
   if (criterion === '*') return () => true;
   if (criterion === wanted && wanted.startsWith('~')) return (value) => textOf(value)?.includes(wanted.slice(1));

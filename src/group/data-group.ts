@@ -7,22 +7,23 @@ import type { GroupCriteria } from './criteria.js';
 import { Group } from './group.js';
 import type { GroupEvent } from './roster.js';
 
-/** The options of a data group: its conditions, and functions that make and remove values. */
+/** Options for a data group: its conditions, and callbacks that manage each member's value. */
 export interface DataGroupOptions<T> extends GroupCriteria {
   /**
-   * Makes the value of a new member. When this throws, the member is in the group without a value, until it changes.
+   * Creates the value for a member that enters the group. If it throws, the member stays in the
+   * group without a value until the member next changes.
    */
   create: (member: Member) => T;
-  /** Returns a new value, or the old one, when a member has changed. Default: the value stays. */
+  /** Returns the value to keep after a member changes. By default the value is unchanged. */
   update?: (value: T, member: Member) => T;
   /**
-   * Removes the value of a member that has left the group. Also called for all members at `close()`, and when the
-   * cluster closes.
+   * Cleans up the value of a member that left the group. Also called for every member when the
+   * group or the cluster closes.
    */
   drop?: (value: T, member: Member) => void;
 }
 
-/** A {@link Group} with a value for each member. Made by {@link createDataGroup}. */
+/** A {@link Group} that stores a value for each member. Created by {@link createDataGroup}. */
 export class DataGroup<T> extends Group {
   readonly #values = new Map<MemberId, [member: Member, value: T]>();
   readonly #drop: DataGroupOptions<T>['drop'];
@@ -33,7 +34,7 @@ export class DataGroup<T> extends Group {
     const kinds = { create: 'any', update: 'function', drop: 'function', tag: 'any', where: 'any' } as const;
     const { create, update = (value: T) => value, drop, ...criteria } = readOptions(options, kinds);
     if (typeof create !== 'function')
-      throw new GossipError('ERR_OPTION', 'option create must be a function of a member');
+      throw new GossipError('ERR_OPTION', 'option create must be a function that takes a member');
     super(cluster, criteria);
     this.#drop = drop;
     const take = ({ member }: GroupEvent) => {
@@ -52,19 +53,22 @@ export class DataGroup<T> extends Group {
     this.#stay = whenAborted(cluster.closed, () => this.#dropAll());
   }
 
-  /** The value of a member; `undefined` when it is not in the group. */
+  /** Returns a member's value, or `undefined` if the member is not in the group. */
   get(member: Member | MemberId): T | undefined {
     return this.#values.get(typeof member === 'string' ? member : member.id)?.[1];
   }
 
-  /** Replaces the value of a member. @returns false when the member is not in the group: nothing was changed. */
+  /**
+   * Replaces a member's value.
+   * @returns false, and changes nothing, if the member is not in the group.
+   */
   set(member: Member | MemberId, value: T): boolean {
     const known = this.#values.get(typeof member === 'string' ? member : member.id);
     if (known) known[1] = value;
     return known !== undefined;
   }
 
-  /** All members with their values, in the order in which they came. */
+  /** Iterates over the members and their values, in the order they entered the group. */
   entries(): IterableIterator<[member: Member, value: T]> {
     return this.#values.values();
   }

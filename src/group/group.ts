@@ -18,8 +18,9 @@ const CHANGES = ['joined', 'state', 'metadata', 'left', 'removed', 'resumed'] as
 const ASK_KINDS: Kinds<AskOptions> = { timeoutMs: 'positive', signal: 'signal' };
 
 /**
- * The members of a cluster that meet a condition. This member is in the group too, if it meets it. A suspect member
- * stays until it is dead. Each event costs one check of one member. Made by {@link createGroup}.
+ * A live view of the cluster members that match a condition, including the local member if it
+ * matches. A suspect member stays in the group until it is declared dead. Each membership event
+ * checks only the affected member, not the whole cluster. Created by {@link createGroup}.
  */
 export class Group implements Disposable, Iterable<Member> {
   readonly #cluster: Cluster;
@@ -56,24 +57,25 @@ export class Group implements Disposable, Iterable<Member> {
     this.#host.onDetach(...CHANGES.map((name) => cluster.on(name, (event) => this.#hear(event))));
   }
 
-  /** The number of members. */
+  /** The number of members in the group. */
   get size(): number {
     return this.#roster.members.size;
   }
 
-  /** Whether a member is in the group. */
+  /** Returns true if the member is in the group. */
   has(member: Member | MemberId): boolean {
     return this.#roster.members.has(typeof member === 'string' ? member : member.id);
   }
 
-  /** All members, in the order in which they came. */
+  /** Iterates over the members in the order they entered the group. */
   [Symbol.iterator](): IterableIterator<Member> {
     return this.#roster.members.values();
   }
 
   /**
-   * Calls a handler for each change from now on. `entered` and `left` come in turn for a member. `changed`: its
-   * metadata, state or address is new, and it stays in the group. A handler that fails is reported by the cluster.
+   * Registers a handler for future changes. For each member, `entered` and `left` alternate.
+   * `changed` means that a member stays in the group with new metadata, a new state or a new
+   * address. If a handler throws or rejects, the group logs the error.
    * @returns a function that removes the handler.
    * @example
    * ```ts
@@ -91,13 +93,13 @@ export class Group implements Disposable, Iterable<Member> {
   }
 
   /**
-   * Sends a message to all other members of the group. When the group is a tag alone, or everybody, this is one
-   * broadcast of the cluster. Otherwise each member gets a message of its own.
+   * Sends a message to all other members of the group. A group without `where` conditions uses one
+   * cluster broadcast. Otherwise the message is sent to each member separately.
    *
-   * @param options - `reliable`: Go peers get it by a carrier that repeats lost packets.
-   * @returns resolves when the carriers have taken it. Members that could not be reached are counted (`sendsFailed`).
-   * @throws GossipError as {@link Cluster.broadcast}, or as {@link Cluster.send} except for members that cannot be
-   *   reached.
+   * @param options - `reliable`: send to Go peers over a transport that retransmits lost packets.
+   * @returns a promise that resolves when the transport has accepted the message. Unreachable
+   *   members do not cause an error; they are counted in `sendsFailed`.
+   * @throws GossipError the other errors of {@link Cluster.broadcast} or {@link Cluster.send}.
    */
   broadcast<T>(message: MessageType<T>, data: T, options: { reliable?: boolean } = {}): Promise<void> {
     this.#checkOpen();
@@ -118,9 +120,11 @@ export class Group implements Disposable, Iterable<Member> {
   }
 
   /**
-   * Sends a request to all other members of the group, and waits for every answer or failure.
-   * @param options - as of {@link Cluster.request}. `timeoutMs` is for each member. 256 members are asked at a time.
-   * @returns the result of each member. An `error` is what {@link Cluster.request} throws for it.
+   * Sends a request to all other members of the group, up to 256 at a time, and waits until each
+   * has responded or failed.
+   * @param options - see {@link Cluster.request}. `timeoutMs` applies to each member separately.
+   * @returns one result per member. Its `error` is the one that {@link Cluster.request} would
+   *   throw.
    * @throws GossipError `ERR_ABORTED`, `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_OPTION`, `ERR_CLOSED`.
    */
   async request<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions = {}): Promise<GroupAnswer<A>[]> {
@@ -129,13 +133,13 @@ export class Group implements Disposable, Iterable<Member> {
   }
 
   /**
-   * Sends a request to one member, and to another one with the next call. If the member cannot answer, asks the others,
-   * each at most once and suspects last. A member cannot answer when it cannot be reached, leaves, is too slow or has
-   * no handler. So several members may get the request, and it must be safe to repeat. A handler that fails is an
-   * answer.
-   * @param options - as of {@link Cluster.request}. `timeoutMs` is for each member.
-   * @throws GossipError `ERR_UNKNOWN_MEMBER`: there is no other member in the group. Otherwise the last failure, as
-   *   {@link Cluster.request}.
+   * Sends a request to one member of the group, choosing a different member for each call. If that
+   * member is unreachable, leaves, times out or has no handler, the other members are tried, each
+   * at most once and suspect members last. Several members may therefore receive the request, so it
+   * must be idempotent. An error thrown by the remote handler is not retried.
+   * @param options - see {@link Cluster.request}. `timeoutMs` applies to each member separately.
+   * @throws GossipError `ERR_UNKNOWN_MEMBER` if the group has no other member. Otherwise the error
+   *   of the last attempt; see {@link Cluster.request}.
    * @example
    * ```ts
    * const resize = defineRequest<{ width: number }, Uint8Array>(1002);
@@ -148,15 +152,15 @@ export class Group implements Disposable, Iterable<Member> {
     return this.#asking.any(request, data, readOptions(options, ASK_KINDS));
   }
 
-  /** Every counter, and the number of members. */
+  /** Returns the group's counters and its number of members. */
   stats(): Record<string, number> {
     const zeros = { entered: 0, changed: 0, left: 0, criteriaFailed: 0, handlersFailed: 0, sendsFailed: 0 };
     return { ...zeros, ...this.#host.stats(), members: this.size };
   }
 
   /**
-   * Stops following the cluster and removes all members, without events. Open requests end with `ERR_CLOSED`.
-   * Idempotent.
+   * Stops tracking the cluster and empties the group without emitting events. Pending requests fail
+   * with `ERR_CLOSED`. Idempotent.
    */
   close(): void {
     this.#closed = true;

@@ -1,4 +1,7 @@
-/** `isogossip/group`: the members of a cluster that have a tag or certain metadata, to list, message and ask them. */
+/**
+ * `isogossip/group`: selects cluster members by tag or metadata, so that you can list them and send
+ * them messages and requests.
+ */
 import type { Cluster } from '../index.js';
 import type { GroupCriteria } from './criteria.js';
 import { DataGroup, type DataGroupOptions } from './data-group.js';
@@ -10,8 +13,9 @@ export type { GroupEvent } from './roster.js';
 export { DataGroup, type DataGroupOptions, Group };
 
 /**
- * Makes a group of the members that have a tag, certain metadata, or both. Without conditions it has all members. It is
- * filled at once, and follows its cluster until it is closed.
+ * Creates a group of the members that match a tag, metadata conditions, or both. With no conditions
+ * it contains every member. The group is populated immediately and stays up to date until it is
+ * closed.
  * @throws GossipError `ERR_OPTION`
  * @example
  * ```ts
@@ -26,14 +30,14 @@ export function createGroup(cluster: Cluster, criteria: GroupCriteria = {}): Gro
 }
 
 /**
- * Makes a group with a value for each member.
+ * Creates a group that stores a value for each member.
  * @throws GossipError `ERR_OPTION`
  * @example
  * ```ts
  * import { createDataGroup } from 'isogossip/group';
  *
  * const seen = createDataGroup(cluster, { create: () => Date.now() });
- * console.log(seen.get(cluster.id)); // when this member came into the group
+ * console.log(seen.get(cluster.id)); // when this member entered the group
  * ```
  */
 export function createDataGroup<T>(cluster: Cluster, options: DataGroupOptions<T>): DataGroup<T> {

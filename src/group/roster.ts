@@ -4,7 +4,7 @@
  */
 import type { Member, MemberId } from '../index.js';
 
-/** A change of a group: a member has entered, has changed and stays, or has left. */
+/** A change to a group: a member entered it, changed while staying in it, or left it. */
 export type GroupEvent =
   | { readonly type: 'entered'; readonly member: Member }
   | { readonly type: 'changed'; readonly member: Member; readonly previous: Member }

@@ -5,20 +5,21 @@
 import { GossipError } from '../errors.js';
 
 /**
- * Limits of the table. They are constants, because all voters must reach the same result for each command. Source:
- * guesses; a snapshot of a full table is below `limits.frameBytesMax`.
+ * Limits of the lock table. They are not configurable, because all voters must compute the same
+ * result for each command. A snapshot of a full table fits within the default
+ * `limits.frameBytesMax`.
  */
 export const LOCK_LIMITS = {
   /** Sessions that hold locks or wait for them. */
   sessionsMax: 2000,
-  /** Locks held and waited for, in all sessions. */
+  /** Held locks plus pending acquisitions, across all sessions. */
   claimsMax: 8000,
   claimsPerSessionMax: 1000,
-  /** Claims that wait for one lock. */
+  /** Pending acquisitions of one lock. */
   waitersMax: 2000,
-  /** UTF-16 units of a lock's name. Names have no control characters. */
+  /** Length of a lock name, in UTF-16 code units. Names cannot contain control characters. */
   nameLengthMax: 100,
-  /** Operations in one turn. */
+  /** Operations that a client sends to the voters in one batch. */
   operationsMax: 32,
   ttlMsMin: 500,
   ttlMsMax: 600_000,
@@ -187,7 +188,7 @@ export function readState(value: unknown): TableState {
 }
 
 function notState(): GossipError {
-  return new GossipError('ERR_PACKET', 'this is not a snapshot of a lock table');
+  return new GossipError('ERR_PACKET', 'invalid lock table snapshot');
 }
 
 function isSession(value: unknown): value is SessionState {

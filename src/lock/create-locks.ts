@@ -12,30 +12,31 @@ import { LockVoter } from './voter.js';
 /** The options of {@link createLocks}. Only `voters` is required. */
 export interface LocksOptions {
   /**
-   * The members that keep the locks: 1 to 9 addresses or member ids, the same list at all members. Use the kind of name
-   * that stays the same when a voter restarts. With three voters one may fail, with five two. All other members are
-   * clients, leaves too.
+   * The members that store the locks: 1 to 9 addresses or member ids, whichever stay the same when
+   * a voter restarts. Use the same list on every member. Three voters tolerate one failure, and
+   * five tolerate two. All other members, including leaves, use the locks as clients.
    */
   voters: readonly string[];
-  /** The name of these locks. It is needed when a cluster has several sets of locks. Default `locks`. */
+  /** The name of this set of locks, needed if a cluster has several. Default `locks`. */
   name?: string;
-  /** Saves the state of a voter. Default: none; a restarted voter gets its state from the others. */
+  /** Persists a voter's state. Without it, a restarted voter gets its state from the others. */
   storage?: QuorumStorage;
   /**
-   * A holder that the voters have not heard for this long loses its locks, in ms: 500 to 600,000, default 15,000. Each
-   * member may have its own value. With at least six times `leaseMs`, locks survive a change of the leading voter.
+   * A holder loses its locks if the voters receive nothing from it for this long, in ms: 500 to
+   * 600,000, default 15,000. Members may use different values. Use at least six times `leaseMs`, so
+   * that locks survive a change of leader among the voters.
    */
   sessionTtlMs?: number;
   /**
-   * How long a voter leads without an answer from a majority, in ms; see `isogossip/quorum`. The same at all voters.
-   * Default 2000.
+   * How long a voter remains leader without a response from a majority, in ms; see
+   * `isogossip/quorum`. Must be the same on all voters. Default 2000.
    */
   leaseMs?: number;
-  /** Time, for tests and simulations. Default: the platform's. */
+  /** The time source, for tests and simulations. Default: the platform's clock. */
   clock?: Clock;
   /** Returns random numbers in [0, 1), for tests and simulations. Default: `Math.random`. */
   random?: () => number;
-  /** Closes the locks when it fires. */
+  /** Closes the locks when aborted. */
   signal?: AbortSignal;
 }
 
@@ -51,12 +52,16 @@ const KINDS: Kinds<LocksOptions> = {
 };
 
 /**
- * Starts locks at this member. It becomes a voter when it is in `voters`, and a client otherwise. At a voter this
- * resolves when the next voter may be restarted. The first voters resolve at once. A restarted one resolves when the
- * others have added it again, after about two leases.
+ * Starts the lock service on this member, as a voter if the member is listed in `voters` and as a
+ * client otherwise.
  *
- * Call it once for each name. The options must be the same at all voters.
- * @throws GossipError `ERR_OPTION`, and errors of the storage.
+ * On a voter, the promise resolves when it is safe to restart the next voter. On the first start
+ * that is immediately. After a restart it is when the other voters have added this one again, which
+ * takes about twice `leaseMs`.
+ *
+ * Call it once per `name`, with the same options on all voters. `cluster.leave()` closes the locks
+ * gracefully.
+ * @throws GossipError `ERR_OPTION`, and any error from `storage`.
  * @example
  * ```ts
  * import { createLocks } from 'isogossip/lock';

@@ -1,6 +1,6 @@
 /**
- * `isogossip/lock`: locks that a majority of voters keeps. Each acquisition has a fencing token, which increases every
- * time.
+ * `isogossip/lock`: distributed locks, granted by a majority of voters. Each acquisition returns a
+ * fencing token that is higher than all earlier ones.
  */
 export { LOCK_LIMITS } from './commands.js';
 export { createLocks, type LocksOptions } from './create-locks.js';

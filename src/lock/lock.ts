@@ -10,11 +10,12 @@ export interface LockOwner {
 }
 
 /**
- * A lock that this member holds. It is extended by itself until it is released or lost. Made by `Locks.acquire`.
+ * A lock held by this member. It is renewed automatically until it is released or lost. Created by
+ * `Locks.acquire`.
  *
- * The holder can lose the lock without noticing at once, for instance when its process stands still. So send {@link
- * token} with every change to what the lock protects, and let that system refuse a token lower than the highest one it
- * has seen.
+ * A holder can lose the lock without noticing immediately, for example while its process is paused.
+ * Send {@link token} with every write to the protected resource, and have the resource reject any
+ * token lower than the highest it has seen.
  */
 export class Lock implements AsyncDisposable {
   readonly #owner: LockOwner;
@@ -28,7 +29,9 @@ export class Lock implements AsyncDisposable {
     claim: number,
     /** The lock's name. */
     readonly name: string,
-    /** The fencing token. It is higher than every earlier token for any lock of these voters. */
+    /**
+     * The fencing token. It is higher than every token these voters issued before, for any lock.
+     */
     readonly token: number,
   ) {
     this.#owner = owner;
@@ -36,28 +39,30 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * Fires with an `ERR_LOCK_LOST` when the lock is lost. It does not fire when the lock is released, or while only the
-   * voters know whether it is lost (see {@link remainingMs}).
+   * Aborts with `ERR_LOCK_LOST` when the lock is lost. It does not abort when the lock is released,
+   * or while this member is still waiting to learn from the voters whether the lock was lost (see
+   * {@link remainingMs}).
    */
   get signal(): AbortSignal {
     return this.#lost.signal;
   }
 
   /**
-   * How long the lock is certainly held, in ms by this member's clock; 0 when it is not. It increases each time the
-   * voters confirm the session. After a pause of the process it is right at once, before {@link signal} can fire. When
-   * the machine may have slept, or somebody has set the wall clock, it is 0 until the voters have answered. {@link
-   * extend} waits for that.
+   * How much longer the lock is guaranteed to be held, in ms on this member's clock, or 0 if there
+   * is no such guarantee. It increases each time the voters renew the session. It is accurate
+   * immediately after a process pause, even before {@link signal} aborts. If the host may have
+   * slept or the wall clock was changed, it is 0 until the voters respond; {@link extend} waits for
+   * that response.
    */
   get remainingMs(): number {
     return this.#released || this.signal.aborted ? 0 : this.#owner.remainingMs(this.#claim);
   }
 
   /**
-   * Asks the voters to confirm and extend the lock. A lock is extended by itself, so this is useful only before long
+   * Renews the lock with the voters now. Renewal is automatic, so this is only useful before long
    * work that must not be interrupted.
-   * @returns {@link remainingMs} afterwards, at most four fifths of `sessionTtlMs`.
-   * @throws GossipError `ERR_LOCK_LOST`: the lock was lost or released.
+   * @returns the new {@link remainingMs}, which is at most 80% of `sessionTtlMs`.
+   * @throws GossipError `ERR_LOCK_LOST` if the lock was lost or released.
    */
   async extend(): Promise<number> {
     if (this.#released || this.signal.aborted) throw this.#lostError();
@@ -66,8 +71,9 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * Releases the lock. It is not held from the moment of the call. Idempotent; never rejects.
-   * @returns resolves when the voters have the lock back, or when the session's time is over.
+   * Releases the lock. The lock is no longer held from the moment of the call. Idempotent; never
+   * rejects.
+   * @returns a promise that resolves when the voters confirm the release or the session expires.
    */
   release(): Promise<void> {
     this.#released ??= this.#owner.release(this.#claim);
@@ -84,7 +90,7 @@ export class Lock implements AsyncDisposable {
   }
 
   #lostError(): GossipError {
-    const how = this.#released ? 'was released' : 'was lost: no majority of the voters confirmed it in time';
+    const how = this.#released ? 'was released' : 'was lost: it was not renewed by a majority of the voters in time';
     return new GossipError('ERR_LOCK_LOST', `lock ${this.name} ${how}`);
   }
 }

@@ -18,11 +18,11 @@ import { type Answer, type Call, type Command, hasControl, isAnswer, LOCK_LIMITS
 import { Lock } from './lock.js';
 import type { LockVoter } from './voter.js';
 
-/** Options for waiting for a lock. */
+/** Options for acquiring a lock. */
 export interface AcquireOptions {
-  /** Default: no limit. */
+  /** How long to wait, in ms. Default: no limit. */
   timeoutMs?: number;
-  /** Stops waiting when it fires. */
+  /** Cancels the wait when aborted. */
   signal?: AbortSignal;
 }
 
@@ -52,7 +52,7 @@ interface ResolvedOptions {
   readonly signal: AbortSignal | undefined;
 }
 
-/** The locks at one member. Made by `createLocks`. */
+/** One member's handle to a set of distributed locks. Created by `createLocks`. */
 export class Locks implements AsyncDisposable {
   readonly #cluster: Cluster;
   readonly #clock: LeaseClock;
@@ -67,7 +67,7 @@ export class Locks implements AsyncDisposable {
   readonly #extending = new Map<number, ((error?: GossipError) => void)[]>();
   readonly #releasing = new Map<number, () => void>();
   #claim = 0;
-  #lastFailure = 'nobody was asked yet';
+  #lastFailure = 'no voter has been contacted yet';
   readonly #end = new End();
   #onClosed = () => {};
 
@@ -103,12 +103,14 @@ export class Locks implements AsyncDisposable {
   }
 
   /**
-   * Waits for a lock. Members get it in the order in which they have asked.
-   * @param name - 1 to 100 characters without control characters. If one member asks for a name twice, its second call
-   *   waits for the first lock.
-   * @throws GossipError `ERR_TIMEOUT`: others held the lock all the time. `ERR_NO_QUORUM`: no majority of the voters
-   *   answered within `timeoutMs` or `sessionTtlMs`. `ERR_ABORTED`, `ERR_OVERLOADED` (a limit of the table),
-   *   `ERR_OPTION`, `ERR_CLOSED`. After an error the lock is not held: a late grant is given back.
+   * Waits for a lock. Waiting members get the lock in the order they requested it. If the call
+   * fails, the lock is not held: a grant that arrives late is released automatically.
+   * @param name - 1 to 100 characters, without control characters. Locks are not reentrant: a
+   *   second call for the same name on the same member waits until the first lock is released.
+   * @throws GossipError `ERR_TIMEOUT` if the lock did not become free within `timeoutMs`.
+   *   `ERR_NO_QUORUM` if a majority of the voters did not respond within `timeoutMs` or
+   *   `sessionTtlMs`. `ERR_OVERLOADED` if one of `LOCK_LIMITS` is reached. Also `ERR_ABORTED`,
+   *   `ERR_OPTION` and `ERR_CLOSED`.
    * @example
    * ```ts
    * await using lock = await locks.acquire('invoices', { timeoutMs: 5000 });
@@ -120,9 +122,9 @@ export class Locks implements AsyncDisposable {
   }
 
   /**
-   * Takes a lock if it is free and nobody waits for it.
-   * @returns undefined when it is not free. This answer needs a majority of the voters too.
-   * @throws GossipError as {@link acquire}.
+   * Acquires a lock only if it is free and nobody is waiting for it.
+   * @returns the lock, or `undefined` if it is taken. Both results need a majority of the voters.
+   * @throws GossipError the same errors as {@link acquire}.
    * @example
    * ```ts
    * const lock = await locks.tryAcquire('nightly-report');
@@ -134,12 +136,13 @@ export class Locks implements AsyncDisposable {
   }
 
   /**
-   * Waits for a lock, calls a function while it is held, and releases the lock when the function has ended.
-   * @param run - gets the token, and a signal. The signal fires when the lock is lost, when `options.signal` fires, and
-   *   when `run` fails, so that everything that it has started ends. It does not fire after a success.
-   * @returns the result of the function.
-   * @throws the error of the function. GossipError `ERR_LOCK_LOST`: the function succeeded, but the lock was lost
-   *   before. Others as {@link acquire}.
+   * Acquires a lock, calls `run`, and releases the lock when `run` finishes.
+   * @param run - receives the fencing token and a signal. The signal aborts when the lock is lost,
+   *   when `options.signal` aborts, or when `run` fails, so that any work it started is cancelled.
+   *   It does not abort after `run` succeeds.
+   * @returns the result of `run`.
+   * @throws any error from `run`. GossipError `ERR_LOCK_LOST` if `run` succeeded but the lock was
+   *   lost before it finished. Also the errors of {@link acquire}.
    * @example
    * ```ts
    * await locks.withLock('invoices', (token) => console.log(token));
@@ -171,15 +174,18 @@ export class Locks implements AsyncDisposable {
     }
   }
 
-  /** Every counter, and the present size of everything that can grow, also those of the quorum. */
+  /** Returns all counters and gauges, including those of the underlying quorum. */
   stats(): Record<string, number> {
     return { ...this.#quorum.stats(), ...this.#host.stats() };
   }
 
   /**
-   * Releases all locks, ends the session and stops. A voter that leads hands over. This takes at most a second, and
-   * half a `leaseMs` for the handover. A voter then waits until the others can decide without it: at most five
-   * `leaseMs`, and two when another voter has just restarted. Idempotent.
+   * Releases all locks, ends the session and stops, which takes at most one second.
+   * `cluster.leave()` calls this automatically. Idempotent.
+   *
+   * A voter that is the leader also hands over leadership, within half of `leaseMs`. A voter then
+   * waits until the others can reach a majority without it: about twice `leaseMs` if another voter
+   * has just restarted, and at most five times `leaseMs`.
    */
   close(): Promise<void> {
     return this.#end.begin(async () => {
@@ -230,13 +236,12 @@ export class Locks implements AsyncDisposable {
     const { timeoutMs = Number.POSITIVE_INFINITY, signal } = readOptions(options, kinds);
     const { nameLengthMax } = LOCK_LIMITS;
     if (typeof name !== 'string' || name.length < 1 || name.length > nameLengthMax) {
-      throw new GossipError('ERR_OPTION', `the name of a lock must be 1 to ${nameLengthMax} characters`);
+      throw new GossipError('ERR_OPTION', `a lock name must be 1 to ${nameLengthMax} characters`);
     }
-    if (hasControl(name)) throw new GossipError('ERR_OPTION', 'the name of a lock must not have control characters');
-    if (!isWhole(name))
-      throw new GossipError('ERR_OPTION', 'the name of a lock must not contain half of a surrogate pair');
+    if (hasControl(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain control characters');
+    if (!isWhole(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain an unpaired surrogate');
     if (this.#end.begun) throw closed();
-    const aborted = () => new GossipError('ERR_ABORTED', 'the signal fired', { cause: signal?.reason });
+    const aborted = () => new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signal?.reason });
     if (signal?.aborted) throw aborted();
     const claim = ++this.#claim;
     return new Promise((resolve, reject) => {
@@ -302,9 +307,9 @@ export class Locks implements AsyncDisposable {
   #refusal(name: string, code: RefusalCode): GossipError {
     const absent = absentVoters(this.#cluster, this.#quorum.voters);
     const why = {
-      ERR_TIMEOUT: `lock ${name} was held by others until the deadline`,
-      ERR_NO_QUORUM: `lock ${name}: no majority of the voters answered in time${absent || `: ${this.#lastFailure}`}`,
-      ERR_OVERLOADED: `lock ${name}: the table of locks is full, or this member asks for too many`,
+      ERR_TIMEOUT: `lock ${name} did not become free before the timeout`,
+      ERR_NO_QUORUM: `lock ${name}: a majority of the voters did not respond in time${absent || `: ${this.#lastFailure}`}`,
+      ERR_OVERLOADED: `lock ${name}: the lock table is full, or this member holds or waits for too many locks`,
       ERR_CLOSED: 'the locks were closed',
     };
     return new GossipError(code, why[code]);

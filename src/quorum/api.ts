@@ -1,90 +1,105 @@
 /** The API of a quorum. */
 import type { Leadership } from './machine.js';
 
-/** Options of a command or a question. */
+/** Options for a command or a query. */
 export interface ProposeOptions {
-  /** Default: 10,000 ms. */
+  /** How long to wait for the result, in ms. Default 10,000. */
   timeoutMs?: number;
   signal?: AbortSignal;
   /**
-   * The machine ignores a command that comes twice. When the outcome is unknown, the command is then proposed again
-   * until the deadline. Default false.
+   * Set to true if the state machine ignores duplicates of this command. If the outcome of an
+   * attempt is unknown, the command is then retried until the timeout. Default false.
    */
   idempotent?: boolean;
 }
 
 /** The events of a quorum, by name. */
 export interface QuorumEvents<Command, Result> {
-  /** This member knows of another leader than before; `undefined`: it knows of none. */
+  /** The known leader changed. `undefined` means that this member knows of no leader. */
   leadership: { readonly now: Leadership | undefined; readonly before: Leadership | undefined };
-  /** Only at voters: this member's copy of the machine has applied a command. */
+  /** The local state machine applied a command. Emitted only on voters. */
   applied: { readonly command: Command; readonly result: Result; readonly index: number; readonly term: number };
   /**
-   * Only at voters: this member's copy of the machine was replaced by a snapshot of another voter. The snapshot may
-   * contain commands without an `applied` event.
+   * The local state machine was restored from another voter's snapshot. Commands included in the
+   * snapshot may not have emitted `applied`. Emitted only on voters.
    */
   restored: Record<string, never>;
 }
 
-/** A replicated machine at one member. Made by {@link createQuorum}. */
+/** One member's handle to a replicated state machine. Created by {@link createQuorum}. */
 export interface Quorum<Command, Result, Question = never, Answer = never> extends AsyncDisposable {
   /** The leader, as far as this member knows. */
   readonly leadership: Leadership | undefined;
   /** The names of the voters, as far as this member knows. */
   readonly voters: readonly string[];
   /**
-   * Whether the next voter may be restarted, as far as this one is concerned. It is true when this voter takes part in
-   * decisions, when this member does not vote, and when no voter that it reaches has decided anything yet. A voter
-   * without `storage` forgets everything when it restarts. It takes part again after the others have added it: mostly
-   * within two leases, and within four when the leader has died. After ten leases this is true in any case, with a
-   * warning in the log. It never becomes false again.
+   * True once it is safe, from this member's side, to restart the next voter. That is the case when
+   * this voter takes part in decisions, when this member is not a voter, or when no reachable voter
+   * has committed anything yet.
+   *
+   * A voter without `storage` loses its state when it restarts, and takes part again after the
+   * others have added it. This usually takes up to twice `leaseMs`, or four times if the leader
+   * died. After ten times `leaseMs`, `ready` becomes true regardless and a warning is logged. It
+   * never changes back to false.
    */
   readonly ready: boolean;
-  /** Resolves when {@link ready} is true, or at `close()`. */
+  /** Resolves when {@link ready} becomes true or the quorum is closed. */
   whenReady(): Promise<void>;
-  /** Whether this member leads at this moment. It reads the clock, and is false as soon as the lease has run out. */
+  /**
+   * Returns true if this member is the leader right now. It checks the clock, so it returns false
+   * as soon as the lease expires.
+   */
   isLeader(): boolean;
   /**
-   * Sends a command to the leader, which has all voters apply it. Any member may call this.
-   * @returns the result of `apply`.
-   * @throws GossipError `ERR_TIMEOUT`: there was no answer within the deadline, or the leader lost its leadership. The
-   *   command **may or may not have been applied, or may still be applied**; with `idempotent` it was proposed again
-   *   until the deadline. `ERR_ABORTED`: the same. `ERR_UNREACHABLE`: no leader was found within the deadline; the
-   *   command was not applied. `ERR_OVERLOADED`: too many commands wait; it was not applied. `ERR_HANDLER`: `apply`
-   *   threw, and nothing was changed. `ERR_TOO_LARGE`, `ERR_CODEC`, `ERR_REFUSED`, `ERR_CLOSED`: it was not applied.
+   * Sends a command to the leader, which replicates it to all voters. Any member may call this.
+   * @returns the result of the state machine's `apply`.
+   * @throws GossipError with one of these codes:
+   * - `ERR_TIMEOUT`: no response arrived in time, or the leader lost its leadership. The command
+   *   **may or may not have been applied, and may still be applied later**. With `idempotent`, it
+   *   was retried until the timeout.
+   * - `ERR_ABORTED`: the outcome is unknown, as with `ERR_TIMEOUT`.
+   * - `ERR_UNREACHABLE`: no leader was found in time. The command was not applied.
+   * - `ERR_OVERLOADED`: too many commands are pending. The command was not applied.
+   * - `ERR_HANDLER`: `apply` threw, and the state is unchanged.
+   * - `ERR_TOO_LARGE`, `ERR_CODEC`, `ERR_REFUSED`, `ERR_CLOSED`: the command was not applied.
    */
   propose(command: Command, options?: ProposeOptions): Promise<Result>;
   /**
-   * Asks the leader's copy of the machine, under its lease. The answer includes every command that was committed
-   * before. Errors as {@link propose}.
+   * Runs a read-only query on the leader's state machine while the leader holds its lease. The
+   * result reflects every command committed before the call. Throws the same errors as
+   * {@link propose}.
    */
   query(question: Question, options?: Omit<ProposeOptions, 'idempotent'>): Promise<Answer>;
   /**
-   * Calls a handler for an event. A handler that fails is counted (`handlersFailed`) and logged. @returns a function
-   * that removes the handler.
+   * Registers an event handler. If it throws or rejects, the error is logged and counted in
+   * `handlersFailed`.
+   * @returns a function that removes the handler.
    */
   on<K extends keyof QuorumEvents<Command, Result>>(
     event: K,
     handler: (event: QuorumEvents<Command, Result>[K]) => unknown,
   ): () => void;
   /**
-   * If this member leads, hands the leadership over to a voter with a complete log. Resolves when this member no longer
-   * leads, within half a lease.
+   * If this member is the leader, hands leadership over to a voter whose log is up to date.
+   * Resolves when this member is no longer the leader, within half of `leaseMs`.
    */
   resign(): Promise<void>;
   /**
-   * Replaces the set of voters by joint consensus, so that two sets never decide independently. Without `storage`, the
-   * new voters must be among those of the option `voters`. A leaf may ask for a change only if it is a voter itself. A
-   * voter from the option `voters` keeps the name that it has there.
-   * @throws GossipError `ERR_OPTION`: the list is not valid. `ERR_REFUSED`. `ERR_UNREACHABLE`: a new voter has not
-   *   caught up in time, and nothing was changed. Others as {@link propose}.
+   * Replaces the set of voters. The change uses Raft's joint consensus, so the old and new sets
+   * never decide independently. Without `storage`, every new voter must be listed in the `voters`
+   * option. A voter listed there keeps the name that the option gives it. A leaf may request a
+   * change only if it is a voter itself.
+   * @throws GossipError `ERR_OPTION` if the list is invalid. `ERR_UNREACHABLE` if a new voter did
+   *   not catch up in time; the voters are then unchanged. Also `ERR_REFUSED` and the other errors
+   *   of {@link propose}.
    */
   changeVoters(voters: readonly string[], options?: Omit<ProposeOptions, 'idempotent'>): Promise<void>;
-  /** Every counter, and the present size of everything that can grow. */
+  /** Returns all counters and gauges. */
   stats(): Record<string, number>;
   /**
-   * Hands the leadership over, if this member leads, and stops. When the others could not decide without this voter,
-   * and a restarted voter is about to be added, it first waits for that, for five leases at most. Idempotent.
+   * Hands over leadership if this member is the leader, then stops. If the others cannot reach a
+   * majority without this voter and a restarted voter is about to be added, it first waits for
+   * that, for at most five times `leaseMs`. `cluster.leave()` calls this automatically. Idempotent.
    */
   close(): Promise<void>;
 }

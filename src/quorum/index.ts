@@ -1,6 +1,6 @@
 /**
- * `isogossip/quorum`: replicates a state machine of your own to a set of voters, by Raft. Elections and locks are built
- * on it.
+ * `isogossip/quorum`: replicates your own state machine across a set of voters using Raft.
+ * Elections and locks are built on it.
  */
 export type { ProposeOptions, Quorum, QuorumEvents } from './api.js';
 export type { Leadership, ReplicatedMachine } from './machine.js';

@@ -53,7 +53,7 @@ export class LeaderClient {
     let hint: string | undefined;
     for (let tries = 0; ; tries++) {
       if (owner.isClosed) throw new GossipError('ERR_CLOSED', `the quorum "${owner.name}" is closed`);
-      if (signal?.aborted) throw new GossipError('ERR_ABORTED', 'the signal fired', { cause: signal.reason });
+      if (signal?.aborted) throw new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signal.reason });
       const leftMs = untilMs - clock.now();
       if (leftMs <= 0) break;
       const { voters } = owner;
@@ -92,10 +92,13 @@ export class LeaderClient {
       else this.#asked++;
       if (hint === undefined) await owner.changed(Math.min(leftMs, this.leaseMs / 8), signal ?? this.closing);
     }
-    if (unknown) throw new GossipError('ERR_TIMEOUT', 'it is not known whether this was done', { cause: unknown });
+    if (unknown)
+      throw new GossipError('ERR_TIMEOUT', 'the outcome is unknown: the operation may or may not have been applied', {
+        cause: unknown,
+      });
     throw new GossipError(
       'ERR_UNREACHABLE',
-      `no leader of "${owner.name}" was found within ${timeoutMs} ms; nothing was done${absentVoters(owner.cluster, owner.voters)}`,
+      `no leader of "${owner.name}" was found within ${timeoutMs} ms; nothing was applied${absentVoters(owner.cluster, owner.voters)}`,
     );
   }
 }
@@ -109,8 +112,9 @@ export async function within<T>(
 ): Promise<T> {
   const stops: (() => void)[] = [];
   const late = new Promise<never>((_, reject) => {
-    const expired = () => reject(new GossipError('ERR_TIMEOUT', `not within ${timeoutMs} ms`));
-    const aborted = () => reject(new GossipError('ERR_ABORTED', 'the signal fired', { cause: signals[0]?.reason }));
+    const expired = () => reject(new GossipError('ERR_TIMEOUT', `timed out after ${timeoutMs} ms`));
+    const aborted = () =>
+      reject(new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signals[0]?.reason }));
     stops.push(clock.schedule(timeoutMs, expired), ...signals.map((one) => whenAborted(one, aborted)));
   });
   try {

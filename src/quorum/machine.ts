@@ -4,50 +4,58 @@
  */
 
 /**
- * A state machine that a quorum replicates to all of its voters. Pass it to {@link createQuorum}, and use it only
- * through the quorum from then on.
+ * A state machine that a quorum replicates to all of its voters. After passing it to
+ * {@link createQuorum}, access it only through the quorum.
  *
- * - It is deterministic. What `apply` does and returns depends only on the commands so far: not on a clock, random
- *   numbers or I/O. When a command needs a time or a random number, put it into the command.
- * - Commands, results, questions, answers and snapshots are sent with the cluster's codec. They are plain values
- *   without classes, and `undefined` is left out. A command has at most 32 KiB and 32 levels. It contains neither `NaN`
- *   nor `Infinity`, and no string with half a surrogate pair. With `json`, bytes and dates become strings, so a command
- *   must contain none. The size of a snapshot is limited by `limits.frameBytesMax` of the cluster.
- * - When `apply` throws, it must not have changed anything. Otherwise the voters would hold different states after the
- *   next snapshot. The member that proposed the command gets `ERR_HANDLER`, the voters log the error, and all voters
- *   continue. `query` may throw as well. `restore` throws, before it changes anything, when the value is no snapshot;
- *   the voter then keeps its state.
- * - A command may come twice when its proposer has repeated it after an unknown outcome. If it must not count twice,
- *   give it an id that the machine remembers.
+ * - It must be deterministic. The effect and result of `apply` may depend only on the commands
+ *   applied so far, not on a clock, random numbers or I/O. If a command needs a timestamp or a
+ *   random number, put it in the command.
+ * - Commands, queries, their results and snapshots are encoded with the cluster's codec. They must
+ *   be plain values, not class instances, and `undefined` is omitted. A command is limited to 32
+ *   KiB and 32 levels of nesting, and must not contain `NaN`, `Infinity` or strings with unpaired
+ *   surrogates. The `json` codec turns bytes and dates into strings, so with it a command must not
+ *   contain either. A snapshot must fit within the cluster's `limits.frameBytesMax`.
+ * - If `apply` throws, it must leave the state unchanged, or the voters would diverge after the
+ *   next snapshot. The proposer gets `ERR_HANDLER`, and the voters log the error and continue.
+ *   `query` may also throw. Given an invalid snapshot, `restore` must throw before it changes
+ *   anything; the voter then keeps its state.
+ * - A command can arrive twice if its proposer retries after an unknown outcome. If it must take
+ *   effect only once, give it an id that the state machine remembers.
  */
 export interface ReplicatedMachine<Command, Result, Question = never, Answer = never> {
   /**
-   * Applies a committed command. A majority of the voters holds it, and it is never undone.
-   * @param at - `index` increases with each command, and `term` never decreases. Both are the same at all voters, so
-   *   either can serve as a fencing token. `term` is that of the leader that took the command.
+   * Applies a committed command. A majority of the voters has stored it, and it is never undone.
+   * @param at - `index` increases with each command. `term` is the term of the leader that accepted
+   *   the command, and never decreases. Both are the same on all voters, so either can serve as a
+   *   fencing token.
    */
   apply(command: Command, at: { readonly index: number; readonly term: number }): Result;
   /**
-   * Answers a question and changes nothing. Only the leader calls it, under a valid lease, after it has applied every
-   * committed command.
+   * Handles a read-only query and must not change the state. It is called only on the leader, while
+   * the lease is valid and after every committed command has been applied.
    */
   query?(question: Question): Answer;
-  /** Returns the whole state as a value. Later commands must not change that value, because it is saved and sent. */
+  /**
+   * Returns the whole state. The value is saved and sent to other voters, so later commands must
+   * not mutate it.
+   */
   snapshot(): unknown;
-  /** Replaces the state by a snapshot of another voter. */
+  /** Replaces the state with a snapshot. */
   restore(snapshot: unknown): void;
 }
 
 /** The leader, as far as one member knows. */
 export interface Leadership {
-  /** The leader's name among the voters: its address or its member id, as the option `voters` has it. */
+  /** The leader's address or member id, as written in the `voters` option. */
   readonly leader: string;
   /**
-   * The fencing token: the term of this leader. No two leaders have the same token, and a later leader has a higher
-   * one. Send it with every change that the leader makes to an outside system. That system must refuse a token lower
-   * than the highest one it has seen.
+   * The fencing token, which is this leader's Raft term. Each new leader has a higher token than
+   * all earlier ones. Send it with every write the leader makes to an external system, and have
+   * that system reject any token lower than the highest it has seen.
    */
   readonly token: number;
-  /** This member is the leader. Whether that still holds at this moment, only `isLeader()` tells. */
+  /**
+   * True if this member is the leader. Call `isLeader()` to check that its lease is still valid.
+   */
   readonly mine: boolean;
 }

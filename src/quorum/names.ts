@@ -57,6 +57,6 @@ export function absentVoters(cluster: Cluster, voters: readonly string[]): strin
   const more = addresses.length > EXAMPLES ? ', …' : '';
   return (
     `; no member is named ${absent.join(', ')}, and the members are ${addresses.slice(0, EXAMPLES).join(', ')}${more}. ` +
-    'The first leader needs all voters'
+    'All voters must be running to elect the first leader'
   );
 }

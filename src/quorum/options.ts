@@ -5,7 +5,7 @@ import { type Kinds, readOptions } from '../read-options.js';
 import type { ReplicatedMachine } from './machine.js';
 import { plainName, readName } from './names.js';
 
-/** Decides what other members may ask a quorum to do. A missing function allows everything. */
+/** Access checks for other members' commands and queries. An omitted check allows everything. */
 export interface AcceptsEach<Command, Question> {
   command?: (command: Command, from: Member) => boolean;
   question?: (question: Question, from: Member) => boolean;
@@ -13,75 +13,84 @@ export interface AcceptsEach<Command, Question> {
 
 /** The options of {@link createQuorum}. */
 export interface QuorumOptions<Command, Result, Question = never, Answer = never> {
-  /** The name of the quorum, the same at all members. A cluster may have several quorums. At most 128 characters. */
+  /**
+   * The quorum's name, at most 128 characters and the same on every member. A cluster may have
+   * several quorums with different names.
+   */
   name: string;
   /**
-   * The first voters: 1 to 9 names, the same list at all members, in any order. A name is an address or a member id,
-   * whichever stays the same when the voter restarts. All members must use the same one. Members that are not in the
-   * list are clients of the quorum; `changeVoters` may make them voters. A voter that already knows a later set of
-   * voters uses that one.
+   * The initial voters: 1 to 9 addresses or member ids, whichever stay the same when a voter
+   * restarts. Every member must use the same names, in any order. Members not in the list are
+   * clients of the quorum; `changeVoters` can make them voters. A voter that already knows a newer
+   * set of voters uses that set instead.
    */
   voters: readonly string[];
   machine: ReplicatedMachine<Command, Result, Question, Answer>;
   /**
-   * Saves the state of a voter. Use it at all voters or at none. Without it, a restarted voter joins as a new one, and
-   * everything is lost when a majority restarts at the same time. With it, a voter that was removed by `changeVoters`
-   * must not return with an empty disk while the option `voters` still names it. If the disks of all voters in that
-   * option are empty, these voters start a new quorum beside the existing one, and there are two leaders.
+   * Persists a voter's state. Use it on all voters or on none. Without it, a restarted voter joins
+   * as a new voter, and all state is lost if a majority restarts at the same time.
+   *
+   * With storage, a voter removed by `changeVoters` must not come back with an empty disk while the
+   * `voters` option still lists it. If all voters in that option have empty disks, they start a
+   * second quorum next to the existing one, and there are two leaders.
    */
   storage?: QuorumStorage;
   /**
-   * How long a leader leads without an answer from a majority, in ms: 100 to 600,000, the same at all members. Default
-   * 2000. After a leader has failed, a new one leads within 1.25 to 3 times this. The clocks of the voters may differ
-   * in speed by 10 %.
+   * How long a leader remains leader without a response from a majority, in ms: 100 to 600,000,
+   * default 2000. Must be the same on every member. After a leader fails, a new one takes over
+   * within 1.25 to 3 times this value. The voters' clock rates may differ by up to 10%.
    */
   leaseMs?: number;
   /**
-   * Whether this voter may lead. It is called again and again. A voter that may not lead still votes. It may become
-   * leader for a moment, to hand over. Default: yes.
+   * Returns whether this voter may be the leader. It is called repeatedly. An ineligible voter
+   * still votes, and may become leader briefly in order to hand over. Default: always eligible.
    */
   eligible?: () => boolean;
   /**
-   * Whether another member may have a command applied or a question answered. It is called at the voter that gets the
-   * request. A single function decides about commands, and about questions from leaves, because a leaf may be anybody's
-   * page. Default: all members may do everything, pages too.
-   *
+   * Decides whether another member may propose a command or run a query (`question`). It runs on
+   * the voter that receives the request. If you pass a single function, it checks all commands and
+   * also queries from leaves, because a leaf may be an untrusted browser tab. By default every
+   * member, including leaves, may do both.
    * @example
    * ```ts
    * const accepts = {
-   *   command: (_: unknown, from: Member) => from.via === undefined, // no page
+   *   command: (_: unknown, from: Member) => from.via === undefined, // reject leaves
    *   question: (question: unknown) => typeof question === 'string',
    * };
    * ```
    */
   accepts?: ((command: Command, from: Member) => boolean) | AcceptsEach<Command, Question>;
   /**
-   * Whether a member that does not vote follows who leads. This costs one request in two leases. Default true. Without
-   * it, `leadership` stays undefined there, while `propose` and `query` still work. A leader that is a leaf cannot make
-   * such a member a voter.
+   * Whether a non-voting member tracks the current leader, at the cost of one request every two
+   * lease periods. Default true. If false, `leadership` stays undefined on that member, but
+   * `propose` and `query` still work. A leader that is a leaf cannot make such a member a voter.
    */
   watches?: boolean;
   /**
-   * Time, for tests and simulations. It must be monotonic, and must not make up for sleep as the cluster's clock does.
-   * Default: the platform's clock.
+   * The time source, for tests and simulations. It must be monotonic and, unlike the cluster's
+   * clock, must not add the time that the host spent asleep. Default: the platform's clock.
    */
   clock?: Clock;
   /** Returns random numbers in [0, 1), for tests and simulations. Default: `Math.random`. */
   random?: () => number;
-  /** Closes the quorum when it fires. */
+  /** Closes the quorum when aborted. */
   signal?: AbortSignal;
 }
 
-/** Saves the state of a voter: one small value, which is replaced as a whole. Its log has about 64 entries at most. */
+/**
+ * Persists a voter's state as one small value that is replaced on every save. The Raft log within
+ * that value holds at most about 64 entries.
+ */
 export interface QuorumStorage {
   /**
-   * Returns the value that was saved last, or `undefined` or `null` when nothing was ever saved. Any other value is an
-   * error, `ERR_STORAGE`.
+   * Returns the last saved value, or `undefined` or `null` if nothing has been saved. Any other
+   * value causes `ERR_STORAGE`.
    */
   load(): unknown | Promise<unknown>;
   /**
-   * Resolves when the value is safe from a crash. The voter sends nothing that depends on it before, and makes no other
-   * call. When this fails, the member no longer takes part, and logs why.
+   * Saves the state, and must resolve only once it would survive a crash. Until then the voter
+   * sends nothing that depends on that state and makes no other storage call. If saving fails, the
+   * voter logs the error and stops participating.
    */
   save(state: unknown): void | Promise<void>;
 }
@@ -96,11 +105,11 @@ export function readVoters(typed: readonly string[], option = 'voters'): readonl
   /** Source: Chubby and etcd advise 5, and 7 at most. Each vote and each command goes to all voters. */
   const VOTERS_MAX = 9;
   if (!Array.isArray(typed) || typed.length < 1 || typed.length > VOTERS_MAX)
-    bad(option, `must be a list of 1 to ${VOTERS_MAX} names`);
+    bad(option, `must be an array of 1 to ${VOTERS_MAX} names`);
   const isName = (name: unknown) => typeof name === 'string' && name.trim().length > 0 && name.length <= 1024;
   if (!typed.every(isName)) bad(option, 'must be addresses or member ids');
   const voters = typed.map(readName);
-  if (new Set(voters.map(plainName)).size < voters.length) bad(option, 'names a member twice');
+  if (new Set(voters.map(plainName)).size < voters.length) bad(option, 'lists the same member twice');
   return voters;
 }
 

@@ -32,9 +32,10 @@ import { readCommand } from './size.js';
 import { Voter } from './voter.js';
 
 /**
- * Starts a quorum at this member. Call it at every member that votes, proposes or asks.
- * @throws GossipError `ERR_OPTION`, `ERR_STORAGE` (the saved state is damaged), and the errors of `storage.load` and
- *   `machine.restore`.
+ * Starts a quorum on this member. Call it on every member that votes, proposes commands or runs
+ * queries. `cluster.leave()` closes the quorum gracefully.
+ * @throws GossipError `ERR_OPTION`, `ERR_STORAGE` if the saved state is corrupt, and any error from
+ *   `storage.load` or `machine.restore`.
  * @example
  * ```ts
  * import { createQuorum } from 'isogossip/quorum';
@@ -71,7 +72,7 @@ export async function startQuorum<C, R, Q = never, A = never>(
   const saved = readSavedState(value);
   // A voter that ignored damaged state would forget its promises.
   if (value !== undefined && !saved)
-    throw new GossipError('ERR_STORAGE', 'storage.load returned a value that was never saved');
+    throw new GossipError('ERR_STORAGE', 'storage.load returned a value that is not a saved voter state');
   const quorum = new QuorumMember(cluster, options);
   try {
     quorum.start(saved);
@@ -168,7 +169,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
 
   async #getReady(): Promise<void> {
     if (!(await untilCounted(this.#replaced)))
-      this.host.log('warn', 'the other voters have not added this one yet; it is reported as ready all the same');
+      this.host.log('warn', 'the other voters have not added this one yet; reporting it as ready anyway');
     this.#ready = true;
   }
 
@@ -303,7 +304,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     this.host.log(
       'warn',
       `no leader can be elected, because ${names.join(', ')} lost their saved state and no majority is left. To continue with the state of this voter, ` +
-        'stop it, call recoverQuorum(storage) once, and start it again while all voters run',
+        'stop it, call recoverQuorum(storage) once, and restart it while all other voters are running',
     );
   }
 
@@ -500,7 +501,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
         if (!(await untilDispensable(this.#replaced)))
           this.host.log(
             'warn',
-            'this voter closes before the others can decide without it: restart voters one after the other',
+            'this voter is closing before the others can reach a majority without it; restart voters one at a time',
           );
         // Meanwhile this voter may have been elected, because the leader closed as well or another voter was added.
         if (this.#voter?.replica.leader !== leader) await this.resign();

@@ -4,16 +4,18 @@ import { readSavedState } from './messages.js';
 import type { QuorumStorage } from './options.js';
 
 /**
- * Continues a quorum with the saved state of one voter, after so many others have lost theirs that no majority is left.
- * This also works for elections and locks, which are built on quorums.
+ * Recovers a quorum from one voter's saved state after so many voters have lost theirs that no
+ * majority is left. It also works for elections and locks, which are built on quorums.
  *
- * Stop that voter, call this once with its storage, and start it again. It leads as soon as **all** voters of the
- * option `voters` follow it; none of them may know more than it does. What only the lost voters knew is gone. When
- * several voters still have their state, call this for each of them: the one that knows most will lead. If a voter is
- * gone for good, first replace it in `voters` at all members.
+ * Stop the voter, call this function once with its storage, and restart it. It becomes leader as
+ * soon as **all** voters in the `voters` option follow it, which requires that none has newer
+ * state. Commands stored only on the lost voters are gone. If several voters still have their
+ * state, call this for each of them; the one with the newest state becomes leader. If a voter is
+ * permanently gone, first replace it in `voters` on every member.
  *
- * If a majority still has its state, this call has no effect: the voter follows the others.
- * @throws GossipError `ERR_STORAGE`: the storage has no valid state. Errors of `load` and `save`.
+ * If a majority still has its state, the call has no effect and the voter follows the others.
+ * @throws GossipError `ERR_STORAGE` if the storage holds no valid state, and any error from `load`
+ *   or `save`.
  * @example
  * ```ts
  * import { recoverQuorum } from 'isogossip/quorum';
@@ -23,6 +25,6 @@ import type { QuorumStorage } from './options.js';
  */
 export async function recoverQuorum(storage: QuorumStorage): Promise<void> {
   const saved = readSavedState((await storage.load()) ?? undefined);
-  if (!saved) throw new GossipError('ERR_STORAGE', 'the storage has no saved state of a voter');
+  if (!saved) throw new GossipError('ERR_STORAGE', 'the storage contains no saved voter state');
   await storage.save({ ...saved, recovers: true });
 }

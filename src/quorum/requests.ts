@@ -35,15 +35,15 @@ export interface VoterAnswer {
 }
 
 const REFUSED: Partial<Record<Refusal, [code: GossipErrorCode, text: string]>> = {
-  'too-large': ['ERR_TOO_LARGE', 'a command has at most 32 KiB'],
+  'too-large': ['ERR_TOO_LARGE', 'the command exceeds the limit of 32 KiB'],
   'not-carried': [
     'ERR_CODEC',
-    'a command consists of plain values with at most 32 levels, without NaN, Infinity and halves of surrogate pairs',
+    'a command must be plain data nested at most 32 levels deep, without NaN, Infinity or unpaired surrogates',
   ],
-  unwelcome: ['ERR_REFUSED', 'the voter does not accept this from this member'],
-  overloaded: ['ERR_OVERLOADED', 'too many commands wait to be committed'],
+  unwelcome: ['ERR_REFUSED', 'the voter does not allow this member to make this request'],
+  overloaded: ['ERR_OVERLOADED', 'too many commands are waiting to be committed'],
   unreachable: ['ERR_UNREACHABLE', 'a new voter did not catch up in time; nothing was changed'],
-  strangers: ['ERR_OPTION', 'without storage, voters must be among those that the option voters names'],
+  strangers: ['ERR_OPTION', 'without storage, every new voter must be listed in option voters'],
 };
 
 /**
@@ -57,7 +57,7 @@ export const FAILED: Outcome = { refused: 'unwelcome', failed: true };
 export function refusal(outcome: Outcome | undefined): GossipError | undefined {
   if (!outcome || !('refused' in outcome)) return undefined;
   if (outcome.failed)
-    return new GossipError('ERR_HANDLER', "the quorum's machine has thrown an error, which is in the voters' logs");
+    return new GossipError('ERR_HANDLER', "the quorum's state machine threw an error; see the voters' logs");
   const { refused } = outcome;
   // A peer may send the name of a property that every object has, such as `toString`.
   const why = Object.hasOwn(REFUSED, refused) ? REFUSED[refused] : undefined;

@@ -247,7 +247,7 @@ export class Voter {
     }
     // A voter that continued could forget its promises.
     this.stop();
-    this.owner.host.failed('storageFailed', 'storage.save failed, so this voter no longer takes part', error);
+    this.owner.host.failed('storageFailed', 'storage.save failed, so this voter has stopped participating', error);
     this.owner.ended();
   }
 

@@ -215,13 +215,13 @@ export class Carrier {
       if (open) done(answer);
       open = false;
     };
-    this.at(timeoutMs, () => finish(new GossipError('ERR_TIMEOUT', `${to} did not answer within ${timeoutMs} ms`)));
+    this.at(timeoutMs, () => finish(new GossipError('ERR_TIMEOUT', `${to} did not respond within ${timeoutMs} ms`)));
     const failed = (error?: GossipError) => error && finish(error);
     this.#connect(from, to, frame, failed, (place) => {
       countConnection(from.traffic, place.traffic);
       this.arrived(from, place, frame);
       place.receive(frame, { reliable: true }, (answer) => {
-        if (!answer) return finish(new GossipError('ERR_TIMEOUT', `${to} closed the connection without an answer`));
+        if (!answer) return finish(new GossipError('ERR_TIMEOUT', `${to} closed the connection without responding`));
         if (!this.network.passes(place.index, from.index, this.nowMs)) return;
         this.sent(place, from.index, answer);
         this.runAt(this.reliableAtMs(place, from, reliableBytes(answer)), () => {
@@ -235,7 +235,7 @@ export class Carrier {
   /** Opens a leaf's connection. `done` is called once. */
   dial(from: LinePlace, to: string, end: LineEnd, done: (result: Line | GossipError) => void): void {
     this.#connect(from, to, new Uint8Array(), done, (place: Place & Partial<LinePlace>) => {
-      if (!place.accept) return done(new GossipError('ERR_UNREACHABLE', `${to}: no gateway`));
+      if (!place.accept) return done(new GossipError('ERR_UNREACHABLE', `${to} is not a gateway`));
       for (const line of this.#lines) if (!line.open) this.#lines.delete(line);
       countConnection(from.traffic, place.traffic);
       const line = new Line(this, from, end, place as LinePlace);
@@ -348,7 +348,7 @@ export class Carrier {
     const silent = () => place && this.#isSilent(from, place);
     this.sent(from, place?.index ?? -1, frame);
     if (silent() || !place) {
-      if (place) fail(DIAL_TIMEOUT_MS, 'no answer to the dial');
+      if (place) fail(DIAL_TIMEOUT_MS, 'connection attempt timed out');
       else refused(this.network.delayMs() * 2);
       return;
     }
@@ -356,7 +356,7 @@ export class Carrier {
     const delayMs = atMs - this.nowMs;
     this.runAt(atMs, () => {
       if (silent()) {
-        if (!held()) fail(DIAL_TIMEOUT_MS, 'no answer');
+        if (!held()) fail(DIAL_TIMEOUT_MS, 'no response');
       } else if (
         place.process !== 'running' ||
         this.network.filters(from.index, place.index) === 'refuse' ||

@@ -1,6 +1,6 @@
 /**
- * `isogossip/testing`: runs whole clusters in one process and in virtual time, for tests of applications and of the
- * protocol.
+ * `isogossip/testing`: simulates whole clusters in one process and in virtual time, for testing
+ * applications and the protocol.
  */
 export type { Packet, PacketSource } from '../protocol/input.js';
 export type { Random } from '../protocol/random.js';

@@ -156,7 +156,7 @@ export class GatewayEnd {
       if (!found) continue;
       const queued = found.line.queuedBytes(owner) + frame.length;
       if (queued > this.#queueBytesMax) {
-        this.#soon({ kind: 'expel', session, why: 'slow', reason: 'it does not take what is for it' });
+        this.#soon({ kind: 'expel', session, why: 'slow', reason: 'the leaf reads too slowly' });
         continue;
       }
       found.line.send(owner, frame);

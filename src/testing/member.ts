@@ -304,7 +304,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
 
   encode(packet: Packet): Uint8Array {
     const frame = this.#wire.encode(packet, false);
-    if (frame instanceof Promise) throw new GossipError('ERR_OPTION', 'a simulation needs a wire that answers at once');
+    if (frame instanceof Promise)
+      throw new GossipError('ERR_OPTION', 'a simulation needs a wire format that encodes and decodes synchronously');
     return frame;
   }
 
@@ -317,7 +318,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
     if (frame.opened) return frame.opened;
     try {
       const packet = this.#wire.decode(frame, false, replyTo);
-      if (packet instanceof Promise) throw new Error('a simulation needs a wire that answers at once');
+      if (packet instanceof Promise)
+        throw new Error('a simulation needs a wire format that encodes and decodes synchronously');
       if (frame.opened === null) frame.opened = packet;
       return packet;
     } catch (error) {
@@ -336,7 +338,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
 
   #lookUp(address: string): void {
     const addresses = this.owner.options.lookUp?.(address, this.index) ?? [address];
-    const error = addresses.length > 0 ? {} : { error: new GossipError('ERR_RESOLVE', `${address} is not known`) };
+    const error =
+      addresses.length > 0 ? {} : { error: new GossipError('ERR_RESOLVE', `${address} could not be resolved`) };
     this.input({ type: 'found', address, addresses, ...error });
   }
 
@@ -454,7 +457,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   #exchanged(exchange: number, asked: Packet, answer: Uint8Array | GossipError): void {
     const failed = answer instanceof GossipError;
     const packet = failed ? undefined : this.#open(answer, asked.dialect === 'v1' ? asked.type : undefined);
-    const error = failed ? answer : new GossipError('ERR_PACKET', 'the answer could not be read');
+    const error = failed ? answer : new GossipError('ERR_PACKET', 'the response could not be decoded');
     this.input(packet ? { type: 'exchange-done', exchange, packet } : { type: 'exchange-done', exchange, error });
   }
 

@@ -5,43 +5,55 @@
 import type { Random } from '../protocol/random.js';
 import { type Kinds, readOptions } from '../read-options.js';
 
-/** The behaviour of the network. Shares are between 0 and 1. Times are for one way, in ms. */
+/** Network conditions. Probabilities are between 0 and 1. Delays are one-way, in ms. */
 export interface NetworkOptions {
-  /** The shortest time of a frame, or a function that draws it from a distribution. Default 1. */
+  /** The minimum delay of a frame, or a function that samples it at random. Default 1. */
   delayMs?: number | ((random: Random) => number);
-  /** The largest random addition to it. Most additions are small. Default 1. */
+  /** The maximum random delay added to `delayMs`. Small values are more likely. Default 1. */
   jitterMs?: number;
-  /** The share of datagrams that are lost. A reliable frame comes late instead. Default 0. */
+  /** The probability that a datagram is lost. A reliable frame is delayed instead. Default 0. */
   loss?: number;
-  /** The share of datagrams that arrive twice. Default 0. */
+  /** The probability that a datagram arrives twice. Default 0. */
   duplicate?: number;
-  /** The share of datagrams that are delayed until later ones have arrived. Default 0. */
+  /** The probability that a datagram is delayed so that later ones overtake it. Default 0. */
   reorder?: number;
-  /** The share of datagrams with flipped bits. The receiver must refuse them without harm. Default 0. */
+  /**
+   * The probability that bits of a datagram are flipped. The receiver must reject it safely.
+   * Default 0.
+   */
   corrupt?: number;
-  /** The bandwidth of a member's uplink, headers included. For a link, its own bandwidth. Default: no limit. */
+  /**
+   * The bandwidth of each member's uplink, including headers. When passed to `link()`, the
+   * bandwidth of that link. Default: no limit.
+   */
   bandwidthBytesPerS?: number;
   /**
-   * The size of the uplink's queue. A datagram beyond it is dropped and counted; a reliable frame waits. Default 256
-   * KiB.
+   * The capacity of the uplink's queue. When it is full, datagrams are dropped and counted, and
+   * reliable frames wait. Default 256 KiB.
    */
   queueBytes?: number;
 }
 
-/** Cuts a member's traffic and lets it pass in turn, each for so long. It begins with a cut. */
+/**
+ * A flapping link: a member's traffic is blocked for `everyMs`, then passes for `everyMs`, and so
+ * on.
+ */
 export interface FlipFlop {
   everyMs: number;
   /** `in`: traffic to the member. `out`: traffic from the member. */
   ways: 'in' | 'out' | 'both';
 }
 
-/** A firewall at a place, or on the path to it. It filters both directions. */
+/** A firewall on a member's host or on the path to it. It filters both directions. */
 export interface Firewall {
-  /** Drops datagrams. With a number: only those with more bytes, as on a path with a small MTU. */
+  /**
+   * `drop` drops all datagrams. A number drops only those larger than that many bytes, like a path
+   * with a small MTU.
+   */
   datagrams?: 'drop' | number;
   /**
-   * `drop`: connections get no answer. `refuse`: the machine refuses them, although its process runs. With a number:
-   * frames with more bytes get stuck.
+   * `drop`: connections get no response. `refuse`: the host refuses connections even though the
+   * process is running. A number: frames larger than that many bytes stall.
    */
   connections?: 'drop' | 'refuse' | number;
 }
@@ -117,7 +129,7 @@ export class Deadlines {
   }
 }
 
-/** Decides what happens to each frame, and which places are cut off from each other. */
+/** The simulated network. It decides whether and when each frame is delivered. */
 export class Network {
   #options: Required<NetworkOptions>;
   /** The options of single links: their own ones, and the result with the general ones. */
@@ -140,30 +152,30 @@ export class Network {
     this.#options = { ...NETWORK_DEFAULTS, ...readOptions(options, KINDS, 'network.') };
   }
 
-  /** Changes options from now on. */
+  /** Changes the network conditions from now on. */
   change(options: NetworkOptions): void {
     this.#options = { ...this.#options, ...readOptions(options, KINDS) };
     for (const link of this.#links.values()) link.whole = { ...this.#options, ...link.own };
   }
 
-  /** Replaces the options of one link in one direction; `undefined` removes them. */
+  /** Sets the conditions for one direction of one link. `undefined` restores the general ones. */
   link(from: number, to: number, options: NetworkOptions | undefined): void {
     const own = readOptions(options, KINDS);
     if (options) this.#links.set(pairOf(from, to), { own, whole: { ...this.#options, ...own } });
     else this.#links.delete(pairOf(from, to));
   }
 
-  /** Cuts one direction between two places. */
+  /** Blocks traffic from one member to another, in that direction only. */
   cut(from: number, to: number): void {
     this.#cuts.add(pairOf(from, to));
   }
 
-  /** Lets only members of the same group reach each other. A member in no group is alone. */
+  /** Partitions the network into groups of members. A member in no group is isolated. */
   partition(groups: readonly (readonly number[])[]): void {
     this.#group = new Map(groups.flatMap((group, i) => group.map((place): [number, number] => [place, i + 1])));
   }
 
-  /** Sets the firewall of a place; `undefined` removes it. `heal` keeps it. */
+  /** Sets a member's firewall, or removes it if `undefined`. `heal()` does not remove it. */
   firewall(place: number, rules: Firewall | undefined): void {
     readOptions(rules, { datagrams: 'any', connections: 'any' });
     if (rules) this.#firewalls.set(place, rules);
@@ -171,8 +183,8 @@ export class Network {
   }
 
   /**
-   * What firewalls do with connections between two places, open and new ones.
-   * @param bytes - the size of a frame on them.
+   * Returns how firewalls treat new and existing connections between two members.
+   * @param bytes - the size of the frame being sent.
    */
   filters(from: number, to: number, bytes = 0): 'drop' | 'refuse' | undefined {
     if (this.#firewalls.size === 0) return undefined;
@@ -197,14 +209,14 @@ export class Network {
     this.#group.clear();
   }
 
-  /** Starts to cut a place off and on; `undefined` stops that. */
+  /** Starts a flapping link for a member, or stops it if `how` is `undefined`. */
   flipFlop(place: number, how: FlipFlop | undefined, nowMs: number): void {
     readOptions(how, { everyMs: 'positive', ways: 'text' });
     if (how) this.#flipFlops.set(place, { ...how, fromMs: nowMs });
     else this.#flipFlops.delete(place);
   }
 
-  /** Whether anything gets from one place to another. */
+  /** Returns true if traffic can currently pass from one member to another. */
   passes(from: number, to: number, nowMs: number): boolean {
     if (this.#cuts.size > 0 && this.#cuts.has(pairOf(from, to))) return false;
     if (this.#flipFlops.size > 0 && (this.#flipped(from, 'in', nowMs) || this.#flipped(to, 'out', nowMs))) return false;
@@ -218,7 +230,7 @@ export class Network {
     return flip !== undefined && flip.ways !== unless && Math.floor((nowMs - flip.fromMs) / flip.everyMs) % 2 === 0;
   }
 
-  /** How many copies of a datagram arrive; 0: it is lost. */
+  /** Returns how many copies of a datagram arrive, or 0 if it is lost. */
   copies(from: number, to: number, bytes = 0): number {
     if (this.#firewalls.size > 0 && !this.#lets(bytes, from, to)) return 0;
     const { loss, duplicate } = this.#of(from, to);
@@ -226,21 +238,21 @@ export class Network {
     return this.#happens(duplicate) ? 2 : 1;
   }
 
-  /** The delay of one copy. */
+  /** Returns the delay for one copy of a datagram. */
   datagramMs(from: number, to: number): number {
     const options = this.#of(from, to);
     return this.#delayMs(options) + (this.#happens(options.reorder) ? this.random.unit() * HELD_BACK_MS : 0);
   }
 
-  /** Whether one copy has flipped bits. */
+  /** Returns true if this copy of a datagram is to be corrupted. */
   corrupts(from: number, to: number): boolean {
     return this.#happens(this.#of(from, to).corrupt);
   }
 
   /**
-   * How long a frame waits for its uplink until its last byte is sent.
-   * @param dropped - the frame is dropped when the queue is full.
-   * @returns the time, and the bytes in the queue with this frame; `undefined` when it was dropped.
+   * Computes how long a frame takes to leave the uplink, including its time in the queue.
+   * @param dropped - whether to drop the frame if the queue is full.
+   * @returns the time and the queued bytes including this frame, or `undefined` if it was dropped.
    */
   uplink(
     from: number,

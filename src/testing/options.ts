@@ -13,75 +13,91 @@ import type { NetworkOptions } from './network.js';
 
 /** The options of `createSimulation`. */
 export interface SimulationOptions {
-  /** The seed of everything random. */
+  /** The seed for all randomness in the simulation. */
   seed: number;
-  /** The number of members at the start. They know nobody until they join. Default 0. */
+  /** The initial number of members. They do not know each other until they join. Default 0. */
   members?: number;
-  /** Default `lan`. */
+  /** The timing preset. Default `lan`. */
   preset?: Preset;
-  /** Overrides single values of the preset. */
+  /** Overrides individual values of the preset. */
   timing?: Partial<Timing>;
-  /** Overrides single limits. */
+  /** Overrides individual limits. */
   limits?: Partial<Limits>;
   network?: NetworkOptions;
   /** The wall clock at the start, in Unix milliseconds. Default 2026-01-01. */
   epochMs?: number;
-  /** The wire of the Go library's dialect, for members that speak it. */
+  /** The Go library's wire format (v1), for members that use it. */
   v1?: V1Plugin['wire'];
   /**
-   * Resolves an address that a member joins. Returns the present addresses behind it, or an empty list when there is no
-   * answer. Default: the address itself.
+   * Simulates DNS for an address that a member joins. Returns the addresses it currently resolves
+   * to, or an empty array if the lookup fails. Default: the address itself.
    */
   lookUp?: (address: string, member: number) => readonly string[];
-  /** Called for every change that a member sees. It must not change the simulation. */
+  /** Called for every membership change that a member sees. It must not modify the simulation. */
   onEvent?: (event: SimulationEvent) => void;
   /** Called for every application message that arrives. */
   onDelivery?: (delivery: Delivery) => void;
-  /** Collect `events` and `deliveries`. Long runs of many members may turn this off. Default true. */
+  /**
+   * Whether to record `events` and `deliveries`. Turn it off for long, large runs. Default true.
+   */
   record?: boolean;
 }
 
-/** The options of one member. All have defaults. */
+/** Options for a simulated member. All are optional. */
 export interface SimulatedMemberOptions {
-  /** Default: made from the seed. */
+  /** Default: derived from the seed. */
   id?: MemberId;
   /** Default `m<number>`. */
   address?: string;
   tags?: readonly string[];
   metadata?: Metadata;
   applicationVersion?: string;
-  /** Returns why an application version may not join. Default: all versions may. */
+  /**
+   * Returns a reason to reject an application version, or `undefined` to let it join. Default: all
+   * versions may join.
+   */
   refuseVersion?: (applicationVersion: string) => string | undefined;
-  /** How far its wall clock is ahead of the simulation's. Default 0. */
+  /** How far the member's wall clock is ahead of the simulation's, in ms. Default 0. */
   clockAheadMs?: number;
-  /** The relative error of its clocks and timers: 1e-4 is 100 ppm too fast, and below 0 is too slow. Default 0. */
+  /**
+   * The rate error of the member's clocks and timers: 1e-4 is 100 ppm fast, and a negative value is
+   * slow. Default 0.
+   */
   clockDrift?: number;
-  /** Answers its requests. `undefined` leaves a request unanswered. Default: returns the request's data. */
+  /**
+   * The member's request handler. If it returns `undefined`, no response is sent. Default: echoes
+   * the request's data.
+   */
   answer?: Answer;
-  /** The rules toward Go peers. */
+  /** The protocol rules for talking to Go peers. */
   v1?: V1Plugin['rules'];
 }
 
-/** As the options of `createCluster`. */
+/** The cluster name options; see `createCluster`. */
 export type Named = Pick<MachineConfig, 'clusterName' | 'acceptUnnamed'>;
 
-/** The options of one leaf. */
+/**
+ * Options for a simulated leaf: a member that connects through a gateway, such as a browser tab.
+ */
 export interface SimulatedLeafOptions extends Omit<SimulatedMemberOptions, 'address' | 'refuseVersion' | 'v1'> {
-  /** The numbers of its gateways, the preferred one first. */
+  /** The member numbers of the leaf's gateways, in order of preference. */
   gateways: readonly number[];
 }
 
-/** The options of a gateway. All have defaults. */
+/** Options for a simulated gateway. All are optional. */
 export interface SimulatedGatewayOptions {
-  /** Default 5,000, as `createGateway`. */
+  /** Default 5,000, as in `createGateway`. */
   pingIntervalMs?: number;
-  /** Default 100, as `createGateway`. */
+  /** Default 100, as in `createGateway`. */
   batchMs?: number;
-  /** Default 60,000, as `createGateway`. */
+  /** Default 60,000, as in `createGateway`. */
   resumeMs?: number;
-  /** Whether a leaf may see a member. Default: yes. */
+  /** Returns whether a leaf may see a member. Default: leaves see every member. */
   sees?: (leaf: number, member: number) => boolean;
-  /** A leaf is disconnected when more bytes wait for it. Default 4 MiB, as `createGateway`. */
+  /**
+   * A leaf is disconnected when more than this many bytes are queued for it. Default 4 MiB, as in
+   * `createGateway`.
+   */
   queueBytesMax?: number;
 }
 
@@ -131,9 +147,9 @@ export const GATEWAY_KINDS: Kinds<SimulatedGatewayOptions> = {
   queueBytesMax: 'positive',
 };
 
-/** A member in another one's table, as plain data. */
+/** An entry in a member's membership table, as plain data. */
 export interface SeenMember {
-  /** Its number; −1 for a member from outside the simulation. */
+  /** The member's number, or -1 for a member outside the simulation. */
   index: number;
   id: MemberId;
   address: string;
@@ -142,41 +158,44 @@ export interface SeenMember {
   metadata: Metadata | undefined;
 }
 
-/** The result of a join, a message or a request. `settled` is false until there is one. */
+/** The result of a join, message or request. `settled` is false while it is pending. */
 export interface Outcome {
   settled: boolean;
-  /** For a request, the decoded answer. For a join, the number of addresses that were joined. */
+  /** For a request, the decoded response. For a join, the number of addresses joined. */
   value?: unknown;
   error?: GossipError;
-  /** Gives up, as an `AbortSignal` does. */
+  /** Cancels the operation, like aborting an `AbortSignal`. */
   cancel(): void;
 }
 
-/** An application message that has arrived. */
+/** A delivered application message. */
 export interface Delivery {
   atMs: number;
-  /** The receiver and the sender: numbers of members, −1 for one from outside the simulation. */
+  /** The member numbers of the receiver and the sender; -1 means outside the simulation. */
   to: number;
   from: number;
   messageType: number;
   data: unknown;
   tag: string;
   direct: boolean;
-  /** For a broadcast, the number of links that it took. Not always known. */
+  /** For a broadcast, the number of links it crossed, if known. */
   hops?: number;
 }
 
-/** A change that a member has seen. */
+/** A membership change seen by one member. */
 export interface SimulationEvent {
   atMs: number;
-  /** The member that saw it, and the member that has changed; −1 for one from outside the simulation. */
+  /**
+   * The member numbers of the observer and of the member that changed; -1 means outside the
+   * simulation.
+   */
   at: number;
   about: number;
   kind: 'state' | 'metadata';
-  /** The new state. A change of metadata has the present state. */
+  /** The new state. For a metadata change, the current state. */
   state: VisibleState;
   previous: VisibleState;
 }
 
-/** Answers a request; `undefined` leaves it unanswered. */
+/** A request handler. If it returns `undefined`, no response is sent. */
 export type Answer = (data: unknown, from: number) => unknown;

@@ -18,7 +18,7 @@ import { CELLS, cellOf, hash, MemberRow } from '../protocol/membership/row.js';
 export function connectCores(machines: readonly Machine[], nowMs: number): Map<Machine, SharedRows> {
   const cores = machines.filter((machine) => machine instanceof Core);
   if (cores.some(({ members }) => members.size > 1)) {
-    throw new GossipError('ERR_OPTION', 'only members that know nobody can be connected');
+    throw new GossipError('ERR_OPTION', 'connectAll() requires members that do not know any other member yet');
   }
   const cells = new Uint32Array(CELLS);
   const list = cores

@@ -48,13 +48,13 @@ const MESSAGE_TYPE = 128;
 const STATIONS_FROM = 1_000_000;
 const EPOCH_MS = Date.UTC(2026, 0, 1);
 
-/** A running simulation. Members have the numbers 0, 1, 2 … in the order in which they were added. */
+/** A running simulation. Members are numbered 0, 1, 2 … in the order they were added. */
 export class Simulation {
-  /** Every application message that has arrived, in order. Empty with `record: false`. */
+  /** All delivered application messages, in order. Empty with `record: false`. */
   readonly deliveries: Delivery[] = [];
-  /** Every change that a member has seen, in order. Empty with `record: false`. */
+  /** All membership changes seen by any member, in order. Empty with `record: false`. */
   readonly events: SimulationEvent[] = [];
-  /** The network. Its loss, delay and cuts may be changed at any time. */
+  /** The simulated network. Its loss, delay and blocked links can be changed at any time. */
   readonly network: Network;
   /** @internal */
   readonly carrier: Carrier;
@@ -93,22 +93,27 @@ export class Simulation {
     return this.carrier.nowMs;
   }
 
-  /** A hash of everything that was sent so far. It is equal for the same seed and the same calls, on every runtime. */
+  /**
+   * A hash of everything sent so far. The same seed and calls give the same hash on every runtime.
+   */
   get traceHash(): string {
     return this.carrier.trace.hash;
   }
 
-  /** The number of members that were added, with the crashed ones. */
+  /** The number of members added so far, including crashed ones. */
   get size(): number {
     return this.#members.length;
   }
 
-  /** The traffic so far, of one member or of all. */
+  /** Returns the traffic so far for one member, or for all if none is given. */
   traffic(member?: number): Traffic {
     return { ...(member === undefined ? this.carrier.total : this.at(member).traffic) };
   }
 
-  /** Starts a member that knows nobody. @returns its number. */
+  /**
+   * Starts a member that has not joined a cluster yet.
+   * @returns its member number.
+   */
   addMember(given: SimulatedMemberOptions & Named = {}): number {
     const options = readOptions(given, MEMBER_KINDS);
     const index = this.#members.length;
@@ -117,7 +122,10 @@ export class Simulation {
     return index;
   }
 
-  /** Starts a leaf, which looks for a gateway by itself. @returns its number. A leaf is a member like others. */
+  /**
+   * Starts a leaf, which connects to one of its gateways automatically.
+   * @returns its member number, which is used like that of any other member.
+   */
   addLeaf(given: SimulatedLeafOptions): number {
     const options = readOptions<SimulatedLeafOptions & Named>(given, LEAF_KINDS);
     const index = this.#members.length;
@@ -167,33 +175,41 @@ export class Simulation {
     };
   }
 
-  /** Makes a member a gateway, also after restarts. */
+  /** Makes a member a gateway. It remains one after a restart. */
   gateway(member: number, options: SimulatedGatewayOptions = {}): void {
     this.at(member).beGateway(gatewayUrl(member), readOptions(options, GATEWAY_KINDS));
   }
 
-  /** Prepares a gateway for leaving: its leaves go to other gateways, and are served until they are there. */
+  /**
+   * Drains a gateway: its leaves move to other gateways, and it serves them until they have moved.
+   */
   handOver(member: number): void {
     this.at(member).handOver();
   }
 
-  /** The number of leaves that are connected to a gateway, with those that are already at another one. */
+  /**
+   * Returns the number of leaves connected to a gateway, including those that have already moved to
+   * another one but are still connected.
+   */
   connections(gateway: number): number {
     return this.at(gateway).connections;
   }
 
-  /** Closes the connections of a gateway's leaves, and makes it an ordinary member again. */
+  /** Closes a gateway's leaf connections and makes it an ordinary member again. */
   closeGateway(member: number): void {
     this.at(member).closeGateway();
   }
 
-  /** The gateway that a leaf is attached to; `undefined` when there is none. */
+  /** Returns the gateway that a leaf is attached to, or `undefined` if there is none. */
   gatewayOf(leaf: number): number | undefined {
     const { self } = this.at(leaf).core;
     return self.state === 'alive' && self.via ? this.indexOf(self.via) : undefined;
   }
 
-  /** Hides a leaf's page, shows it, or puts it into the back-forward cache, which closes its connections. */
+  /**
+   * Hides or shows a leaf's browser tab. `asleep` puts the tab into the back-forward cache, which
+   * closes its connections.
+   */
   page(leaf: number, is: 'hidden' | 'visible' | 'asleep'): void {
     this.at(leaf).input({ type: 'page', hidden: is !== 'visible', asleep: is === 'asleep' });
   }
@@ -203,7 +219,7 @@ export class Simulation {
     this.at(leaf).bytesPerS = bytesPerS;
   }
 
-  /** Cuts a leaf's connection from outside. Both sides notice. */
+  /** Breaks a leaf's connection to its gateway. Both sides notice. */
   disconnect(leaf: number): void {
     this.at(leaf).cutLine();
   }
@@ -222,7 +238,7 @@ export class Simulation {
     return make(id, index, this.#random.uint32(), this.#epochMs);
   }
 
-  /** The number of the member with an id; −1 when it is not in the simulation. */
+  /** Returns the member number for an id, or -1 if it is not in the simulation. */
   indexOf(id: MemberId): number {
     return this.#indexes.get(id) ?? -1;
   }
@@ -241,22 +257,22 @@ export class Simulation {
     return this.at(member).process === 'running';
   }
 
-  /** The numbers of the running members. */
+  /** Returns the numbers of the running members. */
   running(): number[] {
     return this.#members.filter(({ process }) => process === 'running').map(({ index }) => index);
   }
 
-  /** All counters of a member's core, as in `cluster.stats()`. */
+  /** Returns a member's protocol counters, named as in `cluster.stats()`. */
   stats(member: number): Record<string, number> {
     return this.at(member).core.stats();
   }
 
-  /** By error code: how many frames a member could not decode. */
+  /** Returns how many frames a member could not decode, by error code. */
   refused(member: number): Record<string, number> {
     return Object.fromEntries(this.at(member).refused);
   }
 
-  /** All members that a member knows, with itself. */
+  /** Returns all members that a member knows, including itself. */
   view(member: number): SeenMember[] {
     return Array.from(this.at(member).core.members.all(), (row) => ({
       index: this.indexOf(row.id),
@@ -268,39 +284,39 @@ export class Simulation {
     }));
   }
 
-  /** The numbers of the members with which a member has links for broadcasts. */
+  /** Returns the numbers of a member's neighbours in the broadcast overlay. */
   neighbours(member: number): number[] {
     const { core } = this.at(member);
     return core instanceof Core ? Array.from(core.neighbours.all(), ({ id }) => this.indexOf(id)) : [];
   }
 
-  /** The record of a member that another one would send, with incarnation and version. */
+  /** Returns the record that `member` would gossip for `about`, with incarnation and version. */
   record(member: number, about: number): MemberRecord {
     const row = this.at(member).look(this.id(about));
     if (!row) throw new GossipError('ERR_UNKNOWN_MEMBER', `member ${member} does not know ${about}`);
     return row instanceof MemberRow ? toRecord(row, true) : { ...row };
   }
 
-  /** The state of a member in another one's table; `unknown` when it is not there. */
+  /** Returns the state of `about` as `member` sees it, or `unknown` if it is not in the table. */
   state(member: number, about: number): MemberState | 'unknown' {
     return this.at(member).look(this.id(about))?.state ?? 'unknown';
   }
 
-  /** Whether all of these members see each other alive. Default: all running members. */
+  /** Returns true if these members all see each other as alive. Default: all running members. */
   converged(members: readonly number[] = this.running()): boolean {
     return members.every((a) => members.every((b) => this.state(a, b) === 'alive'));
   }
 
-  /** Makes a member join through others, by number or address. */
+  /** Makes a member join the cluster through seeds, given by member number or address. */
   join(member: number, ...through: (number | string)[]): Outcome {
     const addresses = through.map((to) => (typeof to === 'number' ? this.address(to) : to));
     return this.at(member).ask((ref) => ({ type: 'join', addresses, ref }));
   }
 
   /**
-   * Fills the tables of these members with each other, as if they had joined long ago. There are no events. Default:
-   * all running members. They must not know anybody yet. Leaves join by themselves.
-   * @throws GossipError `ERR_OPTION`: one of them already knows another member.
+   * Adds these members to each other's tables as if they had joined long ago, without emitting
+   * events. Default: all running members. Leaves are not affected; they join on their own.
+   * @throws GossipError `ERR_OPTION` if one of them already knows another member.
    */
   connectAll(members: readonly number[] = this.running()): void {
     const tables = connectCores(
@@ -310,12 +326,12 @@ export class Simulation {
     for (const member of this.#members) member.shared = tables.get(member.core) ?? member.shared;
   }
 
-  /** Makes all members join through one of them. */
+  /** Makes all members join the cluster through one seed member. */
   joinAll(through = 0): void {
     for (const member of this.running()) if (member !== through) this.join(member, through);
   }
 
-  /** Makes a member leave and end. */
+  /** Makes a member leave gracefully and stop. */
   leave(member: number): void {
     this.at(member).input({ type: 'leave' });
   }
@@ -355,27 +371,30 @@ export class Simulation {
     return this.at(member).ask((ref) => ({ type: 'request', to: this.id(to), messageType, payload, timeoutMs, ref }));
   }
 
-  /** @param keys - the keys that may have changed. Default: all. */
+  /**
+   * Replaces a member's metadata.
+   * @param keys - the keys that may have changed. Default: all.
+   */
   setMetadata(member: number, metadata: Metadata, keys?: readonly string[]): void {
     const metadataBytes = this.#metadataBytes(metadata);
     this.at(member).input({ type: 'set-metadata', metadata, metadataBytes, ...(keys && { keys }) });
   }
 
-  /** Makes a member forget another one at once. */
+  /** Removes `about` from the table of `member` immediately. */
   forget(member: number, about: number): void {
     this.at(member).input({ type: 'forget', id: this.id(about) });
   }
 
   /**
-   * Ends a member without a farewell.
-   * @param how - `killed`: its machine refuses connections and closes the open ones. `silent`: the machine is off as
-   *   well.
+   * Stops a member without a leave message.
+   * @param how - `killed`: the process dies, so its host closes open connections and refuses new
+   *   ones. `silent`: the host goes down too, and nothing responds.
    */
   crash(member: number, how: 'killed' | 'silent' = 'killed'): void {
     this.at(member).crash(how);
   }
 
-  /** Restarts a member with the same id and, if given, other options. It knows nobody. */
+  /** Restarts a member with the same id, an empty membership table and, optionally, new options. */
   restart(member: number, change: Pick<SimulatedMemberOptions, 'address' | 'tags' | 'metadata'> & Named = {}): void {
     const { address, tags, metadata, clusterName, acceptUnnamed } = MEMBER_KINDS;
     readOptions(change, { address, tags, metadata, clusterName, acceptUnnamed });
@@ -386,43 +405,47 @@ export class Simulation {
     });
   }
 
-  /** Suspends a member, as a laptop does. What arrives meanwhile waits or is lost. `io`: its timers still run. */
+  /**
+   * Pauses a member for `forMs`, like a laptop going to sleep. Incoming traffic is queued or lost.
+   * With `io`, only I/O is paused and timers keep running.
+   */
   suspend(member: number, forMs: number, what: 'process' | 'io' = 'process'): void {
     this.at(member).suspend(forMs, what === 'io');
   }
 
   /**
-   * Sets a member's wall clock ahead of the simulation's, or behind with a negative number. Timers do not depend on it.
+   * Sets a member's wall clock ahead of the simulation's, or behind it if `aheadMs` is negative.
+   * Timers are not affected.
    * @example
    * ```ts
    * sim.setClock(2, 3_600_000); // an hour ahead
    * sim.run(5000);
-   * sim.setClock(2, 0); // right again
+   * sim.setClock(2, 0); // correct again
    * ```
    */
   setClock(member: number, aheadMs: number): void {
     this.at(member).setWallClock(this.#epochMs + aheadMs);
   }
 
-  /** Makes the timers of a member run late by up to so much. */
+  /** Makes a member's timers fire up to `lateMs` late. */
   slow(member: number, lateMs: number): void {
     this.at(member).lateMs = lateMs;
   }
 
-  /** Cuts the path between two members, in both directions or in one. */
+  /** Blocks traffic between two members, in both directions or only from `a` to `b`. */
   cut(a: number, b: number, ways: 'both' | 'one' = 'both'): void {
     this.network.cut(a, b);
     if (ways === 'both') this.network.cut(b, a);
   }
 
-  /** Lets only members of the same group reach each other. */
+  /** Partitions the network, so that only members of the same group can reach each other. */
   partition(groups: readonly (readonly number[])[]): void {
     this.network.partition(groups);
   }
 
   /**
-   * Cuts all traffic of a member for `everyMs`, lets it pass for as long, and so on. `undefined` ends it; `heal` does
-   * not.
+   * Gives a member a flapping link: its traffic is blocked for `everyMs`, then passes for
+   * `everyMs`, and so on. Pass `undefined` to stop; `heal()` does not stop it.
    */
   flipFlop(member: number, how: FlipFlop | undefined): void {
     this.network.flipFlop(member, how, this.nowMs);
@@ -433,19 +456,22 @@ export class Simulation {
     this.network.heal();
   }
 
-  /** Hands a member a packet from outside the simulation. It is encoded and decoded. */
+  /**
+   * Delivers a packet to a member from outside the simulation, encoding and decoding it on the way.
+   */
   inject(member: number, packet: Packet, source: PacketSource = { reliable: false }): void {
     const frame = this.wire.encode(packet, false);
-    if (frame instanceof Promise) throw new GossipError('ERR_OPTION', 'a simulation needs a wire that answers at once');
+    if (frame instanceof Promise)
+      throw new GossipError('ERR_OPTION', 'a simulation needs a wire format that encodes and decodes synchronously');
     this.injectFrame(member, frame, source);
   }
 
-  /** Hands a member the bytes of a frame. */
+  /** Delivers a raw frame to a member. */
   injectFrame(member: number, frame: Uint8Array, source: PacketSource = { reliable: false }): void {
     this.at(member).receive(frame, source);
   }
 
-  /** Lets time pass. */
+  /** Advances virtual time by `ms`. */
   run(ms: number): void {
     const untilMs = this.nowMs + ms;
     while (this.carrier.nextMs <= untilMs) this.carrier.step();
@@ -453,8 +479,8 @@ export class Simulation {
   }
 
   /**
-   * Lets time pass until a condition is true. It is checked every 10 ms.
-   * @returns whether it became true in time.
+   * Advances virtual time until a condition is true, checking it every 10 ms.
+   * @returns true if the condition was met within `maxMs`.
    */
   runUntil(condition: () => boolean, maxMs: number): boolean {
     const untilMs = this.nowMs + maxMs;

@@ -20,21 +20,21 @@ const FRAME_PREFIX_BYTES = 4;
 const DIALLER_PACKETS = 4;
 const LISTENER_PACKETS = 3;
 
-/** The traffic of one member or of all, so far. Bytes are those on the network, with headers. */
+/** Traffic counters for one member or for all members. Byte counts include network headers. */
 export interface Traffic {
-  /** Datagrams that were sent, with the lost ones. */
+  /** Datagrams sent, including lost ones. */
   datagrams: number;
   datagramBytes: number;
-  /** Datagrams that have arrived, with their duplicates. */
+  /** Datagrams received, including duplicates. */
   datagramsIn: number;
   datagramBytesIn: number;
-  /** Frames that were sent on connections. */
+  /** Frames sent over connections. */
   reliable: number;
-  /** Their bytes, with acknowledgements and connections. */
+  /** Bytes of those frames, including acknowledgements and connection setup and teardown. */
   reliableBytes: number;
   reliableIn: number;
   reliableBytesIn: number;
-  /** Datagrams that did not arrive: they were lost or cut off, or nobody listened. */
+  /** Datagrams that did not arrive because they were lost or blocked, or nothing was listening. */
   lost: number;
   /** Datagrams that arrived twice. */
   duplicated: number;
@@ -42,7 +42,7 @@ export interface Traffic {
   corrupted: number;
   /** Datagrams that were dropped because the uplink's queue was full. */
   queueDropped: number;
-  /** The largest queue of an uplink so far. */
+  /** The most bytes queued on any uplink so far. */
   queuedBytesMax: number;
 }
 

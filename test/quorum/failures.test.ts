@@ -136,7 +136,7 @@ test('a disk that fails stops its voter, with the cause in the log', async () =>
   const open = leader.propose('a', { timeoutMs: 500 }).catch(({ code }) => code);
   expect(await harness.within(open, 1000)).toBe('ERR_TIMEOUT');
   expect(leader.stats().storageFailed).toBe(1);
-  const line = 'error: isogossip: quorum "words": storage.save failed, so this voter no longer takes part';
+  const line = 'error: isogossip: quorum "words": storage.save failed, so this voter has stopped participating';
   expect(errors().flat()).toContain(line);
 });
 

@@ -44,11 +44,11 @@ test('a voter that is no member is named, with what members are called', async (
   const [cluster] = all.clusters as [Cluster];
   const voters = ['127.0.0.1:1', '127.0.0.1:2', 'b:3'];
   const missing =
-    'no member is named b:3, and the members are 127.0.0.1:1, 127.0.0.1:2. The first leader needs all voters';
+    'no member is named b:3, and the members are 127.0.0.1:1, 127.0.0.1:2. All voters must be running to elect the first leader';
   const locks = await createLocks(cluster, { voters, leaseMs: 200 });
   await expect(locks.acquire('l', { timeoutMs: 500 })).rejects.toMatchObject({
     code: 'ERR_NO_QUORUM',
-    message: `lock l: no majority of the voters answered in time; ${missing}`,
+    message: `lock l: a majority of the voters did not respond in time; ${missing}`,
   });
   const election = await createElection(cluster, { name: 'e', voters, leaseMs: 200 });
   await expect(election.changeVoters(['127.0.0.1:1'], { timeoutMs: 300 })).rejects.toThrow(missing);
@@ -64,14 +64,14 @@ test('an election that nobody can win says why in the log', async () => {
   await expect
     .poll(() => lines, { timeout: 5000 })
     .toEqual([
-      'isogossip: quorum "election e" has no leader; no member is named b:2, and the members are a:1. The first leader needs all voters',
+      'isogossip: quorum "election e" has no leader; no member is named b:2, and the members are a:1. All voters must be running to elect the first leader',
     ]);
 });
 
 test.each([[['127.0.0.1:1', 'localhost:1']], [[IDS[0], IDS[0]?.toUpperCase()]]])('%j is one voter', async (voters) => {
   await using all = await members(1);
   await expect(createLocks(all.clusters[0] as Cluster, { voters: voters as string[] })).rejects.toThrow(
-    'names a member twice',
+    'lists the same member twice',
   );
 });
 

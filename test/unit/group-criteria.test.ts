@@ -67,6 +67,6 @@ test('what is no criterion is refused, by the name of its key', () => {
   expect(() => matcher({ tags: ['web'] } as object)).toThrow(
     'option tags is unknown; did you mean tag? Valid names: tag, where',
   );
-  expect(() => matcher({ tag: 5 as never })).toThrow('tag of a group must be a string');
+  expect(() => matcher({ tag: 5 as never })).toThrow('option tag must be a string');
   expect(() => matcher({ tag: '' })).toThrow(expect.objectContaining({ code: 'ERR_OPTION' }));
 });
