@@ -78,7 +78,7 @@ export async function live(members, url, { stdin, stdout }) {
   stdin.setRawMode(false);
   stdin.pause();
   restore();
-  console.log('All members have left; nothing is running any more.');
+  console.log('All members have left and their processes have exited.');
 }
 
 function startedOrEnded(members, member) {

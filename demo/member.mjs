@@ -61,7 +61,7 @@ async function start({ id, key, metadata, gateway }) {
   const name = () => cluster.self.metadata.name;
   cluster.on(chat, ({ data, from, direct }) => {
     tell({ event: 'message', member: about(from), text: textOf(data?.text), direct });
-    if (direct) say(from, `Thank you, ${about(from).name}. Only you and I know of this.`);
+    if (direct) say(from, `Thank you, ${about(from).name}. Nobody else received this message.`);
   });
   cluster.on('joined', ({ member }) => {
     if (member.via === cluster.id) say(member, `Welcome, ${about(member).name}! I am ${name()}, your gateway.`);
@@ -70,7 +70,9 @@ async function start({ id, key, metadata, gateway }) {
     tell({ event: 'asked', member: about(from) });
     const upS = Math.round((performance.now() - startedMs) / 1000);
     const alive = cluster.members().filter(({ state }) => state === 'alive').length;
-    return { text: `${cluster.self.metadata.mood}; process ${process.pid}, up for ${upS} s, ${alive} members alive` };
+    return {
+      text: `mood: ${cluster.self.metadata.mood}; process ${process.pid}, up for ${upS} s, ${alive} members alive`,
+    };
   });
 
   process.on('message', ({ cmd, addresses, text, mood }) => {

@@ -64,16 +64,17 @@ export function createMembers() {
       case 'metadata': {
         const before = member.others.get(other.id);
         member.others.set(other.id, other);
-        if (before && before.name !== other.name) log(`${member.name} sees that ${before.name} is ${other.name} now`);
-        if (before && before.mood !== other.mood) log(`${member.name} sees that ${other.name} is ${other.mood}`);
+        if (before && before.name !== other.name)
+          log(`${member.name} sees that ${before.name} is now called ${other.name}`);
+        if (before && before.mood !== other.mood) log(`${member.name} sees ${other.name}'s new mood: ${other.mood}`);
         return;
       }
       case 'message':
         member.heard.push(text);
-        log(`${member.name} hears ${other.name}${direct ? ', who tells nobody else' : ''}: "${text}"`);
+        log(`${member.name} received a ${direct ? 'direct message' : 'broadcast'} from ${other.name}: "${text}"`);
         return;
       case 'asked':
-        log(`${member.name} is asked by ${other.name}`);
+        log(`${member.name} received a request from ${other.name}`);
         return;
       case 'error':
         log(`${member.name}: ${text}`);
@@ -100,13 +101,13 @@ export function createMembers() {
       trouble = text.trim().split('\n').at(-1);
     });
     child.on('message', (event) => take(member, event));
-    child.on('error', (error) => log(`${name} cannot be started: ${error.message}`));
+    child.on('error', (error) => log(`${name} failed to start: ${error.message}`));
     member.ended = new Promise((resolve) => {
       child.on('close', (code) => {
         member.phase = 'stopped';
         member.others.clear();
         if (code === 0) log(`${name} has left`);
-        else if (code) log(`${name} ended with ${code}: ${trouble}`);
+        else if (code) log(`${name} exited with code ${code}: ${trouble}`);
         else out.emit('changed');
         resolve();
       });
@@ -136,19 +137,19 @@ export function createMembers() {
     },
     /** Kills without a word: the others have to find out. */
     kill(member) {
-      log(`${member.name} is killed (SIGKILL): it has no time to say goodbye`);
+      log(`${member.name} is killed (SIGKILL): it cannot send a leave message`);
       member.child.kill('SIGKILL');
     },
     broadcast(member) {
       broadcasts++;
       const text = `hello number ${broadcasts}`;
-      log(`${member.name} broadcasts "${text}" to everybody`);
+      log(`${member.name} broadcasts "${text}" to all members`);
       send(member, { cmd: 'say', text });
       return text;
     },
     setMood(member, mood) {
       member.mood = mood;
-      log(`${member.name} is ${mood} now: its metadata say so`);
+      log(`${member.name} sets its metadata: mood = ${mood}`);
       send(member, { cmd: 'mood', mood });
     },
     /** Ends all: they are asked to leave, and made to if they do not. */
@@ -167,16 +168,17 @@ export function createMembers() {
 function beliefText(observer, { name, state, via }, previous, nameOf) {
   switch (state) {
     case 'alive':
-      if (previous === 'unknown') return `${observer} learns of ${name}${via ? `, a tab at ${nameOf(via)}` : ''}`;
+      if (previous === 'unknown')
+        return `${observer} discovers ${name}${via ? `, a tab connected via ${nameOf(via)}` : ''}`;
       return `${observer} sees ${name} alive again (was ${previous})`;
     case 'suspect':
       if (via) return `${observer} suspects ${name}: its gateway or its connection is gone`;
-      return `${observer} suspects ${name}: no answer, neither directly nor through another`;
+      return `${observer} suspects ${name}: no response to direct or indirect probes`;
     case 'dead':
-      return `${observer} takes ${name} for dead`;
+      return `${observer} marks ${name} as dead`;
     case 'leaving':
-      return `${observer} is told that ${name} leaves`;
+      return `${observer} sees that ${name} is leaving`;
     default:
-      return `${observer} has forgotten ${name}`;
+      return `${observer} removes ${name} from its member list`;
   }
 }

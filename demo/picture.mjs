@@ -36,17 +36,17 @@ export function picture({ all: members, tabs }, url, log, { columns, rows, colou
   };
 
   const inTabs = tabs().map(
-    ({ name, state, gateway }) => `${name} at ${gateway}${state === 'alive' ? '' : ` (${state})`}`,
+    ({ name, state, gateway }) => `${name} via ${gateway}${state === 'alive' ? '' : ` (${state})`}`,
   );
 
   const head = [
-    `${bold('isogossip')}: three members in three processes on this machine,`,
-    'encrypted (AES-256-GCM) and compressed (snappy). Nobody is in charge.',
+    `${bold('isogossip')}: three members in three processes on this host,`,
+    'encrypted (AES-256-GCM) and compressed (snappy). There is no coordinator.',
     '',
     `${bold('Open')} ${paint(36, url)}`,
-    `in a browser, or in two: a tab becomes a member. ${inTabs.length > 0 ? bold(`Tabs: ${inTabs.join(', ')}`) : ''}`,
+    `in a browser: each tab joins as a member. ${inTabs.length > 0 ? bold(`Tabs: ${inTabs.join(', ')}`) : ''}`,
     '',
-    `${bold('What each member believes')}  a row is what one member thinks of each column`,
+    `${bold('Membership')}  each row shows how one member sees the others`,
     '',
     `${' '.repeat(LABEL)}${members.map(({ number, name }) => bold(`${number} ${name}`.padEnd(CELL))).join('')}`,
     ...members.map(
@@ -56,11 +56,11 @@ export function picture({ all: members, tabs }, url, log, { columns, rows, colou
         about(observer),
     ),
     '',
-    `${paint(32, '● alive')}    answers when it is asked`,
-    `${paint(33, '? suspect')}  no answer, neither directly nor through another; it may still object`,
-    `${paint(31, '✗ dead')}     did not object in time; it is asked now and then whether it is back`,
+    `${paint(32, '● alive')}    responds to probes`,
+    `${paint(33, '? suspect')}  missed direct and indirect probes; it can still prove it is alive`,
+    `${paint(31, '✗ dead')}     stayed silent too long; probed occasionally in case it returns`,
     '',
-    bold('What happened'),
+    bold('Events'),
   ];
   const foot = ['', `${keyHelp(bold)}`];
   const room = Math.max(1, rows - head.length - foot.length);

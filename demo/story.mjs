@@ -28,10 +28,10 @@ export async function story(members, url) {
   members.on('log', say);
   try {
     console.log(
-      'isogossip: three members in three processes on this machine, encrypted (AES-256-GCM) and compressed (snappy).',
+      'isogossip: three members in three processes on this host, encrypted (AES-256-GCM) and compressed (snappy).',
     );
-    console.log('Run it on a terminal to see the membership live and to kill members yourself.');
-    console.log(`Open ${url} in a browser: the tab becomes a member, and the end waits for it.\n`);
+    console.log('Run the demo in a terminal to watch the membership live and kill members yourself.');
+    console.log(`Open ${url} in a browser: the tab joins as a member, and the demo runs until you close it.\n`);
     for (const member of members.all) {
       members.start(member);
       await until(`${member.name} to start`, () => member.phase === 'running');
@@ -40,8 +40,8 @@ export async function story(members, url) {
       members.all.filter((other) => other !== one).map((other) => [one, other]),
     );
     const everybody = all(...pairs.map(([one, other]) => believes(one, other, 'alive')));
-    await until('everybody to know everybody', everybody);
-    console.log('\nEverybody knows everybody.\n');
+    await until('all members to discover each other', everybody);
+    console.log('\nAll members know each other.\n');
 
     const greeting = members.broadcast(ada);
     const heard = (member, text) => () => member.heard.includes(text);
@@ -50,7 +50,7 @@ export async function story(members, url) {
     console.log('');
     members.kill(cleo);
     await until('Cleo to be suspected', all(...[ada, ben].map((one) => believes(one, cleo, 'suspect', 'dead'))));
-    console.log('         (a suspect has some seconds to object; a killed one cannot)');
+    console.log('         (a suspect member has a few seconds to prove it is alive; a killed one cannot)');
     await until('Cleo to be dead', all(...[ada, ben].map((one) => believes(one, cleo, 'dead'))));
     await until('Cleo to be gone', () => cleo.phase === 'stopped');
 
@@ -59,16 +59,16 @@ export async function story(members, url) {
     await until('Cleo to be back', everybody);
     const again = members.broadcast(cleo);
     await until('the second broadcast to arrive', all(heard(ada, again), heard(ben, again)));
-    console.log('\nCleo is back, under the same id, and everybody hears it.');
+    console.log('\nCleo is back with the same id, and its broadcast reached all members.');
     const noTabs = () => members.tabs().length === 0;
     if (!noTabs()) {
-      console.log(`The end waits until the last tab is closed: ${url}\n`);
-      await untilHolds(members, 'the tabs to go', noTabs, interrupted.signal);
+      console.log(`The demo keeps running until the last tab is closed: ${url}\n`);
+      await untilHolds(members, 'the tabs to close', noTabs, interrupted.signal);
     }
-    console.log('The end: all leave.\n');
+    console.log('The demo is over. All members now leave.\n');
   } finally {
     await members.stop();
-    say('nothing is running any more');
+    say('all member processes have exited');
   }
 }
 
@@ -83,7 +83,7 @@ function untilHolds(members, what, holds, signal, timeoutMs) {
     };
     const look = () => holds() && finish(resolve);
     const onAbort = () => finish(reject, signal.reason);
-    const late = () => finish(reject, new Error(`waited ${timeoutMs / 1000} s in vain for ${what}`));
+    const late = () => finish(reject, new Error(`timed out after ${timeoutMs / 1000} s waiting for ${what}`));
     const timer = timeoutMs && setTimeout(late, timeoutMs);
     members.on('changed', look);
     signal.addEventListener('abort', onAbort);

@@ -21,7 +21,7 @@ export async function visit(): Promise<Welcome> {
     const response = await post('/visitors').catch(() => undefined);
     if (response?.ok) return response.json();
     if (response?.status === 403)
-      throw new Error('Open the whole address that the demo has printed, with what is behind #.');
+      throw new Error('Open the full URL that the demo printed, including the part after #.');
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
 }
@@ -29,7 +29,7 @@ export async function visit(): Promise<Welcome> {
 /** Kills a member of the demo or starts it again. @returns what went wrong, in words. */
 export async function command(name: string, verb: 'kill' | 'start'): Promise<string | undefined> {
   const response = await post(`/members/${name}/${verb}`).catch(() => undefined);
-  if (!response) return 'The demo does not run any more.';
-  if (response.status === 409) return verb === 'kill' ? `${name} does not run.` : `${name} runs already.`;
-  return response.ok ? undefined : `The demo has refused (${response.status}).`;
+  if (!response) return 'The demo is no longer running.';
+  if (response.status === 409) return verb === 'kill' ? `${name} is not running.` : `${name} is already running.`;
+  return response.ok ? undefined : `The demo rejected the request (HTTP ${response.status}).`;
 }

@@ -41,7 +41,7 @@ export function createList(list: HTMLUListElement, actions: Actions) {
         write(name, person.name);
         write(kind, kindText(person, nameOf));
         write(word, stateText(person, isCurrent));
-        write(mood, person.state === 'alive' && person.mood ? `and ${person.mood}` : '');
+        write(mood, person.state === 'alive' && person.mood ? `(mood: ${person.mood})` : '');
         find('.state-sign').setAttribute('href', `#sign-${person.state === 'unknown' ? 'dead' : person.state}`);
         const portrait = find<SVGGElement>('.portrait g');
         if (portrait.childElementCount === 1) portrait.prepend(bodyOf(person));

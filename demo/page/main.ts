@@ -72,16 +72,16 @@ async function run(welcome: Welcome): Promise<void> {
         await asked;
         picture.say(id, text);
         await picture.travel('answer', id, [cluster.id]);
-        note(['note', `${name} answers: ${text}`]);
+        note(['note', `${name} responded: "${text}"`]);
       } catch (error) {
-        note(['note', `${name} does not answer (${error instanceof Error ? error.message : error})`]);
+        note(['note', `${name} did not respond (${error instanceof Error ? error.message : error})`]);
       }
     },
     async kill({ name }) {
-      note(['note', (await command(name, 'kill')) ?? `You have killed ${name}. Nobody knows that yet.`]);
+      note(['note', (await command(name, 'kill')) ?? `You killed ${name}. The other members have not noticed yet.`]);
     },
     async start({ name }) {
-      note(['note', (await command(name, 'start')) ?? `You have started ${name} again.`]);
+      note(['note', (await command(name, 'start')) ?? `You restarted ${name}.`]);
     },
   });
 
@@ -98,10 +98,11 @@ async function run(welcome: Welcome): Promise<void> {
     at('me').textContent = `You are ${name}.`;
     document.title = `${name}: isogossip, live`;
     status.dataset.state = connected ? 'connected' : 'waiting';
-    const text = connected ? `Connected by ${nameOf(via ?? '')}` : via ? 'Reconnecting …' : 'Connecting …';
+    const text = connected ? `Connected via ${nameOf(via ?? '')}` : via ? 'Reconnecting …' : 'Connecting …';
     if (status.textContent !== text) status.textContent = text;
     const alive = people.filter((person) => person.state === 'alive');
-    at('cluster-text').textContent = `${alive.length} members alive; the list of members says the same in words.`;
+    at('cluster-text').textContent =
+      `${alive.length} members alive; the Members list has the same information as text.`;
     showReceivers();
   }
 
@@ -130,12 +131,12 @@ async function run(welcome: Welcome): Promise<void> {
     const person = personOf(from, cluster, welcome);
     picture.travel(direct ? 'direct' : 'broadcast', from.id, direct ? [cluster.id] : [cluster.id, ...others()]);
     picture.say(from.id, text);
-    showChat(person, text, direct ? ' to you alone' : '');
+    showChat(person, text, direct ? ' to you only' : '');
   });
   cluster.handle(howAreYou, ({ from }) => {
     void picture.travel('question', from.id, [cluster.id]).then(() => picture.travel('answer', cluster.id, [from.id]));
-    note(['note', `${personOf(from, cluster, welcome).name} asks how you are`]);
-    return { text: `${me().mood}; a tab on ${navigator.platform || 'some machine'}` };
+    note(['note', `${personOf(from, cluster, welcome).name} requested your status`]);
+    return { text: `mood: ${me().mood}; a tab on ${navigator.platform || 'an unknown platform'}` };
   });
 
   at<HTMLFormElement>('say').addEventListener('submit', (event) => {

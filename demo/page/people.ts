@@ -55,7 +55,7 @@ export function everybody(cluster: Cluster, welcome: Welcome): Person[] {
 /** What somebody is, in a word or two. */
 export function kindText({ kind, via, mine }: Person, nameOf: (id: string) => string): string {
   if (kind !== 'tab') return kind;
-  const at = via ? ` at ${nameOf(via)}` : '';
+  const at = via ? ` via ${nameOf(via)}` : '';
   return mine ? `this tab${at}` : `tab${at}`;
 }
 
@@ -69,5 +69,5 @@ const STATE_TEXT: Record<State, string> = {
   suspect: 'suspect',
   dead: 'dead',
   leaving: 'has left',
-  unknown: 'not there',
+  unknown: 'not in the cluster',
 };

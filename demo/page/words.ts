@@ -17,11 +17,12 @@ export function wordsFor(
   nameOf: (id: string) => string,
 ): Line[] {
   const { name, kind, via, mine } = now;
+  const whose = mine ? 'Your' : `${name}'s`;
   const lines: Line[] = [];
   switch (event.type) {
     case 'joined':
       if (event.previous === 'unknown')
-        lines.push(['alive', via ? `${name} has joined, by ${nameOf(via)}` : `${name} is there, a ${kind}`]);
+        lines.push(['alive', via ? `${name} joined via ${nameOf(via)}` : `${name} joined as a ${kind}`]);
       else lines.push(['alive', `${name} is back (was ${event.previous})`]);
       break;
     case 'state':
@@ -29,26 +30,25 @@ export function wordsFor(
       if (!mine || now.state !== 'alive') lines.push(stateLine(now, event.previous, nameOf));
       break;
     case 'left':
-      lines.push(['leaving', `${name} says goodbye and leaves`]);
+      lines.push(['leaving', `${name} left gracefully`]);
       break;
     case 'removed':
-      if (event.previous !== 'leaving') lines.push(['note', `${name} is forgotten`]);
+      if (event.previous !== 'leaving') lines.push(['note', `${name} was removed from the member list`]);
       break;
     case 'resumed':
       lines.push([
         'alive',
-        `You are back after ${(event.awayMs / 1000).toFixed(1)} s, by ${via ? nameOf(via) : 'a gateway'}`,
+        `You reconnected after ${(event.awayMs / 1000).toFixed(1)} s via ${via ? nameOf(via) : 'a gateway'}`,
       ]);
       break;
     case 'metadata':
       if (!before) break;
-      if (before.name !== name) lines.push(['note', `${before.name} is called ${name} now`]);
-      if (before.mood !== now.mood) lines.push(['note', `${mine ? 'You feel' : `${name} feels`} ${now.mood} now`]);
-      if (before.colour !== now.colour)
-        lines.push(['note', `${mine ? 'You wear' : `${name} wears`} ${now.colour} now`]);
+      if (before.name !== name) lines.push(['note', `${before.name} is now called ${name}`]);
+      if (before.mood !== now.mood) lines.push(['note', `${whose} mood is now ${now.mood}`]);
+      if (before.colour !== now.colour) lines.push(['note', `${whose} colour is now ${now.colour}`]);
   }
   if (!mine && before?.via && via && before.via !== via) {
-    lines.push(['note', `${name} has gone from ${nameOf(before.via)} to ${nameOf(via)}`]);
+    lines.push(['note', `${name} moved from gateway ${nameOf(before.via)} to ${nameOf(via)}`]);
   }
   return lines;
 }
@@ -56,13 +56,15 @@ export function wordsFor(
 function stateLine({ name, kind, via, state, mine }: Person, previous: string, nameOf: (id: string) => string): Line {
   switch (state) {
     case 'suspect':
-      if (mine) return [state, `You have lost ${via ? nameOf(via) : 'the gateway'} and look for another`];
+      if (mine) return [state, `Connection to ${via ? nameOf(via) : 'the gateway'} lost; looking for another gateway`];
       if (kind === 'tab') return [state, `${name} is suspect: its gateway or its connection is gone`];
-      return [state, `${name} is suspect: no answer, neither directly nor through another`];
+      return [state, `${name} is suspect: no response to direct or indirect probes`];
     case 'dead':
       return [
         state,
-        kind === 'tab' ? `${name} is dead: it has not come back` : `${name} is dead: it has not objected in time`,
+        kind === 'tab'
+          ? `${name} is dead: it did not reconnect in time`
+          : `${name} is dead: it did not respond in time`,
       ];
     default:
       return [state, `${name} is ${state} again (was ${previous})`];

@@ -23,7 +23,7 @@ const others = (browser: string) => names.filter((name) => name !== browser).map
 const sees = (who: Visitor, part: string, what: RegExp) =>
   expect.poll(() => who.read(part), { timeout: SEE_MS, interval: 50 }).toMatch(what);
 const nameOf = async (who: Visitor) => /You are (.+)\./.exec(await who.read('banner'))?.[1] as string;
-const gatewayOf = async (who: Visitor) => /Connected by (\w+)/.exec(await who.read('status'))?.[1] as string;
+const gatewayOf = async (who: Visitor) => /Connected via (\w+)/.exec(await who.read('status'))?.[1] as string;
 const count = (text: string, name: string) => text.split('\n').filter((line) => line.startsWith(`${name} `)).length;
 
 beforeAll(async () => {
@@ -48,7 +48,7 @@ describe('three browsers side by side', () => {
   }, 60_000);
 
   test('each is a member by a gateway, and sees all the others', async () => {
-    for (const one of visitors.values()) await sees(one, 'status', /^Connected by (Ada|Ben)$/);
+    for (const one of visitors.values()) await sees(one, 'status', /^Connected via (Ada|Ben)$/);
     const called = await Promise.all([...visitors.values()].map(nameOf));
     expect(new Set(called).size).toBe(3);
     for (const one of visitors.values()) {
@@ -73,10 +73,10 @@ describe('three browsers side by side', () => {
     test('metadata that are changed are seen by the others', async () => {
       await me().write('Name', `Sir ${browser}`);
       await me().write('Mood', 'splendid');
-      await me().press('Tell the others');
+      await me().press('Update metadata');
       for (const other of others(browser)) {
-        await sees(other, 'Members', new RegExp(`Sir ${browser}\\s.*\\s+alive and splendid`));
-        await sees(other, 'What happened', new RegExp(`is called Sir ${browser} now`));
+        await sees(other, 'Members', new RegExp(`Sir ${browser}\\s.*\\s+alive \\(mood: splendid\\)`));
+        await sees(other, 'Events', new RegExp(`is now called Sir ${browser}`));
       }
     });
 
@@ -86,7 +86,7 @@ describe('three browsers side by side', () => {
         expect(focus).toEqual({ name: focus.name, visible: true });
       }
       await me().key('Enter');
-      await sees(me(), 'What happened', /Cleo answers: fresh; process \d+/);
+      await sees(me(), 'Events', /Cleo responded: "mood: fresh; process \d+/);
     });
 
     test('its gateway is killed: it goes to the other and stays one member; started again, the gateway is alive', async () => {
@@ -94,12 +94,12 @@ describe('three browsers side by side', () => {
       const other = gateway === 'Ada' ? 'Ben' : 'Ada';
       const name = await nameOf(me());
       await me().press(`Kill ${gateway}`);
-      await sees(me(), 'status', new RegExp(`^Connected by ${other}$`));
+      await sees(me(), 'status', new RegExp(`^Connected via ${other}$`));
       for (const one of visitors.values()) {
         await sees(one, 'Members', new RegExp(`${gateway} gateway\\s+dead`));
         await sees(one, 'Members', new RegExp(`${name} .*${other}\\s+alive`));
         expect(count(await one.read('Members'), name)).toBe(1);
-        await sees(one, 'What happened', new RegExp(`${gateway} is dead`));
+        await sees(one, 'Events', new RegExp(`${gateway} is dead`));
       }
       await me().press(`Restart ${gateway}`);
       for (const one of visitors.values()) await sees(one, 'Members', new RegExp(`${gateway} gateway\\s+alive`));
@@ -134,7 +134,7 @@ test('light and dark, on a phone and a desktop: nothing is cut off or refused, a
         const refused: string[] = [];
         tab.on('console', (message) => /content.security.policy/i.test(message.text()) && refused.push(message.text()));
         await tab.goto(page.url);
-        await tab.getByText('Connected by').waitFor();
+        await tab.getByText('Connected via').waitFor();
         const list = tab.getByRole('region', { name: 'Members' });
         // On a busy machine a first attempt to attach may be given up, and its member is seen for some seconds.
         for (const name of names)
@@ -175,7 +175,7 @@ test('without the token the page says what is missing', async () => {
   try {
     const tab = await browser.newPage();
     await tab.goto(page.url.split('#')[0] as string);
-    await tab.getByRole('status').getByText('Open the whole address').waitFor();
+    await tab.getByRole('status').getByText('Open the full URL').waitFor();
   } finally {
     await browser.close();
   }

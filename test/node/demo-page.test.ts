@@ -77,7 +77,7 @@ test('a visitor becomes a member at a gateway, is welcomed, and is answered', as
   // On a busy machine the third member may still be on its way in.
   await expect.poll(() => tab.member(cleo)?.state, { timeout: SEE_MS }).toBe('alive');
   const answer = await tab.request(cleo, howAreYou, null);
-  expect(answer.text).toMatch(/^fresh; process \d+/);
+  expect(answer.text).toMatch(/^mood: fresh; process \d+/);
 }, 60_000);
 
 test('two visitors have two names, and gateways in another order', async () => {

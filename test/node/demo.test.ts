@@ -53,19 +53,19 @@ test('the story: start, broadcast, kill, suspicion, death, return, end', { timeo
   const text = demo.text();
   expect(code, text).toBe(0);
   const inOrder = [
-    'Everybody knows everybody',
+    'All members know each other',
     'Ada broadcasts',
     'Cleo is killed',
     'suspects Cleo',
-    'takes Cleo for dead',
+    'marks Cleo as dead',
     'sees Cleo alive again (was dead)',
     'Cleo broadcasts',
-    'nothing is running any more',
+    'all member processes have exited',
   ];
   const places = inOrder.map((part) => text.indexOf(part));
   expect(places, text).toEqual([...places].sort((a, b) => a - b));
   expect(places[0], text).toBeGreaterThan(0);
-  expect(text).toContain('Ben hears Ada: "hello number 1"');
+  expect(text).toContain('Ben received a broadcast from Ada: "hello number 1"');
   for (const name of ['Ada', 'Ben', 'Cleo']) expect(text).toContain(`${name} has left`);
   expect(processes(text)).toHaveLength(4);
   await untilGone(processes(text));
@@ -73,18 +73,18 @@ test('the story: start, broadcast, kill, suspicion, death, return, end', { timeo
 
 test('the end of the story waits for the tabs that are open', { timeout: 60_000 }, async () => {
   const demo = startDemo();
-  await demo.waitFor(/Everybody knows/);
+  await demo.waitFor(/All members know each other/);
   const url = new URL(/http:\/\/\S+/.exec(demo.text())?.[0] as string);
   const ticket = url.hash.slice(1);
   const headers = { authorization: `Bearer ${ticket}` };
   const response = await fetch(new URL('/visitors', url), { method: 'POST', headers });
   const { name, gateways } = (await response.json()) as { name: string; gateways: string[] };
   const tab = await createCluster({ transport: webSocketTransport({ gateways, ticket }), metadata: { name } });
-  await demo.waitFor(/The end waits until the last tab is closed/);
-  expect(demo.text()).toContain(`Ada learns of ${name}, a tab at Ada`);
+  await demo.waitFor(/The demo keeps running until the last tab is closed/);
+  expect(demo.text()).toContain(`Ada discovers ${name}, a tab connected via Ada`);
   await tab.leave();
   expect(await demo.ended, demo.text()).toBe(0);
-  expect(demo.text()).toContain(`Ada is told that ${name} leaves`);
+  expect(demo.text()).toContain(`Ada sees that ${name} is leaving`);
 });
 
 test.each(some(['SIGKILL', 'SIGTERM'] as const))(
@@ -92,7 +92,7 @@ test.each(some(['SIGKILL', 'SIGTERM'] as const))(
   { timeout: 60_000 },
   async (signal) => {
     const demo = startDemo();
-    await demo.waitFor(/Everybody knows/);
+    await demo.waitFor(/All members know each other/);
     const pids = processes(demo.text());
     expect(pids.length).toBe(3);
     demo.child.kill(signal);
