@@ -1,4 +1,4 @@
-// A member that you drive by commands: who is there, and what they say of themselves.
+// A member that you control with typed commands, to list members and read or set metadata.
 import { start } from '../common/member.ts';
 import { terminal } from '../common/terminal.ts';
 

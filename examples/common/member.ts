@@ -1,4 +1,4 @@
-// What the examples have in common: a member as the original's examples have it, so that each can be in one cluster with its Go twin.
+// Shared setup. The settings match the Go library's examples, so that both can join one cluster.
 import { parseArgs } from 'node:util';
 import { type Cluster, type ClusterOptions, createCluster } from 'isogossip';
 import { aesGcm } from 'isogossip/cipher/aes-gcm';
@@ -15,10 +15,10 @@ const { values: args } = parseArgs({
 
 const listOf = (list: string | undefined) => list?.split(',').filter(Boolean) ?? [];
 
-/** Addresses of the others, by the command line; our own may be among them. */
+/** The addresses from `--peers`. They may include this member's own address. */
 export const peers: readonly string[] = listOf(args.peers);
 
-/** Starts a member by the options of the command line, and prints who it is. */
+/** Starts a member with the command-line options, and prints its id and address. */
 export async function start(options: Partial<ClusterOptions> = {}): Promise<Cluster> {
   const { port = '0', 'web-port': webPort, 'node-id': id } = args;
   const cluster = await createCluster({
@@ -30,7 +30,7 @@ export async function start(options: Partial<ClusterOptions> = {}): Promise<Clus
     compressor: snappy(),
     applicationVersion: '0.0.1',
     tags: listOf(args.tags),
-    join: peers, // tried until somebody is there
+    join: peers, // retried until a peer responds
     ...(id && { id }),
     ...options,
   });

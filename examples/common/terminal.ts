@@ -1,12 +1,12 @@
-// The commands of a person at a terminal: those that every example has, and its own.
+// Reads commands from the terminal: the ones all examples share, plus each example's own.
 import { createInterface } from 'node:readline';
 import type { Cluster } from 'isogossip';
 
-/** What a command does; `words` are what follows its name. */
+/** A command handler. `words` are the arguments after the command's name. */
 export type Command = (words: string[]) => unknown;
 
-/** Reads commands until `exit`, the end of the input or Ctrl-C; then closes what is to be closed before, and the member leaves. */
-export function terminal(cluster: Cluster, own: Record<string, Command> = {}, close?: () => Promise<void>): void {
+/** Runs commands until `exit`, end of input or Ctrl-C, then leaves the cluster gracefully. */
+export function terminal(cluster: Cluster, own: Record<string, Command> = {}): void {
   const show = (values: object) =>
     Object.entries(values)
       .map(([key, value]) => `${key} = ${value}`)
@@ -29,15 +29,14 @@ export function terminal(cluster: Cluster, own: Record<string, Command> = {}, cl
   input.on('line', async (line) => {
     const [name = '', ...words] = line.trim().split(/\s+/);
     try {
-      if (name) await (commands[name] ?? (() => console.log(`no command ${name}; help lists them`)))(words);
+      if (name) await (commands[name] ?? (() => console.log(`unknown command ${name}; type help for a list`)))(words);
     } catch (error) {
       console.log(String(error));
     }
   });
   input.once('close', async () => {
-    await close?.();
-    await cluster.leave();
-    // Whoever still holds its other end would keep us.
+    await cluster.leave(); // also closes stores and elections
+    // An open stdin pipe would keep the process running.
     process.stdin.destroy();
   });
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => input.close());

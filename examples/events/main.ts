@@ -1,4 +1,4 @@
-// Tells of everything that happens to the membership.
+// Prints every membership event.
 import { start } from '../common/member.ts';
 import { terminal } from '../common/terminal.ts';
 

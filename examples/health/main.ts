@@ -1,9 +1,10 @@
-// Watches others live, fall silent and die: every change of a state, and the counts after it.
+// Prints each change of a member's state, and how many members are then in each state.
 import { json } from 'isogossip/codec/json';
 import { start } from '../common/member.ts';
 import { terminal } from '../common/terminal.ts';
 
-// As its Go twin: JSON, neither sealed nor compressed. `local` looks for the dead as often as one machine can afford.
+// Like the Go example, this uses JSON without encryption or compression. The `local` preset
+// detects failures quickly and is meant for members on one host.
 const cluster = await start({ codec: json(), cipher: undefined, compressor: undefined, preset: 'local' });
 terminal(cluster);
 

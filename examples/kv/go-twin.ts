@@ -1,10 +1,11 @@
-// The Go library has no store; its example kv has a table of its own, with messages of its own. This carries writes between the two.
+// The Go library has no store, so its kv example has its own table and messages. This file copies
+// writes between that table and the store.
 import { type Cluster, defineMessage, defineRequest } from 'isogossip';
 import type { Store } from 'isogossip/store';
 
 interface Entry {
   val: unknown;
-  /** Nanoseconds, and a number for writes of the same one. */
+  /** The version: a timestamp in nanoseconds, and a counter that breaks ties. */
   v: { ts: bigint | number; ver: number };
   /** Deleted. */
   d: boolean;
@@ -15,7 +16,7 @@ interface Entries {
 const fullSync = defineRequest<null, Entries>(128);
 const sync = defineMessage<Entries>(129);
 
-/** Writes of Go peers are written to the store, ours are told to them. */
+/** Applies writes from Go peers to the store, and broadcasts local writes to them. */
 export function shareWithGo(cluster: Cluster, store: Store): void {
   const known = new Map<string, Entry>();
   const isNewer = (key: string, { v }: Entry) => {
@@ -35,7 +36,7 @@ export function shareWithGo(cluster: Cluster, store: Store): void {
   });
   store.watch({ prefix: '' }, ({ key, kind, value, local }) => {
     const told = known.get(key);
-    // What comes from Go, or what another of us has told it, is known there.
+    // Skip values that Go peers already have, because they or another member sent them.
     if (kind !== 'register' || (told && told.val === value && told.d === (value === undefined))) return;
     const entry = { val: value ?? null, v: { ts: BigInt(Date.now()) * 1_000_000n, ver: 0 }, d: value === undefined };
     known.set(key, entry);

@@ -1,4 +1,4 @@
-// Keys and values that all members have.
+// A key-value store that is replicated to all members.
 import { createStore } from 'isogossip/store';
 import { start } from '../common/member.ts';
 import { type Command, terminal } from '../common/terminal.ts';
@@ -8,7 +8,7 @@ const cluster = await start();
 const store = await createStore(cluster);
 shareWithGo(cluster, store);
 store.watch({ prefix: '' }, ({ key, value }) => {
-  console.log(value === undefined ? `${key} is gone` : `${key} is now ${value}`);
+  console.log(value === undefined ? `${key} was deleted` : `${key} is now ${value}`);
 });
 
 const commands: Record<string, Command> = {
@@ -17,4 +17,4 @@ const commands: Record<string, Command> = {
   delete: ([key = '']) => store.delete(key),
   keys: () => console.log(store.keys().join(', ')),
 };
-terminal(cluster, commands, () => store.close());
+terminal(cluster, commands);

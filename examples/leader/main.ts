@@ -1,4 +1,4 @@
-// One of several leads, and another one when it is gone.
+// Elects a leader, and a new one when the leader fails or leaves.
 import { createElection } from 'isogossip/election';
 import { followGoLeader } from 'isogossip/election/go';
 import { peers, start } from '../common/member.ts';
@@ -6,19 +6,16 @@ import { terminal } from '../common/terminal.ts';
 
 const cluster = await start();
 const election = await createElection(cluster, { name: 'example', voters: peers });
-election.on('elected', ({ token }) => console.log(`I lead, with token ${token}`));
-election.on('lost', ({ token }) => console.log(`I lead no more with token ${token}`));
-election.on('changed', ({ leader }) => console.log(leader ? `${leader.name} leads` : 'nobody leads'));
+election.on('elected', ({ token }) => console.log(`I am the leader, with token ${token}`));
+election.on('lost', ({ token }) => console.log(`I am no longer the leader (token ${token})`));
+election.on('changed', ({ leader }) => console.log(leader ? `the leader is ${leader.name}` : 'there is no leader'));
 
-// Go peers elect by rules of their own, among those with this metadata: we see whom they follow.
+// Go peers run their own election among the members with this metadata. Print its result.
 const go = followGoLeader(cluster, { eligible: ({ metadata }) => metadata.dc === 'development' });
 go.on('changed', ({ leader }) => console.log(`Go peers follow ${leader?.member.id ?? 'nobody'}`));
 
 const commands = {
-  leader: () => console.log(`${election.leader?.name ?? 'nobody'} leads`),
+  leader: () => console.log(election.leader ? `the leader is ${election.leader.name}` : 'there is no leader'),
   resign: () => election.resign(),
 };
-terminal(cluster, commands, async () => {
-  go.close();
-  await election.close();
-});
+terminal(cluster, commands);

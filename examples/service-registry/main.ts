@@ -1,4 +1,4 @@
-// A service that others find by what it offers, and that finds them: the same program in Node, Deno and Bun. No registry runs anywhere.
+// Service discovery through metadata, with no registry server. Runs unchanged in Node, Deno and Bun.
 import { setTimeout } from 'node:timers/promises';
 import { defineRequest } from 'isogossip';
 import { createGroup } from 'isogossip/group';
@@ -15,10 +15,10 @@ const services = createGroup(cluster, { where: { offers: 'thumbnails' } });
 services.on('entered', ({ member }) => console.log(`${member.metadata.runtime} offers ${member.metadata.offers}`));
 services.on('left', ({ member }) => console.log(`${member.metadata.runtime} is ${member.state}`));
 
-/** Asks any other that offers it; whoever dies meanwhile is passed over. */
+/** Calls one of the other services, and retries on another if that one does not respond. */
 const call = (image: string) => services.requestAny(thumbnail, { image }, { timeoutMs: 1000 });
 
-/** Calls for so many seconds, 16 at a time, and counts who has answered. */
+/** Sends requests for `seconds`, 16 at a time, and counts the responses by runtime. */
 async function load(seconds: number): Promise<void> {
   const endMs = Date.now() + seconds * 1000;
   const answers: Record<string, number> = {};
@@ -35,7 +35,7 @@ async function load(seconds: number): Promise<void> {
     }
   };
   await Promise.all(Array.from({ length: 16 }, caller));
-  console.log(`${JSON.stringify(answers)}, ${failed} failed, ${services.stats().askedAgain} asked again`);
+  console.log(`${JSON.stringify(answers)}, ${failed} failed, ${services.stats().askedAgain} retried`);
 }
 
 terminal(cluster, {

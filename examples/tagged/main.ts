@@ -1,4 +1,4 @@
-// Messages to those with a tag.
+// Broadcasts a message to the members that have a tag.
 import { defineMessage } from 'isogossip';
 import { createGroup } from 'isogossip/group';
 import { start } from '../common/member.ts';

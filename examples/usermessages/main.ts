@@ -1,4 +1,4 @@
-// A message of our own: its number is the same at all members, its type is checked by the compiler.
+// A custom message type. All members must use the same number; the compiler checks the payload.
 import { defineMessage } from 'isogossip';
 import { start } from '../common/member.ts';
 import { terminal } from '../common/terminal.ts';

@@ -101,7 +101,7 @@ describeWithGo('an example and its Go twin', () => {
     ours.type('delete shape');
     await theirs.answers('get shape', /key not found/);
     theirs.type('delete colour');
-    await ours.prints(/colour is gone/);
+    await ours.prints(/colour was deleted/);
     ours.type('set size large');
     await theirs.answers('keys', /Current keys: \[size\]/);
   });
@@ -111,13 +111,13 @@ describeWithGo('an example and its Go twin', () => {
     const address = `127.0.0.1:${port}`;
     const ours = example('leader', `--port=${port}`, `--peers=${address}`);
     // A voter alone leads before anybody could hear of it.
-    await ours.answers('leader', new RegExp(`^${address} leads`, 'm'));
+    await ours.answers('leader', new RegExp(`^the leader is ${address}$`, 'm'));
     const goPort = await freePort();
     const theirs = new Program(join(folder, 'leader'), [`-port=${goPort}`, `-peers=${address}`]);
     const go = await goId(theirs);
     await ours.prints(new RegExp(`Go peers follow ${go}`));
     await theirs.prints(/Became leader/);
-    expect(ours.printed).not.toContain('I lead no more');
+    expect(ours.printed).not.toContain('I am no longer the leader');
     theirs.kill();
     await ours.prints(/Go peers follow nobody/);
   });

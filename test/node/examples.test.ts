@@ -42,7 +42,7 @@ test.each(some(WAYS))('basic: members by %s see each other and their metadata, a
   await one.answers('peers', new RegExp(`${second}.*colour = bright green`));
   await one.answers(`get-meta ${second} colour`, /colour = bright green/);
   await one.answers('whoami', new RegExp(first));
-  await one.answers('nonsense', /no command nonsense/);
+  await one.answers('nonsense', /unknown command nonsense/);
   two.type('exit');
   expect(await two.ended).toBe(0);
   await one.answers('peers', new RegExp(`${second}.*leaving`));
@@ -105,7 +105,7 @@ test('kv: what one writes the other has, and who comes later as well', async () 
   await two.prints(/shape is now round/);
   await two.answers('get colour', /colour = bright green/);
   two.type('delete shape');
-  await one.prints(/shape is gone/);
+  await one.prints(/shape was deleted/);
   const three = example('kv', `--peers=${address}`);
   await three.answers('keys', /^colour$/m);
   await three.answers('get shape', /shape = nothing/);
@@ -114,18 +114,18 @@ test('kv: what one writes the other has, and who comes later as well', async () 
 test('leader: one of three leads, all know it, and another one when it is killed', async () => {
   const all = await started('leader');
   const elected = async (program: Program) => {
-    await program.prints(/I lead, with token/);
+    await program.prints(/I am the leader, with token/);
     return program;
   };
   const leader = await Promise.any(all.map(elected));
   const [, address = ''] = /I am \S+ at (\S+)/.exec(leader.printed) ?? [];
-  for (const each of all) await each.prints(new RegExp(`^${address} leads`, 'm'));
-  expect(all.filter(({ printed }) => printed.includes('I lead,'))).toEqual([leader]);
+  for (const each of all) await each.prints(new RegExp(`^the leader is ${address}$`, 'm'));
+  expect(all.filter(({ printed }) => printed.includes('I am the leader,'))).toEqual([leader]);
   leader.kill();
   const others = all.filter((each) => each !== leader);
   const next = await Promise.any(others.map(elected));
   next.type('exit');
   expect(await next.ended).toBe(0);
   const [last] = others.filter((each) => each !== next);
-  await last?.answers('leader', /^nobody leads$/m);
+  await last?.answers('leader', /^there is no leader$/m);
 });
