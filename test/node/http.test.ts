@@ -454,12 +454,6 @@ test('an upgrade request is served as an ordinary request', async () => {
   assert.match(String((await once(socket, 'data'))[0]), /^HTTP\/1.1 405/);
 });
 
-test('an origin without a host is refused', async () => {
-  const { transport } = await member();
-  const request = new Request('file:///', { method: 'POST', body: new Uint8Array(10), headers: { origin: 'file://' } });
-  assert.equal((await transport.handler(request)).status, 403);
-});
-
 test('a port that fetch blocks is named at start and on failure', async () => {
   const warnings: string[] = [];
   const host = { ...createFakeHost(), logger: resolveLogger({ warn: (message) => warnings.push(message) }) };

@@ -6,10 +6,12 @@ import { describe, expect, test } from 'vitest';
 import type Client from 'ws';
 import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { httpTransport } from '../../src/transport/http.js';
+import { acceptMux, MUX_PROTOCOL } from '../../src/transport/mux.js';
 import { KIND, MuxSocket } from '../../src/transport/mux-socket.js';
 import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
 import { WebSocketConnection, type WebSocketLike } from '../../src/transport/websocket-connection.js';
 import { createFakeHost } from '../contract/fake-host.js';
+import { socketPair } from '../unit/socket-pair.js';
 import { retainedMiB } from './retained.js';
 import { after as cleanUp, member, rawClient, rawServer, SEND } from './websocket-peers.js';
 
@@ -85,19 +87,42 @@ describe.each([
     cleanUp(() => transport.close());
     expect(await fill(() => transport.send('http://b/', frame(), { ...SEND, connection }))).toBeLessThan(RETAINED_MAX);
   });
+});
 
-  test('for a shared tab that does not read are bounded', async () => {
-    const socket = new MuxSocket(() => {}, { limits: LIMITS, count() {} });
-    socket.receive(KIND.open, new Uint8Array());
-    const before = await retainedBytes();
-    let most = 0;
-    for (let sent = 1; socket.readyState === 1; sent++) {
-      socket.send(frame());
-      // At every power of two, because the queue is emptied when it overflows.
-      if ((sent & (sent - 1)) === 0 && sent >= 16) most = Math.max(most, (await retainedBytes()) - before);
-    }
-    expect(most).toBeLessThan(RETAINED_MAX);
-  });
+test.each([200_000, 8])('messages of %i bytes for a tab that does not read are bounded', async (bytes) => {
+  const socket = new MuxSocket(() => {}, { limits: LIMITS, count() {} });
+  socket.receive(KIND.open, new Uint8Array());
+  const before = await retainedBytes();
+  let most = 0;
+  // Measured on the way, because the queue is emptied when it overflows.
+  for (let count = 16; socket.readyState === 1; count *= 2) {
+    for (let i = 0; i < count; i++) socket.send(new Uint8Array(bytes));
+    most = Math.max(most, (await retainedBytes()) - before);
+  }
+  expect(most).toBeLessThan(RETAINED_MAX);
+});
+
+test('a shared connection that is not read ends before it retains much', async () => {
+  const [ours] = socketPair(MUX_PROTOCOL);
+  let channel: WebSocketLike | undefined;
+  acceptMux(
+    ours,
+    (socket) => {
+      channel = socket;
+    },
+    { limits: { ...LIMITS, sendQueueBytesMax: LIMIT / 2 }, count() {} },
+  );
+  const receive = (...bytes: number[]) => ours.tell('message', { data: Uint8Array.from(bytes).buffer });
+  receive(1, KIND.open);
+  ours.hold();
+  const before = await retainedBytes();
+  for (let round = 0; round < 200 && ours.terminated === 0; round++) {
+    for (let i = 0; i < 1000; i++) channel?.send(new Uint8Array(8));
+    // The peer acknowledges data that it has not read.
+    receive(1, KIND.taken, 0, 0, 0, 1);
+  }
+  expect((await retainedBytes()) - before).toBeLessThan(RETAINED_MAX);
+  expect(ours.terminated).toBe(1);
 });
 
 test('an HTTP body of one-byte chunks retains little memory', async () => {
