@@ -96,7 +96,9 @@ export class Merge {
       const message = `${late} keys arrived from a member that was disconnected for longer than tombstoneMs; keys deleted during that time may have reappeared`;
       replica.effects.push({ type: 'warn', message });
     }
-    if (taken.length > 0) replica.save(taken, []);
+    // Making room for a later cell may have collected an earlier one.
+    const held = taken.filter((cell) => table.get(cell.id) === cell);
+    if (held.length > 0) replica.save(held, []);
     if (local && taken.length > 0) replica.writtenThrough = replica.clock.last;
     return { taken, refused, collected };
   }

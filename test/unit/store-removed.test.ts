@@ -475,3 +475,16 @@ describe('with one clock ahead and another behind', () => {
     expect(group.get('k')).toEqual(['k', 'k', 'k']);
   });
 });
+
+test('a tombstone collected within its own batch is not saved', () => {
+  const group = new Group({ cellsMax: 1 });
+  group.run(1000);
+  const version = { kind: 'register', field: '', writer: 'f'.repeat(16), expiresAtMs: 0 } as const;
+  const message = tellCells('s', [
+    { ...version, key: 'deleted', time: timeAt(START_MS), removed: true, value: undefined },
+    { ...version, key: 'live', time: timeAt(START_MS + 1), removed: false, value: 1 },
+  ]);
+  const effects = group.handle(0, { type: 'told', from: 'other', message });
+  const saved = effects.flatMap((effect) => (effect.type === 'save' ? effect.put : []));
+  expect(saved.filter((cell) => !isMark(cell)).map(({ key }) => key)).toEqual(['live']);
+});
