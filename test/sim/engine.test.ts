@@ -175,7 +175,7 @@ describe('a view that is there from the start', () => {
     expect(sim.runUntil(() => sim.converged(), 60_000)).toBe(true);
     expect(sim.view(0)).toHaveLength(8);
     expect(sim.stats(0).membersAlive).toBe(8);
-    expect(() => sim.connectAll()).toThrow('know nobody');
+    expect(() => sim.connectAll()).toThrow('do not know any other member');
   });
 
   test('half of them die and newcomers join: everybody agrees with everybody, row by row', () => {
