@@ -1,4 +1,5 @@
 /** Warns before a key has sealed more packets than its cipher allows. */
+import { errorMessage } from '../errors.js';
 import type { Cluster } from './cluster.js';
 
 /**
@@ -17,7 +18,7 @@ export function watchKey(cluster: Cluster): void {
   if (!cipher || !sealsMax) return;
   let halvesTold = 0;
   let cancel = () => {};
-  const look = () => {
+  const check = () => {
     // Leaves do not seal; their gateways do.
     const sealers = [...core.members.all()].filter(({ state, via }) => state === 'alive' && !via).length;
     const sealed = (cipher.keyring.sealed ?? 0) * sealers;
@@ -29,6 +30,13 @@ export function watchKey(cluster: Cluster): void {
     }
     // A new key starts at 0. The estimate also changes when members come and go, which must not repeat a warning.
     halvesTold = sealed < sealsMax / 4 ? 0 : Math.max(halves, halvesTold);
+  };
+  const look = () => {
+    try {
+      check();
+    } catch (error) {
+      cluster.logger.error("could not read the cipher's keyring", { error: errorMessage(error) });
+    }
     cancel = clock.schedule(LOOK_MS, look);
   };
   cancel = clock.schedule(LOOK_MS, look);

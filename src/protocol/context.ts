@@ -53,12 +53,13 @@ export type PartEffect =
 
 /** How a packet arrived. */
 export interface PacketSource {
-  /** The sender's transport address, when it can be sent to. */
+  /** The sender's transport address, if packets can be sent to it. */
   address?: string;
+  /** The packet arrived over a reliable transport, such as TCP. */
   reliable: boolean;
-  /** The carrier can make the sender wait. */
+  /** The transport can apply backpressure to the sender. */
   mayWait?: boolean;
-  /** Present when the sender waits for an answer on the same connection: a `respond` effect names it. */
+  /** Identifies the request, if the sender is waiting for a response on the same connection. */
   exchange?: number;
 }
 

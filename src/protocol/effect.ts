@@ -6,7 +6,7 @@ import type { Outgoing, Packet } from './input.js';
 import type { MemberId } from './member-id.js';
 import type { KnownMember } from './membership/row.js';
 
-/** A member's state as the application sees it. */
+/** A member's state in events. `unknown` is the state before it was first seen, and `removed` means that it is no longer in the member table. */
 export type VisibleState = MemberState | 'unknown' | 'removed';
 
 /** A change of a member that the application may want to know. The row goes on changing, so the shell copies it. */

@@ -9,7 +9,7 @@ import type { Metadata } from './metadata.js';
 
 export type { PacketSource };
 
-/** A packet of either dialect. */
+/** A protocol packet, in the native format or the Go library's v1 format. */
 export type Packet = (({ dialect?: undefined } & NativePacket) | V1Packet) & {
   /** When sending: all receivers can decompress what our compressor makes. */
   compress?: boolean;

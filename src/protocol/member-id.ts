@@ -1,4 +1,4 @@
-/** A member's identity: a UUID in its canonical lower-case form, and 16 bytes on the wire. */
+/** The id of a member: a UUID in its canonical lowercase form. It takes 16 bytes on the wire. */
 export type MemberId = string;
 
 const PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;

@@ -30,21 +30,21 @@ export class Generator {
   }
 }
 
-/** The draws that full members need. A leaf needs only the generator. */
+/** A seeded random number generator with helpers for sampling and jitter. Not for secrets. */
 export class Random extends Generator {
   /** An integer in [0, n). */
   below(n: number): number {
     return Math.floor(this.unit() * n);
   }
 
-  /** `ms` give or take `part` of it, so that members do not act in step. */
+  /** A random duration within ± `part` × `ms` of `ms`, so that members do not act at the same time. */
   jitter(ms: number, part: number): number {
     return ms * (1 + (this.unit() * 2 - 1) * part);
   }
 
   /**
-   * Up to `count` different items for which `fits` holds, in random order, each choice equally likely. Looks at no more of
-   * them than it takes and copies nothing. @source Fisher–Yates, its swaps kept in a map.
+   * Picks up to `count` different items that satisfy `fits`, uniformly and in random order. Uses a
+   * partial Fisher–Yates shuffle that does not copy the array.
    */
   sample<T>(items: readonly T[], count: number, fits: (item: T) => boolean = () => true): T[] {
     const swapped = new Map<number, number>();

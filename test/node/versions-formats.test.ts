@@ -39,6 +39,20 @@ await describeReleases('formats', (released) => {
   });
 
   test.each([
+    ['released', released, today],
+    ['new', today, released],
+  ])('a %s leaf attaches only to a gateway with its codec', async (_name, ofLeaf, ofGateway) => {
+    const member = await start(ofGateway);
+    const listen = ofGateway['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
+    const { url } = await ofGateway['./gateway'].createGateway(member, { listen });
+    const transport = () => ofLeaf['./transport/websocket'].webSocketTransport({ gateways: [url] });
+    const same = await start(ofLeaf, { transport: transport() });
+    await same.join();
+    const other = await start(ofLeaf, { transport: transport(), codec: json(), timing: { joinTimeoutMs: 500 } });
+    await expect(other.join()).rejects.toMatchObject({ code: 'ERR_JOIN_FAILED' });
+  });
+
+  test.each([
     ['none', 'snappy'],
     ['snappy', 'none'],
     ['snappy', 'deflate'],

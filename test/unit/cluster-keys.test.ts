@@ -60,6 +60,20 @@ test('a frame that decompresses beyond the limit is dropped', async () => {
   expect(b.stats().framesNotDecompressed).toBeGreaterThan(0);
 });
 
+test('a keyring that throws is logged by the periodic check', async () => {
+  const logger = recorder();
+  const cipher = aesGcmNode([new Uint8Array(32)]);
+  const h = new Harness();
+  await h.member({ cipher, logger });
+  Object.defineProperty(cipher.keyring, 'sealed', {
+    get() {
+      throw new Error('boom');
+    },
+  });
+  await h.clock.advance(1_200_001);
+  expect(logger.lines.filter((line) => line.includes("could not read the cipher's keyring"))).toHaveLength(2);
+});
+
 test('a member warns when half of what its key may seal is used up, and when all is', async () => {
   let sealed = 0;
   const keyring = {
@@ -96,7 +110,7 @@ test('leaves and the dead do not count for the use of a key', async () => {
   watchKey({
     logger: lines,
     closed: new AbortController().signal,
-    inside: {
+    shell: {
       core: { members: { all: () => rows.values() } },
       options: { clock, cipher: { name: 'worn', sealsMax: 1000, keyring: { sealed: 499 } } },
     },

@@ -259,9 +259,9 @@ describe('opening', () => {
       ['packetsNotDecoded', { codec: { ...msgpack(), decode: throwing('boom') } }, stateFrame()],
     ];
     for (const [name, env, frame] of cases) {
-      const { host, packets, counted, dropped } = linkWith(env);
+      const { link, host, packets, counted, dropped } = linkWith(env);
       expect(host.receive(frame.slice(), { reliable: false, address: 'x' })).toBeUndefined();
-      await settled();
+      await link.flush();
       expect([...counted], `${name} ${dropped}`).toEqual([
         ['framesReceived', 1],
         [name, 1],
