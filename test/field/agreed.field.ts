@@ -72,7 +72,7 @@ describe.concurrent('what was agreed upon', () => {
     expect(next.token).toBeGreaterThan(token);
     expect(next.atMs).toBeGreaterThan(untilMs);
     expect((await ada.call('held')).token).toBe(0);
-    await expect(ada.call('acquire', 1000)).rejects.toThrow(/no majority/);
+    await expect(ada.call('acquire', 1000)).rejects.toThrow(/a majority of the voters did not respond/);
     expect((await leaderOf(field, rest)).token).toBeGreaterThan(led);
     expect(await leader.call('leads')).toBe(0);
     await field.network.setFaults();
