@@ -1,12 +1,13 @@
 /** Members without a UDP socket, among each other and beside default members of each release. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../src/index.js';
+import { freePort } from '../free-port.js';
 import { describeReleases, today, type Version } from './versions.js';
 
 const note = defineMessage<string>(129);
 
 /** Starts a member that records its warnings, its suspicions and the messages it receives. */
-async function start(version: Version, options: { tcpOnly?: true }, seed?: Cluster) {
+async function start(version: Version, options: { tcpOnly?: boolean; bind?: string }, seed?: Cluster) {
   const troubles: string[] = [];
   const received: string[] = [];
   const record = (message: string) => void troubles.push(message);
@@ -40,6 +41,19 @@ test('default members reach TCP-only members from the start', { timeout: 40_000 
   expect([first, second, usual].flatMap(({ troubles }) => troubles)).toEqual([]);
   expect(usual.cluster.stats().indirectProbes).toBe(0);
   expect(usual.cluster.member(first.cluster.id)?.tags).toEqual([]);
+});
+
+test.each([
+  [true, false],
+  [false, true],
+])('finds a member restarted without seeds (TCP-only: %s and %s)', { timeout: 40_000 }, async (stays, restarts) => {
+  const { cluster: stayed } = await start(today, { tcpOnly: stays });
+  const bind = `127.0.0.1:${await freePort()}`;
+  const { cluster: old } = await start(today, { tcpOnly: restarts, bind }, stayed);
+  await old.close();
+  await vi.waitFor(() => expect(stayed.member(old.id)?.state).toBe('dead'), 10_000);
+  const { cluster: fresh } = await start(today, { tcpOnly: restarts, bind });
+  await vi.waitFor(() => expect(stayed.member(fresh.id)?.state).toBe('alive'), 25_000);
 });
 
 await describeReleases('a TCP-only member', (released) => {

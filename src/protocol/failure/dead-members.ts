@@ -57,11 +57,11 @@ export class DeadMembers {
   #ping(row: MemberRow): void {
     const { contacts, members, pings, random, self, timing } = this.context;
     const isNative = row.dialect === 'native';
-    const byHttp = isNative && isHttpAlone(row.address);
-    if (!isNative || byHttp || random.below(SELDOM) === 0) {
+    const hasNoReturnAddress = isNative && (isHttpAlone(row.address) || row.tcpOnly || self.tcpOnly);
+    if (!isNative || hasNoReturnAddress || random.below(SELDOM) === 0) {
       pings.verify(row, (alive, _refused, unsent) => {
-        // A new process that takes the ping does not know us, and HTTP does not tell it where to answer: we join it.
-        if (byHttp && !alive && !unsent && !members.atAddress(row.address).some(isActive))
+        // A new process that takes the ping does not know us, and neither HTTP nor TCP tells it where to answer: we join it.
+        if (hasNoReturnAddress && !alive && !unsent && !members.atAddress(row.address).some(isActive))
           contacts.contact(row.address);
       });
       return;
