@@ -124,6 +124,17 @@ export function isYes(result: unknown): boolean {
 }
 
 /**
+ * Reads the result of an application's access check. Only `true` allows: a string, for example, may be
+ * the reason for a refusal.
+ * @throws GossipError `ERR_OPTION` for a promise or another truthy value, so that the mistake is logged.
+ */
+export function isAllowed(result: unknown): boolean {
+  if (!result || result === true) return result === true;
+  isYes(result);
+  throw new GossipError('ERR_OPTION', `the function returned ${shown(result)}; it must return true or false`);
+}
+
+/**
  * Checks the path of a file. What a shell would have replaced is, for a program, the name of a folder, which it would make.
  * @param option - as the error names it.
  * @throws GossipError `ERR_OPTION`

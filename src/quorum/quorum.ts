@@ -7,7 +7,7 @@ import { type ModuleEvents, ModuleHost } from '../cluster/module-host.js';
 import { End, whenAborted } from '../drive.js';
 import { GossipError } from '../errors.js';
 import type { Cluster, Member } from '../index.js';
-import { checkKind, isYes } from '../read-options.js';
+import { checkKind, isAllowed, isYes } from '../read-options.js';
 import type { ProposeOptions, Quorum } from './api.js';
 import { type LeaseClock, platformClock } from './clock.js';
 import { ASK, type QuorumHost, SAY } from './host.js';
@@ -251,7 +251,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
       typeof accepts === 'function' ? { command: accepts, question: from.via ? accepts : undefined } : accepts;
     const check = what === 'propose' ? command : question;
     try {
-      if (!check || isYes(check(value, from))) return true;
+      if (!check || isAllowed(check(value, from))) return true;
       this.host.count(what === 'propose' ? 'commandsUnwelcome' : 'questionsUnwelcome');
     } catch (error) {
       this.host.handlerFailed('option accepts', error);

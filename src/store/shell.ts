@@ -8,7 +8,7 @@ import { Driver, End } from '../drive.js';
 import { errorMessage } from '../errors.js';
 import { type Cluster, GossipError, type Member } from '../index.js';
 import type { CounterOf, GaugeOf } from '../modules/metrics.js';
-import { isYes, readOptions } from '../read-options.js';
+import { isAllowed, readOptions } from '../read-options.js';
 import { idOf, type Kind } from './cell.js';
 import type { Backing, WriteOptions } from './handles.js';
 import type { Effect, Input, Write } from './machine.js';
@@ -312,7 +312,7 @@ export class Shell implements Backing {
   /** The answer of the application's function; false when it throws. */
   #chooses(member: Member): boolean {
     try {
-      return isYes(this.#options.members(member));
+      return isAllowed(this.#options.members(member));
     } catch (error) {
       this.#host.failed('membersFailed', 'option members failed', error);
       return false;

@@ -215,6 +215,16 @@ describe('modules', () => {
     expect(Object.keys(first.stats()).filter((name) => !(name in metrics))).toEqual([]);
   });
 
+  test('deny and log when accepts returns a string', async () => {
+    const logger = recorder();
+    const [h, a, b] = await pair({ logger }, {});
+    const machine = { apply: () => 'applied', snapshot: () => null, restore: () => {} };
+    const options = { name: 'q', voters: ['m0'], clock: h.clock, machine, accepts: (() => 'not allowed') as never };
+    const [, client] = await Promise.all([a, b].map((one) => createQuorum(one, options)));
+    await expect(h.within(client?.propose(1) as Promise<unknown>, 10_000)).rejects.toEqual(code('ERR_REFUSED'));
+    expect(logger.fields.at(-1)?.error).toMatch(/"not allowed"; it must return true or false/);
+  });
+
   test.each([
     ['undefined', () => undefined],
     ['an Error', () => new Error('no')],

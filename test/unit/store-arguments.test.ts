@@ -141,6 +141,7 @@ describe('the members function', () => {
     ['undefined', () => undefined],
     ['an error', () => new Error('no')],
     ['an empty array', () => []],
+    ['a string', () => 'not a replica'],
     ['a promise', async () => false],
     ['a rejected promise', () => Promise.reject(new Error('no'))],
   ])('admits nobody when it returns %s', async (_name, members) => {
