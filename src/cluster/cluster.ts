@@ -52,9 +52,10 @@ export class Cluster implements AsyncDisposable {
   }
 
   /**
-   * A signal that aborts when the member closes: at `close()`, or when `leave()` has drained requests
-   * and closed the stores, locks and elections. Use it to stop your own timers and loops. During
-   * `leave()`, a listener can still send messages synchronously. After `close()`, nothing is sent.
+   * A signal that aborts when the member closes: at `close()`, or when `leave()` has drained requests.
+   * Use it to stop your own timers and loops. It aborts before stores, locks and elections close.
+   * During `leave()`, a listener can still send messages and write to stores synchronously. After
+   * `close()`, nothing is sent.
    *
    * @example
    * ```ts
@@ -63,7 +64,7 @@ export class Cluster implements AsyncDisposable {
    * ```
    */
   get closed(): AbortSignal {
-    return this.#shell.closed;
+    return this.#shell.closing;
   }
 
   /**
@@ -203,7 +204,7 @@ export class Cluster implements AsyncDisposable {
    */
   broadcast<T, Input = T>(
     message: MessageType<T, Input>,
-    data: NoInfer<Input>,
+    data: Input,
     options?: { tag?: string; reliable?: boolean },
   ): Promise<void> {
     const shell = this.#shell;
@@ -235,7 +236,7 @@ export class Cluster implements AsyncDisposable {
   send<T, Input = T>(
     to: Member | MemberId,
     message: MessageType<T, Input>,
-    data: NoInfer<Input>,
+    data: Input,
     options?: { reliable?: boolean },
   ): Promise<void> {
     return this.#shell.watch(this.#send(to, message, data, options), 'messagesNotSent');
@@ -272,7 +273,7 @@ export class Cluster implements AsyncDisposable {
   async request<Q, A, QInput = Q, AInput = A>(
     to: Member | MemberId,
     request: RequestType<Q, A, QInput, AInput>,
-    data: NoInfer<QInput>,
+    data: QInput,
     options?: { timeoutMs?: number; signal?: AbortSignal },
   ): Promise<A> {
     const response = await this.#request(idOf(to), request, data, options);
@@ -356,8 +357,8 @@ export class Cluster implements AsyncDisposable {
    *
    * 1. Running request handlers finish, and a gateway moves its leaves to other gateways. New
    *    requests fail with `ERR_UNREACHABLE`. Stores, locks and elections keep working.
-   * 2. Stores, locks, elections and quorums close, newest first: data is saved, locks are released,
-   *    and leadership is handed over.
+   * 2. The `closed` signal aborts. Stores, locks, elections and quorums close, newest first: data is
+   *    saved, locks are released, and leadership is handed over.
    * 3. The member announces that it leaves, and closes its transport.
    *
    * @param options - `timeoutMs`: how long steps 1 and 2 may take. The default is 25,000, because
@@ -377,10 +378,12 @@ export class Cluster implements AsyncDisposable {
 
   /**
    * Closes this member at once, even during `leave()`. Other members see a crash. It does not wait
-   * for stores to be saved. Calling it again has no further effect.
+   * for stores to be saved. If `leave()` has already aborted `closed`, it acts like
+   * `leave({ timeoutMs: 0 })`. Calling it again has no further effect.
    */
   close(): Promise<void> {
-    return this.#shell.close(false);
+    // Cleanup code that reacts to `closed` must not turn a leave into a crash.
+    return this.#shell.close(this.closed.aborted);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -67,7 +67,7 @@ export async function createLeaf(
       else if (effect.type === 'resumed') cluster.shell.emit({ ...effect, member: cluster.self });
     },
   });
-  watchPage(cluster, cluster.closed);
+  watchPage(cluster, cluster.shell.closed);
   return cluster;
 }
 

@@ -29,8 +29,15 @@ export type SchemaResult<T> =
   | { readonly value: T; readonly issues?: undefined }
   | { readonly issues: readonly Issue[] };
 
-/** The type that senders pass: the schema's input type, or its output type if the input is not declared. */
-type Sent<T, Input> = unknown extends Input ? T : Input;
+/**
+ * The type that senders pass: the schema's input type, or its output type if the input is not declared.
+ * Unlike a plain conditional type, this accepts the output type in a function that is generic over the schema.
+ */
+type Sent<T, Input> = { input: Input; output: T }[Input extends unknown
+  ? unknown extends Input
+    ? 'output'
+    : 'input'
+  : never];
 
 declare const DATA: unique symbol;
 declare const ANSWER: unique symbol;

@@ -49,6 +49,8 @@ interface Instance {
   readonly kind: string;
   readonly label: string;
   readonly notReady: Set<string>;
+  /** Whether it may close at the same time as its neighbors. */
+  isConcurrent: boolean;
   counters(): Numbers;
   gauges(): Numbers;
   /** Closes the instance. @returns `undefined` if there is nothing to wait for. Never rejects. */
@@ -119,11 +121,13 @@ class Registry implements Extension {
   }
 
   #shutDown(remaining: Instance[]): Promise<void> | undefined {
-    while (remaining.length > 0) {
+    const batch: Promise<void>[] = [];
+    for (let next = remaining.at(-1); next && (next.isConcurrent || batch.length === 0); next = remaining.at(-1)) {
       const closing = remaining.pop()?.shutDown();
-      if (closing) return closing.then(() => this.#shutDown(remaining));
+      if (closing) batch.push(closing);
+      if (closing && !next.isConcurrent) break;
     }
-    return undefined;
+    return batch.length > 0 ? Promise.all(batch).then(() => this.#shutDown(remaining)) : undefined;
   }
 
   async stop(graceful: boolean): Promise<void> {
@@ -145,11 +149,13 @@ function add(sums: Record<string, number>, kind: string, numbers: Numbers): void
     sums[`${kind}.${name}`] = (sums[`${kind}.${name}`] ?? 0) + value;
 }
 
-const REGISTRIES = new WeakMap<Cluster, Registry>();
+const REGISTRIES = new WeakMap<Shell, Registry>();
 
 /** Connects one module instance to its cluster. `Counter` and `Gauge` are the names in `modules/metrics.ts`. */
 export class ModuleHost<Counter extends string = never, Gauge extends string = never> {
   readonly clock: Clock;
+  /** Aborts when the member stops communicating. During `leave()`, `cluster.closed` aborts earlier. */
+  readonly closed: AbortSignal;
   readonly #name: string | undefined;
   readonly #registry: Registry;
   readonly #instance: Instance;
@@ -166,8 +172,8 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
     readonly cluster: Cluster,
     { kind, name, clock = cluster.shell.options.clock }: ModuleOptions,
   ) {
-    const registry = REGISTRIES.get(cluster) ?? new Registry(cluster.shell);
-    REGISTRIES.set(cluster, registry);
+    const registry = REGISTRIES.get(cluster.shell) ?? new Registry(cluster.shell);
+    REGISTRIES.set(cluster.shell, registry);
     const label = name === undefined ? kind : `${kind} "${name}"`;
     if (name !== undefined) {
       if (registry.labels.has(label))
@@ -176,6 +182,7 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
       this.onDetach(() => registry.labels.delete(label));
     }
     this.clock = clock;
+    this.closed = cluster.shell.closed;
     this.#name = name;
     this.#registry = registry;
     this.#failures = new Failures(cluster.logger, () => clock.now());
@@ -183,6 +190,7 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
       kind,
       label,
       notReady: new Set(),
+      isConcurrent: true,
       counters: () => this.#allCounters(),
       gauges: () => this.#report.gauges?.() ?? {},
       shutDown: () => this.#shutDown(),
@@ -272,11 +280,14 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
   /**
    * Sets the function that closes this instance. `cluster.leave()` calls and awaits it while the member
    * can still communicate. If the member closes without that step, it is called with
-   * `cluster.closed` already aborted.
+   * {@link closed} already aborted.
+   * @param options - `concurrent`: for a module that waits for other members. Such instances close
+   *   together if they were opened one after the other, so that their waits do not add up.
    */
-  onLeave(close: () => Promise<void> | void): void {
+  onLeave(close: () => Promise<void> | void, { concurrent = false } = {}): void {
     this.#close = close;
-    if (this.cluster.closed.aborted) queueMicrotask(() => this.#shutDown());
+    this.#instance.isConcurrent = concurrent;
+    if (this.closed.aborted) queueMicrotask(() => this.#shutDown());
   }
 
   #shutDown(): Promise<void> | undefined {

@@ -77,11 +77,13 @@ export class Shell {
   readonly #driver: Driver<Input, Effect>;
   readonly #view = new MemberView();
   readonly #closing = new AbortController();
+  readonly #closed = new AbortController();
   readonly #end = new End();
   /** How many inputs the core has handled. */
   #inputs = 0;
   /** Set when `leave()` has work to wait for. */
   #leaving: Promise<void> | undefined;
+  #isLeaveCalled = false;
   #refusesCalls = false;
   #isChangeScheduled = false;
 
@@ -134,8 +136,14 @@ export class Shell {
     return () => void this.#extensions.delete(extension);
   }
 
-  get closed(): AbortSignal {
+  /** The application's `cluster.closed`. It aborts before the modules close, so its listeners can use them. */
+  get closing(): AbortSignal {
     return this.#closing.signal;
+  }
+
+  /** Aborts when the member stops communicating. */
+  get closed(): AbortSignal {
+    return this.#closed.signal;
   }
 
   get self(): Member {
@@ -248,12 +256,15 @@ export class Shell {
   /** Drains the application's work, closes the modules, and then announces the leave. */
   leave(timeoutMs: number): Promise<void> {
     if (timeoutMs === 0) return this.close(true);
-    const work = this.#leaving || this.#end.begun ? undefined : this.#windDown(timeoutMs);
-    if (work) {
-      this.#leaving = work.then(() => this.close(true));
-      this.status.leave();
-    }
-    return this.#leaving ?? this.close(true);
+    if (this.#leaving || this.#end.begun) return this.#leaving ?? this.close(true);
+    // A listener calls this from inside the first call, whose promise does not exist yet.
+    if (this.#isLeaveCalled) return Promise.resolve().then(() => this.leave(timeoutMs));
+    this.#isLeaveCalled = true;
+    const work = this.#windDown(timeoutMs);
+    if (!work) return this.close(true);
+    this.#leaving = work.then(() => this.close(true));
+    this.status.leave();
+    return this.#leaving;
   }
 
   /** @returns `undefined` if there is nothing to wait for, so that the member closes synchronously. */
@@ -263,6 +274,7 @@ export class Shell {
     const wait = (work: readonly unknown[], ms: number) =>
       work.some(Boolean) ? this.within(Promise.all(work), ms, this.closed) : undefined;
     const finish = () => {
+      this.#closing.abort(closed());
       const finishing = Array.from(this.#extensions, (one) => one.finish?.());
       return wait(finishing, Math.max(untilMs - clock.now(), Math.min(timeoutMs, FINISH_MS)));
     };
@@ -275,6 +287,7 @@ export class Shell {
     return this.#end.begin(async () => {
       this.#refusesCalls = !graceful;
       this.#closing.abort(closed());
+      this.#closed.abort(closed());
       this.#refusesCalls = true;
       this.status.close();
       this.answers.close(closed(), graceful);

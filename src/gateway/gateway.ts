@@ -132,7 +132,8 @@ const KINDS: Kinds<GatewayOptions> = {
  */
 export async function createGateway(cluster: Cluster, given: GatewayOptions = {}): Promise<Gateway> {
   const { url, listen, timing, ...admission } = readGatewayOptions(given);
-  const { shell, closed, logger } = cluster;
+  const { shell, logger } = cluster;
+  const { closed } = shell;
   const { core } = shell;
   checkMember(core, closed);
   if (url === undefined && !listen) {

@@ -38,6 +38,8 @@ export class DataGroup<T> extends Group {
     super(cluster, criteria);
     this.#drop = drop;
     const take = ({ member }: GroupEvent) => {
+      // The values have been dropped, and a new one never would be.
+      if (cluster.closed.aborted) return;
       const known = this.#values.get(member.id);
       this.#values.set(member.id, [member, known ? update(known[1], member) : create(member)]);
     };

@@ -101,7 +101,11 @@ export class Group implements Disposable, Iterable<Member> {
    *   members do not cause an error; they are counted in `sendsFailed`.
    * @throws GossipError the other errors of {@link Cluster.broadcast} or {@link Cluster.send}.
    */
-  broadcast<T>(message: MessageType<T>, data: T, options: { reliable?: boolean } = {}): Promise<void> {
+  broadcast<T, Input = T>(
+    message: MessageType<T, Input>,
+    data: Input,
+    options: { reliable?: boolean } = {},
+  ): Promise<void> {
     this.#checkOpen();
     const read = readOptions(options, { reliable: 'flag' });
     const { tag = '', where } = this.#criteria;
@@ -127,9 +131,13 @@ export class Group implements Disposable, Iterable<Member> {
    *   throw.
    * @throws GossipError `ERR_ABORTED`, `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_OPTION`, `ERR_CLOSED`.
    */
-  async request<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions = {}): Promise<GroupAnswer<A>[]> {
+  async request<Q, A, QInput = Q>(
+    request: RequestType<Q, A, QInput>,
+    data: QInput,
+    options: AskOptions = {},
+  ): Promise<GroupAnswer<A>[]> {
     this.#checkOpen();
-    return this.#asking.all(this.#others(), request, data, readOptions(options, ASK_KINDS));
+    return this.#asking.all<unknown, A>(this.#others(), request, data, readOptions(options, ASK_KINDS));
   }
 
   /**
@@ -147,9 +155,13 @@ export class Group implements Disposable, Iterable<Member> {
    * if (workers.size > 0) console.log(await workers.requestAny(resize, { width: 200 }));
    * ```
    */
-  async requestAny<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions = {}): Promise<A> {
+  async requestAny<Q, A, QInput = Q>(
+    request: RequestType<Q, A, QInput>,
+    data: QInput,
+    options: AskOptions = {},
+  ): Promise<A> {
     this.#checkOpen();
-    return this.#asking.any(request, data, readOptions(options, ASK_KINDS));
+    return this.#asking.any<unknown, A>(request, data, readOptions(options, ASK_KINDS));
   }
 
   /** Returns the group's counters and its number of members. */

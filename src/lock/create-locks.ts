@@ -3,7 +3,8 @@ import { ModuleHost } from '../cluster/module-host.js';
 import { GossipError } from '../errors.js';
 import type { Clock, Cluster } from '../index.js';
 import { platformClock } from '../quorum/clock.js';
-import { createQuorum, type QuorumStorage } from '../quorum/index.js';
+import type { QuorumStorage } from '../quorum/index.js';
+import { startQuorum } from '../quorum/quorum.js';
 import { type Kinds, readOptions } from '../read-options.js';
 import { type Answer, type Command, isCommand, LOCK_LIMITS } from './commands.js';
 import { Locks, type LocksHost } from './locks.js';
@@ -88,7 +89,7 @@ export async function createLocks(cluster: Cluster, given: LocksOptions): Promis
     count: (what) => host?.count(what),
   });
   const { voters, storage, leaseMs, random } = options;
-  const quorum = await createQuorum<Command, Answer>(cluster, {
+  const quorum = await startQuorum<Command, Answer>(cluster, {
     name: `lock/${name}`,
     voters,
     machine: voter.machine,
@@ -104,7 +105,8 @@ export async function createLocks(cluster: Cluster, given: LocksOptions): Promis
     ...(leaseMs !== undefined && { leaseMs }),
     ...(random && { random }),
   });
-  // After the quorum, so that `leave()` closes the locks first.
+  // The locks close their quorum when they have been released.
+  quorum.host.onLeave(() => {}, { concurrent: true });
   host = new ModuleHost(cluster, { kind: 'locks', name, clock });
   locks = new Locks(host, quorum, voter, { name, sessionTtlMs, clock, signal });
   voter.start(quorum);

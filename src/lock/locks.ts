@@ -39,6 +39,8 @@ export type LocksHost = ModuleHost<CounterOf<'locks'>, GaugeOf<'locks'>>;
 
 /** How long `close()` waits for the voters. Source: guess, as a cluster's farewell. */
 const CLOSE_MS = 1000;
+/** How long `cluster.leave()` waits for `withLock` functions to stop. Platforms kill a process after 10 s or more. */
+const STOP_MS = 5000;
 
 interface Waiting {
   readonly name: string;
@@ -68,6 +70,9 @@ export class Locks implements AsyncDisposable {
   readonly #releasing = new Map<number, () => void>();
   #claim = 0;
   #lastFailure = 'no voter has been contacted yet';
+  /** The `withLock` functions that are running. */
+  readonly #running = new Set<Promise<unknown>>();
+  readonly #leaving = new AbortController();
   readonly #end = new End();
   #onClosed = () => {};
 
@@ -96,9 +101,9 @@ export class Locks implements AsyncDisposable {
       if (this.isVoter(from)) this.#told(answer);
       else host.count('lockAnswersUnwelcome');
     });
-    host.onLeave(() => this.close());
+    host.onLeave(() => this.#leave(), { concurrent: true });
     // A closed cluster cannot release locks, so there is no response to wait for.
-    host.onDetach(whenAborted(host.cluster.closed, () => this.#onClosed()));
+    host.onDetach(whenAborted(host.closed, () => this.#onClosed()));
     if (signal) host.onDetach(whenAborted(signal, () => void this.close()));
   }
 
@@ -139,7 +144,8 @@ export class Locks implements AsyncDisposable {
    * Acquires a lock, calls `run`, and releases the lock when `run` finishes.
    * @param run - receives the fencing token and a signal. The signal aborts when the lock is lost,
    *   when `options.signal` aborts, or when `run` fails, so that any work it started is cancelled.
-   *   It does not abort after `run` succeeds.
+   *   It does not abort after `run` succeeds. `cluster.leave()` also aborts it, and then waits up
+   *   to 5 s for `run` to finish before it releases the lock.
    * @returns the result of `run`.
    * @throws any error from `run`. GossipError `ERR_LOCK_LOST` if `run` succeeded but the lock was
    *   lost before it finished. Also the errors of {@link acquire}.
@@ -155,13 +161,16 @@ export class Locks implements AsyncDisposable {
   ): Promise<T> {
     const lock = await this.acquire(name, options);
     const either = new AbortController();
-    const stops = [lock.signal, options?.signal].map((source) => {
+    const stops = [lock.signal, options?.signal, this.#leaving.signal].map((source) => {
       const pass = () => either.abort(source?.reason);
       if (source?.aborted) pass();
       return source && whenAborted(source, pass);
     });
+    // In a microtask, so that a function which calls `leave()` is already registered.
+    const running = Promise.resolve().then(() => run(lock.token, either.signal));
+    this.#running.add(running);
     try {
-      const result = await run(lock.token, either.signal);
+      const result = await running;
       // The clocks disagree. The voters may know that the lock was held all the time.
       if (lock.remainingMs === 0) await lock.extend();
       return result;
@@ -169,9 +178,21 @@ export class Locks implements AsyncDisposable {
       either.abort(error);
       throw error;
     } finally {
+      this.#running.delete(running);
       for (const stop of stops) stop?.();
       await lock.release();
     }
+  }
+
+  /** Stops the `withLock` functions while their locks are still held, and then closes. */
+  async #leave(): Promise<void> {
+    const { shell } = this.#cluster;
+    if (this.#running.size > 0 && !shell.closed.aborted) {
+      this.#leaving.abort(closed());
+      for (const { settle } of this.#waiting.values()) settle(undefined, closed());
+      await shell.within(Promise.allSettled(this.#running), STOP_MS, shell.closed);
+    }
+    return this.close();
   }
 
   /** Returns all counters and gauges, including those of the underlying quorum. */
@@ -197,7 +218,7 @@ export class Locks implements AsyncDisposable {
         };
       });
       this.#driver.tell({ type: 'close' });
-      if (this.#cluster.closed.aborted) this.#onClosed();
+      if (this.#host.closed.aborted) this.#onClosed();
       await asked;
       this.#voter.stop();
       this.#driver.stop();
@@ -240,7 +261,7 @@ export class Locks implements AsyncDisposable {
     }
     if (hasControl(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain control characters');
     if (!isWhole(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain an unpaired surrogate');
-    if (this.#end.begun) throw closed();
+    if (this.#end.begun || this.#leaving.signal.aborted) throw closed();
     const aborted = () => new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signal?.reason });
     if (signal?.aborted) throw aborted();
     const claim = ++this.#claim;

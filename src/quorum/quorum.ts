@@ -141,7 +141,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     this.#whenReady = this.#getReady();
     host.notReadyUntil(this.#whenReady, 'the other voters have not added this one yet');
     this.#warnOfAbsence();
-    host.onLeave(() => this.close());
+    host.onLeave(() => this.close(), { concurrent: true });
     if (options.signal) host.onDetach(whenAborted(options.signal, () => void this.close()));
   }
 
@@ -192,8 +192,8 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
       },
       others: () => this.#others(),
       pause: async (ms) => {
-        await this.changed(ms, this.cluster.closed);
-        return this.#closing.signal.aborted || this.cluster.closed.aborted;
+        await this.changed(ms, this.host.closed);
+        return this.#closing.signal.aborted || this.host.closed.aborted;
       },
     };
   }
@@ -477,7 +477,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     if (!leader || !voter.resign()) return;
     // A slow disk may delay the end of the leadership.
     const untilMs = this.clock.now() + this.#leaseMs;
-    const { closed } = this.cluster;
+    const { closed } = this.host;
     while (
       voter.replica.leader === leader &&
       this.clock.now() < untilMs &&
@@ -495,7 +495,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
   close(): Promise<void> {
     return this.#end.begin(async () => {
       // A closed cluster sends nothing.
-      if (!this.cluster.closed.aborted) {
+      if (!this.host.closed.aborted) {
         const leader = this.#voter?.replica.leader;
         await this.resign();
         if (!(await untilDispensable(this.#replaced)))

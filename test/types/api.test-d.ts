@@ -129,6 +129,19 @@ test('senders pass the input of a schema, receivers get its output', () => {
   expectTypeOf(defineMessage<Date>(129, date)).toEqualTypeOf<MessageType<Date>>();
 });
 
+test('senders still accept data of a wider type', () => {
+  const list = defineRequest<number[], number>(130);
+  expectTypeOf(cluster.request(member, list, [1] as readonly number[])).toEqualTypeOf<Promise<number>>();
+  cluster.broadcast(defineMessage<'on' | 'off'>(129), 'on' as string);
+});
+
+test('a function generic over its schema can send the output type', () => {
+  type Types = { input: unknown; output: unknown };
+  const publish = <S extends Types>(schema: Schema<S['output'], S['input']>, data: S['output']) =>
+    cluster.broadcast(defineMessage(129, schema), data);
+  expectTypeOf(publish).returns.toEqualTypeOf<Promise<void>>();
+});
+
 test('the array from members() can be sorted in place', () => {
   expectTypeOf(cluster.members().sort()).toEqualTypeOf<Member[]>();
 });

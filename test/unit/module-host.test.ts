@@ -4,7 +4,7 @@ import { ModuleHost } from '../../src/cluster/module-host.js';
 import { createElection } from '../../src/election/index.js';
 import { createGroup } from '../../src/group/index.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
-import { createLocks } from '../../src/lock/index.js';
+import { createLocks, type Locks } from '../../src/lock/index.js';
 import { metrics } from '../../src/metrics.js';
 import { createQuorum } from '../../src/quorum/index.js';
 import { createStore, type StorePersistence } from '../../src/store/store.js';
@@ -148,6 +148,75 @@ describe('leave()', () => {
     await harness.within(left, 4 * TTL_MS);
     await harness.clock.advance(2 * TTL_MS);
     expect([held.signal.aborted, response.done, response.error]).toEqual([false, true, undefined]);
+  });
+
+  test('aborts the closed signal while stores are still open', async () => {
+    const [h, a, b] = await pair();
+    const [own, other] = await Promise.all([createStore(a), createStore(b)]);
+    await h.clock.advance(1000);
+    let write: Promise<unknown> | undefined;
+    a.closed.addEventListener('abort', () => {
+      write = (async () => own.set('last', 1))();
+    });
+    await h.within(a.leave(), 1000);
+    await write;
+    await h.clock.advance(100);
+    expect(other.get('last')).toBe(1);
+  });
+
+  test('keeps its order when a closing module calls it again', async () => {
+    const [h, a] = await alone();
+    let wasConnected = false;
+    hostOf(a, 'one').onLeave(async () => {
+      void a.leave();
+      await new Promise<void>((resolve) => h.clock.schedule(100, resolve));
+      wasConnected = a.status === 'leaving';
+    });
+    await h.within(a.leave(), 1000);
+    expect(wasConnected).toBe(true);
+  });
+
+  test('takes no longer with many elections and locks', async () => {
+    const h = new Harness();
+    const clusters = await h.members(3);
+    const options = { voters: VOTERS, leaseMs: LEASE_MS, clock: h.clock };
+    for (const name of ['a', 'b', 'c', 'd']) {
+      await h.within(Promise.all(clusters.map((one) => createElection(one, { ...options, name }))), 5000);
+      await h.within(Promise.all(clusters.map((one) => createLocks(one, { ...options, name }))), 5000);
+    }
+    await h.clock.advance(10 * LEASE_MS);
+    for (const one of clusters) {
+      const startMs = h.clock.now();
+      expect(
+        await h.within(
+          one.leave().then(() => h.clock.now() - startMs),
+          10_000,
+        ),
+      ).toBeLessThan(3 * LEASE_MS);
+    }
+  });
+
+  test.each([
+    ['until it has stopped', 1000, 1000],
+    ['for 5 s if it does not stop', 60_000, 5000],
+  ])('holds the lock of a withLock function %s', async (_, stopMs, heldMs) => {
+    const { harness: h, clusters, locks } = await stage(4);
+    const [holder, other] = [locks[3], locks[0]] as [Locks, Locks];
+    let isRunning = false;
+    const work = (_token: number, signal: AbortSignal) =>
+      new Promise<void>((resolve) => {
+        isRunning = true;
+        signal.addEventListener('abort', () => h.clock.schedule(stopMs, resolve));
+      });
+    watch(holder.withLock('invoices', work));
+    await h.until(() => isRunning, 5000);
+    const queued = watch(holder.acquire('invoices'));
+    const next = watch(other.acquire('invoices'));
+    const left = watch(clusters[3]?.leave() as Promise<void>);
+    await h.clock.advance(heldMs - 10);
+    expect([next.done, queued.error]).toEqual([false, code('ERR_CLOSED')]);
+    await h.clock.advance(200);
+    expect([next.value?.name, left.done]).toEqual(['invoices', true]);
   });
 
   test("releases the member's own locks at once", async () => {
