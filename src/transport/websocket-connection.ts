@@ -177,7 +177,7 @@ export class WebSocketConnection {
     const queued = this.#retainedBytes;
     if (queued + frame.length > limits.sendQueueBytesMax) {
       count('sendQueueFull');
-      const message = `the send queue is full: it holds ${queued} bytes (limits.sendQueueBytesMax)`;
+      const message = `the send queue has reached limits.sendQueueBytesMax: it holds ${queued} bytes`;
       return Promise.reject(new GossipError('ERR_OVERLOADED', message));
     }
     try {

@@ -40,7 +40,7 @@ export const HTTP_SERVER_KINDS: Kinds<HttpServerOptions> = {
 export type UpgradeListener = (request: IncomingMessage, stream: Duplex, head: Buffer) => void;
 
 /** A server that is running. */
-export interface HttpServer {
+interface HttpServer {
   /**
    * Passes upgrade requests to a listener, which must handle the errors of their connections.
    * Without one they are served as ordinary requests.
