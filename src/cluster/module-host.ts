@@ -181,7 +181,14 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
       registry.labels.add(label);
       this.onDetach(() => registry.labels.delete(label));
     }
-    this.clock = clock;
+    this.clock = {
+      get epochMs() {
+        return clock.epochMs;
+      },
+      now: () => clock.now(),
+      // A timer would keep the async context of the call that opened the module.
+      schedule: (delayMs, run) => isolate(() => clock.schedule(delayMs, run)),
+    };
     this.closed = cluster.shell.closed;
     this.#name = name;
     this.#registry = registry;

@@ -1,6 +1,7 @@
 /** Handlers do not inherit the AsyncLocalStorage values of an earlier call, through timers or sockets. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, onTestFinished, test } from 'vitest';
+import { ModuleHost } from '../../src/cluster/module-host.js';
 import { createCluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createStore } from '../../src/store/store.js';
 import { socketTransport } from '../../src/transport/node/socket.js';
@@ -45,4 +46,10 @@ test('an expiry is not reported in the context of the write', async () => {
   });
   await user.run('ada', () => store.set('key', 1, { ttlMs: 20 }));
   expect(await expired).toBeUndefined();
+});
+
+test("a module's timers run outside the context that opened it", async () => {
+  const { clock } = new ModuleHost(await start(), { kind: 'demo' });
+  const seen = user.run('ada', () => new Promise((resolve) => clock.schedule(0, () => resolve(user.getStore()))));
+  expect(await seen).toBeUndefined();
 });
