@@ -55,6 +55,8 @@ interface VoterOwner {
 
 /** Inputs that may wait for a disk. Source: guess, several seconds of messages. */
 const INPUTS_MAX = 1024;
+/** How many of them may carry entries or a snapshot. Each can fill a frame, and a leader repeats it until it is acknowledged. */
+const APPENDS_MAX = 16;
 /** Names whose members are remembered. Source: above the largest number of voters. */
 const IDS_MAX = 64;
 
@@ -147,6 +149,13 @@ export class Voter {
     if (this.#ids.has(name)) this.#ids.set(name, { id: from.id, atMs: this.owner.clock.now() });
     const called = nameOf(message.to);
     if (called !== this.name && this.owner.isOurs(called)) this.#input({ type: 'called', name: called });
+    if (carriesData(message)) {
+      const waiting = this.#inputs.filter((one) => one.type === 'message' && carriesData(one.message));
+      if (waiting.length >= APPENDS_MAX) {
+        this.#inputs.splice(this.#inputs.indexOf(waiting[0] as VoterInput), 1);
+        this.owner.host.count('queueOverLimit');
+      }
+    }
     this.#input({ type: 'message', message });
   }
 
@@ -298,9 +307,8 @@ export class Voter {
       owner.host.count('votersNotFound');
       return;
     }
-    const reliable = message.type === 'append' && (message.entries.length > 0 || message.snapshot !== undefined);
     owner.cluster
-      .send(id, SAY, { q: owner.name, m: message }, { reliable })
+      .send(id, SAY, { q: owner.name, m: message }, { reliable: carriesData(message) })
       .catch(() => owner.host.count('messagesNotSent'));
   }
 
@@ -336,4 +344,8 @@ export class Voter {
     for (const settle of this.#requests.values()) settle({ refused: 'lost' });
     this.#requests.clear();
   }
+}
+
+function carriesData(message: QuorumMessage): boolean {
+  return message.type === 'append' && (message.entries.length > 0 || message.snapshot !== undefined);
 }

@@ -1,7 +1,10 @@
 /** A voter's shell by itself: what it keeps of those who speak to it. */
 import { expect, test } from 'vitest';
 import type { Cluster, Member } from '../../src/index.js';
+import { Random } from '../../src/protocol/random.js';
+import { createQuorum } from '../../src/quorum/index.js';
 import { Voter } from '../../src/quorum/voter.js';
+import { Harness } from '../unit/cluster-harness.js';
 
 test('however many names speak to a voter, it remembers some of them', () => {
   const sent: string[] = [];
@@ -40,4 +43,37 @@ test('however many names speak to a voter, it remembers some of them', () => {
   // Each was answered.
   expect(sent.filter((id) => id.startsWith('x'))).toHaveLength(1000);
   expect(voter.gauges().namesKnown).toBe(64);
+});
+
+test('a voter with a stalled disk keeps few repeated appends', async () => {
+  const h = new Harness();
+  const clusters = await h.members(3);
+  const machine = { apply: () => null, snapshot: () => null, restore: () => {} };
+  const random = new Random(1);
+  let stalled = -1;
+  const starting = clusters.map((cluster, at) => {
+    const storage = {
+      load: async () => undefined,
+      save: () => (at === stalled ? new Promise<void>(() => {}) : Promise.resolve()),
+    };
+    return createQuorum(cluster, {
+      name: 'q',
+      voters: ['m0', 'm1', 'm2'],
+      leaseMs: 500,
+      clock: h.clock,
+      machine,
+      storage,
+      random: () => random.unit(),
+    });
+  });
+  const quorums = await h.within(Promise.all(starting), 5000);
+  await h.clock.advance(5000);
+  stalled = quorums.findIndex((one) => !one.isLeader());
+  const leader = quorums.find((one) => one.isLeader());
+  await h.within(leader?.propose('x'.repeat(30_000)) as Promise<unknown>, 1000);
+  await h.clock.advance(10_000);
+  // The leader has repeated its append about 80 times. Small messages stay in the queue.
+  const { queued, queueOverLimit } = quorums[stalled]?.stats() ?? {};
+  expect(queueOverLimit).toBeGreaterThan(60);
+  expect(queued).toBeLessThan(100);
 });

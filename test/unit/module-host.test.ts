@@ -219,6 +219,32 @@ describe('leave()', () => {
     expect([next.value?.name, left.done]).toEqual(['invoices', true]);
   });
 
+  test('keeps a held lock through a rolling restart of the voters', async () => {
+    const { harness: h, clusters, locks, on } = await stage(4);
+    const held = await h.within((locks[3] as Locks).acquire('invoices'), 5000);
+    for (const [at, address] of VOTERS.entries()) {
+      await h.within(clusters[at]?.leave() as Promise<void>, 5 * LEASE_MS);
+      const restarted = await h.member({ transport: h.network.transport({ address }) });
+      await h.within(restarted.join('m3'), 5000);
+      await on(restarted);
+    }
+    await h.clock.advance(2 * TTL_MS);
+    expect(held.remainingMs).toBeGreaterThan(0);
+  });
+
+  test("delivers a leaf's last write and releases its lock", async () => {
+    const { harness: h, clusters, locks, on } = await stage(3);
+    const leaf = await h.leafAt(clusters[0] as Cluster);
+    const [own, other] = await Promise.all([createStore(leaf), createStore(clusters[1] as Cluster)]);
+    await h.clock.advance(2000);
+    await h.within((await on(leaf)).acquire('invoices'), 5000);
+    const next = (locks[1] as Locks).acquire('invoices');
+    void own.set('last', 1);
+    await h.within(leaf.leave(), 500);
+    await h.within(next, 100);
+    expect(other.get('last')).toBe(1);
+  });
+
   test("releases the member's own locks at once", async () => {
     const { harness, clusters, locks } = await stage(4);
     const held = await harness.within(locks[3]?.acquire('invoices') as Promise<{ signal: AbortSignal }>, 5000);
