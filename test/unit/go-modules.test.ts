@@ -21,7 +21,7 @@ async function mixed() {
 /** Types that a member hears, in their order. */
 function heardBy(cluster: Cluster): number[] {
   const heard: number[] = [];
-  cluster.on('message', ({ type }) => heard.push(type));
+  for (let type = 64; type <= 130; type++) cluster.on(ofType(type), () => heard.push(type));
   return heard;
 }
 
