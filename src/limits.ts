@@ -18,7 +18,7 @@ export interface Limits {
   datagramBytesMax: number;
   /** The largest payload after decompression. Default: 4 MiB, as `frameBytesMax`. */
   decompressedBytesMax: number;
-  /** The deepest nesting of decoded values. Default: 64. */
+  /** The deepest nesting of values for the default codec. Other codecs have their own option. Default: 64. */
   depthMax: number;
   /** Members in the member table, including this one and dead ones. Default: 40,000. */
   membersMax: number;

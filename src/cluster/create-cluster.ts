@@ -42,9 +42,7 @@ export function createCluster(options: ClusterOptions): Promise<Cluster> {
 /** `createCluster` with a platform's storage. @param memoryOf - opens what the option `rememberPeers` names. */
 export async function createMember(options: ClusterOptions, memoryOf?: MemoryOf): Promise<Cluster> {
   if (!options?.transport?.gateways) {
-    // Pages get the same codec without its fast path, which is larger.
-    const { codec = msgpack() } = options ?? {};
-    const cluster = await startMember({ ...options, codec }, { ...FULL_MEMBER, clock: systemClock() }, memoryOf);
+    const cluster = await startMember(options, { ...FULL_MEMBER, clock: systemClock() }, memoryOf);
     checkPeers(cluster);
     watchKey(cluster);
     return cluster;
@@ -80,6 +78,7 @@ const FULL_MEMBER: Parts = {
       nowMs,
     ),
   stats: metrics,
+  codec: msgpack,
   extension: networkOf,
   pressure: ({ limits, clock }) => new RelayPressure(limits.broadcastQueueBytesMax, clock),
 };

@@ -216,9 +216,14 @@ export const PRESETS = {
 /**
  * Fills in the defaults, and checks each value and the rules between them.
  * @param clock - the default of the option `clock`, on platforms with a better one than a page's.
+ * @param defaultCodec - creates the default of the option `codec`.
  * @throws GossipError `ERR_OPTION`: nothing was started.
  */
-export function resolveOptions(options: ClusterOptions, clock?: Clock): ResolvedClusterOptions {
+export function resolveOptions(
+  options: ClusterOptions,
+  clock?: Clock,
+  defaultCodec = baseMsgpack,
+): ResolvedClusterOptions {
   if (!options?.transport) bad('transport', 'is missing: pass socketTransport({ bind })');
   const given = readOptions(options, KINDS);
   const { preset = 'lan', logger } = given;
@@ -229,7 +234,7 @@ export function resolveOptions(options: ClusterOptions, clock?: Clock): Resolved
   if (logger && !logger.error) checkKind('logger', logger, 'object');
   const defaults = {
     transport: undefined,
-    codec: baseMsgpack(),
+    codec: defaultCodec({ depthMax: limits.depthMax }),
     cipher: undefined,
     compressor: undefined,
     compressBytesMin: 256,

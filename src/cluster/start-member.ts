@@ -5,6 +5,8 @@
 
 import { isolate } from '../async-context.js';
 import type { Clock } from '../clock.js';
+import type { Codec } from '../codec/codec.js';
+import type { CodecOptions } from '../codec/value.js';
 import { errorMessage, GossipError } from '../errors.js';
 import { resolveLogger } from '../logger.js';
 import type { MachineConfig } from '../protocol/config.js';
@@ -25,6 +27,8 @@ export interface Parts {
   stats?: object | undefined;
   /** Default: the clock of a page. */
   clock?: Clock | undefined;
+  /** Creates the default codec. Browsers use msgpack without its fast path, which is larger. */
+  codec?(options: CodecOptions): Codec;
   /** Performs the effects that only this kind of member has. */
   extension?(shell: Shell): Extension;
   /** Only members that relay broadcasts have this. */
@@ -40,7 +44,7 @@ export async function startMember(
   parts: Parts,
   memoryOf: MemoryOf = noFiles,
 ): Promise<Cluster> {
-  const resolved = resolveOptions(options, parts.clock);
+  const resolved = resolveOptions(options, parts.clock, parts.codec);
   const { rememberPeers } = resolved;
   // An environment variable that is not set is often passed as an empty string.
   const memory = typeof rememberPeers === 'string' ? rememberPeers && memoryOf(rememberPeers) : rememberPeers;

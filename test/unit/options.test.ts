@@ -4,6 +4,7 @@ import { resolveOptions } from '../../src/cluster/options.js';
 import { type ClusterOptions, createCluster, DEFAULT_LIMITS, PRESETS } from '../../src/index.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { webSocketTransport } from '../../src/transport/websocket.js';
+import { alone, code } from './cluster-harness.js';
 
 const transport = createMemoryNetwork().transport();
 const resolve = (options: Partial<ClusterOptions> = {}) => resolveOptions({ transport, ...options });
@@ -156,4 +157,10 @@ test('after an error nothing is left open: the same transport starts', async () 
     code: 'ERR_ADDRESS_IN_USE',
   });
   expect(first.address).toBe('own');
+});
+
+test('limits.depthMax applies to the default codec', async () => {
+  const [, member] = await alone({ limits: { depthMax: 3 } });
+  member.setMetadata({ a: [[1]] });
+  expect(() => member.setMetadata({ a: [[[1]]] })).toThrow(code('ERR_CODEC', /3 levels/));
 });
