@@ -48,10 +48,10 @@ const common = {
 const TOGETHER = [
   // All that runs without `node:` modules, as workers load it too.
   [
-    ['src/index.node.ts', 'src/transport/node/socket.ts'],
-    ['src/index.ts', 'src/transport/http.ts', 'src/transport/websocket.ts'],
+    ['src/index.node.ts', 'src/transport/socket/socket.node.ts'],
+    ['src/index.ts', 'src/transport/http/http.ts', 'src/transport/websocket/websocket.ts'],
   ],
-  ['src/transport/node/socket.ts'],
+  ['src/transport/socket/socket.node.ts'],
 ];
 
 const several = {

@@ -5,11 +5,11 @@
 
 import { deepStrictEqual } from 'node:assert';
 import { Decoder, Encoder } from '@msgpack/msgpack';
-import { idReader } from '../src/cluster/ids.js';
+import { DEFAULT_LIMITS } from '../src/base/limits.js';
+import { idReader } from '../src/cluster/link/ids.js';
 import { json } from '../src/codec/json.js';
 import { msgpack } from '../src/codec/msgpack.js';
 import { msgpackRaw } from '../src/codec/msgpack-raw.js';
-import { DEFAULT_LIMITS } from '../src/limits.js';
 import type { NativeEnv } from '../src/wire/env.js';
 import { decodeNativeFrame, encodeNativeFrame } from '../src/wire/native/frame.js';
 import { MEMBER_PACKETS } from '../src/wire/native/member-packets.js';

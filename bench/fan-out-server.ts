@@ -7,8 +7,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocketServer } from 'ws';
 import { createGateway } from '../src/gateway/gateway.js';
 import { createCluster, defineMessage } from '../src/index.js';
-import { socketTransport } from '../src/transport/node/socket.js';
-import { webSocketListener } from '../src/transport/node/websocket-listener.js';
+import { socketTransport } from '../src/transport/socket/socket.node.js';
+import { webSocketListener } from '../src/transport/websocket/listener.node.js';
 
 /** As long as the frame in which a gateway sends the text. */
 const PLAIN_BYTES = 160;

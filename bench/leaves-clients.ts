@@ -5,9 +5,9 @@
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import WebSocket from 'ws';
+import { DEFAULT_LIMITS } from '../src/base/limits.js';
 import { uuidV7 } from '../src/cluster/uuid.js';
 import { msgpack } from '../src/codec/msgpack.js';
-import { DEFAULT_LIMITS } from '../src/limits.js';
 import { encodeNativeFrame } from '../src/wire/native/frame.js';
 import { LEAF_PACKETS } from '../src/wire/native/leaf-packets.js';
 import type { MemberRecord, NativePacket } from '../src/wire/packet.js';

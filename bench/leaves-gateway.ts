@@ -5,8 +5,8 @@
 import { createInterface } from 'node:readline';
 import { createGateway } from '../src/gateway/gateway.js';
 import { createCluster } from '../src/index.js';
-import { socketTransport } from '../src/transport/node/socket.js';
-import { webSocketListener } from '../src/transport/node/websocket-listener.js';
+import { socketTransport } from '../src/transport/socket/socket.node.js';
+import { webSocketListener } from '../src/transport/websocket/listener.node.js';
 
 const cluster = await createCluster({ transport: socketTransport({ bind: '127.0.0.1:0' }), metadata: { n: 0 } });
 const gateway = await createGateway(cluster, { listen: webSocketListener({ bind: '127.0.0.1:0' }) });

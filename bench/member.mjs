@@ -1,6 +1,6 @@
 // A member of ours with default options, through the built package, as contract.mjs has it.
 import { createCluster, defineMessage } from '../dist/index.js';
-import { socketTransport } from '../dist/transport/node/socket.js';
+import { socketTransport } from '../dist/transport/socket/socket.node.js';
 import { BYTES, down, ports, serve, Tally, up } from './contract.mjs';
 
 const [port, ...join] = ports;

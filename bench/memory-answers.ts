@@ -2,8 +2,8 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { DEFAULT_LIMITS } from '../src/base/limits.js';
 import { msgpack } from '../src/codec/msgpack.js';
-import { DEFAULT_LIMITS } from '../src/limits.js';
 import { decodeNativeFrame, encodeNativeFrame } from '../src/wire/native/frame.js';
 import { MEMBER_PACKETS } from '../src/wire/native/member-packets.js';
 import type { NativePacket } from '../src/wire/packet.js';

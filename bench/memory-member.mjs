@@ -1,6 +1,6 @@
 // A member of ours with default options, as memory.mjs measures it: its application listens for nothing.
 import { createCluster } from '../dist/index.js';
-import { socketTransport } from '../dist/transport/node/socket.js';
+import { socketTransport } from '../dist/transport/socket/socket.node.js';
 import { ports, serve } from './contract.mjs';
 
 const [port, join] = ports;

@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { msgpack } from '../src/codec/msgpack.js';
 import { createCluster } from '../src/index.js';
 import type { Core } from '../src/protocol/member.js';
-import { socketTransport } from '../src/transport/node/socket.js';
+import { socketTransport } from '../src/transport/socket/socket.node.js';
 import { OTHERS_PORT, recordOf } from './memory-others.js';
 
 const [port = 0, count = 0, withMetadata = 0] = process.argv.slice(2).map(Number);

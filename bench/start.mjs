@@ -24,7 +24,7 @@ const KINDS = {
   '@msgpack/msgpack': (root) => `await import(${at(root, 'node_modules/@msgpack/msgpack/dist.cjs/index.cjs')})`,
   isogossip: (root) =>
     `const { createCluster } = await import(${at(root, 'dist/index.node.js')});
-    const { socketTransport } = await import(${at(root, 'dist/transport/node/socket.js')});
+    const { socketTransport } = await import(${at(root, 'dist/transport/socket/socket.node.js')});
     await createCluster({ transport: socketTransport({ bind: '127.0.0.1:0' }) });`,
 };
 

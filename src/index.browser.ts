@@ -7,5 +7,5 @@ export * from './public-api.js';
 
 /** Starts a leaf, a member that connects through a gateway. `rememberPeers` names an IndexedDB database. */
 export function createCluster(options: ClusterOptions): Promise<Cluster> {
-  return createLeaf(options, async (name) => (await import('./cluster/peer-database.js')).peerDatabase(name));
+  return createLeaf(options, async (name) => (await import('./cluster/peers/peer-database.js')).peerDatabase(name));
 }

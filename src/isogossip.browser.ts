@@ -3,5 +3,5 @@
  * CDN or any static server with `<script type="module">`.
  */
 export * from './index.browser.js';
-export { webSocketTransport } from './transport/websocket.browser.js';
-export type { WebSocketTransport, WebSocketTransportOptions } from './transport/websocket-options.js';
+export type { WebSocketTransport, WebSocketTransportOptions } from './transport/websocket/options.js';
+export { webSocketTransport } from './transport/websocket/websocket.browser.js';

@@ -2,7 +2,7 @@
  * The kind, unit and description of every number in `cluster.stats()`, for metrics systems.
  * `docs/metrics.md` is generated from this table.
  */
-import { count, gauge, type Metric, prefixed } from './metric.js';
+import { count, gauge, type Metric, prefixed } from './base/metric.js';
 import { MODULE_METRICS } from './modules/metrics.js';
 
 export type { Metric };

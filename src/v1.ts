@@ -1,9 +1,9 @@
 /** The plug-in that lets peers of the Go library github.com/paularlott/gossip join the cluster. */
 
-import { GoExchanges } from './cluster/go-exchanges.js';
+import { type Kinds, readOptions } from './base/read-options.js';
+import { GoExchanges } from './cluster/link/go-exchanges.js';
 import type { V1Plugin } from './cluster/options.js';
 import { createV1Rules } from './protocol/go/rules.js';
-import { type Kinds, readOptions } from './read-options.js';
 import { decodeV1Frame, encodeV1Frame } from './wire/v1/frame.js';
 
 /** Options of {@link gossipV1}. */

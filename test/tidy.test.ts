@@ -65,49 +65,59 @@ function refused(inFile: RegExp, allowed: (one: Import, from: Source) => boolean
 }
 
 const INTERFACES = /^src\/(codec\/codec|cipher\/cipher|compressor\/compressor)\.ts$/;
-const GROUND = /^src\/(async-context|clock|drive|errors|limits|logger|metric|read-only|subscribers|uptime)\.ts$/;
+/** The parts of base/ that the protocol and the wire format are built from. They are pure too. */
+const PROTOCOL_BASE = ['hlc', 'member-id', 'metadata'];
+const IN_MODULE = /^src\/modules\/[^/]+\//;
 const V1 = /^src\/(v1\.ts|wire\/v1\/|protocol\/go\/)/;
 
+/** Returns true if `path` is one of the named files of base/. */
+function isBase(path: string, ...names: string[]): boolean {
+  return names.some((name) => path === `src/base/${name}.ts`);
+}
+
 describe('who may import whom', () => {
+  test('only entries and their shared export list are directly in src/', () => {
+    expect(files.filter((path) => dirname(path) === 'src' && !sources.includes(path))).toEqual(['src/public-api.ts']);
+  });
+
   test('every import of ours leads to a file', () => {
     expect(refused(/./, ({ own, target }) => !own || existsSync(target))).toEqual([]);
   });
 
-  test('the base helpers import nothing but async-context', () => {
-    expect(refused(GROUND, ({ target }) => target === 'src/async-context.ts')).toEqual([]);
+  test('base/ imports only errors and async-context', () => {
+    const allowed = ({ target }: Import, from: Source) =>
+      isBase(target, isBase(from.path, 'carried', 'failures', 'read-options') ? 'errors' : 'async-context');
+    expect(refused(/^src\/base\//, allowed)).toEqual([]);
+    expect(refused(/^src\/base\//, (_, from) => !isBase(from.path, ...PROTOCOL_BASE))).toEqual([]);
   });
 
-  test('carried, failures and read-options import errors', () => {
-    expect(refused(/^src\/(carried|failures|read-options)\.ts$/, ({ target }) => target === 'src/errors.ts')).toEqual(
-      [],
-    );
-  });
-
-  test('protocol/ imports protocol/, errors, limits, and types of wire/; protocol/go also the numbers of v1 packets', () => {
+  test('protocol/ imports itself, pure parts of base/, and types of wire/', () => {
     const allowed = ({ target, typeOnly }: Import, from: Source) =>
-      /^src\/(protocol\/|errors\.ts$|limits\.ts$)/.test(target) ||
+      target.startsWith('src/protocol/') ||
+      isBase(target, 'errors', 'limits', ...PROTOCOL_BASE) ||
       (typeOnly && target.startsWith('src/wire/')) ||
+      // The numbers of v1 packet types.
       (from.path.startsWith('src/protocol/go/') && target === 'src/wire/v1/packet.ts');
     expect(refused(/^src\/protocol\//, allowed)).toEqual([]);
   });
 
-  test('wire/ imports wire/, the interfaces of plug-ins, errors, limits and the words of protocol/', () => {
+  test('protocol/leaf/ and protocol/gateway/ do not import each other', () => {
+    expect(refused(/^src\/protocol\/leaf\//, ({ target }) => !target.startsWith('src/protocol/gateway/'))).toEqual([]);
+    expect(refused(/^src\/protocol\/gateway\//, ({ target }) => !target.startsWith('src/protocol/leaf/'))).toEqual([]);
+  });
+
+  test('wire/ imports itself, plug-in interfaces, pure parts of base/, and types of protocol/', () => {
     const allowed = ({ target, typeOnly }: Import) =>
-      /^src\/(wire\/|errors\.ts$|limits\.ts$|protocol\/(member-id|hlc|metadata)\.ts$)/.test(target) ||
+      target.startsWith('src/wire/') ||
       INTERFACES.test(target) ||
+      isBase(target, 'errors', 'limits', ...PROTOCOL_BASE) ||
       (typeOnly && target.startsWith('src/protocol/'));
     expect(refused(/^src\/wire\//, allowed)).toEqual([]);
   });
 
-  test('the words of protocol/ know only each other, so that wire/ may use them', () => {
-    const allowed = ({ target }: Import) =>
-      /^src\/(protocol\/(member-id|hlc|metadata)|errors|limits)\.ts$/.test(target);
-    expect(refused(/^src\/protocol\/(member-id|hlc|metadata)\.ts$/, allowed)).toEqual([]);
-  });
-
   test('a plug-in imports its own folder, errors, limits, read-options and one library', () => {
     const allowed = ({ target, own }: Import, from: Source) =>
-      own ? dirname(target) === dirname(from.path) || /^src\/(errors|limits|read-options)\.ts$/.test(target) : true;
+      !own || dirname(target) === dirname(from.path) || isBase(target, 'errors', 'limits', 'read-options');
     expect(refused(/^src\/(codec|cipher|compressor)\//, allowed)).toEqual([]);
     for (const { path, imports } of house.values()) {
       if (!/^src\/(codec|cipher|compressor)\//.test(path)) continue;
@@ -118,7 +128,8 @@ describe('who may import whom', () => {
 
   test('transport/ imports transport/, errors, limits, logger, read-options and its platform', () => {
     const allowed = ({ target }: Import) =>
-      /^(node:|(isomorphic-)?ws$|src\/transport\/|src\/(errors|limits|logger|read-options)\.ts$)/.test(target);
+      /^(node:|(isomorphic-)?ws$|src\/transport\/)/.test(target) ||
+      isBase(target, 'errors', 'limits', 'logger', 'read-options');
     expect(refused(/^src\/transport\//, allowed)).toEqual([]);
   });
 
@@ -127,18 +138,19 @@ describe('who may import whom', () => {
       [...house.values()]
         .filter(({ imports }) => imports.some(({ target }) => target === library))
         .map(({ path }) => path);
-    expect(named('isomorphic-ws')).toEqual(['src/transport/websocket-client.ts']);
-    expect(named('ws')).toEqual(['src/transport/node/websocket-upgrader.ts']);
+    expect(named('isomorphic-ws')).toEqual(['src/transport/websocket/client.ts']);
+    expect(named('ws')).toEqual(['src/transport/websocket/upgrader.node.ts']);
   });
 
-  test('nothing outside transport/node/ imports from there', () => {
-    const allowed = ({ target }: Import) => !target.startsWith('src/transport/node/');
-    expect(refused(/^src\/(?!transport\/node\/|cli\/)/, allowed)).toEqual([]);
+  test('only *.node.ts and cli/ import node: modules or *.node.ts', () => {
+    const allowed = ({ target, own }: Import) =>
+      own ? !target.endsWith('.node.ts') : !target.startsWith('node:') && !BUILTIN.test(target);
+    expect(refused(/^src\/(?!cli\/|.*\.node\.ts$)/, allowed)).toEqual([]);
   });
 
-  test('node: is imported only in transport/node/, cli/ and *.node.ts', () => {
-    const allowed = ({ target, own }: Import) => own || (!target.startsWith('node:') && !BUILTIN.test(target));
-    expect(refused(/^src\/(?!transport\/node\/|cli\/|.*\.node\.ts$)/, allowed)).toEqual([]);
+  test('only transport/ and cli/ import the Node parts of transports', () => {
+    const allowed = ({ target }: Import) => !/^src\/transport\/.*\.node\.ts$/.test(target);
+    expect(refused(/^src\/(?!transport\/|cli\/)/, allowed)).toEqual([]);
   });
 
   test('only src/v1.ts joins the house and v1; the seam may name its types', () => {
@@ -148,26 +160,27 @@ describe('who may import whom', () => {
     expect(refused(/^src\/(?!v1\.ts$|wire\/v1\/|protocol\/go\/|cli\/)/, allowed)).toEqual([]);
   });
 
-  test('what stands on the public face sees nothing behind it', () => {
+  test('modules and the CLI use the public API, the module host and helpers', () => {
     const allowed = ({ target, own }: Import, from: Source) =>
       !own ||
       dirname(target).startsWith(dirname(from.path)) ||
       importable.includes(target) ||
-      /^src\/(carried|clock|drive|errors|failures|read-only|read-options|subscribers|uptime)\.ts$/.test(target) ||
-      /^src\/(cluster\/module-host|modules\/(metrics|wire-types))\.ts$/.test(target) ||
-      // They stand on it.
-      (/^src\/(election|lock)\//.test(from.path) && target.startsWith('src/quorum/'));
-    expect(refused(/^src\/(group|quorum|election|lock|store|cli)\//, allowed)).toEqual([]);
+      isBase(target, 'carried', 'clock', 'drive', 'errors', 'failures') ||
+      isBase(target, 'read-only', 'read-options', 'subscribers', 'uptime') ||
+      target === 'src/cluster/module-host.ts' ||
+      dirname(target) === 'src/modules' ||
+      // Elections and locks are built on the quorum.
+      (/^src\/modules\/(election|lock)\//.test(from.path) && target.startsWith('src/modules/quorum/'));
+    expect(refused(IN_MODULE, allowed)).toEqual([]);
+    expect(refused(/^src\/cli\//, allowed)).toEqual([]);
   });
 
-  test('what stands on the public face is imported by nobody else', () => {
-    const allowed = ({ target }: Import) => !/^src\/(group|quorum|election|lock|store)\//.test(target);
-    expect(refused(/^src\/(?!(group|quorum|election|lock|store)\/)/, allowed)).toEqual([]);
+  test('only modules import a module', () => {
+    expect(refused(/./, ({ target }, from) => !IN_MODULE.test(target) || IN_MODULE.test(from.path))).toEqual([]);
   });
 
-  test('only modules import the module host', () => {
-    const allowed = ({ target }: Import) => target !== 'src/cluster/module-host.ts';
-    expect(refused(/^src\/(?!(group|quorum|election|lock|store|modules)\/)/, allowed)).toEqual([]);
+  test('only modules/ imports the module host', () => {
+    expect(refused(/^src\/(?!modules\/)/, ({ target }) => target !== 'src/cluster/module-host.ts')).toEqual([]);
   });
 
   test('testing/ and cli/ are imported by nobody', () => {
@@ -178,7 +191,7 @@ describe('who may import whom', () => {
 
 describe('walls, for which an import of types counts as well', () => {
   /** What puts parts together, and so knows them: a member, a leaf, the half that they share, and the rules of gateways and toward Go peers. */
-  const WHOLE = /^src\/protocol\/(machine|member|go\/rules|leaf\/(gateway-rules|leaf-core))\.ts$/;
+  const WHOLE = /^src\/protocol\/(machine|member|go\/rules|gateway\/gateway-rules|leaf\/leaf-core)\.ts$/;
   const SEEN_MAX = 12;
 
   /** All files that a file imports, and those that these import, and so on; itself only when it is in a circle. */
@@ -232,7 +245,7 @@ describe('the protocol is pure', () => {
   test('no clock, no randomness, no platform, no promise in protocol/', () => {
     const found: string[] = [];
     for (const { path, tree } of house.values()) {
-      if (!path.startsWith('src/protocol/')) continue;
+      if (!path.startsWith('src/protocol/') && !isBase(path, ...PROTOCOL_BASE)) continue;
       const report = (node: Node, what: string) =>
         found.push(`${path}:${tree.getLineAndCharacterOfPosition(node.getStart(tree)).line + 1} ${what}`);
       const visit = (node: Node): void => {

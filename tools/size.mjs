@@ -5,7 +5,7 @@
  * `node:` module in a browser, or code of a plug-in that nobody asked for.
  */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -74,10 +74,10 @@ async function measure({ name, files, isomorphic, forbidden }) {
 }
 
 const FORBIDDEN_IN_CORE =
-  /\/(v1|go)\/|^src\/((v1|cluster\/exchanges)\.ts|compressor\/.|transport\/(?!transport|address)|cipher\/secretbox|(testing|cli|group|quorum|election|lock|store)\/)/;
+  /\/(v1|go)\/|^src\/((v1|cluster\/link\/go-exchanges)\.ts|compressor\/.|transport\/(?!transport|address)|cipher\/secretbox|(testing|cli|modules)\/)/;
 /** Full members, gateways, and what a page need not load because the browser has it. */
 const FORBIDDEN_IN_LEAF =
-  /\/(v1|go)\/|^src\/(v1|cluster\/(exchanges|create-cluster)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync|leaf\/gateway)|transport\/(deadline|kept)|wire\/native\/(frame|member-packets))\.ts|^src\/((gateway|cipher|compressor|testing|cli|group|quorum|election|lock|store)\/|transport\/node\/)|isomorphic-ws/;
+  /\/(v1|go)\/|^src\/(v1|cluster\/(link\/go-exchanges|create-cluster)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync)|transport\/(deadline|retry-kept)|wire\/native\/(frame|member-packets))\.ts|^src\/(gateway|protocol\/gateway|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|isomorphic-ws/;
 const CORE = 'core + msgpack + AES';
 const LEAF = 'leaf in a page';
 const wanted = [
@@ -89,7 +89,7 @@ const wanted = [
   },
   {
     name: LEAF,
-    files: ['src/index.browser.ts', 'src/transport/websocket.browser.ts'],
+    files: ['src/index.browser.ts', 'src/transport/websocket/websocket.browser.ts'],
     isomorphic: true,
     forbidden: FORBIDDEN_IN_LEAF,
   },
@@ -154,6 +154,8 @@ async function sizesBefore() {
     const archive = join(folder, 'src.tar');
     git('archive', '--output', archive, revision, 'src');
     spawnSync('tar', ['-xf', archive, '-C', folder]);
+    // An entry has moved since then.
+    if (wanted.slice(0, 2).some(({ files }) => files.some((file) => !existsSync(join(folder, file))))) return undefined;
     const sizes = new Map();
     for (const { name, files } of wanted.slice(0, 2)) sizes.set(name, (await bundle(files, true, false, folder)).gzip);
     return { commit: commit.stdout.trim(), sizes };

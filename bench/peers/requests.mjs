@@ -6,6 +6,7 @@
 //   {"cmd":"cpu"}                {"event":"cpu","ms"}           processor time since its start
 //
 // DIST is the folder of our own build. Every library runs by its defaults.
+import { existsSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
@@ -71,7 +72,9 @@ const SIDES = {
   async isogossip(cipher) {
     const load = (file) => import(pathToFileURL(`${dist}/${file}`).href);
     const { createCluster, defineRequest } = await load('index.js');
-    const { socketTransport } = await load('transport/node/socket.js');
+    // Builds of earlier versions have this entry at another path.
+    const socket = ['transport/socket/socket.node.js', 'transport/node/socket.js'];
+    const { socketTransport } = await load(socket.find((file) => existsSync(`${dist}/${file}`)));
     const echo = defineRequest(130);
     const cluster = await createCluster({
       transport: socketTransport({ bind: `127.0.0.1:${port}` }),

@@ -2,7 +2,7 @@
  * Asynchronous AES-GCM on WebCrypto, for every runtime. Node loads a synchronous version instead, which
  * is several times faster. Both use the Go library's format: `[nonce 12][ciphertext][tag 16]`.
  */
-import { toGossipError } from '../errors.js';
+import { toGossipError } from '../base/errors.js';
 import type { KeyedCipher } from './cipher.js';
 import { createKeyring } from './keyring.js';
 

@@ -4,8 +4,8 @@
  */
 import { readFileSync, unwatchFile, watchFile } from 'node:fs';
 import process from 'node:process';
-import { errorMessage, GossipError } from '../errors.js';
-import { checkKind, checkPath, type Kinds, readOptions } from '../read-options.js';
+import { errorMessage, GossipError } from '../base/errors.js';
+import { checkKind, checkPath, type Kinds, readOptions } from '../base/read-options.js';
 
 /** Options of {@link parseKeys}, {@link readKeyFile} and {@link watchKeyFile}. */
 export interface KeyFileOptions {

@@ -1,5 +1,5 @@
 /** The keyring every cipher here has: the first key seals, all keys open, and keys change while packets flow. */
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
 import type { Keyring } from './cipher.js';
 
 /** A key and what a cipher made of it once, so that it is not made again for each packet. */

@@ -3,8 +3,8 @@
  * opened here. Every mistake is reported in one line, before anything starts.
  */
 import { type ParseArgsConfig, parseArgs } from 'node:util';
+import { readAddresses } from '../base/read-options.js';
 import { GossipError, type Preset } from '../index.js';
-import { readAddresses } from '../read-options.js';
 import { KEY_VARIABLE, readKeys } from './keys.js';
 import { fromJson, parseJson } from './values.js';
 import { versionRange } from './version-range.js';

@@ -10,11 +10,11 @@ import { deflate } from '../compressor/deflate.js';
 import { snappy } from '../compressor/snappy.js';
 import type { GatewayOptions } from '../gateway/gateway.js';
 import type { ClusterOptions, Logger, Transport } from '../index.js';
-import { httpTransport } from '../transport/http.js';
-import { httpListener } from '../transport/node/http-listener.js';
-import { systemResolver } from '../transport/node/resolver.js';
-import { socketTransport } from '../transport/node/socket.js';
-import { webSocketTransport } from '../transport/websocket.js';
+import { httpTransport } from '../transport/http/http.js';
+import { httpListener } from '../transport/http/listener.node.js';
+import { systemResolver } from '../transport/resolver.node.js';
+import { socketTransport } from '../transport/socket/socket.node.js';
+import { webSocketTransport } from '../transport/websocket/websocket.js';
 import { gossipV1 } from '../v1.js';
 import type { MemberArgs } from './args.js';
 import { versionRange } from './version-range.js';
@@ -24,7 +24,7 @@ const CIPHERS = {
   'aes-gcm': async () => aesGcm,
   secretbox: async () => (await import('../cipher/secretbox.js')).secretbox,
 };
-const webSockets = () => import('../transport/node/websocket-listener.js');
+const webSockets = () => import('../transport/websocket/listener.node.js');
 const COMPRESSORS = { snappy, deflate };
 
 /**

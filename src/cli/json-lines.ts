@@ -4,8 +4,8 @@
  */
 
 import type { Readable, Writable } from 'node:stream';
+import { checkKnown } from '../base/read-options.js';
 import { type Cluster, defineMessage, defineRequest, GossipError, type Member } from '../index.js';
-import { checkKnown } from '../read-options.js';
 import { createStderrLogger, errorOutput, type Front, onMemberChange } from './front.js';
 import { type InputLine, LINE_BYTES_MAX, readLines } from './input-lines.js';
 import { BACKLOG_BYTES_MAX, Output } from './output.js';

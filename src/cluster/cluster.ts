@@ -2,16 +2,16 @@
 // TypeScript before 5.2 does not know `AsyncDisposable`.
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { GossipError } from '../errors.js';
-import type { Logger } from '../logger.js';
-import { isMemberId, type MemberId } from '../protocol/member-id.js';
-import type { Metadata } from '../protocol/metadata.js';
-import { checkKind, checkKnown, readAddresses, readOptions } from '../read-options.js';
+import { GossipError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
+import { isMemberId, type MemberId } from '../base/member-id.js';
+import type { Metadata } from '../base/metadata.js';
+import { checkKind, checkKnown, readAddresses, readOptions } from '../base/read-options.js';
 import { decodeValue } from '../wire/env.js';
 import type { MemberState } from '../wire/packet.js';
-import type { RequestHandler } from './answers.js';
 import { type ClusterEvent, EVENTS, type EventMap, type Member, type Message } from './events.js';
-import { type MessageType, type RequestType, validate } from './message.js';
+import type { RequestHandler } from './messaging/answers.js';
+import { type MessageType, type RequestType, validate } from './messaging/message.js';
 import { checkShortString, resolveMetadata } from './options.js';
 import { LEAVE_MS, type Shell } from './shell.js';
 import type { Stats } from './stats.js';

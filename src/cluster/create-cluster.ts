@@ -1,20 +1,20 @@
 /** `createCluster` for platforms that can run full members. */
 
+import { errorMessage, GossipError } from '../base/errors.js';
 import { msgpack } from '../codec/msgpack.js';
-import { errorMessage, GossipError } from '../errors.js';
 import { metrics } from '../metrics.js';
 import { Core } from '../protocol/member.js';
 import { MEMBER_PACKETS } from '../wire/native/member-packets.js';
 import { Wire } from '../wire/wire.js';
-import { checkPeers } from './check-peers.js';
 import type { Cluster } from './cluster.js';
-import { idReader } from './ids.js';
-import { watchKey } from './key-use.js';
-import { Link } from './link.js';
-import { networkOf } from './network-effects.js';
+import { idReader } from './link/ids.js';
+import { watchKey } from './link/key-use.js';
+import { Link } from './link/link.js';
+import { networkOf } from './link/network-effects.js';
+import { RelayPressure } from './messaging/relay-pressure.js';
 import type { ClusterOptions, ResolvedClusterOptions } from './options.js';
-import type { MemoryOf } from './peer-memory.js';
-import { RelayPressure } from './relay-pressure.js';
+import { checkPeers } from './peers/check-peers.js';
+import type { MemoryOf } from './peers/peer-memory.js';
 import { type Parts, startMember } from './start-member.js';
 import { systemClock } from './system-clock.js';
 

@@ -1,15 +1,15 @@
 /** `createCluster` for leaves: members that cannot be dialled, such as pages. It loads no code of full members. */
 
-import { GossipError, toGossipError } from '../errors.js';
-import type { Limits } from '../limits.js';
+import { GossipError, toGossipError } from '../base/errors.js';
+import type { Limits } from '../base/limits.js';
 import { LeafCore } from '../protocol/leaf/leaf-core.js';
 import { LEAF_PACKETS, TICKET_BYTES_MAX } from '../wire/native/leaf-packets.js';
 import { openWire } from '../wire/native/open-frame.js';
 import type { Cluster } from './cluster.js';
-import { OpenLink } from './open-link.js';
+import { OpenLink } from './link/open-link.js';
 import type { ClusterOptions } from './options.js';
 import { watchPage } from './page-lifecycle.js';
-import type { MemoryOf } from './peer-memory.js';
+import type { MemoryOf } from './peers/peer-memory.js';
 import { type Parts, startMember } from './start-member.js';
 import { provableId } from './uuid.js';
 

@@ -1,7 +1,8 @@
 /** The events and messages that an application receives. */
+
+import type { MemberId } from '../base/member-id.js';
+import type { Metadata } from '../base/metadata.js';
 import type { VisibleState } from '../protocol/effect.js';
-import type { MemberId } from '../protocol/member-id.js';
-import type { Metadata } from '../protocol/metadata.js';
 import type { Dialect, MemberState } from '../wire/packet.js';
 import type { StatusEvent } from './status.js';
 

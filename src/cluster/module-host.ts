@@ -3,16 +3,16 @@
  * which gives it routing by name, a clock, events, counters, readiness and a shutdown hook. Only
  * modules import this file, so a bundle without modules does not contain it.
  */
-import { isolate } from '../async-context.js';
-import type { Clock } from '../clock.js';
-import { GossipError } from '../errors.js';
-import { Failures } from '../failures.js';
-import { checkKind, checkKnown } from '../read-options.js';
-import { Subscribers } from '../subscribers.js';
-import type { RequestHandler } from './answers.js';
+import { isolate } from '../base/async-context.js';
+import type { Clock } from '../base/clock.js';
+import { GossipError } from '../base/errors.js';
+import { Failures } from '../base/failures.js';
+import { checkKind, checkKnown } from '../base/read-options.js';
+import { Subscribers } from '../base/subscribers.js';
 import type { Cluster } from './cluster.js';
 import type { Member } from './events.js';
-import type { MessageType, RequestType } from './message.js';
+import type { RequestHandler } from './messaging/answers.js';
+import type { MessageType, RequestType } from './messaging/message.js';
 import type { Extension, Shell } from './shell.js';
 
 /** A message or request type that all instances of a module share. `nameField` of its data names the instance. */

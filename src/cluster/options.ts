@@ -2,26 +2,27 @@
  * The options of `createCluster`: types, defaults, presets and checks. Every error names the option and says how to fix
  * it.
  */
+
+import type { Clock } from '../base/clock.js';
+import { plainClock } from '../base/clock.js';
+import { checkBytes, GossipError } from '../base/errors.js';
+import { DEFAULT_LIMITS, type Limits } from '../base/limits.js';
+import type { Logger } from '../base/logger.js';
+import { isMemberId, type MemberId } from '../base/member-id.js';
+import { type Metadata, NO_METADATA } from '../base/metadata.js';
+import { checkKind, checkKnown, type Kinds, readAddresses, readOptions } from '../base/read-options.js';
 import type { Cipher } from '../cipher/cipher.js';
-import type { Clock } from '../clock.js';
-import { plainClock } from '../clock.js';
 import type { Codec } from '../codec/codec.js';
 import { baseMsgpack } from '../codec/msgpack-base.js';
 import { hasLoneSurrogate } from '../codec/utf8.js';
 import type { Compressor } from '../compressor/compressor.js';
-import { checkBytes, GossipError } from '../errors.js';
-import { DEFAULT_LIMITS, type Limits } from '../limits.js';
-import type { Logger } from '../logger.js';
 import type { Timing } from '../protocol/config.js';
 import type { GoRulesFactory } from '../protocol/member.js';
-import { isMemberId, type MemberId } from '../protocol/member-id.js';
-import { type Metadata, NO_METADATA } from '../protocol/metadata.js';
-import { checkKind, checkKnown, type Kinds, readAddresses, readOptions } from '../read-options.js';
 import type { Transport } from '../transport/transport.js';
 import { decodeValue, encodeValue } from '../wire/env.js';
 import type { V1Wire } from '../wire/wire.js';
-import type { Exchanges, Link } from './link.js';
-import type { PeerMemory } from './peer-memory.js';
+import type { Exchanges, Link } from './link/link.js';
+import type { PeerMemory } from './peers/peer-memory.js';
 import { randomSeed, uuidV7 } from './uuid.js';
 
 /** Support for the wire protocol of the Go library. Created by `gossipV1()` from `isogossip/v1`. */

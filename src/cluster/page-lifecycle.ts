@@ -2,7 +2,7 @@
  * Tells a leaf about the lifecycle of its page. Browsers slow down hidden pages and stop frozen ones. A page in the
  * back-forward cache must have no connection. A page that closes says goodbye.
  */
-import { errorMessage } from '../errors.js';
+import { errorMessage } from '../base/errors.js';
 import type { Cluster } from './cluster.js';
 
 /**

@@ -3,25 +3,25 @@
  * the transport and the timer, performs the core's effects, and runs the shutdown sequence.
  * Gateways, leaves and the module host add their part with {@link Shell.extend}.
  */
-import { isolate } from '../async-context.js';
-import { Driver, End } from '../drive.js';
-import { checkBytes, errorMessage, GossipError, toGossipError } from '../errors.js';
-import type { ResolvedLogger } from '../logger.js';
+import { isolate } from '../base/async-context.js';
+import { Driver, End } from '../base/drive.js';
+import { checkBytes, errorMessage, GossipError, toGossipError } from '../base/errors.js';
+import type { ResolvedLogger } from '../base/logger.js';
+import type { MemberId } from '../base/member-id.js';
+import { AsyncQueue, Subscribers } from '../base/subscribers.js';
 import type { Effect, LeafEffect, MembershipChange, NetworkEffect } from '../protocol/effect.js';
 import type { Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
-import type { MemberId } from '../protocol/member-id.js';
-import { AsyncQueue, Subscribers } from '../subscribers.js';
 import { encodeValue } from '../wire/env.js';
 import type { MemberState } from '../wire/packet.js';
-import { Answers, readFailure } from './answers.js';
 import type { ClusterEvent, Member } from './events.js';
-import { Inbox } from './inbox.js';
-import { MemberView } from './member-view.js';
-import type { OpenLink } from './open-link.js';
+import type { OpenLink } from './link/open-link.js';
+import { Answers, readFailure } from './messaging/answers.js';
+import { Inbox } from './messaging/inbox.js';
+import { PendingCalls } from './messaging/pending-calls.js';
+import type { RelayPressure } from './messaging/relay-pressure.js';
 import type { ResolvedClusterOptions } from './options.js';
-import { PendingCalls } from './pending-calls.js';
-import type { RelayPressure } from './relay-pressure.js';
+import { MemberView } from './peers/member-view.js';
 import { noStats, type Stats } from './stats.js';
 import { type Health, Status, type StatusEvent } from './status.js';
 

@@ -3,20 +3,20 @@
  * to a `Cluster`.
  */
 
-import { isolate } from '../async-context.js';
-import type { Clock } from '../clock.js';
+import { isolate } from '../base/async-context.js';
+import type { Clock } from '../base/clock.js';
+import { errorMessage, GossipError } from '../base/errors.js';
+import { resolveLogger } from '../base/logger.js';
+import { checkKind } from '../base/read-options.js';
 import type { Codec } from '../codec/codec.js';
 import type { CodecOptions } from '../codec/value.js';
-import { errorMessage, GossipError } from '../errors.js';
-import { resolveLogger } from '../logger.js';
 import type { MachineConfig } from '../protocol/config.js';
 import type { Machine } from '../protocol/machine.js';
-import { checkKind } from '../read-options.js';
 import { Cluster } from './cluster.js';
-import type { OpenLink } from './open-link.js';
+import type { OpenLink } from './link/open-link.js';
+import type { RelayPressure } from './messaging/relay-pressure.js';
 import { type ClusterOptions, type ResolvedClusterOptions, resolveMetadata, resolveOptions } from './options.js';
-import type { MemoryOf } from './peer-memory.js';
-import type { RelayPressure } from './relay-pressure.js';
+import type { MemoryOf } from './peers/peer-memory.js';
 import { type Extension, Shell } from './shell.js';
 
 /** The parts that differ between a full member and a leaf. */
@@ -76,7 +76,7 @@ export async function startMember(
     if (resolved.join.length > 0) shell.input({ type: 'join', addresses: resolved.join, ref: 0 });
     // Loaded on demand, because most pages do not remember peers.
     if (memory) {
-      import('./remember-peers.js')
+      import('./peers/remember-peers.js')
         .then(({ keepPeers }) => keepPeers(cluster, memory, log))
         .catch((error) => log.error('rememberPeers failed', { reason: errorMessage(error) }));
     }

@@ -1,8 +1,8 @@
 /** The status of a member, derived from what it knows about the others, and its answer to health probes. */
-import { shorten } from '../errors.js';
+import { shorten } from '../base/errors.js';
+import type { MemberId } from '../base/member-id.js';
 import type { MembershipChange } from '../protocol/effect.js';
 import type { Machine } from '../protocol/machine.js';
-import type { MemberId } from '../protocol/member-id.js';
 
 /**
  * The connection status of a member.

@@ -1,7 +1,7 @@
 /** The clock of members outside of pages. It notices when the machine has slept. */
 
-import { type Clock, plainClock } from '../clock.js';
-import { uptimeClock } from '../uptime.js';
+import { type Clock, plainClock } from '../base/clock.js';
+import { uptimeClock } from '../base/uptime.js';
 
 /**
  * The machine may have slept when the wall clock has moved by this against the monotonic clock. Source: guess, above

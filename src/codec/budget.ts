@@ -3,7 +3,7 @@
  * 56 bytes, so a limit on input size alone does not bound memory. Decoders estimate each part before
  * they allocate it.
  */
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
 
 /** Estimated heap bytes of each kind of value. Source: measured in 64-bit V8. */
 export const COST = { slot: 8, number: 16, string: 24, array: 48, map: 56, date: 96, bytes: 192 } as const;

@@ -3,7 +3,7 @@
  * MessagePack, and exact for 64-bit integers, unlike `JSON.parse` and `JSON.stringify`.
  */
 
-import { attempt } from '../errors.js';
+import { attempt } from '../base/errors.js';
 import { budgetFor } from './budget.js';
 import type { Codec } from './codec.js';
 import { parseJson } from './json-parse.js';

@@ -3,7 +3,7 @@
  * encoding; around it stands what makes 64-bit integers exact and hostile bytes harmless.
  */
 import { Encoder, ExtData } from '@msgpack/msgpack';
-import { attempt } from '../errors.js';
+import { attempt } from '../base/errors.js';
 import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { encodeTime, TIME } from './time.js';

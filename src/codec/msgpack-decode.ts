@@ -4,7 +4,7 @@
  * arrays and duplicate keys.
  */
 import { Decoder, type ExtensionCodecType } from '@msgpack/msgpack';
-import { attempt } from '../errors.js';
+import { attempt } from '../base/errors.js';
 import { type Budget, budgetFor, COST, isDigit, makeSparse } from './budget.js';
 import { scan } from './msgpack-scan.js';
 import { decodeTime, TIME } from './time.js';

@@ -2,7 +2,7 @@
  * The old MessagePack format, compatible with the Go library's hashicorp codec. It has one type,
  * "raw", for both bytes and strings.
  */
-import { attempt } from '../errors.js';
+import { attempt } from '../base/errors.js';
 import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { decodeTime, encodeTime, type FineDate } from './time.js';

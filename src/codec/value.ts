@@ -1,6 +1,6 @@
 /** Shared by the built-in codecs: their options, the values that they support, and their errors. */
-import { GossipError } from '../errors.js';
-import { readOptions } from '../read-options.js';
+import { GossipError } from '../base/errors.js';
+import { readOptions } from '../base/read-options.js';
 import { budgetFor } from './budget.js';
 import { type Codec, DEPTH_MAX } from './codec.js';
 

@@ -1,7 +1,7 @@
 /** Raw deflate, using fflate. Each block starts with its original length: `[u32 LE][deflate]`. */
 import { deflateSync, Inflate } from 'fflate';
-import { errorMessage, GossipError } from '../errors.js';
-import { readOptions } from '../read-options.js';
+import { errorMessage, GossipError } from '../base/errors.js';
+import { readOptions } from '../base/read-options.js';
 import type { Compressor } from './compressor.js';
 
 const LENGTH_BYTES = 4;

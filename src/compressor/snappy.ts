@@ -2,8 +2,8 @@
  * The Snappy block format, which Go peers also use: the original length as a varint, then literals and
  * copies. Implemented from format_description.txt in google/snappy.
  */
-import { GossipError } from '../errors.js';
-import { readOptions } from '../read-options.js';
+import { GossipError } from '../base/errors.js';
+import { readOptions } from '../base/read-options.js';
 import type { Compressor } from './compressor.js';
 
 /** The kinds of elements, in the two low bits of their first byte. */

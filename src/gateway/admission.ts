@@ -3,14 +3,14 @@
  * application configures it with the options `authorize`, `policy` and `limits`.
  */
 
+import { errorMessage, GossipError } from '../base/errors.js';
+import type { Limits } from '../base/limits.js';
+import type { MemberId } from '../base/member-id.js';
+import type { Metadata } from '../base/metadata.js';
+import { type Kinds, readOptions } from '../base/read-options.js';
 import type { Member } from '../cluster/events.js';
-import { errorMessage, GossipError } from '../errors.js';
-import type { Limits } from '../limits.js';
-import type { MemberId } from '../protocol/member-id.js';
-import type { Metadata } from '../protocol/metadata.js';
 import { USER_TAG } from '../protocol/user-tag.js';
-import { type Kinds, readOptions } from '../read-options.js';
-import { isOwnSite } from '../transport/websocket-request.js';
+import { isOwnSite } from '../transport/accepted-request.js';
 
 /** A connection attempt by a browser tab or other client. This is the argument of `authorize`. */
 export interface LeafRequest {

@@ -3,18 +3,18 @@
  * It accepts their WebSockets through a listener or from your own server.
  */
 
+import { GossipError } from '../base/errors.js';
+import { type Kinds, readOptions } from '../base/read-options.js';
 import type { Cluster } from '../cluster/cluster.js';
-import { GossipError } from '../errors.js';
-import { GatewayRules } from '../protocol/leaf/gateway-rules.js';
+import { GatewayRules } from '../protocol/gateway/gateway-rules.js';
 import type { Machine } from '../protocol/machine.js';
 import { Core } from '../protocol/member.js';
-import { type Kinds, readOptions } from '../read-options.js';
 import { warnOfBlockedPort } from '../transport/blocked-ports.js';
 import { advertisedAt } from '../transport/url-address.js';
-import type { AcceptedInfo, WebSocketListenFunction } from '../transport/websocket.js';
-import type { WebSocketLike } from '../transport/websocket-connection.js';
-import { checkUrl, type WebSocketListening } from '../transport/websocket-links.js';
-import type { WebSocketAcceptor } from '../transport/websocket-pushed.js';
+import type { WebSocketLike } from '../transport/websocket/connection.js';
+import { checkUrl, type WebSocketListening } from '../transport/websocket/links.js';
+import type { WebSocketAcceptor } from '../transport/websocket/pushed.js';
+import type { AcceptedInfo, WebSocketListenFunction } from '../transport/websocket/websocket.js';
 import {
   type Authorize,
   allowsOrigin,
@@ -27,7 +27,7 @@ import {
 } from './admission.js';
 import { Sessions } from './sessions.js';
 
-export type { WebSocketAcceptor } from '../transport/websocket-pushed.js';
+export type { WebSocketAcceptor } from '../transport/websocket/pushed.js';
 export type { Admission, Authorize, LeafLimits, LeafMessage, LeafPolicy, LeafRequest, Verdict } from './admission.js';
 export { LEAF_LIMITS } from './admission.js';
 

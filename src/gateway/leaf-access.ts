@@ -2,9 +2,10 @@
  * Applies the application's policy to one leaf. Access is granted only when the leaf and the other
  * member are both known and the policy returns `true`.
  */
+
+import type { MemberId } from '../base/member-id.js';
 import type { Member } from '../cluster/events.js';
-import { MemberView } from '../cluster/member-view.js';
-import type { MemberId } from '../protocol/member-id.js';
+import { MemberView } from '../cluster/peers/member-view.js';
 import type { MemberRecord, NativePacket } from '../wire/packet.js';
 import type { LeafPolicy } from './admission.js';
 

@@ -1,19 +1,19 @@
 /**
  * One leaf's connection, at its gateway. The session admits the leaf. Then it checks each packet from the leaf
  * against the leaf's limits and the application's policy, and hands it to the protocol's rules
- * (`protocol/leaf/gateway-rules.ts`). It sends the leaf frames as fast as the leaf takes them.
+ * (`protocol/gateway/gateway-rules.ts`). It sends the leaf frames as fast as the leaf takes them.
  */
 
-import type { Clock } from '../clock.js';
+import type { Clock } from '../base/clock.js';
+import { errorMessage, type GossipError } from '../base/errors.js';
+import { isMemberId, type MemberId } from '../base/member-id.js';
+import { codecMismatch, type Metadata, NO_METADATA } from '../base/metadata.js';
 import type { Member } from '../cluster/events.js';
 import { idOfProof } from '../cluster/uuid.js';
-import { errorMessage, type GossipError } from '../errors.js';
-import type { LeafEvent } from '../protocol/leaf/leaf-host.js';
-import { isMemberId, type MemberId } from '../protocol/member-id.js';
-import { codecMismatch, type Metadata, NO_METADATA } from '../protocol/metadata.js';
-import { MUX_PROTOCOL } from '../transport/mux.js';
-import type { AcceptedInfo } from '../transport/websocket.js';
-import { CLOSE, WebSocketConnection, type WebSocketLike } from '../transport/websocket-connection.js';
+import type { LeafEvent } from '../protocol/gateway/leaf-host.js';
+import { CLOSE, WebSocketConnection, type WebSocketLike } from '../transport/websocket/connection.js';
+import { MUX_PROTOCOL } from '../transport/websocket/mux.js';
+import type { AcceptedInfo } from '../transport/websocket/websocket.js';
 import { decodeValue, encodeValue, type NativeEnv } from '../wire/env.js';
 import { decodeOpenFrame } from '../wire/native/open-frame.js';
 import type { ByeWhy, MemberRecord, NativePacket } from '../wire/packet.js';

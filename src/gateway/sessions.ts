@@ -2,18 +2,19 @@
  * The connections of a gateway. It checks the origin of each socket, splits a shared connection
  * into its channels, gives each leaf a session, and passes the protocol's effects to the sessions.
  */
+
+import { errorMessage } from '../base/errors.js';
 import type { Shell } from '../cluster/shell.js';
-import { errorMessage } from '../errors.js';
 import type { LeafEffect, NetworkEffect } from '../protocol/effect.js';
-import { createDeadline } from '../transport/deadline.js';
-import { acceptMux, MUX_PROTOCOL } from '../transport/mux.js';
-import { CLOSE, refuseSocket, type WebSocketLike } from '../transport/websocket-connection.js';
 import {
   type AcceptedInfo,
   type AcceptedRequest,
   readRequest,
   UNREADABLE_REQUEST,
-} from '../transport/websocket-request.js';
+} from '../transport/accepted-request.js';
+import { createDeadline } from '../transport/deadline.js';
+import { CLOSE, refuseSocket, type WebSocketLike } from '../transport/websocket/connection.js';
+import { acceptMux, MUX_PROTOCOL } from '../transport/websocket/mux.js';
 import type { NativeEnv } from '../wire/env.js';
 import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import { encodeOpenFrame } from '../wire/native/open-frame.js';

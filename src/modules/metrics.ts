@@ -2,7 +2,7 @@
  * The counters and gauges of the modules. `cluster.stats()` has each as `KIND.NAME`, summed over the
  * member's instances of that kind. Modules import only the types, so browsers do not load the text.
  */
-import { count, gauge, type Metric } from '../metric.js';
+import { count, gauge, type Metric } from '../base/metric.js';
 
 const handlersFailed = count('error', 'Callbacks of the application that threw or rejected');
 const effectsFailed = count('error', 'Internal operations that failed unexpectedly; the log has the error');

@@ -2,7 +2,7 @@
  * Knows which peers can decompress what this member compresses. All others get uncompressed frames,
  * so a compressor can be added, changed or removed one member at a time.
  */
-import type { MemberId } from './member-id.js';
+import type { MemberId } from '../base/member-id.js';
 import { isActive, type KnownMember } from './membership/row.js';
 
 interface CompressionContext {

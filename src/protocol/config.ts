@@ -1,9 +1,9 @@
 /** The configuration of the protocol. `cluster/options.ts` checks it, and has the defaults and presets. */
-import type { Limits } from '../limits.js';
+import type { Limits } from '../base/limits.js';
+import type { MemberId } from '../base/member-id.js';
+import type { Metadata } from '../base/metadata.js';
 import type { MemberRecord } from '../wire/packet.js';
 import type { Timing } from './context.js';
-import type { MemberId } from './member-id.js';
-import type { Metadata } from './metadata.js';
 
 export type { Timing };
 

@@ -2,9 +2,9 @@
  * The context that each part of a member gets. The member itself is the context. When a part needs more, its own file extends this
  * interface. A unit test makes a part with `test/unit/fake-context.ts`, without a cluster.
  */
-import type { Limits } from '../limits.js';
+import type { Limits } from '../base/limits.js';
+import type { MemberId } from '../base/member-id.js';
 import type { NativePacket } from '../wire/packet.js';
-import type { MemberId } from './member-id.js';
 import type { MemberRow } from './membership/row.js';
 import type { Random } from './random.js';
 

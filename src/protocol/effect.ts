@@ -1,9 +1,9 @@
 /** The effects of a machine: all that it asks of the shell. The shell carries them out in order. Their results come back as inputs. */
-import type { GossipError } from '../errors.js';
+import type { GossipError } from '../base/errors.js';
+import type { MemberId } from '../base/member-id.js';
 import type { ByeWhy, MemberState, NativePacket } from '../wire/packet.js';
 import type { PartEffect } from './context.js';
 import type { Outgoing, Packet } from './input.js';
-import type { MemberId } from './member-id.js';
 import type { KnownMember } from './membership/row.js';
 
 /** A member's state in events. `unknown` is the state before it was first seen, and `removed` means that it is no longer in the member table. */

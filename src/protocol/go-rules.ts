@@ -1,5 +1,5 @@
 /** The interface of the rules toward Go peers. `protocol/go/` has the rules; a member works without them. */
-import type { GossipError } from '../errors.js';
+import type { GossipError } from '../base/errors.js';
 import type { AddressedPacket, BroadcastMessage } from '../wire/packet.js';
 import type { V1Packet } from '../wire/v1/packet.js';
 import type { Answer, ExchangeDone, Outgoing, PacketSource } from './input.js';

@@ -2,8 +2,9 @@
  * Remembers which messages have been seen, so that each is delivered at most once. The memory is bounded by age and by count. A message
  * that is older than the memory is refused, because it may have been delivered before.
  */
+
+import type { MemberId } from '../base/member-id.js';
 import type { Context } from './context.js';
-import type { MemberId } from './member-id.js';
 
 /** A leaf has a history too, so this is less than a whole {@link Context}. */
 interface HistoryContext extends Pick<Context, 'nowMs' | 'limits' | 'count' | 'drop'> {

@@ -1,6 +1,7 @@
 /** Keeps the faults that an operator must act upon, from the moment they are certain until they are over. Each begins with one warning. */
+
+import type { MemberId } from '../base/member-id.js';
 import type { PartEffect } from './context.js';
-import type { MemberId } from './member-id.js';
 
 /**
  * `connections-lost`: a member answers datagrams, but connections to it are refused or get no answer.

@@ -1,11 +1,11 @@
 /** The inputs of a machine. */
-import type { GossipError } from '../errors.js';
+import type { GossipError } from '../base/errors.js';
+import type { MemberId } from '../base/member-id.js';
+import type { Metadata } from '../base/metadata.js';
 import type { NativePacket, ReplyStatus } from '../wire/packet.js';
 import type { V1Packet } from '../wire/v1/packet.js';
 import type { PacketSource } from './context.js';
-import type { LeafEvent } from './leaf/leaf-host.js';
-import type { MemberId } from './member-id.js';
-import type { Metadata } from './metadata.js';
+import type { LeafEvent } from './gateway/leaf-host.js';
 
 export type { PacketSource };
 

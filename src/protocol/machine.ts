@@ -1,14 +1,14 @@
 /** The base of both state machines, a full member's and a leaf's: time, the clock for ids, timers, counters and effects. */
 
-import { shorten } from '../errors.js';
-import type { Limits } from '../limits.js';
+import { shorten } from '../base/errors.js';
+import { Hlc, type HlcTime } from '../base/hlc.js';
+import type { Limits } from '../base/limits.js';
+import type { MemberId } from '../base/member-id.js';
 import type { MachineConfig, Timing } from './config.js';
 import type { Effect, VisibleState } from './effect.js';
 import { History } from './history.js';
-import { Hlc, type HlcTime } from './hlc.js';
 import type { Incidents } from './incidents.js';
 import type { Input, Packet } from './input.js';
-import type { MemberId } from './member-id.js';
 import type { KnownMember } from './membership/row.js';
 import { Capacity } from './requests/capacity.js';
 import type { Requests } from './requests/requests.js';

@@ -2,7 +2,9 @@
  * The state machine of one full member: `handle(input, nowMs)` takes an input and returns effects. It has no I/O, no clock and no randomness
  * of its own, so equal inputs give equal effects anywhere. This file puts the parts together and routes to them. The parts have the rules.
  */
-import { isRefused } from '../errors.js';
+import { isRefused } from '../base/errors.js';
+import type { HlcTime } from '../base/hlc.js';
+import type { MemberId } from '../base/member-id.js';
 import type { MemberState, NativePacket } from '../wire/packet.js';
 import { Broadcasts } from './broadcast/broadcasts.js';
 import { retainedBytes } from './broadcast/message-cache.js';
@@ -19,13 +21,11 @@ import { Prober } from './failure/probe.js';
 import { ProbeOrder } from './failure/probe-order.js';
 import { Refutation } from './failure/refutation.js';
 import { SuspicionTable } from './failure/suspicion.js';
+import { Leaves } from './gateway/leaves.js';
 import type { GoRules } from './go-rules.js';
-import type { HlcTime } from './hlc.js';
 import { Incidents } from './incidents.js';
 import type { Input, Packet, PacketSource } from './input.js';
-import { Leaves } from './leaf/leaves.js';
 import { Machine } from './machine.js';
-import type { MemberId } from './member-id.js';
 import { Contacts, type JoinConfig } from './membership/contacts.js';
 import { IdConflicts } from './membership/id-conflicts.js';
 import { Members, type Opinion } from './membership/members.js';

@@ -1,8 +1,8 @@
 /** Estimates how many bytes news and records take, and puts as many into each packet as fit. */
-import type { Limits } from '../limits.js';
+import type { Limits } from '../base/limits.js';
+import { estimateBytes } from '../base/metadata.js';
 import type { MemberRecord, NativePacket, News } from '../wire/packet.js';
 import { type MemberRow, toRecord } from './membership/row.js';
-import { estimateBytes } from './metadata.js';
 
 /** Estimated bytes of one packet of many pieces. Source: guess; far below the usual frame limit, large enough to compress well. */
 export const PACKET_BYTES_MAX = 65_536;

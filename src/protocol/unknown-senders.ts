@@ -3,8 +3,9 @@
  * Its messages wait a moment, and are taken when the news shows that it is a member. Source: simulation, 15 members; when a joiner speaks at
  * once, 38 % of its broadcasts and 81 % of its messages are lost without this, and none with it.
  */
+
+import type { MemberId } from '../base/member-id.js';
 import type { Context } from './context.js';
-import type { MemberId } from './member-id.js';
 
 /** How long a message waits. Source: guess; news reaches everyone within a second or two. */
 const WAIT_MS = 5000;

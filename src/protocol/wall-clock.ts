@@ -3,7 +3,7 @@
  * the wall clock: the member would refuse what all others send, and they what it sends. It runs a little faster or slower until both agree,
  * and jumps forward only when another member's time proves that the wall clock is right.
  */
-import type { Hlc, HlcTime } from './hlc.js';
+import type { Hlc, HlcTime } from '../base/hlc.js';
 
 /** Our time runs faster or slower by this share. Source: guess; a wall clock that is wrong for 20 minutes moves us by one. */
 const SLEW = 0.05;

@@ -3,7 +3,7 @@
  * Reliable frames arrive in order or fail. Connections break when a process dies.
  */
 
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
 import { EventQueue, type Scheduled } from './event-queue.js';
 import { Line, type LineEnd, type LinePlace } from './line.js';
 import { Deadlines, type Network, pairOf, placesOf } from './network.js';

@@ -3,13 +3,13 @@
  * every leaf, because admission is not a part of the protocol.
  */
 
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
+import type { MemberId } from '../base/member-id.js';
+import { NO_METADATA } from '../base/metadata.js';
 import type { Effect } from '../protocol/effect.js';
+import type { GatewayConfig } from '../protocol/gateway/gateway-rules.js';
+import type { LeafEvent } from '../protocol/gateway/leaf-host.js';
 import type { Input } from '../protocol/input.js';
-import type { GatewayConfig } from '../protocol/leaf/gateway-rules.js';
-import type { LeafEvent } from '../protocol/leaf/leaf-host.js';
-import type { MemberId } from '../protocol/member-id.js';
-import { NO_METADATA } from '../protocol/metadata.js';
 import type { NativePacket } from '../wire/packet.js';
 import type { Carrier } from './carrier.js';
 import type { Line, LineEnd, LinePlace } from './line.js';

@@ -3,13 +3,13 @@
  * and decoded as in a real member.
  */
 
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
+import type { MemberId } from '../base/member-id.js';
 import type { Effect } from '../protocol/effect.js';
+import { GatewayRules } from '../protocol/gateway/gateway-rules.js';
 import type { Input, Packet, PacketSource } from '../protocol/input.js';
-import { GatewayRules } from '../protocol/leaf/gateway-rules.js';
 import type { Machine } from '../protocol/machine.js';
 import { Core, type CoreConfig } from '../protocol/member.js';
-import type { MemberId } from '../protocol/member-id.js';
 import type { KnownMember } from '../protocol/membership/row.js';
 import type { NativePacket } from '../wire/packet.js';
 import { peekFrame, type Wire } from '../wire/wire.js';

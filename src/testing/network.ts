@@ -2,8 +2,9 @@
  * The model of a network. It decides how long a frame takes, whether it arrives, how often, and with which damage. It
  * knows places by their numbers, and moves no frames itself.
  */
+
+import { type Kinds, readOptions } from '../base/read-options.js';
 import type { Random } from '../protocol/random.js';
-import { type Kinds, readOptions } from '../read-options.js';
 
 /** Network conditions. Probabilities are between 0 and 1. Delays are one-way, in ms. */
 export interface NetworkOptions {

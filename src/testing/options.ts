@@ -1,13 +1,13 @@
 /** The options of simulations, their members, gateways and leaves, and the types of their results. */
 
+import type { GossipError } from '../base/errors.js';
+import type { Limits } from '../base/limits.js';
+import type { MemberId } from '../base/member-id.js';
+import type { Metadata } from '../base/metadata.js';
+import type { Kinds } from '../base/read-options.js';
 import type { Preset, V1Plugin } from '../cluster/options.js';
-import type { GossipError } from '../errors.js';
-import type { Limits } from '../limits.js';
 import type { MachineConfig, Timing } from '../protocol/config.js';
 import type { VisibleState } from '../protocol/effect.js';
-import type { MemberId } from '../protocol/member-id.js';
-import type { Metadata } from '../protocol/metadata.js';
-import type { Kinds } from '../read-options.js';
 import type { MemberState } from '../wire/packet.js';
 import type { NetworkOptions } from './network.js';
 

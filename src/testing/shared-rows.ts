@@ -4,10 +4,10 @@
  * million rows.
  */
 
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
+import type { MemberId } from '../base/member-id.js';
 import type { Machine } from '../protocol/machine.js';
 import { Core } from '../protocol/member.js';
-import type { MemberId } from '../protocol/member-id.js';
 import { CELLS, cellOf, hash, MemberRow } from '../protocol/membership/row.js';
 
 /**

@@ -3,20 +3,20 @@
  * An hour of twenty members takes seconds, and every run can be repeated.
  */
 
-import { idReader } from '../cluster/ids.js';
+import { GossipError } from '../base/errors.js';
+import { DEFAULT_LIMITS, type Limits } from '../base/limits.js';
+import type { MemberId } from '../base/member-id.js';
+import { type Metadata, NO_METADATA } from '../base/metadata.js';
+import { checkKnown, type Kinds, readOptions } from '../base/read-options.js';
+import { idReader } from '../cluster/link/ids.js';
 import { PRESETS } from '../cluster/options.js';
 import { msgpack } from '../codec/msgpack.js';
-import { GossipError } from '../errors.js';
-import { DEFAULT_LIMITS, type Limits } from '../limits.js';
 import type { Timing } from '../protocol/config.js';
 import type { Packet, PacketSource } from '../protocol/input.js';
 import { LeafCore } from '../protocol/leaf/leaf-core.js';
 import { Core, type CoreConfig } from '../protocol/member.js';
-import type { MemberId } from '../protocol/member-id.js';
 import { MemberRow, toRecord } from '../protocol/membership/row.js';
-import { type Metadata, NO_METADATA } from '../protocol/metadata.js';
 import { Random } from '../protocol/random.js';
-import { checkKnown, type Kinds, readOptions } from '../read-options.js';
 import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import type { MemberRecord, MemberState } from '../wire/packet.js';
 import { Wire } from '../wire/wire.js';

@@ -11,7 +11,7 @@
 const DATAGRAM_HEADER_BYTES = 28;
 const SEGMENT_BYTES = 1460;
 const SEGMENT_HEADER_BYTES = 40;
-/** Source: `transport/node/framing.ts`. */
+/** Source: `transport/socket/framing.node.ts`. */
 const FRAME_PREFIX_BYTES = 4;
 /**
  * The packets without data that each side sends for one connection. Dialler: SYN, ACK, FIN, ACK. Listener: SYN-ACK,

@@ -2,7 +2,7 @@
  * One moment after which an operation gives up: a timeout, the caller's signal and the closing of the transport in one
  * place. Every dial, lookup and exchange of a transport runs under one, so that none can hang or leave a timer behind.
  */
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
 
 /** A longer timer, such as one of `Infinity`, would fire at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;

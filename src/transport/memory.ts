@@ -2,9 +2,9 @@
  * An in-process network, for tests and for programs that run all members in one process. Like a real
  * network, it copies frames, enforces limits and rejects unknown addresses. It adds no delay or loss.
  */
-import { GossipError } from '../errors.js';
-import { DEFAULT_LIMITS } from '../limits.js';
-import { readOptions } from '../read-options.js';
+import { GossipError } from '../base/errors.js';
+import { DEFAULT_LIMITS } from '../base/limits.js';
+import { readOptions } from '../base/read-options.js';
 import { createDeadline } from './deadline.js';
 import { SendQueues } from './send-queues.js';
 import type { FrameSource, Transport, TransportHost } from './transport.js';

@@ -1,5 +1,5 @@
 /** The resolver interface, the order in which resolved addresses are tried, and a short-lived cache. */
-import { errorMessage, GossipError } from '../errors.js';
+import { errorMessage, GossipError } from '../base/errors.js';
 import { type Address, formatAddress, formatHostPort, isIp, isIpv6 } from './address.js';
 import type { UrlAddress } from './url-address.js';
 

@@ -5,7 +5,7 @@
  *
  * @source `NetworkAddressHttpClient` of capnproto's kj, which pools both; 5 s of rest at both ends.
  */
-import { errorMessage } from '../errors.js';
+import { errorMessage } from '../base/errors.js';
 
 const KEPT_TOO_LONG = /Network connection lost/;
 

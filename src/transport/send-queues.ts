@@ -1,7 +1,7 @@
 /**
  * Applies `limits.sendQueueBytesMax` so that it bounds memory, for small frames as for large ones.
  */
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
 import type { TransportHost } from './transport.js';
 
 /** A queued frame also holds promises and closures, which take 1 to 2 KiB. */

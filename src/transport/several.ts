@@ -2,7 +2,7 @@
  * Combines transports, so that one member can use both sockets and WebSocket, for example. Each peer
  * is reached at the first of its addresses that one of the transports supports.
  */
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
 import type { Transport } from './transport.js';
 
 /**

@@ -2,8 +2,8 @@
  * The interface between a member and the network. A transport moves frames (byte arrays) between
  * addresses. It knows nothing about members or packets, and reads only a frame's two flag bytes.
  */
-import type { Limits } from '../limits.js';
-import type { ResolvedLogger } from '../logger.js';
+import type { Limits } from '../base/limits.js';
+import type { ResolvedLogger } from '../base/logger.js';
 
 /**
  * The wire formats that a transport accepts.

@@ -1,6 +1,6 @@
 /** The addresses that are URLs, which are all that a carrier over HTTP or WebSocket takes. Pure, as `address.ts` is. */
-import { GossipError } from '../errors.js';
-import { DEFAULT_LIMITS } from '../limits.js';
+import { GossipError } from '../base/errors.js';
+import { DEFAULT_LIMITS } from '../base/limits.js';
 
 /** `https://host:port/path`, `srv+https://name/path`; `ws` and `wss` alike. */
 export interface UrlAddress {

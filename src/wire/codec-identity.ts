@@ -2,7 +2,7 @@
  * Tells whether a peer uses the same codec. Data in another format can decode without an error, to a
  * wrong value: the JSON number 7 is the MessagePack number 55. So handshakes compare codecs.
  */
-import { GossipError } from '../errors.js';
+import { GossipError } from '../base/errors.js';
 import { decodeValue, encodeValue, type WireEnv } from './env.js';
 
 /** The peer's data is in the format of another codec. */

@@ -2,12 +2,13 @@
  * What both dialects need to turn packets into frames and back: the plug-ins, the limits, and the steps they share
  * (compressing, sealing). Whatever a plug-in throws leaves here as a GossipError.
  */
+
+import { attempt, GossipError } from '../base/errors.js';
+import type { Limits } from '../base/limits.js';
+import type { MemberId } from '../base/member-id.js';
 import type { Cipher } from '../cipher/cipher.js';
 import type { Codec } from '../codec/codec.js';
 import type { Compressor } from '../compressor/compressor.js';
-import { attempt, GossipError } from '../errors.js';
-import type { Limits } from '../limits.js';
-import type { MemberId } from '../protocol/member-id.js';
 import { andThen, type MaybePromise } from './maybe-promise.js';
 import type { Reader, Writer } from './native/bytes.js';
 import type { NativePacket } from './packet.js';

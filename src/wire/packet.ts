@@ -2,8 +2,8 @@
  * The packets members of our own kind exchange, as data. How they look as bytes stands in `native/` and, as a table, in
  * `docs/protocol.md`; what they mean stands in `protocol/`.
  */
-import type { MemberId } from '../protocol/member-id.js';
-import type { Metadata } from '../protocol/metadata.js';
+import type { MemberId } from '../base/member-id.js';
+import type { Metadata } from '../base/metadata.js';
 
 /**
  * The state of a member. When two reports about the same incarnation differ, the state that comes later

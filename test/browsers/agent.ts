@@ -10,8 +10,8 @@ import {
   defineRequest,
   type Metadata,
 } from '../../src/index.browser.js';
-import { sharedTabs } from '../../src/transport/shared-tabs.js';
-import { type WebSocketLike, webSocketTransport } from '../../src/transport/websocket.js';
+import { sharedTabs } from '../../src/transport/tabs/shared-tabs.js';
+import { type WebSocketLike, webSocketTransport } from '../../src/transport/websocket/websocket.js';
 
 const TEXT = defineMessage<string>(129);
 const SUM = defineRequest<number[], number>(130);

@@ -3,8 +3,8 @@
  * connection that tabs share.
  */
 import { createCluster, defineMessage, type GossipError } from '../../src/index.browser.js';
-import { sharedTabs } from '../../src/transport/shared-tabs.js';
-import { webSocketTransport } from '../../src/transport/websocket.browser.js';
+import { sharedTabs } from '../../src/transport/tabs/shared-tabs.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.browser.js';
 
 /** What a page shows. */
 export interface Told {

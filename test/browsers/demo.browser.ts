@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createMembers } from '../../demo/members.mjs';
 import { openPage } from '../../demo/page.mjs';
 import { createCluster } from '../../src/index.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { requireFrom } from '../../tools/packages.mjs';
 import { browsers } from './site.js';
 import { type Visitor, visits } from './visitors.js';

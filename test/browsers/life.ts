@@ -9,7 +9,7 @@ import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import { createGateway, type GatewayOptions } from '../../src/gateway/gateway.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
 
 /** Of the gateways, as by default. */
 export const PING_MS = 5000;

@@ -1,6 +1,6 @@
 /** A page that takes turns with others by a lock, and says what became of it. */
 import { createCluster } from '../../src/index.browser.js';
-import { webSocketTransport } from '../../src/transport/websocket.browser.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.browser.js';
 import { lockAdd, lockStart, takesPart } from '../runtime/lock-behaviour.js';
 
 const query = new URLSearchParams(location.search);

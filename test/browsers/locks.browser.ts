@@ -2,9 +2,9 @@
 import { afterEach, expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, createCluster } from '../../src/index.js';
-import { createLocks, type Locks } from '../../src/lock/index.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { createLocks, type Locks } from '../../src/modules/lock/index.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { keepsNumber, keepsWaiting, lockAdd, lockStart } from '../runtime/lock-behaviour.js';
 import { openPageSite } from './site.js';
 import { visits } from './visitors.js';

@@ -1,7 +1,7 @@
 /** A page that writes to a store when its link is clicked, and navigates away at once. */
 import { createCluster } from '../../src/index.browser.js';
-import { createStore } from '../../src/store/store.js';
-import { webSocketTransport } from '../../src/transport/websocket.browser.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.browser.js';
 
 const query = new URLSearchParams(location.search);
 const way = query.get('way');

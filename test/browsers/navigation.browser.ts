@@ -1,6 +1,6 @@
 /** Firefox closes a page's WebSockets when navigation starts. Earlier writes must still arrive. */
 import { expect, onTestFinished, test } from 'vitest';
-import { createStore } from '../../src/store/store.js';
+import { createStore } from '../../src/modules/store/store.js';
 import { openWorld } from './life.js';
 import { browsers, openPageSite } from './site.js';
 

@@ -3,7 +3,7 @@
  * are Unix milliseconds.
  */
 import { createCluster, defineMessage, type GossipError } from '../../src/index.browser.js';
-import { webSocketTransport } from '../../src/transport/websocket.browser.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.browser.js';
 
 /** What a page shows. */
 export interface Shown {

@@ -6,7 +6,7 @@
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { createCluster, defineMessage } from '../../src/index.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { endAll, Program } from '../node/program.js';
 import { openWay } from './life.js';
 import type { Shown } from './numbers-page.js';

@@ -1,8 +1,8 @@
 /** A page with a leaf and a store in IndexedDB. It counts its loads in the store. */
 import { createCluster } from '../../src/index.browser.js';
-import { indexedDbStorage } from '../../src/store/indexed-db.js';
-import { createStore } from '../../src/store/store.js';
-import { webSocketTransport } from '../../src/transport/websocket.browser.js';
+import { indexedDbStorage } from '../../src/modules/store/indexed-db.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.browser.js';
 
 const query = new URLSearchParams(location.search);
 const id = query.get('id');

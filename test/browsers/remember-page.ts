@@ -1,7 +1,7 @@
 /** A page that knows one gateway, is told of another one, and remembers both. It shows where it is and what it has kept. */
-import { peerDatabase } from '../../src/cluster/peer-database.js';
+import { peerDatabase } from '../../src/cluster/peers/peer-database.js';
 import { createCluster } from '../../src/index.browser.js';
-import { webSocketTransport } from '../../src/transport/websocket.browser.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.browser.js';
 
 const query = new URLSearchParams(location.search);
 const gateways = query.getAll('gateway');

@@ -3,7 +3,7 @@ import { afterEach, expect, test } from 'vitest';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
 import { openPageSite } from './site.js';
 import { visits } from './visitors.js';
 

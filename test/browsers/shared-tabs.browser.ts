@@ -8,13 +8,13 @@ import { performance } from 'node:perf_hooks';
 import type { Browser, BrowserContext, Page } from 'playwright';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { WebSocketServer } from 'ws';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import { createGateway } from '../../src/gateway/gateway.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { acceptMux } from '../../src/transport/mux.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import type { WebSocketLike } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { acceptMux } from '../../src/transport/websocket/mux.js';
+import type { WebSocketLike } from '../../src/transport/websocket/websocket.js';
 import { openDevtools } from './devtools.js';
 import { ask, browsers, openSite } from './site.js';
 

@@ -1,6 +1,6 @@
 /** A page that keeps cells in IndexedDB, as a store does, for a test that drives it: it is put into the back-forward cache, and shown again. */
-import { indexedDbStorage } from '../../src/store/indexed-db.js';
-import type { StoredChange } from '../../src/store/persistence.js';
+import { indexedDbStorage } from '../../src/modules/store/indexed-db.js';
+import type { StoredChange } from '../../src/modules/store/persistence.js';
 
 const storage = indexedDbStorage({ name: 'cached' });
 const there = new Set<string>();

@@ -1,8 +1,8 @@
 /** A page that keeps a store in IndexedDB, for a test that lets it fill all that its site may keep, and makes room again. */
 import { createCluster } from '../../src/index.browser.js';
-import { indexedDbStorage } from '../../src/store/indexed-db.js';
-import { createStore } from '../../src/store/store.js';
-import { webSocketTransport } from '../../src/transport/websocket.browser.js';
+import { indexedDbStorage } from '../../src/modules/store/indexed-db.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.browser.js';
 
 const log: string[] = [];
 const note = (line: string) => void (line.includes('store') && log.push(line));

@@ -2,8 +2,8 @@
  * A page that keeps a store in IndexedDB and is reloaded right after each of its writes; in the end its browser closes the database, as one
  * does that removes what a site has, and a script deletes it. It tells how much of what it wrote was there.
  */
-import { indexedDbStorage } from '../../src/store/indexed-db.js';
-import type { StoredCell, StoredChange } from '../../src/store/persistence.js';
+import { indexedDbStorage } from '../../src/modules/store/indexed-db.js';
+import type { StoredCell, StoredChange } from '../../src/modules/store/persistence.js';
 
 const show = (text: string) => {
   (document.getElementById('state') as HTMLElement).innerText = text;

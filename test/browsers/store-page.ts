@@ -1,8 +1,8 @@
 /** A page with a store: it shows what is in it, writes when its button is pressed, and keeps another store in IndexedDB. */
 import { createCluster, GossipError } from '../../src/index.browser.js';
-import { indexedDbStorage } from '../../src/store/indexed-db.js';
-import { createStore } from '../../src/store/store.js';
-import { webSocketTransport } from '../../src/transport/websocket.browser.js';
+import { indexedDbStorage } from '../../src/modules/store/indexed-db.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.browser.js';
 import { stateOf, writeAs } from '../runtime/store-behaviour.js';
 
 const query = new URLSearchParams(location.search);

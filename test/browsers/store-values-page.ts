@@ -1,6 +1,6 @@
 /** A page that saves unusual values in IndexedDB, reads them again, and shows the result. */
-import { peerDatabase } from '../../src/cluster/peer-database.js';
-import { indexedDbStorage } from '../../src/store/indexed-db.js';
+import { peerDatabase } from '../../src/cluster/peers/peer-database.js';
+import { indexedDbStorage } from '../../src/modules/store/indexed-db.js';
 
 const fine = (nanoseconds: number) => Object.assign(new Date(7), { nanoseconds });
 const value = { text: '\ufeffa', dates: [fine(1), new Date(8), { 2: fine(3), 1: fine(2) }], big: 2n ** 63n };

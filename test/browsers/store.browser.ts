@@ -5,9 +5,9 @@
 import { afterEach, expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, createCluster } from '../../src/index.js';
-import { createStore, type Store } from '../../src/store/store.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { createStore, type Store } from '../../src/modules/store/store.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { storeState, storeWrite } from '../runtime/members-behaviour.js';
 import { inBun, inDeno } from '../runtime/members-hosts.js';
 import { stateOf, writeAs } from '../runtime/store-behaviour.js';

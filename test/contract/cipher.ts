@@ -1,6 +1,7 @@
 /** What every cipher must do. Imports no test runner, so that it runs anywhere and others can certify theirs. */
+
+import { GossipError } from '../../src/base/errors.js';
 import type { Cipher } from '../../src/cipher/cipher.js';
-import { GossipError } from '../../src/errors.js';
 import type { TestApi } from './assert.js';
 
 /** One cipher. */

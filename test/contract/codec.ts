@@ -1,6 +1,7 @@
 /** What every codec must do. Imports no test runner, so that it runs anywhere and others can certify theirs. */
+
+import { GossipError } from '../../src/base/errors.js';
 import type { Codec } from '../../src/codec/codec.js';
-import { GossipError } from '../../src/errors.js';
 import type { TestApi } from './assert.js';
 
 /** One codec and what its format can tell apart. */

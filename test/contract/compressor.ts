@@ -1,6 +1,7 @@
 /** What every compressor must do. Imports no test runner, so that it runs anywhere and others can certify theirs. */
+
+import { GossipError } from '../../src/base/errors.js';
 import type { Compressor } from '../../src/compressor/compressor.js';
-import { GossipError } from '../../src/errors.js';
 import type { TestApi } from './assert.js';
 
 /** One compressor. */

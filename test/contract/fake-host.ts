@@ -1,8 +1,8 @@
 /**
  * The owner of a transport in tests: keeps what arrives and lets a test wait for it, with a deadline in place of a pause.
  */
-import { DEFAULT_LIMITS, type Limits } from '../../src/limits.js';
-import { resolveLogger } from '../../src/logger.js';
+import { DEFAULT_LIMITS, type Limits } from '../../src/base/limits.js';
+import { resolveLogger } from '../../src/base/logger.js';
 import type { FrameSource, TransportHost } from '../../src/transport/transport.js';
 
 /** A frame that arrived. */

@@ -1,7 +1,7 @@
 /** The stage of the gateways' contract in Node: both gateways at one server on loopback. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
 import { type GatewayStage, startGatewayStage } from './gateway-stage.js';
 
 /** Sets it up. */

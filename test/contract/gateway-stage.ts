@@ -5,7 +5,7 @@
 import { type Authorize, createGateway, type Gateway, type LeafPolicy } from '../../src/gateway/gateway.js';
 import { type Cluster, type ClusterOptions, createCluster, defineRequest, GossipError } from '../../src/index.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import type { WebSocketListenFunction } from '../../src/transport/websocket.js';
+import type { WebSocketListenFunction } from '../../src/transport/websocket/websocket.js';
 import {
   type Asked,
   asked,

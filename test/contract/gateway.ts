@@ -13,7 +13,7 @@ import {
   type Member,
   type Message,
 } from '../../src/index.js';
-import type { WebSocketTransportOptions } from '../../src/transport/websocket.js';
+import type { WebSocketTransportOptions } from '../../src/transport/websocket/websocket.js';
 import type { TestApi } from './assert.js';
 import {
   asked,

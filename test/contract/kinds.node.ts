@@ -1,10 +1,10 @@
 /** The implementations that need `node:` modules; Node, Deno and Bun have them. */
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
-import { httpTransport } from '../../src/transport/http.js';
-import { httpListener } from '../../src/transport/node/http-listener.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { httpTransport } from '../../src/transport/http/http.js';
+import { httpListener } from '../../src/transport/http/listener.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import type { CipherKind } from './cipher.js';
 import type { ClusterKind } from './cluster.js';
 import type { TransportKind } from './transport.js';

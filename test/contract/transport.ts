@@ -2,7 +2,7 @@
  * What every transport must do, whatever it moves bytes by. Imports no test runner, so that it runs anywhere: pass the
  * runner's `test` and an `assert`, and how to make a transport.
  */
-import { GossipError, type GossipErrorCode } from '../../src/errors.js';
+import { GossipError, type GossipErrorCode } from '../../src/base/errors.js';
 import type { SendOptions, Transport } from '../../src/transport/transport.js';
 import { createFakeHost, type FakeHost } from './fake-host.js';
 

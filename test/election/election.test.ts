@@ -1,8 +1,8 @@
 /** Elections among real members in virtual time: events, leases, tokens, who may lead, and leaves that watch and stand. */
 import { expect, test } from 'vitest';
-import { createElection, type Election, type ElectionOptions, type Lease } from '../../src/election/index.js';
 import { createGateway, type Gateway, type LeafMessage } from '../../src/gateway/gateway.js';
 import type { Cluster, Member } from '../../src/index.js';
+import { createElection, type Election, type ElectionOptions, type Lease } from '../../src/modules/election/index.js';
 import { Harness } from '../unit/cluster-harness.js';
 
 interface Told {

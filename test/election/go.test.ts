@@ -1,9 +1,9 @@
 /** The Go library's election in virtual time: its rules, as far as they are ours to keep. Live peers: test/interop/election.live.ts. */
 import { expect, test } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { followGoLeader, type GoElectionOptions } from '../../src/election/go.js';
-import { ElectorateSize } from '../../src/election/go-size.js';
 import type { Cluster, MessageType } from '../../src/index.js';
+import { followGoLeader, type GoElectionOptions } from '../../src/modules/election/go.js';
+import { ElectorateSize } from '../../src/modules/election/go-size.js';
 import { Harness, recorder } from '../unit/cluster-harness.js';
 
 const HEARTBEAT: MessageType<unknown> = { type: 65, schema: undefined };

@@ -2,13 +2,14 @@
  * Four who may talk to a cluster: a stranger, a page, a member with the key, and a Go peer. Each says, in any order, all that it can: what
  * was said before, as it was or bent, and what the formats allow beside that.
  */
+
+import { Hlc } from '../../src/base/hlc.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import { resolveLogger } from '../../src/base/logger.js';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { snappy } from '../../src/compressor/snappy.js';
 import type { Cluster, Transport } from '../../src/index.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
-import { resolveLogger } from '../../src/logger.js';
-import { Hlc } from '../../src/protocol/hlc.js';
 import type { Packet } from '../../src/protocol/input.js';
 import { Random } from '../../src/protocol/random.js';
 import { gossipV1 } from '../../src/v1.js';

@@ -2,18 +2,19 @@
  * A cluster in virtual time with all that can be built on one: three servers that are voters of a quorum, locks and an election and keep
  * a store, a gateway, and a page. It remembers each frame that passed, and says what is wrong with it. Needs no test runner.
  */
+
+import { memberIdFromBytes } from '../../src/base/member-id.js';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { createLeaf } from '../../src/cluster/create-leaf.js';
-import { createElection, type Election } from '../../src/election/index.js';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
 import { type Cluster, createCluster, type Logger, type Transport } from '../../src/index.js';
-import { createLocks, type Lock, type Locks } from '../../src/lock/index.js';
-import { memberIdFromBytes } from '../../src/protocol/member-id.js';
+import { createElection, type Election } from '../../src/modules/election/index.js';
+import { createLocks, type Lock, type Locks } from '../../src/modules/lock/index.js';
+import { createQuorum, type Quorum } from '../../src/modules/quorum/index.js';
+import { createStore, type Store } from '../../src/modules/store/store.js';
 import { Random } from '../../src/protocol/random.js';
-import { createQuorum, type Quorum } from '../../src/quorum/index.js';
-import { createStore, type Store } from '../../src/store/store.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { gossipV1 } from '../../src/v1.js';
 import { PairSocket } from '../unit/socket-pair.js';
 import { VirtualClock } from '../unit/virtual-clock.js';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build as bundle } from 'esbuild';
 import type { TestProject } from 'vitest/node';
-import { errorMessage } from '../../src/errors.js';
+import { errorMessage } from '../../src/base/errors.js';
 import { buildGoPeerWith, GO_PEER, goBuild, missingForGo } from '../../tools/go.mjs';
 import type { GoVersion } from '../../tools/go-like/frame.js';
 

@@ -1,8 +1,8 @@
 /** The Go library's leader election with live Go peers: we show whom it elects, and stand as one of them. */
 import { afterEach, expect, test } from 'vitest';
-import { followGoLeader } from '../../src/election/go.js';
 import { type Cluster, createCluster } from '../../src/index.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { followGoLeader } from '../../src/modules/election/go.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { gossipV1 } from '../../src/v1.js';
 import { createHarness, describeWithGo, type Peer, waitForAllAlive } from './harness.js';
 

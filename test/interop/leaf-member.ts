@@ -6,7 +6,7 @@ import process from 'node:process';
 import { parseArgs } from 'node:util';
 import { createJsonFront } from '../../src/cli/json-lines.js';
 import { createCluster, defineRequest } from '../../src/index.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 
 const many = { type: 'string', multiple: true } as const;
 const { values } = parseArgs({

@@ -5,11 +5,11 @@
 import { afterEach, expect, test } from 'vitest';
 import { msgpackRaw } from '../../src/codec/msgpack-raw.js';
 import { snappy } from '../../src/compressor/snappy.js';
-import { followGoLeader } from '../../src/election/go.js';
 import { type Cluster, type ClusterOptions, createCluster, defineMessage, defineRequest } from '../../src/index.js';
-import { httpTransport } from '../../src/transport/http.js';
-import { httpListener } from '../../src/transport/node/http-listener.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { followGoLeader } from '../../src/modules/election/go.js';
+import { httpTransport } from '../../src/transport/http/http.js';
+import { httpListener } from '../../src/transport/http/listener.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { gossipV1 } from '../../src/v1.js';
 import { createHarness, describeVersions, type Peer } from './harness.js';
 

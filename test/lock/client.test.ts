@@ -1,7 +1,7 @@
 /** The client's half of a lock's session: what it believes, and until when. */
 import { expect, test, vi } from 'vitest';
-import { type ClientEffect, type ClientInput, LockClient } from '../../src/lock/client.js';
-import type { Answer, Call } from '../../src/lock/commands.js';
+import { type ClientEffect, type ClientInput, LockClient } from '../../src/modules/lock/client.js';
+import type { Answer, Call } from '../../src/modules/lock/commands.js';
 
 const TTL_MS = 1000;
 const NEVER = Number.POSITIVE_INFINITY;

@@ -3,9 +3,9 @@ import { getEventListeners } from 'node:events';
 import { describe, expect, test, vi } from 'vitest';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
 import type { Clock, Cluster } from '../../src/index.js';
-import { createLocks, type Lock, type Locks } from '../../src/lock/index.js';
+import { createLocks, type Lock, type Locks } from '../../src/modules/lock/index.js';
+import type { QuorumStorage } from '../../src/modules/quorum/index.js';
 import { Random } from '../../src/protocol/random.js';
-import type { QuorumStorage } from '../../src/quorum/index.js';
 import { Harness } from '../unit/cluster-harness.js';
 import { LEASE_MS, stage, TTL_MS, VOTERS, watch } from './members.js';
 

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import type { Cluster } from '../../src/index.js';
-import type { Lock, Locks } from '../../src/lock/index.js';
-import { createQuorum } from '../../src/quorum/index.js';
+import type { Lock, Locks } from '../../src/modules/lock/index.js';
+import { createQuorum } from '../../src/modules/quorum/index.js';
 import { LEASE_MS, stage, VOTERS, watch } from './members.js';
 
 /** Eve, who is no voter, and Ada, who has lock `a`. */

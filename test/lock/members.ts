@@ -1,7 +1,7 @@
 /** Members of whole clusters in virtual time, with locks, the first three of them voters. */
 
 import type { Cluster } from '../../src/index.js';
-import { createLocks, type Locks, type LocksOptions } from '../../src/lock/index.js';
+import { createLocks, type Locks, type LocksOptions } from '../../src/modules/lock/index.js';
 import { Random } from '../../src/protocol/random.js';
 import { Harness } from '../unit/cluster-harness.js';
 

@@ -2,9 +2,9 @@
  * Voters whose agreement is a plain list, so that a history takes a moment: they apply it late, stand still, several of them believe to
  * lead, and one that has forgotten everything is given another's state.
  */
-import type { Answer, Command } from '../../src/lock/commands.js';
-import { SessionExpiry } from '../../src/lock/session-expiry.js';
-import { LockTable } from '../../src/lock/table.js';
+import type { Answer, Command } from '../../src/modules/lock/commands.js';
+import { SessionExpiry } from '../../src/modules/lock/session-expiry.js';
+import { LockTable } from '../../src/modules/lock/table.js';
 import { LocalClock, type Stage, TTL_MS } from './stage.js';
 import type { Voters, VotersOwner } from './world.js';
 

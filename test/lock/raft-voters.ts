@@ -2,14 +2,14 @@
  * Voters that agree by Raft: the replicas of a quorum and, on each, the voter's half of the locks as it is. They are cut off from each
  * other, stand still, die in the midst of what they do, start again with what they saved or without, and hand over.
  */
-import type { Clock } from '../../src/clock.js';
-import type { Answer, Command } from '../../src/lock/commands.js';
-import type { LockTable } from '../../src/lock/table.js';
-import { LockVoter } from '../../src/lock/voter.js';
-import type { ReplicaEffect, ReplicaInput } from '../../src/quorum/input.js';
-import { nameOf, votersOf } from '../../src/quorum/log.js';
-import { readMessage, readSavedState, type SavedState } from '../../src/quorum/messages.js';
-import { Replica } from '../../src/quorum/replica.js';
+import type { Clock } from '../../src/base/clock.js';
+import type { Answer, Command } from '../../src/modules/lock/commands.js';
+import type { LockTable } from '../../src/modules/lock/table.js';
+import { LockVoter } from '../../src/modules/lock/voter.js';
+import type { ReplicaEffect, ReplicaInput } from '../../src/modules/quorum/input.js';
+import { nameOf, votersOf } from '../../src/modules/quorum/log.js';
+import { readMessage, readSavedState, type SavedState } from '../../src/modules/quorum/messages.js';
+import { Replica } from '../../src/modules/quorum/replica.js';
 import { carried } from '../carried.js';
 import { close } from '../quorum/closing.js';
 import { LocalClock, type Stage, TTL_MS } from './stage.js';

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { GossipError } from '../../src/index.js';
-import type { Command, Operation } from '../../src/lock/commands.js';
-import { LockTable } from '../../src/lock/table.js';
+import type { Command, Operation } from '../../src/modules/lock/commands.js';
+import { LockTable } from '../../src/modules/lock/table.js';
 import { tries } from '../effort.js';
 
 const NAMES = ['a', 'b'];

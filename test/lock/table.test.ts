@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { json } from '../../src/codec/json.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { DEFAULT_LIMITS } from '../../src/index.js';
-import { type Answer, LOCK_LIMITS, type Operation } from '../../src/lock/commands.js';
-import { SessionExpiry } from '../../src/lock/session-expiry.js';
-import { LockTable } from '../../src/lock/table.js';
+import { type Answer, LOCK_LIMITS, type Operation } from '../../src/modules/lock/commands.js';
+import { SessionExpiry } from '../../src/modules/lock/session-expiry.js';
+import { LockTable } from '../../src/modules/lock/table.js';
 
 const open = (table: LockTable, member: string, more: object = {}): number => {
   const { answer } = table.apply({ type: 'open', key: member, member, ttlMs: 1000, previous: 0, ...more }, 1);

@@ -4,9 +4,9 @@
  * rates, and living members are taken for dead. What must hold is checked at every step. How the voters agree is another file's: by
  * a plain list, so that a history takes a moment, or by Raft.
  */
-import { type ClientEffect, type ClientInput, LockClient } from '../../src/lock/client.js';
-import { type Answer, type Call, type Command, LOCK_LIMITS, type Operation } from '../../src/lock/commands.js';
-import { type Applied, LockTable } from '../../src/lock/table.js';
+import { type ClientEffect, type ClientInput, LockClient } from '../../src/modules/lock/client.js';
+import { type Answer, type Call, type Command, LOCK_LIMITS, type Operation } from '../../src/modules/lock/commands.js';
+import { type Applied, LockTable } from '../../src/modules/lock/table.js';
 import { LocalClock, Stage, TTL_MS } from './stage.js';
 
 const NAMES = ['a', 'b', 'c'];

@@ -3,8 +3,8 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, onTestFinished, test } from 'vitest';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { createCluster, defineMessage, defineRequest } from '../../src/index.js';
-import { createStore } from '../../src/store/store.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 
 const user = new AsyncLocalStorage<string>();
 const note = defineMessage(130);

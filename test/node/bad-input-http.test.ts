@@ -2,8 +2,8 @@
 import { request as httpRequest } from 'node:http';
 import { afterEach, assert, describe, test } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { httpTransport } from '../../src/transport/http.js';
-import { httpListener } from '../../src/transport/node/http-listener.js';
+import { httpTransport } from '../../src/transport/http/http.js';
+import { httpListener } from '../../src/transport/http/listener.node.js';
 import { V1_TYPE } from '../../src/wire/v1/packet.js';
 import {
   cleanUp,

@@ -2,7 +2,7 @@
 import { afterEach, assert, describe, test } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { defineMessage } from '../../src/index.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { NativePacket } from '../../src/wire/packet.js';
 import { V1_TYPE } from '../../src/wire/v1/packet.js';
 import {

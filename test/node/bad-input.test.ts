@@ -6,13 +6,13 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { afterEach, assert, describe, test } from 'vitest';
+import { memberIdToBytes } from '../../src/base/member-id.js';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { json } from '../../src/codec/json.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { msgpackRaw } from '../../src/codec/msgpack-raw.js';
 import { snappy } from '../../src/compressor/snappy.js';
 import { DEFAULT_LIMITS, defineMessage } from '../../src/index.js';
-import { memberIdToBytes } from '../../src/protocol/member-id.js';
 import { gossipV1 } from '../../src/v1.js';
 import { MEMBER_PACKETS } from '../../src/wire/native/member-packets.js';
 import type { NativePacket } from '../../src/wire/packet.js';

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, test } from 'vitest';
 import Client from 'ws';
 import { createCluster, defineRequest } from '../../src/index.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { some } from '../effort.js';
 import { needsPosix } from '../posix.js';
 

@@ -1,7 +1,7 @@
 /** Addresses without a port get the member's own port. */
 import { expect, test } from 'vitest';
 import { createCluster } from '../../src/index.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { needsLoopbackRange } from './loopback.js';
 import { member } from './peers.js';
 

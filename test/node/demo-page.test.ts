@@ -4,7 +4,7 @@ import { createMembers } from '../../demo/members.mjs';
 import { chat, howAreYou } from '../../demo/messages.mjs';
 import { openPage } from '../../demo/page.mjs';
 import { type Cluster, createCluster } from '../../src/index.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 
 const SEE_MS = 20_000;
 

@@ -5,8 +5,8 @@
 import { closeSync, openSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { createCluster } from '../../src/index.js';
-import { followAddress } from '../../src/transport/node/interfaces.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { followAddress } from '../../src/transport/interfaces.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 
 const start = () => createCluster({ transport: socketTransport({ bind: '127.0.0.1:0' }) });
 const [joiner, seed] = [await start(), await start()];

@@ -4,7 +4,7 @@
  */
 import { createInterface } from 'node:readline';
 import { createCluster } from '../../src/index.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 
 const [bind = '', seed = '', id = ''] = process.argv.slice(2);
 process.stdout.write('ready\n');

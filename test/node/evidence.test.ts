@@ -7,7 +7,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { afterEach, expect, test, vi } from 'vitest';
 import { type Cluster, createCluster, defineMessage, type Member } from '../../src/index.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { needsPosix } from '../posix.js';
 import { built } from './built.js';
 

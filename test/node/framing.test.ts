@@ -1,6 +1,6 @@
 import { assert, test } from 'vitest';
-import { GossipError } from '../../src/errors.js';
-import { FrameReader, withLength } from '../../src/transport/node/framing.js';
+import { GossipError } from '../../src/base/errors.js';
+import { FrameReader, withLength } from '../../src/transport/socket/framing.node.js';
 
 function readAll(reader: FrameReader): Uint8Array[] {
   const frames: Uint8Array[] = [];

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { Duplex } from 'node:stream';
 import { test } from 'vitest';
 import { WebSocket } from 'ws';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
-import { Gathering, GatheringSocket } from '../../src/transport/node/gathering-socket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import type { WebSocketLike } from '../../src/transport/websocket-connection.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
+import { Gathering, GatheringSocket } from '../../src/transport/websocket/gathering-socket.node.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
 
 /** Two bytes before each message. */
 const frame = (message: Uint8Array) => [new Uint8Array(2), message];

@@ -3,11 +3,11 @@ import { afterEach, assert, test, vi } from 'vitest';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import type { ClusterOptions } from '../../src/cluster/options.js';
-import { httpTransport } from '../../src/transport/http.js';
-import { httpListener } from '../../src/transport/node/http-listener.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { httpTransport } from '../../src/transport/http/http.js';
+import { httpListener } from '../../src/transport/http/listener.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { freePort } from '../free-port.js';
 
 const open: Cluster[] = [];

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect } from 'vitest';
 import { createCluster } from '../../src/index.js';
-import { fileStorage } from '../../src/store/file.node.js';
-import { createStore, type Store } from '../../src/store/store.js';
+import { fileStorage } from '../../src/modules/store/file.node.js';
+import { createStore, type Store } from '../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { cleanups } from './peers.js';
 

@@ -3,8 +3,8 @@
  * what the lock protects, its standard output, and says `lost` when it knows that it has lost it.
  */
 import { createCluster } from '../../src/index.js';
-import { createLocks } from '../../src/lock/index.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { createLocks } from '../../src/modules/lock/index.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 
 const [bind = '', voters = '', ttlMs = '', leaseMs = ''] = process.argv.slice(2);
 const list = voters.split(',');

@@ -1,10 +1,10 @@
 /** What a known member costs: heap in use after a collection, of rows that came as bytes. */
 import { assert, beforeAll, test } from 'vitest';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import type { Metadata } from '../../src/base/metadata.js';
 import { uuidV7 } from '../../src/cluster/uuid.js';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import type { Core } from '../../src/protocol/member.js';
-import type { Metadata } from '../../src/protocol/metadata.js';
 import { MEMBER_PACKETS } from '../../src/wire/native/member-packets.js';
 import type { NativePacket } from '../../src/wire/packet.js';
 import { Wire } from '../../src/wire/wire.js';

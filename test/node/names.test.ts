@@ -2,13 +2,13 @@
 import { afterEach, assert, beforeEach, describe, test, vi } from 'vitest';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
-import { httpTransport } from '../../src/transport/node/http.js';
-import { httpListener } from '../../src/transport/node/http-listener.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
-import { webSocketTransport } from '../../src/transport/node/websocket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { httpTransport } from '../../src/transport/http/http.node.js';
+import { httpListener } from '../../src/transport/http/listener.node.js';
 import type { Resolver } from '../../src/transport/resolver.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../src/transport/transport.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.node.js';
 import { freePort } from '../free-port.js';
 import { needsLoopbackRange } from './loopback.js';
 

@@ -3,8 +3,8 @@
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach } from 'vitest';
-import type { Limits } from '../../src/limits.js';
-import { type SocketTransportOptions, socketTransport } from '../../src/transport/node/socket.js';
+import type { Limits } from '../../src/base/limits.js';
+import { type SocketTransportOptions, socketTransport } from '../../src/transport/socket/socket.node.js';
 import { createFakeHost } from '../contract/fake-host.js';
 
 export const SHARED = { reliable: true, connection: 'shared' } as const;

@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { dialTcp } from '../../src/transport/node/dial.js';
+import { dialTcp } from '../../src/transport/socket/dial.node.js';
 import { member, SHARED } from './peers.js';
 
 vi.mock('node:net', async (original) => ({ ...(await original<typeof import('node:net')>()), connect: vi.fn() }));

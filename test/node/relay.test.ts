@@ -5,8 +5,8 @@
 import { Duplex } from 'node:stream';
 import { afterEach, expect, test, vi } from 'vitest';
 import { type Cluster, type ClusterOptions, createCluster, defineMessage } from '../../src/index.js';
-import { type DialFunction, dialTcp } from '../../src/transport/node/dial.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { type DialFunction, dialTcp } from '../../src/transport/socket/dial.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 
 const MESSAGE_BYTES = 16_384;
 const MESSAGES = 1000;

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { afterEach, assert, beforeEach, test, vi } from 'vitest';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import type { ClusterOptions } from '../../src/cluster/options.js';
-import { peerFile } from '../../src/cluster/peer-file.node.js';
+import { peerFile } from '../../src/cluster/peers/peer-file.node.js';
 import { createCluster } from '../../src/index.node.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { Harness, recorder } from '../unit/cluster-harness.js';
 
 const open: Cluster[] = [];

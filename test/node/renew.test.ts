@@ -1,14 +1,14 @@
 /** A connection that has gone silent is replaced, and what it was given arrives once, when it works again. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
-import { resolveLogger } from '../../src/logger.js';
-import { httpTransport } from '../../src/transport/http.js';
-import { httpListener } from '../../src/transport/node/http-listener.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import { resolveLogger } from '../../src/base/logger.js';
+import { httpTransport } from '../../src/transport/http/http.js';
+import { httpListener } from '../../src/transport/http/listener.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport, TransportHost } from '../../src/transport/transport.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {

@@ -1,9 +1,9 @@
 import { assert, test } from 'vitest';
-import { GossipError } from '../../src/errors.js';
+import { GossipError } from '../../src/base/errors.js';
 import { parseAddress } from '../../src/transport/address.js';
-import { systemResolver } from '../../src/transport/node/resolver.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
 import { createLookup } from '../../src/transport/resolver.js';
+import { systemResolver } from '../../src/transport/resolver.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { freePort } from '../free-port.js';
 import { startDnsServer } from './dns-server.js';

@@ -2,10 +2,10 @@
 import { Socket } from 'node:dgram';
 import { Duplex } from 'node:stream';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { createBackoff } from '../../src/transport/backoff.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { FrameReader, withLength } from '../../src/transport/node/framing.js';
 import { createLookup } from '../../src/transport/resolver.js';
+import { FrameReader, withLength } from '../../src/transport/socket/framing.node.js';
+import { createBackoff } from '../../src/transport/websocket/backoff.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { BEST_EFFORT, cleanups, code, member, SHARED } from './peers.js';
 import { retainedMiB } from './retained.js';

@@ -7,11 +7,11 @@ import Client from 'ws';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import { createLeaf } from '../../src/cluster/create-leaf.js';
-import { defineMessage, defineRequest } from '../../src/cluster/message.js';
+import { defineMessage, defineRequest } from '../../src/cluster/messaging/message.js';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { FakeOrigin, type FakeTab } from '../unit/fake-tabs.js';
 import { after } from './websocket-peers.js';
 

@@ -4,9 +4,9 @@
 import type { NetworkInterfaceInfo } from 'node:os';
 import { Duplex } from 'node:stream';
 import { assert, test, vi } from 'vitest';
-import type { ListenFunction } from '../../src/transport/node/dial.js';
-import { dialableHost, followAddress, wildcardHost } from '../../src/transport/node/interfaces.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { dialableHost, followAddress, wildcardHost } from '../../src/transport/interfaces.node.js';
+import type { ListenFunction } from '../../src/transport/socket/dial.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { BEST_EFFORT, code, member, SHARED, SINGLE } from './peers.js';
 

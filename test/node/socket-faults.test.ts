@@ -3,9 +3,9 @@ import { createSocket, Socket } from 'node:dgram';
 import { networkInterfaces } from 'node:os';
 import { Duplex } from 'node:stream';
 import { afterEach, expect, test, vi } from 'vitest';
-import { isRefused } from '../../src/errors.js';
-import { dialableHost, followAddress, wildcardHost } from '../../src/transport/node/interfaces.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { isRefused } from '../../src/base/errors.js';
+import { dialableHost, followAddress, wildcardHost } from '../../src/transport/interfaces.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { BEST_EFFORT, cleanups, code, member, SHARED, within } from './peers.js';
 

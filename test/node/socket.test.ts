@@ -1,5 +1,5 @@
 import { assert, test } from 'vitest';
-import { socketTransport } from '../../src/transport/node/socket.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import { socketKind } from '../contract/kinds.node.js';
 import { transportContract } from '../contract/transport.js';
 

@@ -20,7 +20,7 @@ function loaded(...entries: string[]): string[] {
 }
 
 test('a member over sockets starts from five files', () => {
-  const files = loaded('index.node.js', 'transport/node/socket.js').filter((one) => !one.startsWith('node:'));
+  const files = loaded('index.node.js', 'transport/socket/socket.node.js').filter((one) => !one.startsWith('node:'));
   assert.equal(files.length, 5, files.join('\n'));
 });
 
@@ -33,9 +33,9 @@ test('what also runs in workers loads nothing of Node', () => {
   const entries = [
     'index.js',
     'gateway/gateway.js',
-    'transport/http.js',
+    'transport/http/http.js',
     'transport/memory.js',
-    'transport/websocket.js',
+    'transport/websocket/websocket.js',
   ];
   assert.deepEqual(
     loaded(...entries).filter((one) => one.startsWith('node:')),

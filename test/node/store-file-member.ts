@@ -3,8 +3,8 @@
  * each number when it is safe.
  */
 import { createCluster } from '../../src/index.js';
-import { fileStorage } from '../../src/store/file.node.js';
-import { createStore } from '../../src/store/store.js';
+import { fileStorage } from '../../src/modules/store/file.node.js';
+import { createStore } from '../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 
 const [path = '', from = '0'] = process.argv.slice(2);

@@ -3,7 +3,7 @@ import { lstat, mkdir, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test, vi } from 'vitest';
-import { fileStorage } from '../../src/store/file.node.js';
+import { fileStorage } from '../../src/modules/store/file.node.js';
 import { needsPosix } from '../posix.js';
 import { openStoreIn } from './killed-store.js';
 import { cleanups } from './peers.js';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, expect, test, vi } from 'vitest';
-import { lockFile } from '../../src/store/file-lock.node.js';
+import { lockFile } from '../../src/modules/store/file-lock.node.js';
 import { built } from './built.js';
 import { cleanups } from './peers.js';
 

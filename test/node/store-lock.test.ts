@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { fileStorage } from '../../src/store/file.node.js';
+import { fileStorage } from '../../src/modules/store/file.node.js';
 import { built } from './built.js';
 import { cleanups } from './peers.js';
 

@@ -4,7 +4,7 @@
  * `bufferedAmount`, and sends the very buffer it is given, a moment later.
  */
 import Client from 'ws';
-import type { WebSocketLikeEvent } from '../../src/transport/websocket.js';
+import type { WebSocketLikeEvent } from '../../src/transport/websocket/websocket.js';
 
 type Listener = (event: WebSocketLikeEvent) => void;
 

@@ -2,7 +2,7 @@
  * What the accepting side can get wrong: peers that stall, promise too much, do not read, or come in crowds.
  */
 import { assert, test } from 'vitest';
-import { withLength } from '../../src/transport/node/framing.js';
+import { withLength } from '../../src/transport/socket/framing.node.js';
 import { cleanups, client, member, SHARED, within } from './peers.js';
 
 test('a connection that begins a frame and does not end it is closed and counted', async () => {

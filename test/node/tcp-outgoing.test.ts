@@ -4,8 +4,8 @@
 
 import { connect, Socket } from 'node:net';
 import { assert, test, vi } from 'vitest';
-import { dialTcp } from '../../src/transport/node/dial.js';
-import { withLength } from '../../src/transport/node/framing.js';
+import { dialTcp } from '../../src/transport/socket/dial.node.js';
+import { withLength } from '../../src/transport/socket/framing.node.js';
 import { BEST_EFFORT, code, member, SHARED, SINGLE, server, within } from './peers.js';
 
 test('shared connections above the limit displace the one unused the longest', async () => {

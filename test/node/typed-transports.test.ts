@@ -1,12 +1,12 @@
 /** The options of transports and listeners as people type and paste them: the same as clean ones, or an error that names the way out. */
 import { assert, describe, expect, test } from 'vitest';
-import { httpTransport } from '../../src/transport/http.js';
-import { httpListener } from '../../src/transport/node/http-listener.js';
-import { systemResolver } from '../../src/transport/node/resolver.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { httpTransport } from '../../src/transport/http/http.js';
+import { httpListener } from '../../src/transport/http/listener.node.js';
+import { systemResolver } from '../../src/transport/resolver.node.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../src/transport/transport.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { createFakeHost } from '../contract/fake-host.js';
 
 const bind = '127.0.0.1:0';

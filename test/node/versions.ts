@@ -8,16 +8,16 @@ import process from 'node:process';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, test } from 'vitest';
-import * as election from '../../src/election/index.js';
 import * as gateway from '../../src/gateway/gateway.js';
-import * as group from '../../src/group/index.js';
 import * as main from '../../src/index.js';
-import * as lock from '../../src/lock/index.js';
-import * as file from '../../src/store/file.node.js';
-import * as store from '../../src/store/store.js';
-import * as socket from '../../src/transport/node/socket.js';
-import * as listener from '../../src/transport/node/websocket-listener.js';
-import * as websocket from '../../src/transport/websocket.js';
+import * as election from '../../src/modules/election/index.js';
+import * as group from '../../src/modules/group/index.js';
+import * as lock from '../../src/modules/lock/index.js';
+import * as file from '../../src/modules/store/file.node.js';
+import * as store from '../../src/modules/store/store.js';
+import * as socket from '../../src/transport/socket/socket.node.js';
+import * as listener from '../../src/transport/websocket/listener.node.js';
+import * as websocket from '../../src/transport/websocket/websocket.js';
 import { exclusively } from '../../tools/exclusively.mjs';
 
 /** The commits whose programs, members and stored files must keep working with today's. */

@@ -9,9 +9,13 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { assert, test, vi } from 'vitest';
 import Client, { WebSocketServer } from 'ws';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
 import type { AddressClaim } from '../../src/transport/transport.js';
-import { type AcceptedInfo, type WebSocketListenContext, webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import {
+  type AcceptedInfo,
+  type WebSocketListenContext,
+  webSocketTransport,
+} from '../../src/transport/websocket/websocket.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { after, member, outcome, rawClient, rawServer, SEND } from './websocket-peers.js';
 

@@ -5,16 +5,16 @@
 
 import { afterEach, expect, test, vi } from 'vitest';
 import type Client from 'ws';
+import { Hlc } from '../../src/base/hlc.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { type Cluster, type ClusterOptions, createCluster, defineMessage, defineRequest } from '../../src/index.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
-import { Hlc } from '../../src/protocol/hlc.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
 import { several } from '../../src/transport/several.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../src/transport/transport.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { gossipV1 } from '../../src/v1.js';
 import { MEMBER_PACKETS } from '../../src/wire/native/member-packets.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../src/wire/v1/packet.js';

@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { afterEach } from 'vitest';
 import Client, { WebSocketServer } from 'ws';
-import type { Limits } from '../../src/limits.js';
-import { type WebSocketListenerOptions, webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import { type WebSocketTransportOptions, webSocketTransport } from '../../src/transport/websocket.js';
+import type { Limits } from '../../src/base/limits.js';
+import { type WebSocketListenerOptions, webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { type WebSocketTransportOptions, webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { createFakeHost } from '../contract/fake-host.js';
 
 export const SEND = { reliable: true, connection: 'shared' } as const;

@@ -5,12 +5,12 @@ import { type AddressInfo, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { expect, test, vi } from 'vitest';
 import Client, { WebSocketServer } from 'ws';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import { createGateway, type GatewayOptions } from '../../src/gateway/gateway.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
-import { type WebSocketListenContext, webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { type WebSocketListenContext, webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { after, outcome, rawClient, rawServer } from './websocket-peers.js';
 
 async function startServer(): Promise<Server> {
@@ -60,7 +60,7 @@ function requestUpgrade(server: Server, target: string, headers = '') {
 /** The listener of a second copy of the library, as after a hot reload. */
 async function reloaded(): Promise<typeof webSocketListener> {
   vi.resetModules();
-  return (await import('../../src/transport/node/websocket-listener.js')).webSocketListener;
+  return (await import('../../src/transport/websocket/listener.node.js')).webSocketListener;
 }
 
 async function startGateway(options: GatewayOptions) {

@@ -10,13 +10,13 @@ import { createServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { assert, test, vi } from 'vitest';
 import type Client from 'ws';
-import { resolveLogger } from '../../src/logger.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { resolveLogger } from '../../src/base/logger.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
 import {
   type WebSocketListenFunction,
   type WebSocketTransportOptions,
   webSocketTransport,
-} from '../../src/transport/websocket.js';
+} from '../../src/transport/websocket/websocket.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { webSocketKind } from '../contract/kinds.node.js';
 import { transportContract } from '../contract/transport.js';

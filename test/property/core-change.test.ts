@@ -4,8 +4,8 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import type { Metadata } from '../../src/base/metadata.js';
 import type { Core } from '../../src/protocol/member.js';
-import type { Metadata } from '../../src/protocol/metadata.js';
 import type { MetadataChange, NativePacket } from '../../src/wire/packet.js';
 import { tries } from '../effort.js';
 import { recordOf } from '../unit/fake-context.js';

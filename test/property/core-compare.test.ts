@@ -5,8 +5,8 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import type { Core } from '../../src/protocol/member.js';
 import { toRecord } from '../../src/protocol/membership/row.js';
 import { MEMBER_PACKETS } from '../../src/wire/native/member-packets.js';

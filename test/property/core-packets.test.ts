@@ -2,12 +2,12 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { GossipError } from '../../src/base/errors.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import { memberIdFromBytes } from '../../src/base/member-id.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { snappy } from '../../src/compressor/snappy.js';
-import { GossipError } from '../../src/errors.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { BUNDLE } from '../../src/protocol/broadcast/bundle.js';
-import { memberIdFromBytes } from '../../src/protocol/member-id.js';
 import { ALL_PACKETS } from '../../src/wire/native/gateway-packets.js';
 import { LEAF_PACKETS } from '../../src/wire/native/leaf-packets.js';
 import { MEMBER_PACKETS } from '../../src/wire/native/member-packets.js';

@@ -4,18 +4,18 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { utf8Bytes } from '../../src/carried.js';
+import { utf8Bytes } from '../../src/base/carried.js';
 import { json } from '../../src/codec/json.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { GossipError } from '../../src/index.js';
-import { type Cell, compareCells, makeCell, removedCell } from '../../src/store/cell.js';
-import { timeAt } from '../../src/store/hybrid-clock.js';
-import type { Write } from '../../src/store/machine.js';
-import { readCells, tellCells } from '../../src/store/messages.js';
-import { DEFAULT_STORE_LIMITS } from '../../src/store/options.js';
-import { Replica } from '../../src/store/replica.js';
-import { Table } from '../../src/store/table.js';
-import { keep } from '../../src/store/value.js';
+import { type Cell, compareCells, makeCell, removedCell } from '../../src/modules/store/cell.js';
+import { timeAt } from '../../src/modules/store/hybrid-clock.js';
+import type { Write } from '../../src/modules/store/machine.js';
+import { readCells, tellCells } from '../../src/modules/store/messages.js';
+import { DEFAULT_STORE_LIMITS } from '../../src/modules/store/options.js';
+import { Replica } from '../../src/modules/store/replica.js';
+import { Table } from '../../src/modules/store/table.js';
+import { keep } from '../../src/modules/store/value.js';
 
 const START_MS = Date.UTC(2026, 0, 1);
 const WRITERS = ['a', 'b', 'c'].map((one) => one.repeat(16));

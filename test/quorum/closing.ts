@@ -1,8 +1,8 @@
 /** How histories close a voter: by the rule that the shell goes by, in virtual time. */
-import type { ReplicaInput } from '../../src/quorum/input.js';
-import { nameOf } from '../../src/quorum/log.js';
-import type { Replica } from '../../src/quorum/replica.js';
-import { type RestartingVoter, untilDispensable } from '../../src/quorum/rolling-restart.js';
+import type { ReplicaInput } from '../../src/modules/quorum/input.js';
+import { nameOf } from '../../src/modules/quorum/log.js';
+import type { Replica } from '../../src/modules/quorum/replica.js';
+import { type RestartingVoter, untilDispensable } from '../../src/modules/quorum/rolling-restart.js';
 
 /** A voter that ends, and what it has of its history. */
 export interface Closing {

@@ -2,8 +2,8 @@
 import { expect, test, vi } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import type { Cluster } from '../../src/index.js';
-import type { LeaseClock } from '../../src/quorum/clock.js';
-import type { QuorumStorage } from '../../src/quorum/index.js';
+import type { LeaseClock } from '../../src/modules/quorum/clock.js';
+import type { QuorumStorage } from '../../src/modules/quorum/index.js';
 import { Harness, settled } from '../unit/cluster-harness.js';
 import { leaderOf, led, quorumOf, type WordsMember, type WordsQuorum } from './words.js';
 

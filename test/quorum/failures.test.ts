@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import type { Cluster } from '../../src/index.js';
-import { refusal } from '../../src/quorum/requests.js';
+import { refusal } from '../../src/modules/quorum/requests.js';
 import { Harness, recorder } from '../unit/cluster-harness.js';
 import { leaderOf, led, quorumOf, type WordsMember } from './words.js';
 

@@ -1,9 +1,9 @@
 /** Voters as people write them: the same as their members' ids and addresses, and whoever is missing is named. */
 import { expect, test } from 'vitest';
-import { createElection } from '../../src/election/index.js';
 import { type Cluster, createCluster } from '../../src/index.js';
-import { createLocks } from '../../src/lock/index.js';
-import { absentVoters, findMember } from '../../src/quorum/names.js';
+import { createElection } from '../../src/modules/election/index.js';
+import { createLocks } from '../../src/modules/lock/index.js';
+import { absentVoters, findMember } from '../../src/modules/quorum/names.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 
 const IDS = [1, 2, 3].map((n) => `01900000-0000-7000-8000-00000000abc${n}`);

@@ -1,7 +1,7 @@
 /** A majority of voters has lost its disks: the log says it, and an operator can go on with what is left. */
 import { expect, test } from 'vitest';
 import type { Cluster } from '../../src/index.js';
-import { type QuorumStorage, recoverQuorum } from '../../src/quorum/index.js';
+import { type QuorumStorage, recoverQuorum } from '../../src/modules/quorum/index.js';
 import { Harness, recorder } from '../unit/cluster-harness.js';
 import { leaderOf, led, quorumOf, type WordsMember } from './words.js';
 

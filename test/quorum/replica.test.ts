@@ -1,10 +1,10 @@
 /** What histories meet too rarely: single steps of one replica. */
 import { decode, encode } from '@msgpack/msgpack';
 import { expect, test } from 'vitest';
-import type { ReplicaInput } from '../../src/quorum/input.js';
-import { nameOf } from '../../src/quorum/log.js';
-import { type QuorumMessage, readSavedState } from '../../src/quorum/messages.js';
-import { Replica } from '../../src/quorum/replica.js';
+import type { ReplicaInput } from '../../src/modules/quorum/input.js';
+import { nameOf } from '../../src/modules/quorum/log.js';
+import { type QuorumMessage, readSavedState } from '../../src/modules/quorum/messages.js';
+import { Replica } from '../../src/modules/quorum/replica.js';
 
 const IDS = ['a#1', 'b#1', 'c#1'];
 const names = ['a', 'b', 'c'];

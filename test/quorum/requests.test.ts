@@ -1,6 +1,6 @@
 /** What another member's answer may be, of which nothing is known. */
 import { expect, test } from 'vitest';
-import { isVoterAnswer, refusal, type VoterAnswer } from '../../src/quorum/requests.js';
+import { isVoterAnswer, refusal, type VoterAnswer } from '../../src/modules/quorum/requests.js';
 
 const told = (outcome: unknown) => ({ outcome, leader: 'm0', token: 1, voters: ['m0'] });
 

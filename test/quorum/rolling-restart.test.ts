@@ -2,9 +2,9 @@
 import { decode, encode } from '@msgpack/msgpack';
 import { expect, test } from 'vitest';
 import type { Cluster } from '../../src/index.js';
-import type { QuorumStorage } from '../../src/quorum/index.js';
-import type { Standing } from '../../src/quorum/replica.js';
-import { untilCounted, untilDispensable } from '../../src/quorum/rolling-restart.js';
+import type { QuorumStorage } from '../../src/modules/quorum/index.js';
+import type { Standing } from '../../src/modules/quorum/replica.js';
+import { untilCounted, untilDispensable } from '../../src/modules/quorum/rolling-restart.js';
 import { Harness, recorder } from '../unit/cluster-harness.js';
 import { led, quorumOf, type WordsMember } from './words.js';
 

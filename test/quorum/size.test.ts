@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { json } from '../../src/codec/json.js';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { bytesAtMost, fitting, readCommand } from '../../src/quorum/size.js';
+import { bytesAtMost, fitting, readCommand } from '../../src/modules/quorum/size.js';
 import { tries } from '../effort.js';
 
 test('no codec makes more of a value than is reckoned with', () => {

@@ -1,9 +1,9 @@
 /** Tokens of a quorum that forgets everything again and again, in virtual time: the clocks of its voters are all that is left of the past. */
 import { expect, test } from 'vitest';
+import { nameOf } from '../../src/modules/quorum/log.js';
+import type { QuorumMessage } from '../../src/modules/quorum/messages.js';
+import { Replica } from '../../src/modules/quorum/replica.js';
 import { Random } from '../../src/protocol/random.js';
-import { nameOf } from '../../src/quorum/log.js';
-import type { QuorumMessage } from '../../src/quorum/messages.js';
-import { Replica } from '../../src/quorum/replica.js';
 
 const YEAR_2026 = 1.77e12;
 const LEASE_MS = 1000;

@@ -1,9 +1,9 @@
 /** A voter's shell by itself: what it keeps of those who speak to it. */
 import { expect, test } from 'vitest';
 import type { Cluster, Member } from '../../src/index.js';
+import { createQuorum } from '../../src/modules/quorum/index.js';
+import { Voter } from '../../src/modules/quorum/voter.js';
 import { Random } from '../../src/protocol/random.js';
-import { createQuorum } from '../../src/quorum/index.js';
-import { Voter } from '../../src/quorum/voter.js';
 import { Harness } from '../unit/cluster-harness.js';
 
 test('however many names speak to a voter, it remembers some of them', () => {

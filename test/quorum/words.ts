@@ -1,6 +1,11 @@
 /** Quorums of tests that keep a list of words, on whole members in virtual time. */
 import type { Cluster } from '../../src/index.js';
-import { createQuorum, type Quorum, type QuorumOptions, type ReplicatedMachine } from '../../src/quorum/index.js';
+import {
+  createQuorum,
+  type Quorum,
+  type QuorumOptions,
+  type ReplicatedMachine,
+} from '../../src/modules/quorum/index.js';
 import type { Harness } from '../unit/cluster-harness.js';
 
 /** A list to which words are added. */

@@ -3,12 +3,13 @@
  * loses, doubles, delays and cuts; they pause, are suspended, die, start again with and without what they knew, are deployed, come and
  * go. After each step everything that must never happen is looked for.
  */
+
+import type { Refusal, ReplicaEffect, ReplicaInput } from '../../src/modules/quorum/input.js';
+import { type Entry, nameOf, votersOf } from '../../src/modules/quorum/log.js';
+import type { ReplicatedMachine } from '../../src/modules/quorum/machine.js';
+import { type QuorumMessage, readMessage, readSavedState, type SavedState } from '../../src/modules/quorum/messages.js';
+import { Replica } from '../../src/modules/quorum/replica.js';
 import { Random } from '../../src/protocol/random.js';
-import type { Refusal, ReplicaEffect, ReplicaInput } from '../../src/quorum/input.js';
-import { type Entry, nameOf, votersOf } from '../../src/quorum/log.js';
-import type { ReplicatedMachine } from '../../src/quorum/machine.js';
-import { type QuorumMessage, readMessage, readSavedState, type SavedState } from '../../src/quorum/messages.js';
-import { Replica } from '../../src/quorum/replica.js';
 import { EventQueue } from '../../src/testing/event-queue.js';
 import { carried } from '../carried.js';
 import { close, settled } from './closing.js';

@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import process from 'node:process';
 import { createCluster } from '../../src/index.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import type { GatewayKind } from '../contract/gateway.js';
 import { startGatewayStage } from '../contract/gateway-stage.js';
 import { httpKind, nodeCipherKinds, socketKind, webSocketKind } from '../contract/kinds.node.js';

@@ -4,19 +4,19 @@
  * standard sockets at `/plain/N` and those of the hibernation API at `/hibernating/N`, where the gateways of its leaves are too.
  */
 import { createCluster } from '../../src/index.js';
-import { type HttpHandler, httpTransport } from '../../src/transport/http.js';
-import {
-  type WebSocketListenContext,
-  type WebSocketListenFunction,
-  webSocketTransport,
-} from '../../src/transport/websocket.js';
-import type { WebSocketLike } from '../../src/transport/websocket-connection.js';
+import { type HttpHandler, httpTransport } from '../../src/transport/http/http.js';
+import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
 import {
   type HibernatableSocket,
   type HibernatingWebSockets,
   type HibernationContext,
   hibernatingWebSockets,
-} from '../../src/transport/websocket-hibernation.js';
+} from '../../src/transport/websocket/hibernation.js';
+import {
+  type WebSocketListenContext,
+  type WebSocketListenFunction,
+  webSocketTransport,
+} from '../../src/transport/websocket/websocket.js';
 import type { ClusterKind } from '../contract/cluster.js';
 import type { GatewayKind } from '../contract/gateway.js';
 import { type GatewayStage, startGatewayStage } from '../contract/gateway-stage.js';

@@ -7,11 +7,11 @@ import { aesGcm } from '../../src/cipher/aes-gcm.js';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import type { Member } from '../../src/cluster/events.js';
-import { defineMessage, defineRequest } from '../../src/cluster/message.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { defineMessage, defineRequest } from '../../src/cluster/messaging/message.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../src/transport/transport.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { freePort } from '../free-port.js';
 import { after, runEdgeExample, runExample } from './members-hosts.js';
 

@@ -10,7 +10,7 @@ import {
   type HibernatingWebSockets,
   type HibernationContext,
   hibernatingWebSockets,
-} from '../../src/transport/websocket-hibernation.js';
+} from '../../src/transport/websocket/hibernation.js';
 import { upper } from './members-behaviour.js';
 
 interface Context extends HibernationContext {

@@ -4,7 +4,7 @@
  */
 import { afterAll, assert, describe, expect, test, vi } from 'vitest';
 import { type Cluster, createCluster, defineMessage } from '../../src/index.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { gatewayContract } from '../contract/gateway.js';
 import { freePort } from '../free-port.js';
 import { upper } from './members-behaviour.js';

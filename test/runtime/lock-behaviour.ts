@@ -1,6 +1,6 @@
 /** What members of every kind do with locks: they add to a number that whoever asks them keeps, one at a time, and pass their tokens. */
 import { type Cluster, defineRequest } from '../../src/index.js';
-import { createLocks, type Locks } from '../../src/lock/index.js';
+import { createLocks, type Locks } from '../../src/modules/lock/index.js';
 
 /** Begins to take part, as a voter if it is one. */
 export const lockStart = defineRequest<{ voters: string[] }, null>(140);

@@ -3,7 +3,7 @@
  * what it hears, and leaves when it is told to. The test on the other side knows nothing else of it.
  */
 import { type Cluster, type ClusterOptions, createCluster, defineMessage, defineRequest } from '../../src/index.js';
-import { createStore } from '../../src/store/store.js';
+import { createStore } from '../../src/modules/store/store.js';
 import { takesPart } from './lock-behaviour.js';
 import { stateOf, writeAs } from './store-behaviour.js';
 

@@ -3,10 +3,10 @@
  * and ends when it has left.
  */
 import process from 'node:process';
-import { socketTransport } from '../../src/transport/node/socket.js';
 import { several } from '../../src/transport/several.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
-import { type BunServer, type BunWebSocketHandlers, bunWebSockets } from '../../src/transport/websocket-bun.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
+import { type BunServer, type BunWebSocketHandlers, bunWebSockets } from '../../src/transport/websocket/bun.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { startMember } from './members-behaviour.js';
 
 declare const Bun: {

@@ -3,9 +3,9 @@
  * snippet does; it prints its address, and ends when it has left.
  */
 import process from 'node:process';
-import { socketTransport } from '../../src/transport/node/socket.js';
 import { several } from '../../src/transport/several.js';
-import { type WebSocketLike, webSocketTransport } from '../../src/transport/websocket.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
+import { type WebSocketLike, webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { startMember } from './members-behaviour.js';
 
 declare const Deno: {

@@ -2,13 +2,18 @@
  * A member in a Durable Object of workerd: `/start?join=URL` makes it, `/gossip` is where others connect: by the hibernation
  * API, or with `?plain` in the URL of the start by a standard socket.
  */
-import { type WebSocketLike, type WebSocketTransport, webSocketTransport } from '../../src/transport/websocket.js';
+
 import {
   type HibernatableSocket,
   type HibernatingWebSockets,
   type HibernationContext,
   hibernatingWebSockets,
-} from '../../src/transport/websocket-hibernation.js';
+} from '../../src/transport/websocket/hibernation.js';
+import {
+  type WebSocketLike,
+  type WebSocketTransport,
+  webSocketTransport,
+} from '../../src/transport/websocket/websocket.js';
 import { startMember } from './members-behaviour.js';
 
 declare const WebSocketPair: new () => { 0: object; 1: WebSocketLike & { accept(): void } };

@@ -9,13 +9,13 @@ import { describe, expect, test, vi } from 'vitest';
 import Client from 'ws';
 import { aesGcm } from '../../src/cipher/aes-gcm.js';
 import { type Cluster, createCluster } from '../../src/index.js';
-import { createLocks } from '../../src/lock/index.js';
-import { createStore } from '../../src/store/store.js';
-import { socketTransport } from '../../src/transport/node/socket.js';
-import { webSocketListener } from '../../src/transport/node/websocket-listener.js';
+import { createLocks } from '../../src/modules/lock/index.js';
+import { createStore } from '../../src/modules/store/store.js';
 import { several } from '../../src/transport/several.js';
+import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../src/transport/transport.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { freePort } from '../free-port.js';
 import { keepsNumber, lockAdd, lockStart } from './lock-behaviour.js';
 import {

@@ -1,7 +1,8 @@
 /** WebSockets accepted by the servers that Deno and Bun have of their own, in place of `node:http` and `ws`. */
-import type { WebSocketListenFunction } from '../../src/transport/websocket.js';
-import { type BunServer, type BunWebSocketHandlers, bunWebSockets } from '../../src/transport/websocket-bun.js';
-import type { WebSocketLike } from '../../src/transport/websocket-connection.js';
+
+import { type BunServer, type BunWebSocketHandlers, bunWebSockets } from '../../src/transport/websocket/bun.js';
+import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
+import type { WebSocketListenFunction } from '../../src/transport/websocket/websocket.js';
 
 declare const Deno: {
   serve(

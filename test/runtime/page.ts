@@ -3,8 +3,8 @@
  * pages; their gateways are named by the page's fragment.
  */
 import { createCluster } from '../../src/index.browser.js';
-import { webSocketTransport as leafTransport } from '../../src/transport/websocket.browser.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport as leafTransport } from '../../src/transport/websocket/websocket.browser.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { runContracts } from './contracts.js';
 import { relayListener } from './relay-listener.js';
 

@@ -2,7 +2,7 @@
  * Lets a page accept WebSockets, which no browser can: somebody else accepts for it (`tools/runtimes/relay.mjs`), tells
  * it of each over a connection of its own, and joins the two when the page dials for it. For tests alone.
  */
-import type { WebSocketListenFunction } from '../../src/transport/websocket.js';
+import type { WebSocketListenFunction } from '../../src/transport/websocket/websocket.js';
 
 /** Makes the listener; `relay` is the `ws://host:port` of the relay. */
 export function relayListener(relay: string): WebSocketListenFunction {

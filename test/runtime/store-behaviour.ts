@@ -1,5 +1,5 @@
 /** What members of every kind write into their store, and how they tell what is in it, so that the same can be asked of all. */
-import type { Store } from '../../src/store/store.js';
+import type { Store } from '../../src/modules/store/store.js';
 
 /** Writes of one member in one round: each kind of key, some of it into what all write, some of it taken away again. */
 export function writeAs(store: Store, who: string, round: number): void {

@@ -6,8 +6,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';
-import { createDataGroup, type GroupCriteria } from '../../src/group/index.js';
 import type { Cluster, ClusterEvent, Member } from '../../src/index.js';
+import { createDataGroup, type GroupCriteria } from '../../src/modules/group/index.js';
 import { Random } from '../../src/protocol/random.js';
 import { seeded } from './seeded.js';
 

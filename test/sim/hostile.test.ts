@@ -1,6 +1,6 @@
 /** Strangers, liars and broken clocks: refused, counted, and nothing grows. */
 import { expect } from 'vitest';
-import { memberIdFromBytes } from '../../src/protocol/member-id.js';
+import { memberIdFromBytes } from '../../src/base/member-id.js';
 import { Random } from '../../src/protocol/random.js';
 import type { Simulation } from '../../src/testing/index.js';
 import type { MemberRecord, News } from '../../src/wire/packet.js';

@@ -1,7 +1,7 @@
 /** The rules of `npm run sim`: each of them catches a run that breaks it, and lets one pass that does not. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { PRESETS } from '../../src/cluster/options.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { DeadMembers } from '../../src/protocol/failure/dead-members.js';
 import { Prober } from '../../src/protocol/failure/probe.js';
 import { ProbeOrder } from '../../src/protocol/failure/probe-order.js';

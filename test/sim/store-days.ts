@@ -3,9 +3,10 @@
  * store remembers what was removed, deployments, and clocks that are wrong by weeks for a moment. A day is some seconds here. In the end
  * all must hold of each cell the latest version that anybody has who is there: then nothing is lost, and nothing is back.
  */
+
+import { type CellData, compareCells } from '../../src/modules/store/cell.js';
+import type { Replica } from '../../src/modules/store/replica.js';
 import type { Random } from '../../src/protocol/random.js';
-import { type CellData, compareCells } from '../../src/store/cell.js';
-import type { Replica } from '../../src/store/replica.js';
 import { type History, type HistoryOptions, type Place, randomWrite, text, World } from './store-world.js';
 
 const DAY_MS = 4000;

@@ -5,14 +5,14 @@
  */
 
 import { GossipError } from '../../src/index.js';
+import { type Cell, type CellData, compareCells, idOf } from '../../src/modules/store/cell.js';
+import type { Effect, Input, ReplicaOptions, StoreLimits, Write } from '../../src/modules/store/machine.js';
+import { type Question, storedCell, tellStored } from '../../src/modules/store/messages.js';
+import { DEFAULT_STORE_LIMITS } from '../../src/modules/store/options.js';
+import type { StoredCell } from '../../src/modules/store/persistence.js';
+import { Replica } from '../../src/modules/store/replica.js';
+import { isMark } from '../../src/modules/store/seen.js';
 import { Random } from '../../src/protocol/random.js';
-import { type Cell, type CellData, compareCells, idOf } from '../../src/store/cell.js';
-import type { Effect, Input, ReplicaOptions, StoreLimits, Write } from '../../src/store/machine.js';
-import { type Question, storedCell, tellStored } from '../../src/store/messages.js';
-import { DEFAULT_STORE_LIMITS } from '../../src/store/options.js';
-import type { StoredCell } from '../../src/store/persistence.js';
-import { Replica } from '../../src/store/replica.js';
-import { isMark } from '../../src/store/seen.js';
 import { EventQueue } from '../../src/testing/event-queue.js';
 import { Network } from '../../src/testing/network.js';
 

@@ -3,7 +3,7 @@
  * from `FROM=n` on, and says what came of all.
  */
 import { expect, test } from 'vitest';
-import type { Write } from '../../src/store/machine.js';
+import type { Write } from '../../src/modules/store/machine.js';
 import { tries } from '../effort.js';
 import { runDays } from './store-days.js';
 import { type History, type HistoryOptions, type Place, runHistory, World } from './store-world.js';

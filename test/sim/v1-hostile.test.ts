@@ -1,6 +1,6 @@
 /** What a v1 peer may say without harm: members that do not exist, old packets again, floods, times from the future. */
 import { expect } from 'vitest';
-import { memberIdFromBytes } from '../../src/protocol/member-id.js';
+import { memberIdFromBytes } from '../../src/base/member-id.js';
 import type { V1Message, V1Packet } from '../../src/wire/v1/packet.js';
 import type { GoLikePeer } from '../../tools/sim/go-like-peer.js';
 import { tries } from '../effort.js';

@@ -1,6 +1,6 @@
 /** Messages between natives and Go-like peers: each broadcast once, whoever passes it on; requests both ways. */
 import { expect } from 'vitest';
-import { NOBODY } from '../../src/protocol/member-id.js';
+import { NOBODY } from '../../src/base/member-id.js';
 import type { GoLikePeer } from '../../tools/sim/go-like-peer.js';
 import { some } from '../effort.js';
 import { until } from './cluster.js';

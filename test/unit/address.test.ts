@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { assert, test } from 'vitest';
-import { GossipError } from '../../src/errors.js';
+import { GossipError } from '../../src/base/errors.js';
 import {
   type Address,
   formatAddress,

@@ -1,6 +1,6 @@
 /** Which leaves of a gateway hear a message: decided without a gateway. */
 import { expect, test } from 'vitest';
-import { isFor, type Listener } from '../../src/protocol/leaf/audience.js';
+import { isFor, type Listener } from '../../src/protocol/gateway/audience.js';
 import { fakeContext } from './fake-context.js';
 import { idOf } from './one-core.js';
 

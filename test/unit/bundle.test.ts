@@ -1,8 +1,8 @@
 /** Several broadcasts in one: put together and taken apart, and what is none refused. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { BUNDLE, PART_BYTES, pack, unpack } from '../../src/protocol/broadcast/bundle.js';
 import type { Held } from '../../src/protocol/broadcast/message-cache.js';
 import type { Effect } from '../../src/protocol/effect.js';

@@ -3,8 +3,8 @@
  * and the way they came, none over a carrier of native frames alone, and lists of addresses.
  */
 import { expect, test } from 'vitest';
+import { NOBODY } from '../../src/base/member-id.js';
 import { secretbox } from '../../src/cipher/secretbox.js';
-import { NOBODY } from '../../src/protocol/member-id.js';
 import type { Carriage } from '../../src/transport/transport.js';
 import { failing } from './cluster-harness.js';
 import { linkWith, nack, V1_PING } from './noted-link.js';

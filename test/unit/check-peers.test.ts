@@ -5,7 +5,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { secretbox } from '../../src/cipher/secretbox.js';
 import { type Cluster, createCluster, defineRequest } from '../../src/index.js';
-import { type WebSocketTransport, webSocketTransport } from '../../src/transport/websocket.js';
+import { type WebSocketTransport, webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { messagesOf, PairSocket } from './socket-pair.js';
 
 const KEY = new Uint8Array(32).fill(7);

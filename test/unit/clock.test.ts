@@ -2,7 +2,7 @@
 import os from 'node:os';
 import { afterEach, expect, test, vi } from 'vitest';
 import { systemClock } from '../../src/cluster/system-clock.js';
-import { platformClock } from '../../src/quorum/clock.js';
+import { platformClock } from '../../src/modules/quorum/clock.js';
 
 afterEach(() => vi.restoreAllMocks());
 

@@ -4,7 +4,7 @@ import { createLeaf } from '../../src/cluster/create-leaf.js';
 import { createGateway, type Gateway, type GatewayOptions } from '../../src/gateway/gateway.js';
 import { type Cluster, type ClusterOptions, createCluster, type Logger } from '../../src/index.js';
 import { createMemoryNetwork, type MemoryNetwork } from '../../src/transport/memory.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { PairSocket } from './socket-pair.js';
 import { settled, VirtualClock } from './virtual-clock.js';
 

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { aesGcm as aesGcmNode } from '../../src/cipher/aes-gcm.node.js';
 import type { Cipher } from '../../src/cipher/cipher.js';
 import { secretbox } from '../../src/cipher/secretbox.js';
-import { watchKey } from '../../src/cluster/key-use.js';
+import { watchKey } from '../../src/cluster/link/key-use.js';
 import { snappy } from '../../src/compressor/snappy.js';
 import { type Cluster, createCluster, defineMessage } from '../../src/index.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';

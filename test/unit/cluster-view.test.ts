@@ -1,6 +1,6 @@
 /** Copies of rows and the events that carry them, when a row has gone on before its events are told. */
 import { expect, test } from 'vitest';
-import { MemberView } from '../../src/cluster/member-view.js';
+import { MemberView } from '../../src/cluster/peers/member-view.js';
 import type { Member } from '../../src/index.js';
 import { MemberRow } from '../../src/protocol/membership/row.js';
 import { pair, settled } from './cluster-harness.js';

@@ -1,14 +1,14 @@
 /** The codecs under the contract, and what is particular to each format. */
 import fc from 'fast-check';
 import { assert, describe, expect, test } from 'vitest';
-import { carried } from '../../src/carried.js';
+import { carried } from '../../src/base/carried.js';
+import { GossipError } from '../../src/base/errors.js';
+import { ReadOnly } from '../../src/base/read-only.js';
 import type { Codec } from '../../src/codec/codec.js';
 import { json } from '../../src/codec/json.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { baseMsgpack } from '../../src/codec/msgpack-base.js';
 import { msgpackRaw } from '../../src/codec/msgpack-raw.js';
-import { GossipError } from '../../src/errors.js';
-import { ReadOnly } from '../../src/read-only.js';
 import { codecContract } from '../contract/codec.js';
 import { codecKinds } from '../contract/kinds.js';
 import { tries } from '../effort.js';

@@ -1,9 +1,9 @@
 /** The compressors under the contract, and blocks only an enemy would make. */
 import fc from 'fast-check';
 import { assert, describe, expect, test } from 'vitest';
+import { GossipError } from '../../src/base/errors.js';
 import type { Compressor } from '../../src/compressor/compressor.js';
 import { snappy } from '../../src/compressor/snappy.js';
-import { GossipError } from '../../src/errors.js';
 import { compressorContract } from '../contract/compressor.js';
 import { compressorKinds } from '../contract/kinds.js';
 import { tries } from '../effort.js';

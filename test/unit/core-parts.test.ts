@@ -1,10 +1,10 @@
 /** The small parts of the core, each against the plainest model of what it promises. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { Hlc } from '../../src/base/hlc.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import { isMemberId, memberIdFromBytes, memberIdToBytes } from '../../src/base/member-id.js';
 import { PRESETS } from '../../src/cluster/options.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
-import { Hlc } from '../../src/protocol/hlc.js';
-import { isMemberId, memberIdFromBytes, memberIdToBytes } from '../../src/protocol/member-id.js';
 import { Random } from '../../src/protocol/random.js';
 import { Timers } from '../../src/protocol/timers.js';
 import { tries } from '../effort.js';

@@ -1,6 +1,6 @@
 /** Single rules of the protocol that a whole cluster would only show now and then. */
 import { expect, test } from 'vitest';
-import { GossipError, isRefused } from '../../src/errors.js';
+import { GossipError, isRefused } from '../../src/base/errors.js';
 import type { Effect } from '../../src/protocol/effect.js';
 import type { Core } from '../../src/protocol/member.js';
 import type { MemberState, NativePacket } from '../../src/wire/packet.js';

@@ -1,7 +1,7 @@
 /** The loop that runs pure machines, with a machine that answers each input with the effects written in it. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
-import { Driver, End, TurnDriver, whenAborted } from '../../src/drive.js';
+import { Driver, End, TurnDriver, whenAborted } from '../../src/base/drive.js';
 import { failing, settled, VirtualClock } from './cluster-harness.js';
 
 interface Input {

@@ -1,6 +1,6 @@
 /** What fails behind a call of the application, and what is left when a member is closed: nothing is lost in silence. */
 import { describe, expect, test } from 'vitest';
-import { Failures } from '../../src/failures.js';
+import { Failures } from '../../src/base/failures.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
 import { alone, code, failing, Harness, pair, recorder, settled } from './cluster-harness.js';
 

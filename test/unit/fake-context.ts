@@ -1,6 +1,7 @@
 /** What one part of a member gets in its unit test, instead of a member: time that the test moves, other members, and all that was sent. */
+
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { PRESETS } from '../../src/cluster/options.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import type { Context } from '../../src/protocol/context.js';
 import { isActive, MemberRow } from '../../src/protocol/membership/row.js';
 import { Random } from '../../src/protocol/random.js';

@@ -4,9 +4,9 @@
  */
 
 import { setMaxListeners } from 'node:events';
-import { acceptMux } from '../../src/transport/mux.js';
-import { type SharedTabsOptions, sharedTabs } from '../../src/transport/shared-tabs.js';
-import type { WebSocketConstructor, WebSocketLike } from '../../src/transport/websocket.js';
+import { type SharedTabsOptions, sharedTabs } from '../../src/transport/tabs/shared-tabs.js';
+import { acceptMux } from '../../src/transport/websocket/mux.js';
+import type { WebSocketConstructor, WebSocketLike } from '../../src/transport/websocket/websocket.js';
 import { PairSocket } from './socket-pair.js';
 
 interface LockRequest {

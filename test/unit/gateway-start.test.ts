@@ -2,9 +2,9 @@
 import { afterEach, expect, test } from 'vitest';
 import { uuidV7 } from '../../src/cluster/uuid.js';
 import { createGateway, type GatewayOptions, type WebSocketAcceptor } from '../../src/gateway/gateway.js';
-import type { WebSocketListenFunction } from '../../src/transport/websocket.js';
-import { bunWebSockets } from '../../src/transport/websocket-bun.js';
-import type { WebSocketLike } from '../../src/transport/websocket-connection.js';
+import { bunWebSockets } from '../../src/transport/websocket/bun.js';
+import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
+import type { WebSocketListenFunction } from '../../src/transport/websocket/websocket.js';
 import { socketPair } from './socket-pair.js';
 import { admitted, attached, closeAll, gatewayWith, memberWith, Stranger, soon } from './stranger.js';
 

@@ -1,8 +1,9 @@
 /** Gateways in virtual time, with real leaves and scripted clients whose connections a test can cut. */
+
+import { Hlc } from '../../src/base/hlc.js';
 import { uuidV7 } from '../../src/cluster/uuid.js';
 import { createGateway, type Gateway, type GatewayOptions } from '../../src/gateway/gateway.js';
 import type { Cluster, ClusterOptions } from '../../src/index.js';
-import { Hlc } from '../../src/protocol/hlc.js';
 import type { MemberRecord } from '../../src/wire/packet.js';
 import { Harness } from './cluster-harness.js';
 import type { PairSocket } from './socket-pair.js';

@@ -1,6 +1,7 @@
 /** The rules toward Go peers, each made alone with a fake context: no cluster, and no other rule than it needs. */
 import { describe, expect, test } from 'vitest';
-import { GossipError } from '../../src/errors.js';
+import { GossipError } from '../../src/base/errors.js';
+import { Hlc } from '../../src/base/hlc.js';
 import { Exchanges } from '../../src/protocol/go/exchanges.js';
 import { Introductions } from '../../src/protocol/go/introductions.js';
 import { LeafRequests } from '../../src/protocol/go/leaf-requests.js';
@@ -9,7 +10,6 @@ import { V1Peers } from '../../src/protocol/go/peers.js';
 import { Presence } from '../../src/protocol/go/presence.js';
 import { Relay } from '../../src/protocol/go/relay.js';
 import { Sender } from '../../src/protocol/go/sender.js';
-import { Hlc } from '../../src/protocol/hlc.js';
 import type { MemberRow } from '../../src/protocol/membership/row.js';
 import type { AddressedPacket, BroadcastMessage, MemberRecord, MemberState } from '../../src/wire/packet.js';
 import type { V1Message, V1Packet } from '../../src/wire/v1/packet.js';

@@ -1,7 +1,7 @@
 /** Which metadata fits which criterion; texts as in the Go library's node groups. */
 import { expect, test } from 'vitest';
-import { type Criterion, matcher } from '../../src/group/criteria.js';
 import type { Member } from '../../src/index.js';
+import { type Criterion, matcher } from '../../src/modules/group/criteria.js';
 
 function member(metadata: Record<string, unknown>, tags: string[] = []): Member {
   const rest = { via: undefined, state: 'alive', applicationVersion: '', protocol: 'native' } as const;

@@ -1,8 +1,8 @@
 /** Groups of whole clusters, in virtual time: who is in, what is told of it, and what is sent to and asked of them. */
 import { describe, expect, test } from 'vitest';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
-import { createDataGroup, createGroup, type Group } from '../../src/group/index.js';
 import { type Cluster, defineMessage, defineRequest, GossipError } from '../../src/index.js';
+import { createDataGroup, createGroup, type Group } from '../../src/modules/group/index.js';
 import { alone, code, failing, Harness, pair, recorder, settled } from './cluster-harness.js';
 
 const chat = defineMessage<string>(129);

@@ -1,7 +1,7 @@
 /** Ids that are read again are the same, and never another member's. */
 import { expect, test } from 'vitest';
-import { idReader } from '../../src/cluster/ids.js';
-import { memberIdFromBytes } from '../../src/protocol/member-id.js';
+import { memberIdFromBytes } from '../../src/base/member-id.js';
+import { idReader } from '../../src/cluster/link/ids.js';
 
 test('each id is its own, however many share a slot', () => {
   const readId = idReader(4);

@@ -3,7 +3,7 @@
  * sockets in memory, in time that passes when it is told to.
  */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { defineMessage, defineRequest } from '../../src/cluster/message.js';
+import { defineMessage, defineRequest } from '../../src/cluster/messaging/message.js';
 import { uuidV7 } from '../../src/cluster/uuid.js';
 import { tries } from '../effort.js';
 import { heapBytes } from '../node/attack.js';

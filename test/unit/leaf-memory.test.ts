@@ -1,9 +1,9 @@
 /** The queues of leaves and gateways retain no more memory than their limits allow. */
 import { expect, test } from 'vitest';
+import { memberIdFromBytes } from '../../src/base/member-id.js';
 import { uuidV7 } from '../../src/cluster/uuid.js';
 import { defineMessage, defineRequest } from '../../src/index.js';
-import { Inbox } from '../../src/protocol/leaf/inbox.js';
-import { memberIdFromBytes } from '../../src/protocol/member-id.js';
+import { Inbox } from '../../src/protocol/gateway/inbox.js';
 import { code } from './cluster-harness.js';
 import { gatewayWorld } from './gateway-world.js';
 import { oneCore } from './one-core.js';

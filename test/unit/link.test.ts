@@ -1,12 +1,12 @@
 /** The link between core and transport: order is kept whatever the cipher, a packet is encoded once, what fails is counted. */
 
 import { describe, expect, test, vi } from 'vitest';
+import { GossipError } from '../../src/base/errors.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import type { Cipher } from '../../src/cipher/cipher.js';
-import type { LinkOwner } from '../../src/cluster/link.js';
+import type { LinkOwner } from '../../src/cluster/link/link.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { snappy } from '../../src/compressor/snappy.js';
-import { GossipError } from '../../src/errors.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import type { Packet } from '../../src/protocol/input.js';
 import { Random } from '../../src/protocol/random.js';
 import type { Transport } from '../../src/transport/transport.js';

@@ -1,7 +1,7 @@
 /** Loggers: silence by default, whatever an application has fits, and none can do harm. */
 import { describe, expect, test, vi } from 'vitest';
+import { resolveLogger } from '../../src/base/logger.js';
 import { createCluster, defineMessage, type Logger } from '../../src/index.js';
-import { resolveLogger } from '../../src/logger.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { alone, failing, Harness, recorder, settled } from './cluster-harness.js';
 

@@ -1,6 +1,6 @@
 /** The parts of membership, each made alone with a fake context: no cluster, and no other part than it needs. */
 import { describe, expect, test, vi } from 'vitest';
-import { type GossipError, joinFailure } from '../../src/errors.js';
+import { type GossipError, joinFailure } from '../../src/base/errors.js';
 import { Contacts, type Done } from '../../src/protocol/membership/contacts.js';
 import { IdConflicts } from '../../src/protocol/membership/id-conflicts.js';
 import { Members } from '../../src/protocol/membership/members.js';

@@ -1,7 +1,7 @@
 /** Our model of a Go peer on a memory network, in the virtual time of its tests. */
 
-import { DEFAULT_LIMITS } from '../../src/limits.js';
-import { resolveLogger } from '../../src/logger.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import { resolveLogger } from '../../src/base/logger.js';
 import { Random } from '../../src/protocol/random.js';
 import type { Transport } from '../../src/transport/transport.js';
 import type { GoVersion } from '../../tools/go-like/frame.js';

@@ -158,7 +158,7 @@ describe('one number with two definitions', () => {
     const cluster = await new Harness().member({ logger });
     const warnings = async () => {
       // What compares is loaded when it is first wanted.
-      await import('../../src/cluster/two-definitions.js');
+      await import('../../src/cluster/messaging/two-definitions.js');
       await settled();
       return logger.lines.filter((line) => line.startsWith('warn'));
     };

@@ -1,6 +1,6 @@
 /** Kinds of messages and requests, and their schemas. */
 import { describe, expect, test } from 'vitest';
-import { validate } from '../../src/cluster/message.js';
+import { validate } from '../../src/cluster/messaging/message.js';
 import { defineMessage, defineRequest, type Schema } from '../../src/index.js';
 import { failing } from './cluster-harness.js';
 

@@ -1,13 +1,13 @@
 /** The module host, through a small module of the test's own and through the real modules. */
 import { describe, expect, test } from 'vitest';
 import { ModuleHost } from '../../src/cluster/module-host.js';
-import { createElection } from '../../src/election/index.js';
-import { createGroup } from '../../src/group/index.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
-import { createLocks, type Locks } from '../../src/lock/index.js';
 import { metrics } from '../../src/metrics.js';
-import { createQuorum } from '../../src/quorum/index.js';
-import { createStore, type StorePersistence } from '../../src/store/store.js';
+import { createElection } from '../../src/modules/election/index.js';
+import { createGroup } from '../../src/modules/group/index.js';
+import { createLocks, type Locks } from '../../src/modules/lock/index.js';
+import { createQuorum } from '../../src/modules/quorum/index.js';
+import { createStore, type StorePersistence } from '../../src/modules/store/store.js';
 import { LEASE_MS, stage, TTL_MS, VOTERS, watch } from '../lock/members.js';
 import { alone, code, failing, Harness, pair, recorder, settled } from './cluster-harness.js';
 

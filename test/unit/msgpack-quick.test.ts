@@ -2,10 +2,10 @@
 import { Encoder } from '@msgpack/msgpack';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
+import { GossipError } from '../../src/base/errors.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { baseMsgpack } from '../../src/codec/msgpack-base.js';
 import { createQuickEncode } from '../../src/codec/msgpack-quick.js';
-import { GossipError } from '../../src/errors.js';
 import { tries } from '../effort.js';
 
 const [quick, base] = [msgpack(), baseMsgpack()];

@@ -3,9 +3,9 @@
  */
 import fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
-import { acceptMux, createMux, MUX_HEADER_BYTES_MAX, MUX_PROTOCOL } from '../../src/transport/mux.js';
-import { KIND, MuxSocket } from '../../src/transport/mux-socket.js';
-import type { WebSocketLike } from '../../src/transport/websocket.js';
+import { acceptMux, createMux, MUX_HEADER_BYTES_MAX, MUX_PROTOCOL } from '../../src/transport/websocket/mux.js';
+import { KIND, MuxSocket } from '../../src/transport/websocket/mux-socket.js';
+import type { WebSocketLike } from '../../src/transport/websocket/websocket.js';
 import { messagesOf, next, type PairSocket, socketPair } from './socket-pair.js';
 
 const LIMITS = { frameBytesMax: 1_000_000, sendQueueBytesMax: 2_000_000 };

@@ -1,9 +1,10 @@
 /** A link between an owner and a transport that only take notes, for the tests of what is between core and carriers. */
-import { GoExchanges } from '../../src/cluster/go-exchanges.js';
-import { Link } from '../../src/cluster/link.js';
+
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import { resolveLogger } from '../../src/base/logger.js';
+import { GoExchanges } from '../../src/cluster/link/go-exchanges.js';
+import { Link } from '../../src/cluster/link/link.js';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
-import { resolveLogger } from '../../src/logger.js';
 import type { Packet } from '../../src/protocol/input.js';
 import type { FrameSource, SendOptions, Transport, TransportHost } from '../../src/transport/transport.js';
 import { gossipV1 } from '../../src/v1.js';

@@ -1,7 +1,7 @@
 /** One core with ordinary settings, for tests of its parts. */
 
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { PRESETS } from '../../src/cluster/options.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { Core, type CoreConfig } from '../../src/protocol/member.js';
 
 /** Wall time at monotonic zero. */

@@ -1,8 +1,8 @@
 /** Stores of tests on members that talk by memory; all are closed after each test. */
 import { afterEach } from 'vitest';
 import type { Cluster } from '../../src/index.js';
+import { createStore, type Store, type StoreOptions } from '../../src/modules/store/store.js';
 import { Random } from '../../src/protocol/random.js';
-import { createStore, type Store, type StoreOptions } from '../../src/store/store.js';
 import { Harness } from './cluster-harness.js';
 
 const open = new Set<Store>();

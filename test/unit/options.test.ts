@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { resolveOptions } from '../../src/cluster/options.js';
 import { type ClusterOptions, createCluster, DEFAULT_LIMITS, PRESETS } from '../../src/index.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { alone, code } from './cluster-harness.js';
 
 const transport = createMemoryNetwork().transport();

@@ -1,9 +1,9 @@
 /** Packets share memory, which must not be seen: what was handed over never changes, and nothing short keeps something long. */
 import assert from 'node:assert/strict';
 import { test } from 'vitest';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { uuidV7 } from '../../src/cluster/uuid.js';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import type { NativeEnv } from '../../src/wire/env.js';
 import { decodeNativeFrame, encodeNativeFrame } from '../../src/wire/native/frame.js';
 import { MEMBER_PACKETS } from '../../src/wire/native/member-packets.js';

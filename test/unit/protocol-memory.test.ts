@@ -1,7 +1,7 @@
 /** The queues and caches of the protocol and the link, measured by the memory that they retain. */
 import { describe, expect, test } from 'vitest';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import type { Cipher } from '../../src/cipher/cipher.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { MessageCache } from '../../src/protocol/broadcast/message-cache.js';
 import { PendingGrafts } from '../../src/protocol/broadcast/pending-grafts.js';
 import type { Packet } from '../../src/protocol/input.js';

@@ -1,7 +1,7 @@
 /** What an application gets of others it cannot change for anybody: not in depth, and not by bytes or dates, which nobody can freeze. */
 import { describe, expect, test } from 'vitest';
-import { ReadOnly } from '../../src/read-only.js';
-import { createStore } from '../../src/store/store.js';
+import { ReadOnly } from '../../src/base/read-only.js';
+import { createStore } from '../../src/modules/store/store.js';
 import { Harness, pair } from './cluster-harness.js';
 
 interface Told {

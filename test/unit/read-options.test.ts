@@ -1,6 +1,6 @@
 /** What an application passes, as people type and paste it: the same as clean input, or an error that names option, value and way out. */
 import { describe, expect, test } from 'vitest';
-import { checkPath, type Kinds, readAddresses, readOptions } from '../../src/read-options.js';
+import { checkPath, type Kinds, readAddresses, readOptions } from '../../src/base/read-options.js';
 
 interface Options {
   tag?: string;

@@ -1,6 +1,6 @@
 /** Whom a member that relays makes wait: who sends more than can go on, nobody else, and nobody for ever. */
 import { expect, test } from 'vitest';
-import { RelayPressure } from '../../src/cluster/relay-pressure.js';
+import { RelayPressure } from '../../src/cluster/messaging/relay-pressure.js';
 import type { Input, Packet } from '../../src/protocol/input.js';
 import { settled, VirtualClock } from './cluster-harness.js';
 import { V1_PING } from './noted-link.js';

@@ -2,11 +2,11 @@
  * Several transports as one: the contract, and which of them carries what.
  */
 import { assert, test } from 'vitest';
-import { httpTransport } from '../../src/transport/http.js';
+import { httpTransport } from '../../src/transport/http/http.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { several } from '../../src/transport/several.js';
 import type { Transport } from '../../src/transport/transport.js';
-import { webSocketTransport } from '../../src/transport/websocket.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { createFakeHost } from '../contract/fake-host.js';
 import { transportContract } from '../contract/transport.js';
 

@@ -3,8 +3,8 @@
  * leaves nothing behind.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { sharedTabs } from '../../src/transport/shared-tabs.js';
-import type { WebSocketLike } from '../../src/transport/websocket.js';
+import { sharedTabs } from '../../src/transport/tabs/shared-tabs.js';
+import type { WebSocketLike } from '../../src/transport/websocket/websocket.js';
 import { FakeOrigin, type FakeTab } from './fake-tabs.js';
 import { messagesOf, next } from './socket-pair.js';
 

@@ -2,7 +2,7 @@
  * Two WebSockets joined in memory, for whatever stands on one: in order, never inside of a call, closing both ways. One
  * end can be held, as when its network is.
  */
-import type { WebSocketLike } from '../../src/transport/websocket.js';
+import type { WebSocketLike } from '../../src/transport/websocket/websocket.js';
 
 /** One end of a pair. */
 export class PairSocket extends EventTarget implements WebSocketLike {

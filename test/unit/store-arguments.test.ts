@@ -1,6 +1,6 @@
 /** Wrong arguments, retries and lowered limits give the right result or an error, and lose no data. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import type { Store, StoredChange, StorePersistence, WriteOptions } from '../../src/store/store.js';
+import type { Store, StoredChange, StorePersistence, WriteOptions } from '../../src/modules/store/store.js';
 import { alone, code, pair, settled } from './cluster-harness.js';
 import { closeStores, storeOn, stores } from './open-stores.js';
 

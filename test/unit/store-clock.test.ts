@@ -1,9 +1,9 @@
 /** The two clocks of a store: what is timed goes by one that never goes back, what is dated by the wall's, which may be set. */
 
 import { afterEach, expect, test, vi } from 'vitest';
-import { plainClock } from '../../src/clock.js';
+import { plainClock } from '../../src/base/clock.js';
 import type { Clock, Cluster } from '../../src/index.js';
-import { createStore, type Store } from '../../src/store/store.js';
+import { createStore, type Store } from '../../src/modules/store/store.js';
 import { code, Harness } from './cluster-harness.js';
 
 const START_MS = Date.UTC(2026, 0, 1);

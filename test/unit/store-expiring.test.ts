@@ -1,8 +1,8 @@
 /** Cells that expire: the right ones, at the right time, without a look at all others. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Cell, makeCell } from '../../src/store/cell.js';
-import { Expiring } from '../../src/store/expiring.js';
+import { type Cell, makeCell } from '../../src/modules/store/cell.js';
+import { Expiring } from '../../src/modules/store/expiring.js';
 
 const cellOf = (key: number, expiresAtMs: number): Cell =>
   makeCell(

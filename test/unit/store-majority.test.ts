@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import type { Cluster } from '../../src/index.js';
-import { Electorate } from '../../src/store/electorate.js';
-import type { Store, StoredChange } from '../../src/store/store.js';
+import { Electorate } from '../../src/modules/store/electorate.js';
+import type { Store, StoredChange } from '../../src/modules/store/store.js';
 import { Harness } from './cluster-harness.js';
 import { closeStores, storeOn } from './open-stores.js';
 

@@ -3,8 +3,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import type { GossipError } from '../../src/index.js';
-import type { Store, StorePersistence } from '../../src/store/store.js';
-import { WriteBehind } from '../../src/store/write-behind.js';
+import type { Store, StorePersistence } from '../../src/modules/store/store.js';
+import { WriteBehind } from '../../src/modules/store/write-behind.js';
 import { code, settled } from './cluster-harness.js';
 import { closeStores, stores } from './open-stores.js';
 

@@ -1,12 +1,12 @@
 /** What becomes of removed and expired cells: who decides it, when it is forgotten, and what it costs while it is not. */
 import { describe, expect, test } from 'vitest';
-import { removedCell } from '../../src/store/cell.js';
-import { timeAt } from '../../src/store/hybrid-clock.js';
-import type { Effect, Write } from '../../src/store/machine.js';
-import { storedCell, tellCells, tellStored } from '../../src/store/messages.js';
-import { DEFAULT_STORE_LIMITS } from '../../src/store/options.js';
-import { Replica } from '../../src/store/replica.js';
-import { isMark } from '../../src/store/seen.js';
+import { removedCell } from '../../src/modules/store/cell.js';
+import { timeAt } from '../../src/modules/store/hybrid-clock.js';
+import type { Effect, Write } from '../../src/modules/store/machine.js';
+import { storedCell, tellCells, tellStored } from '../../src/modules/store/messages.js';
+import { DEFAULT_STORE_LIMITS } from '../../src/modules/store/options.js';
+import { Replica } from '../../src/modules/store/replica.js';
+import { isMark } from '../../src/modules/store/seen.js';
 
 const START_MS = Date.UTC(2026, 0, 1);
 const HOUR_MS = 3_600_000;

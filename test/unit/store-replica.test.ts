@@ -1,11 +1,11 @@
 /** One replica of a store, question by question: when it believes that it has everything, and when not. */
 import { expect, test, vi } from 'vitest';
-import { type Cell, makeCell } from '../../src/store/cell.js';
-import { timeAt } from '../../src/store/hybrid-clock.js';
-import type { Effect, Input } from '../../src/store/machine.js';
-import { tellCells } from '../../src/store/messages.js';
-import { DEFAULT_STORE_LIMITS } from '../../src/store/options.js';
-import { Replica } from '../../src/store/replica.js';
+import { type Cell, makeCell } from '../../src/modules/store/cell.js';
+import { timeAt } from '../../src/modules/store/hybrid-clock.js';
+import type { Effect, Input } from '../../src/modules/store/machine.js';
+import { tellCells } from '../../src/modules/store/messages.js';
+import { DEFAULT_STORE_LIMITS } from '../../src/modules/store/options.js';
+import { Replica } from '../../src/modules/store/replica.js';
 
 const START_MS = Date.UTC(2026, 0, 1);
 

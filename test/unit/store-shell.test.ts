@@ -1,9 +1,9 @@
 /** The shell of a store: its disk when it fails or closes, who watches, and questions to no store; in virtual time. */
 import { describe, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../src/index.js';
-import { indexedDbStorage } from '../../src/store/indexed-db.js';
-import { QUESTIONS } from '../../src/store/messages.js';
-import type { Store, StoreChange, StorePersistence } from '../../src/store/store.js';
+import { indexedDbStorage } from '../../src/modules/store/indexed-db.js';
+import { QUESTIONS } from '../../src/modules/store/messages.js';
+import type { Store, StoreChange, StorePersistence } from '../../src/modules/store/store.js';
 import { alone, code, failing, Harness, pair, recorder, settled } from './cluster-harness.js';
 import { closeStores, storeOn, stores } from './open-stores.js';
 

@@ -1,6 +1,6 @@
 /** Up to which time a store may forget what was removed: each member must have received all of it. */
 import { expect, test } from 'vitest';
-import { VersionVectors } from '../../src/store/version-vectors.js';
+import { VersionVectors } from '../../src/modules/store/version-vectors.js';
 
 test('nothing is forgotten before each member has said what it has', () => {
   const vectors = new VersionVectors('a1');

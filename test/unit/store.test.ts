@@ -4,7 +4,7 @@ import { json } from '../../src/codec/json.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { msgpackRaw } from '../../src/codec/msgpack-raw.js';
 import type { Cluster } from '../../src/index.js';
-import type { Store, StoreChange, StoredChange, StorePersistence } from '../../src/store/store.js';
+import type { Store, StoreChange, StoredChange, StorePersistence } from '../../src/modules/store/store.js';
 import { alone, code, failing, Harness, pair, recorder } from './cluster-harness.js';
 import { closeStores, storeOn, stores } from './open-stores.js';
 

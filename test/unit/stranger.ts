@@ -1,13 +1,13 @@
 /** A gateway on sockets in memory, and clients of it that may say anything: what the tests of its sessions share. */
 import { expect, vi } from 'vitest';
+import { Hlc } from '../../src/base/hlc.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
 import type { ClusterOptions } from '../../src/cluster/options.js';
 import { uuidV7 } from '../../src/cluster/uuid.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { createGateway, type Gateway, type GatewayOptions } from '../../src/gateway/gateway.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
-import { Hlc } from '../../src/protocol/hlc.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { decodeNativeFrame, encodeNativeFrame } from '../../src/wire/native/frame.js';
 import { ALL_PACKETS } from '../../src/wire/native/gateway-packets.js';

@@ -1,6 +1,6 @@
 /** Handlers and queues by themselves. What a cluster makes of them is tried in cluster*.test.ts. */
 import { describe, expect, test } from 'vitest';
-import { AsyncQueue, Subscribers } from '../../src/subscribers.js';
+import { AsyncQueue, Subscribers } from '../../src/base/subscribers.js';
 import { settled } from './cluster-harness.js';
 
 describe('subscribers', () => {

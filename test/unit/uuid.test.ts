@@ -1,9 +1,9 @@
 /** Identities nobody chose. */
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { isMemberId } from '../../src/base/member-id.js';
 import { sha256 } from '../../src/cluster/sha256.js';
 import { idOfProof, provableId, randomSeed, uuidV7 } from '../../src/cluster/uuid.js';
-import { isMemberId } from '../../src/protocol/member-id.js';
 
 test('a UUIDv7 carries its time, version and variant, and never comes twice', () => {
   const before = Date.now();

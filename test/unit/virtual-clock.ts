@@ -1,5 +1,5 @@
 /** Time for real members in tests; it needs no test runner. */
-import type { Clock } from '../../src/clock.js';
+import type { Clock } from '../../src/base/clock.js';
 
 /** Time that passes only when it is told to. */
 export class VirtualClock implements Clock {

@@ -32,7 +32,7 @@ async function bundled(file: string, options: BuildOptions): Promise<{ files: st
 const libraries = (files: string[]) => files.filter((path) => path.includes('node_modules'));
 
 test('a bundle for a browser contains nothing of ws', async () => {
-  for (const file of ['src/transport/websocket.ts', 'src/transport/several.ts']) {
+  for (const file of ['src/transport/websocket/websocket.ts', 'src/transport/several.ts']) {
     const { files, imports } = await bundled(file, { platform: 'browser' });
     expect(libraries(files).filter((path) => !path.endsWith('isomorphic-ws/browser.js'))).toEqual([]);
     expect(imports).toEqual([]);
@@ -40,7 +40,7 @@ test('a bundle for a browser contains nothing of ws', async () => {
 });
 
 test('a bundle for no platform needs to be told of the main fields, and contains nothing of ws either', async () => {
-  const { files, imports } = await bundled('src/transport/websocket.ts', {
+  const { files, imports } = await bundled('src/transport/websocket/websocket.ts', {
     platform: 'neutral',
     mainFields: ['browser', 'module', 'main'],
   });
@@ -49,6 +49,6 @@ test('a bundle for no platform needs to be told of the main fields, and contains
 });
 
 test('a bundle for Node contains ws, so that the test above can fail', async () => {
-  const { files } = await bundled('src/transport/websocket.ts', { platform: 'node' });
+  const { files } = await bundled('src/transport/websocket/websocket.ts', { platform: 'node' });
   expect(libraries(files)).toContain('node_modules/ws/lib/websocket.js');
 });

@@ -1,6 +1,6 @@
 /** What the adapter for Durable Objects does before anybody connects; with real sockets it is tried in test/runtime. */
 import { expect, test } from 'vitest';
-import { type HibernatableSocket, hibernatingWebSockets } from '../../src/transport/websocket-hibernation.js';
+import { type HibernatableSocket, hibernatingWebSockets } from '../../src/transport/websocket/hibernation.js';
 
 /** A socket that writes down how it was closed. */
 function socket(): HibernatableSocket & { closed: unknown[] } {

@@ -1,11 +1,11 @@
 /** Frames of newer versions of the Go library: see test/vectors/README.md for which of them the library itself has made. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { json } from '../../src/codec/json.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { msgpackRaw, timeOfRaw } from '../../src/codec/msgpack-raw.js';
 import { snappy } from '../../src/compressor/snappy.js';
-import { DEFAULT_LIMITS } from '../../src/limits.js';
 import { decodeV1Frame, encodeV1Frame } from '../../src/wire/v1/frame.js';
 import type { V1Packet } from '../../src/wire/v1/packet.js';
 import { messageOf, type Vector } from './go-vectors.js';

@@ -2,6 +2,9 @@
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { GossipError } from '../../src/base/errors.js';
+import { DEFAULT_LIMITS, type Limits } from '../../src/base/limits.js';
+import { memberIdFromBytes, memberIdToBytes, NOBODY } from '../../src/base/member-id.js';
 import { aesGcm as aesGcmWeb } from '../../src/cipher/aes-gcm.js';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { secretbox } from '../../src/cipher/secretbox.js';
@@ -11,9 +14,6 @@ import { msgpack } from '../../src/codec/msgpack.js';
 import { msgpackRaw } from '../../src/codec/msgpack-raw.js';
 import { deflate } from '../../src/compressor/deflate.js';
 import { snappy } from '../../src/compressor/snappy.js';
-import { GossipError } from '../../src/errors.js';
-import { DEFAULT_LIMITS, type Limits } from '../../src/limits.js';
-import { memberIdFromBytes, memberIdToBytes, NOBODY } from '../../src/protocol/member-id.js';
 import type { NativeEnv } from '../../src/wire/env.js';
 import { MEMBER_PACKETS } from '../../src/wire/native/member-packets.js';
 import { decodeV1Frame, encodeV1Frame } from '../../src/wire/v1/frame.js';

@@ -2,7 +2,7 @@
  * The messages of the Go library as its structs are declared: which field has which key and type, in which order. Written
  * after its golden frames, without our own v1 encoder.
  */
-import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../src/protocol/member-id.js';
+import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../src/base/member-id.js';
 import { type GoCodec, type GoType, Struct, Typed } from './values.js';
 
 /** Message types with a meaning of their own; the application's begin with `user`. */

@@ -2,7 +2,7 @@
  * What a peer of the Go library does, written after its source (v0.12.7), with what v0.21 and v0.31 do otherwise on the wire: the one model
  * of a Go peer, for simulations and for the stand-in on real sockets. Clock, timers, carriers and the application are outside of it.
  */
-import { type MemberId, NOBODY } from '../../src/protocol/member-id.js';
+import { type MemberId, NOBODY } from '../../src/base/member-id.js';
 import type { Random } from '../../src/protocol/random.js';
 import { decodeFrame, encodeFrame, type Format, type GoPacket } from './frame.js';
 import * as messages from './messages.js';

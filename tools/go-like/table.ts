@@ -1,5 +1,5 @@
 /** How a Go-like peer sees the others, and whom it chooses among them: the library's node list and its formulas. */
-import type { MemberId } from '../../src/protocol/member-id.js';
+import type { MemberId } from '../../src/base/member-id.js';
 import type { Random } from '../../src/protocol/random.js';
 import type { GoMetadata, GoState, StateEntry } from './messages.js';
 

@@ -1,6 +1,6 @@
 /** The model of a Go peer in a simulation: on its clock and its network, with an application that counts. */
-import type { GossipError } from '../../src/errors.js';
-import type { MemberId } from '../../src/protocol/member-id.js';
+import type { GossipError } from '../../src/base/errors.js';
+import type { MemberId } from '../../src/base/member-id.js';
 import { Random } from '../../src/protocol/random.js';
 import type { Simulation } from '../../src/testing/index.js';
 import type { Place } from '../../src/testing/place.js';

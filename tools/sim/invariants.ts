@@ -3,7 +3,7 @@
  * breaks one has found a mistake in the protocol, or in the rule.
  */
 
-import { DEFAULT_LIMITS } from '../../src/limits.js';
+import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { outranks } from '../../src/protocol/membership/row.js';
 import type { MemberState } from '../../src/wire/packet.js';
 import type { Bounds } from './bounds.js';

@@ -3,9 +3,9 @@
  * {@link Health} what is wrong with whom.
  */
 
+import { type Metadata, NO_METADATA } from '../../src/base/metadata.js';
 import { PRESETS } from '../../src/cluster/options.js';
 import type { Timing } from '../../src/protocol/config.js';
-import { type Metadata, NO_METADATA } from '../../src/protocol/metadata.js';
 import {
   createSimulation,
   type Delivery,

@@ -2,9 +2,10 @@
  * Broadcasts between the application and the tree (`plumtree.ts`). Our own messages leave in bundles. Each message that arrives is
  * delivered once: to the application, and to members outside the tree, which are leaves and Go peers.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { BroadcastMessage, MessageName } from '../../wire/packet.js';
 import type { Context, PacketSource, PartEffect } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import { PACKET_BYTES_MAX } from '../packet-bytes.js';
 import { PART_BYTES, type Part, pack, unpack } from './bundle.js';
 import type { Held } from './message-cache.js';

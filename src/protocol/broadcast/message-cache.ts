@@ -1,7 +1,8 @@
 /** Keeps the broadcasts of the last minute for members that missed them, up to a count and a number of bytes. The oldest go first. */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { BroadcastMessage } from '../../wire/packet.js';
 import type { Context } from '../context.js';
-import type { MemberId } from '../member-id.js';
 
 /** How long a message is kept. Source: guess, several times as long as it takes to find a dead relay and another way. */
 const AGE_MS = 60_000;

@@ -7,11 +7,12 @@
  *
  * @source HyParView (2007) §3 for the symmetric active view; Law and Siu (2003) for random graphs made of Hamilton cycles.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context } from '../context.js';
 import { log } from '../log.js';
-import type { MemberId } from '../member-id.js';
 import { idHash, isActive, type MemberRow } from '../membership/row.js';
 
 /** Rings for a cluster of any size, and how many times larger it must be for one more. Source: simulation, see the decision. */

@@ -2,9 +2,10 @@
  * Pending grafts: messages that peers announced and that have not arrived. When the time of a message is over, the tree grafts a peer that
  * announced it, then the next one. @source Plumtree (2007) §3.5, algorithm 2
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { MessageName } from '../../wire/packet.js';
 import type { Context } from '../context.js';
-import type { MemberId } from '../member-id.js';
 
 /** Pending messages at most. Source: guess. */
 const PENDING_MAX = 16_384;

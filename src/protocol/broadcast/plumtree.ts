@@ -9,9 +9,10 @@
  *
  * @source Plumtree (Leitão, Pereira, Rodrigues 2007): §3.4 the tree, §3.5 its repair, §3.8 its optimisation.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { BroadcastMessage, NativePacket } from '../../wire/packet.js';
 import type { Context, PacketSource } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import type { MemberRow } from '../membership/row.js';
 import { fitting, PACKET_BYTES_MAX } from '../packet-bytes.js';
 import type { Broadcasts } from './broadcasts.js';

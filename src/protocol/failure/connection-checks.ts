@@ -6,9 +6,10 @@
  * carrier gets no ack, the carrier is told to use a new connection, and the member is pinged by that one. Source: simulation; after
  * a firewall has dropped connections for 60 s, a message takes 0.01 s, and 42 s without these pings or without a new connection.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { NativePacket } from '../../wire/packet.js';
 import type { Context } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import { isActive, type MemberRow } from '../membership/row.js';
 import { recordBytes } from '../packet-bytes.js';
 import { isHelping, type Pings } from './pings.js';

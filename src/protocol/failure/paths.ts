@@ -4,10 +4,11 @@
  * again until the fault is certain. Then an incident begins, which ends when the carrier works again. While datagrams are lost, connections
  * carry their packets. Source: simulation, 8 members; one without datagrams learns of changes after 0.04 s, and without this never.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { NativePacket, News } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 import type { Incidents } from '../incidents.js';
-import type { MemberId } from '../member-id.js';
 import { isActive, type MemberRow } from '../membership/row.js';
 import type { Pings } from './pings.js';
 

@@ -4,9 +4,10 @@
  *
  * @source SWIM §3.1; Lifeguard §III-A (the nack).
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { NativePacket, News } from '../../wire/packet.js';
 import type { Context, PacketSource } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import type { MemberRow } from '../membership/row.js';
 
 /** After a refused connection an ack may still arrive by a datagram, for this share of the probe timeout. Source: guess, many times a round trip. */

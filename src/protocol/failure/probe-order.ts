@@ -5,8 +5,9 @@
  *
  * @source SWIM §4.3 (in turn, so that no member waits for ever). The common step of all around the ring is ours.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { Context } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import type { MemberRow } from '../membership/row.js';
 
 interface OrderContext extends Context {

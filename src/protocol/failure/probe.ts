@@ -7,8 +7,9 @@
  * @source SWIM §3.1 (indirect probes); Lifeguard §III-A (nacks, local health); memberlist (the reliable fallback ping). Evidence
  *   is ours.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { Context } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import { isActive, type MemberRow } from '../membership/row.js';
 import type { LocalHealth } from './local-health.js';
 import { type PendingAck, type PingContext, type Pings, REFUSED_WAIT } from './pings.js';

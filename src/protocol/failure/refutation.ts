@@ -7,9 +7,10 @@
  *
  * @source SWIM (2002) §4.2 (refutation); the damping is ours, for Rapid's (2018) §7 flip-flop links.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { MemberState } from '../../wire/packet.js';
 import type { Context, MemberLookup } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import type { Members, Opinion } from '../membership/members.js';
 import type { MemberRow } from '../membership/row.js';
 import type { LocalHealth } from './local-health.js';

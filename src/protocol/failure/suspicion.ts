@@ -4,9 +4,10 @@
  *
  * @source Lifeguard (2017) §III-B, suspicion timeouts; SWIM §4.2.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { Context, MemberLookup } from '../context.js';
 import { log } from '../log.js';
-import type { MemberId } from '../member-id.js';
 import type { Members } from '../membership/members.js';
 import type { MemberRow } from '../membership/row.js';
 import type { LocalHealth } from './local-health.js';

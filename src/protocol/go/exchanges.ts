@@ -1,8 +1,8 @@
 /** Questions to Go peers, and answers to theirs. Each question has a connection of its own, on which its answer comes back. */
-import type { GossipError } from '../../errors.js';
+import type { GossipError } from '../../base/errors.js';
+import type { MemberId } from '../../base/member-id.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../wire/v1/packet.js';
 import type { PacketSource } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import { REFUSALS } from './own-modules.js';
 import { type Done, EXCHANGE_TIMEOUT_MS, type GoContext, v1Packet } from './packets.js';
 

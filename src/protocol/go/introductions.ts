@@ -2,10 +2,10 @@
  * Joins Go peers, answers their joins, and exchanges with them the members that each side knows. A peer that joins us is believed once it has
  * answered a join of ours. When a peer names a member that we do not know, we join that member. No peer can make us suspect one.
  */
-import { type GossipError, isRefused, joinFailure } from '../../errors.js';
+import { type GossipError, isRefused, joinFailure } from '../../base/errors.js';
+import type { MemberId } from '../../base/member-id.js';
 import { V1_TYPE, type V1Message, type V1Packet, type V1StateEntry } from '../../wire/v1/packet.js';
 import { v1Part } from '../addresses.js';
-import type { MemberId } from '../member-id.js';
 import { isActive, type MemberRow } from '../membership/row.js';
 import {
   type GoContext,

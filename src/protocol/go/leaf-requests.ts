@@ -1,7 +1,8 @@
 /** Takes the messages and requests of Go peers to leaves, and brings the answers of our own leaves back. */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { V1Packet } from '../../wire/v1/packet.js';
 import type { PacketSource } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import type { MemberRow } from '../membership/row.js';
 import { EXCHANGE_TIMEOUT_MS, type GoContext, type Rules } from './packets.js';
 

@@ -2,14 +2,14 @@
  * The interfaces that the rules toward Go peers share, and the functions by which they make packets. A packet tells a peer
  * about ourselves, our leaves and other members, under addresses that it can use.
  */
-import type { GossipError } from '../../errors.js';
+import type { GossipError } from '../../base/errors.js';
+import { type MemberId, NOBODY } from '../../base/member-id.js';
+import type { Metadata } from '../../base/metadata.js';
 import type { AddressedPacket, MemberRecord, MemberState, NativePacket } from '../../wire/packet.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../wire/v1/packet.js';
 import { v1Part } from '../addresses.js';
 import type { Context, MemberLookup, PacketSource, PartEffect } from '../context.js';
-import { type MemberId, NOBODY } from '../member-id.js';
 import type { MemberRow } from '../membership/row.js';
-import type { Metadata } from '../metadata.js';
 
 /** `PROTOCOL_VERSION` of the Go library. */
 export const V1_PROTOCOL_VERSION = 1;

@@ -2,11 +2,12 @@
  * What each Go peer's packets prove and tell about it, and which of us passes broadcasts on to it. Go peers have no incarnations, so
  * a member that hears from one mints it.
  */
+
+import type { MemberId } from '../../base/member-id.js';
+import { estimateBytes } from '../../base/metadata.js';
 import type { MemberRecord } from '../../wire/packet.js';
 import type { PacketSource } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import { idHash, isActive, type MemberRow } from '../membership/row.js';
-import { estimateBytes } from '../metadata.js';
 import { type GoContext, type LeafJoin, type PeerInfo, V1_PROTOCOL_VERSION } from './packets.js';
 
 /** A peer that has a datagram socket sends smaller packets by datagram. Source: guess, well below its `UDPMaxPacketSize` of 1,400 bytes. */

@@ -6,8 +6,9 @@
  * gateway answers with that gateway's address. And a new gateway sends no keep-alives for a leaf at first, because a peer that hears from a
  * leaf does not ask.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import { V1_TYPE } from '../../wire/v1/packet.js';
-import type { MemberId } from '../member-id.js';
 import type { MemberRow } from '../membership/row.js';
 import { type GoContext, joinPacket, type LeafJoin, metadataPacket, type Rules, v1Packet } from './packets.js';
 

@@ -4,15 +4,15 @@
  *
  * We take a Go peer's word about itself. Its word about others is a hint that makes us ask. It never sees a native frame.
  */
-import { GossipError } from '../../errors.js';
+import { GossipError } from '../../base/errors.js';
+import type { MemberId } from '../../base/member-id.js';
+import { estimateBytes } from '../../base/metadata.js';
 import type { AddressedPacket, BroadcastMessage, ReplyStatus } from '../../wire/packet.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../wire/v1/packet.js';
 import { v1Part } from '../addresses.js';
 import type { Contact, GoRules } from '../go-rules.js';
 import type { Answer, ExchangeDone, Outgoing, PacketSource } from '../input.js';
-import type { MemberId } from '../member-id.js';
 import { isActive, type MemberRow } from '../membership/row.js';
-import { estimateBytes } from '../metadata.js';
 import { Exchanges } from './exchanges.js';
 import { Introductions } from './introductions.js';
 import { LeafRequests } from './leaf-requests.js';

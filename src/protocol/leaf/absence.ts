@@ -1,5 +1,5 @@
 /** Measures for how long a leaf may have missed messages. All times are monotonic milliseconds. */
-import type { Hlc } from '../hlc.js';
+import type { Hlc } from '../../base/hlc.js';
 
 /** After so long at a gateway the leaf has everything that waited at the former one. Source: `gateway-rules.ts` waits for 5 s. */
 const COMPLETE_MS = 6000;

@@ -2,13 +2,13 @@
  * The state machine of a leaf: a member that cannot be dialled. Its gateway watches it, tells it about the members, and passes on what it
  * sends. The leaf probes no member and declares nobody dead, so its code is small.
  */
-import { checkBytes, type GossipError, joinFailure } from '../../errors.js';
+import { checkBytes, type GossipError, joinFailure } from '../../base/errors.js';
+import type { Metadata } from '../../base/metadata.js';
 import type { NativePacket } from '../../wire/packet.js';
 import { type LeafConfig, ownRecord } from '../config.js';
 import type { Input, Packet } from '../input.js';
 import { Machine, type Wall } from '../machine.js';
 import { otherCluster } from '../membership/row.js';
-import type { Metadata } from '../metadata.js';
 import { Generator } from '../random.js';
 import { Requests } from '../requests/requests.js';
 import type { Timer } from '../timers.js';

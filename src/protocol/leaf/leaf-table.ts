@@ -1,7 +1,8 @@
 /** A leaf's table of members. The gateway tells the leaf about all others. */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { MemberRecord, MemberState, NativePacket, News } from '../../wire/packet.js';
 import type { Context } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import { hash, isActive } from '../membership/row.js';
 
 interface TableContext extends Pick<Context, 'drop'> {

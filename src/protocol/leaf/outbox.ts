@@ -2,7 +2,7 @@
  * Keeps what the application of a leaf sends until another member has confirmed it, also while the leaf has no gateway or the gateway has no
  * room. The next gateway gets everything that is not confirmed. The ids stay the same, so that nobody hears a message twice.
  */
-import { GossipError, type GossipErrorCode } from '../../errors.js';
+import { GossipError, type GossipErrorCode } from '../../base/errors.js';
 import type { LeafTerms } from '../../wire/packet.js';
 import type { Input, Packet } from '../input.js';
 import { FAILURES, type RequestContext, type Requests } from '../requests/requests.js';

@@ -2,12 +2,12 @@
  * Joins members by their addresses, and answers joiners. A joiner becomes a member only after it has answered at the address it names, so an
  * invented member costs one packet.
  */
-import { type GossipError, joinFailure } from '../../errors.js';
+import { type GossipError, joinFailure } from '../../base/errors.js';
+import type { MemberId } from '../../base/member-id.js';
+import { codecMismatch } from '../../base/metadata.js';
 import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
-import type { MemberId } from '../member-id.js';
-import { codecMismatch } from '../metadata.js';
 import type { IdConflicts } from './id-conflicts.js';
 import type { Members } from './members.js';
 import { type MemberRow, otherCluster, toRecord } from './row.js';

@@ -10,10 +10,11 @@
  * Source: simulation; two clusters of 9 meet, each with a process of the same id. Both are told after 5 ms, without the second rule after 53 s,
  * without the third after 35 s.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { MemberRecord } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup, PartEffect } from '../context.js';
-import type { MemberId } from '../member-id.js';
 import { isActive, type MemberRow, toRecord } from './row.js';
 
 interface ConflictContext extends Context {

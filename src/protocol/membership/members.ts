@@ -5,11 +5,12 @@
  * The merge takes the larger of two, so it is commutative, associative and idempotent. What a member says about itself is merged
  * separately: the newer version replaces the older one as a whole.
  */
+
+import type { MemberId } from '../../base/member-id.js';
+import { estimateBytes, NO_METADATA } from '../../base/metadata.js';
 import type { MemberRecord, MemberState, MetadataChange } from '../../wire/packet.js';
 import { addressParts, sharesPart } from '../addresses.js';
 import type { Context, PartEffect } from '../context.js';
-import type { MemberId } from '../member-id.js';
-import { estimateBytes, NO_METADATA } from '../metadata.js';
 import { CELLS, cellOf, hash, isActive, MemberRow, type MemberTraits, otherCluster, outranks } from './row.js';
 
 /** The fields of a row that can change. */

@@ -3,10 +3,11 @@
  *
  * @source SWIM §4.1 (piggyback, λ log n), §4.1 last paragraph (least sent first); memberlist's gossip interval.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { MetadataChange, News } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 import { log } from '../log.js';
-import type { MemberId } from '../member-id.js';
 import { fitting, NEWS_METADATA_BYTES_MAX, newsBytes, recordBytes, STATE_BYTES } from '../packet-bytes.js';
 import { type MemberRow, stateNews, toRecord } from './row.js';
 

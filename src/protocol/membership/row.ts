@@ -1,7 +1,8 @@
 /** What we hold about one member: small, since there may be tens of thousands, and shared between members that are alike. */
+
+import type { MemberId } from '../../base/member-id.js';
+import { type Metadata, NO_METADATA } from '../../base/metadata.js';
 import type { ClusterName, Dialect, MemberRecord, MemberState, News } from '../../wire/packet.js';
-import type { MemberId } from '../member-id.js';
-import { type Metadata, NO_METADATA } from '../metadata.js';
 
 /** A member as any machine knows it, a leaf's too. */
 export type KnownMember = Readonly<MemberRecord>;

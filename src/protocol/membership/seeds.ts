@@ -2,7 +2,7 @@
  * Finds the cluster by seeds, and finds it again. A seed that the application named is looked up again and again, for ever, and we join every
  * member behind it. Addresses from before a restart are seeds, too, for a while.
  */
-import { GossipError, joinFailure } from '../../errors.js';
+import { GossipError, joinFailure } from '../../base/errors.js';
 import type { Context, MemberLookup, PartEffect } from '../context.js';
 import type { Contacts, Done } from './contacts.js';
 import type { Members } from './members.js';

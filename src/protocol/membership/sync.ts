@@ -6,10 +6,11 @@
  * @source Demers (1987) §1.3: compare checksums first; Merkle's trees for finding where they differ; Scuttlebutt (2008) for
  *   deltas, newest first, of bounded size.
  */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { MemberSummary, NativePacket, News } from '../../wire/packet.js';
 import type { Context, MemberLookup } from '../context.js';
 import { log } from '../log.js';
-import type { MemberId } from '../member-id.js';
 import { fitting, PACKET_BYTES_MAX, type StatePacket, statePackets } from '../packet-bytes.js';
 import type { Members } from './members.js';
 import { CELLS, cellOf, isActive, type MemberRow, outranks } from './row.js';

@@ -2,7 +2,7 @@
  * Limits the open requests. The application has one pool, and each request type of a module has its
  * own, so that waiting handlers of the application cannot block locks or stores.
  */
-import type { Limits } from '../../limits.js';
+import type { Limits } from '../../base/limits.js';
 import { isModuleType } from '../message-types.js';
 
 /** Open requests of one module type, in each direction. Each observer of an election keeps one open at a voter. */

@@ -1,6 +1,7 @@
 /** Requests and messages of full members. The rules toward Go peers send those that are for a Go peer. */
+
+import type { MemberId } from '../../base/member-id.js';
 import type { Answer, Input, Outgoing } from '../input.js';
-import type { MemberId } from '../member-id.js';
 import type { KnownMember } from '../membership/row.js';
 import { type RequestContext, type RequestInput, Requests } from './requests.js';
 

@@ -1,9 +1,9 @@
 /** Messages to one member, and requests with a deadline. Only the member that was asked can reply, and only while the request is open. */
-import { GossipError, type GossipErrorCode } from '../../errors.js';
+import { GossipError, type GossipErrorCode } from '../../base/errors.js';
+import type { MemberId } from '../../base/member-id.js';
 import type { AddressedPacket, NativePacket, ReplyStatus } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 import type { Input, Outgoing } from '../input.js';
-import type { MemberId } from '../member-id.js';
 import type { KnownMember } from '../membership/row.js';
 
 /** A request of the application. */

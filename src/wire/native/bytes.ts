@@ -1,7 +1,7 @@
 /** Reading and writing the primitive fields of native packets. Reads are checked before anything is allocated. */
 
-import { GossipError } from '../../errors.js';
-import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../protocol/member-id.js';
+import { GossipError } from '../../base/errors.js';
+import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../base/member-id.js';
 
 const UTF8 = new TextEncoder();
 /** Without `fatal`, which common polyfills for React Native reject. */

@@ -2,8 +2,8 @@
  * The kinds of fields that native packets are made of, each of which knows how it is written and read: primitives, lists,
  * objects, and objects of several kinds.
  */
-import { GossipError } from '../../errors.js';
-import type { Limits } from '../../limits.js';
+import { GossipError } from '../../base/errors.js';
+import type { Limits } from '../../base/limits.js';
 import { ownBytesMax, type WireEnv } from '../env.js';
 import { LIST_BYTES_MAX } from '../packet.js';
 import type { Reader, Writer } from './bytes.js';

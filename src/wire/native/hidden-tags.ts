@@ -2,7 +2,7 @@
  * Fields of a member's record that travel as its last tags. Released members pass on a record's tags,
  * and nothing else that they do not know.
  */
-import type { Limits } from '../../limits.js';
+import type { Limits } from '../../base/limits.js';
 import type { MemberRecord } from '../packet.js';
 
 /** Followed by `=NAME`, or by `~NAME` if members without a name are accepted. Always the last tag. */

@@ -2,9 +2,9 @@
  * The packets that full members speak among themselves: here, so that a leaf need not carry them.
  */
 
-import { GossipError } from '../../errors.js';
-import type { MemberId } from '../../protocol/member-id.js';
-import type { Metadata } from '../../protocol/metadata.js';
+import { GossipError } from '../../base/errors.js';
+import type { MemberId } from '../../base/member-id.js';
+import type { Metadata } from '../../base/metadata.js';
 import { codecFingerprint, isOwnFingerprint } from '../codec-identity.js';
 import { encodeValue } from '../env.js';
 import {

@@ -2,7 +2,7 @@
  * Native frames in the open: `[version u8][0 u8][packet]`. So gateways and their leaves speak, whose connections are
  * protected by TLS. What members compress and seal is in `frame.ts`.
  */
-import { checkBytes, GossipError } from '../../errors.js';
+import { checkBytes, GossipError } from '../../base/errors.js';
 import type { NativeEnv, WireEnv } from '../env.js';
 import type { FrameMaker } from '../frame-maker.js';
 import { FRAME_VERSION, type NativePacket } from '../packet.js';

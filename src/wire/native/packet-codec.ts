@@ -4,8 +4,8 @@
  * codec, everything else is fixed.
  */
 
-import { GossipError } from '../../errors.js';
-import { type Metadata, NO_METADATA } from '../../protocol/metadata.js';
+import { GossipError } from '../../base/errors.js';
+import { type Metadata, NO_METADATA } from '../../base/metadata.js';
 import { encodeEmptyMap, guessOtherCodec, isMap } from '../codec-identity.js';
 import { decodeValue, encodeValue, type NativeEnv, type WireEnv } from '../env.js';
 import {

@@ -2,11 +2,12 @@
  * Reads the fields of decoded v1 maps. Liberal where the four Go codecs differ (widths, order, nil, unknown keys), strict
  * where a wrong value could do harm (lengths of ids, ranges, counts, sizes).
  */
+
+import { GossipError } from '../../base/errors.js';
+import type { Limits } from '../../base/limits.js';
+import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../base/member-id.js';
+import type { Metadata } from '../../base/metadata.js';
 import type { Codec } from '../../codec/codec.js';
-import { GossipError } from '../../errors.js';
-import type { Limits } from '../../limits.js';
-import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../protocol/member-id.js';
-import type { Metadata } from '../../protocol/metadata.js';
 import { decodeValue, encodeValue, type WireEnv } from '../env.js';
 import { V1_STATES, type V1State } from './packet.js';
 

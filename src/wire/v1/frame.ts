@@ -2,7 +2,7 @@
  * Frames of the Go library's wire: `[u16 LE flags | header bytes][header][payload]`, where header and payload together are
  * sealed when there is a cipher. The Go library neither encrypts nor authenticates the first two bytes.
  */
-import { GossipError } from '../../errors.js';
+import { GossipError } from '../../base/errors.js';
 import { guessOtherCodec, OtherCodecError } from '../codec-identity.js';
 import {
   compressPayload,

@@ -2,7 +2,7 @@
  * The header of a v1 frame in MessagePack, written and read without the codec: six fields, always in the same order. The codec would make a map of them
  * first, which takes longer than to encode most payloads.
  */
-import { type MemberId, memberIdFromBytes } from '../../protocol/member-id.js';
+import { type MemberId, memberIdFromBytes } from '../../base/member-id.js';
 import type { WireEnv } from '../env.js';
 import { Writer } from '../native/bytes.js';
 import type { V1Packet } from './packet.js';

@@ -2,8 +2,8 @@
  * The packets of the Go library's wire, as data. `frame.ts` and `message.ts` turn them into bytes, and `protocol/go` says
  * what they mean.
  */
-import type { MemberId } from '../../protocol/member-id.js';
-import type { Metadata } from '../../protocol/metadata.js';
+import type { MemberId } from '../../base/member-id.js';
+import type { Metadata } from '../../base/metadata.js';
 
 /** Message types with a meaning of their own; 6–63 are reserved, 64–127 the library's, from 128 the application's. */
 export const V1_TYPE = {

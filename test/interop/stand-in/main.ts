@@ -6,8 +6,8 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
+import { isMemberId } from '../../../src/base/member-id.js';
 import { fromJson, toJson } from '../../../src/cli/values.js';
-import { isMemberId } from '../../../src/protocol/member-id.js';
 import { Random } from '../../../src/protocol/random.js';
 import { type GoCarrier, httpCarrier, type Receive, socketCarrier } from '../../../tools/go-like/carriers.js';
 import { type Format, type GoVersion, VERSIONS } from '../../../tools/go-like/frame.js';

@@ -1,0 +1,77 @@
+/**
+ * Frames that are answered on the connection by which they came. Only Go peers ask for such answers, so this is a part
+ * of the plug-in `isogossip/v1`.
+ */
+
+import { type GossipError, toGossipError } from '../../base/errors.js';
+import { NOBODY } from '../../base/member-id.js';
+import type { Effect } from '../../protocol/effect.js';
+import type { Packet, PacketSource } from '../../protocol/input.js';
+import type { FrameSource } from '../../transport/transport.js';
+import { OtherCodecError } from '../../wire/codec-identity.js';
+import type { Exchanges, Link } from './link.js';
+
+export class GoExchanges implements Exchanges {
+  readonly #waiting = new Map<number, (answer: Packet | undefined) => void>();
+  #last = 0;
+
+  constructor(private readonly link: Link) {}
+
+  perform(effect: Extract<Effect, { type: 'exchange' | 'respond' }>): void {
+    const { exchange, packet } = effect;
+    if (effect.type === 'respond') {
+      this.#waiting.get(exchange)?.(packet);
+      return;
+    }
+    const { link } = this;
+    this.ask(effect.to, effect.packet, effect.timeoutMs).then(
+      (answer) => link.guard(() => link.owner?.input({ type: 'exchange-done', exchange, packet: answer })),
+      (error: GossipError) => link.guard(() => link.owner?.input({ type: 'exchange-done', exchange, error })),
+    );
+  }
+
+  /**
+   * Sends a v1 packet and decodes the frame that answers it. A peer behind a carrier without v1 speaks only the native
+   * dialect, and is not asked. Rejects with a GossipError only.
+   */
+  async ask(to: string, packet: Packet, timeoutMs: number): Promise<Packet> {
+    const { wire, transport } = this.link;
+    let answer: Uint8Array | undefined;
+    try {
+      const part = this.link.part(to);
+      const carriage = transport.carriage(part);
+      if (carriage === 'native') return { type: 'native-only', from: NOBODY };
+      const plain = carriage === 'v1-plain';
+      const frame = await wire.encode(packet, plain);
+      answer = await transport.request(part, frame, { timeoutMs });
+      return await this.link.decode(answer, plain, packet.dialect === 'v1' ? packet.type : undefined);
+    } catch (error) {
+      if (answer) this.link.dropFrame(error, to);
+      throw toGossipError(error, 'ERR_UNREACHABLE');
+    }
+  }
+
+  /** Takes a frame whose sender waits on the connection. @returns the frame that answers it, if one does. */
+  async receive(
+    frame: Uint8Array,
+    source: PacketSource & Pick<FrameSource, 'unanswered'>,
+    plain: boolean,
+    refused = () => {},
+  ): Promise<Uint8Array | undefined> {
+    const exchange = ++this.#last;
+    let hasOtherCodec = false;
+    const packet = await new Promise<Packet | undefined>((resolve) => {
+      this.#waiting.set(exchange, resolve);
+      this.link.open(frame, { ...source, exchange }, plain, (error) => {
+        hasOtherCodec = error instanceof OtherCodecError;
+        if (!hasOtherCodec) refused();
+        resolve(undefined);
+      });
+    });
+    this.#waiting.delete(exchange);
+    // A native peer then sends a native join, and learns from the reply which codecs differ.
+    const answer = await (hasOtherCodec ? this.link.nativeOnly(plain) : packet && this.link.encode(packet, plain));
+    if (!answer) source.unanswered?.();
+    return answer;
+  }
+}

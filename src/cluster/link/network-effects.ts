@@ -1,0 +1,53 @@
+/**
+ * Carries out the effects that only full members have: answers on the same connection, new connections, and name
+ * lookups.
+ */
+import { type GossipError, toGossipError } from '../../base/errors.js';
+import type { LeafEffect, NetworkEffect } from '../../protocol/effect.js';
+import type { Extension, Shell } from '../shell.js';
+import type { Link } from './link.js';
+
+/** Turns that are closer together end with those of the event loop. Source: guess, several turns. */
+const TURNS_APART_MS = 1;
+
+/** Performs these effects for one member. */
+export function networkOf(shell: Shell): Extension {
+  const { options, subscribers } = shell;
+  const link = shell.link as Link;
+
+  const lookUp = async (address: string): Promise<void> => {
+    let found: readonly string[] = [address];
+    let error: GossipError | undefined;
+    try {
+      // A member may have several addresses. This one is the first that the transport can dial.
+      const part = link.part(address);
+      const behind = await options.transport.lookup?.(part);
+      if (behind && behind[0] !== part) found = behind;
+    } catch (cause) {
+      found = [];
+      error = toGossipError(cause, 'ERR_RESOLVE');
+    }
+    shell.input({ type: 'found', address, addresses: found, ...(error && { error }) });
+  };
+
+  const { clock } = options;
+  const afterTurn = clock.afterTurn ?? ((run) => clock.schedule(0, run));
+  let turnedMs = Number.NEGATIVE_INFINITY;
+  const turnOver = () => {
+    turnedMs = clock.now();
+    shell.input({ type: 'turn-over' });
+  };
+
+  const perform = (effect: NetworkEffect | LeafEffect): void => {
+    if (effect.type === 'renew') link.transport.renew?.(link.part(effect.address));
+    else if (effect.type === 'lookup') void lookUp(effect.address);
+    else if (effect.type === 'conflict') {
+      subscribers.call('conflict', { member: shell.self, address: effect.address });
+    } else if (effect.type === 'turn') {
+      // After a pause it is enough to wait for the present code of the application: the event loop would take 0.1 ms more.
+      if (clock.now() - turnedMs >= TURNS_APART_MS) void Promise.resolve().then(turnOver);
+      else afterTurn(turnOver);
+    } else if (effect.type === 'exchange' || effect.type === 'respond') link.exchanges?.perform(effect);
+  };
+  return { perform };
+}

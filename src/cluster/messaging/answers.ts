@@ -1,0 +1,204 @@
+/**
+ * Runs request handlers. Each request gets exactly one response within its deadline, even if the
+ * handler throws or hangs.
+ */
+
+import { errorMessage, GossipError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { checkKind } from '../../base/read-options.js';
+import type { Effect } from '../../protocol/effect.js';
+import type { Input } from '../../protocol/input.js';
+import { isModuleType } from '../../protocol/message-types.js';
+import { decodeValue, type WireEnv } from '../../wire/env.js';
+import type { ReplyStatus } from '../../wire/packet.js';
+import type { Member } from '../events.js';
+import type { ResolvedClusterOptions } from '../options.js';
+import { Definitions } from './definitions.js';
+import { type IncomingRequest, LazyRequest } from './incoming-request.js';
+import { checkType, type RequestType, type Schema, validate } from './message.js';
+
+/**
+ * Handles one request and returns the response. `signal` aborts when the response would be too late:
+ * after the `requestTimeoutMs` of this member, or when this member closes. It does not abort when
+ * the caller gives up.
+ */
+export type RequestHandler<Q, A> = (request: { data: Q; from: Member; signal: AbortSignal }) => A | Promise<A>;
+
+interface AnswersOwner {
+  readonly logger: Logger;
+  input(input: Input): void;
+  encode(data: unknown): Uint8Array;
+  failed(error: unknown, type: number): void;
+  drop(name: string, detail: string): void;
+}
+
+interface Entry {
+  readonly schema: Schema | undefined;
+  readonly handler: (request: IncomingRequest) => unknown;
+  /** The deadline of a request, in place of `requestTimeoutMs`. */
+  readonly timeoutMs: ((data: unknown) => number) | undefined;
+}
+
+const EMPTY = new Uint8Array();
+/** The longest reason that is read from a failed response. */
+const REASON_BYTES_MAX = 8192;
+
+export class Answers {
+  readonly definitions: Definitions;
+  readonly #handlers = new Map<number, Entry>();
+  /** Stops a running handler, by the exchange that waits for its response. */
+  #working = new Map<number, (why: GossipError) => void>();
+  /** How many of those belong to the application and not to modules. */
+  #applicationRequests = 0;
+  #closed: GossipError | undefined;
+  /** Set by `finish()`, and called when the application's last running handler has responded. */
+  #onIdle: (() => void) | undefined;
+
+  constructor(
+    private readonly owner: AnswersOwner,
+    private readonly options: ResolvedClusterOptions,
+  ) {
+    this.definitions = new Definitions('request', owner);
+  }
+
+  handle(
+    request: RequestType<unknown, unknown>,
+    handler: RequestHandler<never, unknown>,
+    timeoutMs?: Entry['timeoutMs'],
+  ): () => void {
+    const { type, schema } = request;
+    checkType(type, 0);
+    checkKind('handler', handler, 'function');
+    if (this.#handlers.has(type)) {
+      throw new GossipError('ERR_OPTION', `request type ${type} already has a handler`);
+    }
+    const entry: Entry = { schema, handler: handler as Entry['handler'], timeoutMs };
+    this.#handlers.set(type, entry);
+    this.definitions.use(request, 0);
+    return () => {
+      if (this.#handlers.get(type) === entry) this.#handlers.delete(type);
+    };
+  }
+
+  /**
+   * Refuses new requests for the application, so that callers try another member. Modules keep serving.
+   * @returns resolves when the application's running handlers have responded; `undefined` if none runs.
+   */
+  finish(): Promise<void> | undefined {
+    const idle = new Promise<void>((resolve) => {
+      this.#onIdle = resolve;
+    });
+    return this.#applicationRequests > 0 ? idle : undefined;
+  }
+
+  /**
+   * Removes all handlers, and aborts those that run.
+   * @param graceful - notifies their callers.
+   */
+  close(why: GossipError, graceful: boolean): void {
+    this.#closed = why;
+    this.#handlers.clear();
+    for (const [exchange, stop] of this.#working) {
+      stop(why);
+      if (graceful) this.#reply(exchange, 'unreachable');
+    }
+  }
+
+  #reply(exchange: number, status: ReplyStatus, payload: Uint8Array = EMPTY): void {
+    this.owner.input({ type: 'reply', exchange, status, payload });
+  }
+
+  /** Runs the handler of a request and sends its response. */
+  answer(effect: Extract<Effect, { type: 'incoming-request' }>, from: Member | undefined): void {
+    const { exchange, messageType: type } = effect;
+    const entry = this.#handlers.get(type);
+    if (this.#onIdle && !isModuleType(type)) this.#reply(exchange, 'unreachable');
+    // Go peers use the numbers of our modules for requests of their own.
+    else if (from?.protocol === 'v1' && isModuleType(type)) this.#reply(exchange, 'no-handler');
+    else if (!entry || !from) {
+      this.owner.drop('requestsWithoutHandler', `type ${type} from ${effect.from}`);
+      this.#reply(exchange, 'no-handler');
+    } else {
+      try {
+        void this.#run(exchange, type, entry, decodeValue(effect.payload, this.options), from);
+      } catch (error) {
+        this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${errorMessage(error)}`);
+        this.#reply(exchange, 'failed');
+      }
+    }
+  }
+
+  /** Never rejects. */
+  async #run(exchange: number, type: number, entry: Entry, value: unknown, from: Member): Promise<void> {
+    const { owner, options } = this;
+    const ofApplication = isModuleType(type) ? 0 : 1;
+    const deadline = new AbortController();
+    let status: ReplyStatus = 'ok';
+    let payload: Uint8Array | undefined;
+    let cancel = () => {};
+    /** The counter of a failure before the handler is called. */
+    let refused = 'requestsInvalid';
+    const work = async () => {
+      const data = await validate(entry.schema, value);
+      // The request has timed out, or its handler was removed, during validation.
+      if (!this.#working.has(exchange)) return;
+      refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
+      if (refused) throw new Error('the handler was removed');
+      return entry.handler(new LazyRequest(data, from, deadline));
+    };
+    this.#applicationRequests += ofApplication;
+    try {
+      const response = await new Promise((resolve, reject) => {
+        const stop = (why: GossipError) => {
+          deadline.abort(why);
+          reject(why);
+        };
+        this.#working.set(exchange, stop);
+        const timeoutMs = entry.timeoutMs?.(value) ?? options.requestTimeoutMs;
+        cancel = options.clock.schedule(timeoutMs, () => {
+          const limit = entry.timeoutMs ? `${timeoutMs} ms` : 'requestTimeoutMs';
+          stop(new GossipError('ERR_TIMEOUT', `the handler took longer than ${limit}`));
+        });
+        work().then(resolve, reject);
+      });
+      payload = owner.encode(response);
+    } catch (error) {
+      if (error === this.#closed) return;
+      status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
+      if (refused) owner.drop(refused, `type ${type} from ${from.id}: ${errorMessage(error)}`);
+      else owner.failed(error, type);
+      if (refused === 'requestsInvalid') payload = this.#encodeFailure(error as GossipError);
+    } finally {
+      this.#applicationRequests -= ofApplication;
+      this.#working.delete(exchange);
+      cancel();
+    }
+    this.#reply(exchange, status, payload);
+    // A new map, because V8 never shrinks an old one.
+    if (this.#working.size === 0) this.#working = new Map();
+    if (this.#applicationRequests === 0) this.#onIdle?.();
+  }
+
+  /** The payload that tells a caller why its request is invalid. An exception of the schema (`cause`) stays private. */
+  #encodeFailure({ code, message, cause }: GossipError): Uint8Array | undefined {
+    if (code !== 'ERR_INVALID_DATA' || cause !== undefined) return undefined;
+    try {
+      return this.owner.encode({ code, message });
+    } catch {
+      // The caller gets ERR_HANDLER, and the reason is in this member's log.
+      return undefined;
+    }
+  }
+}
+
+/** Reads the payload of a failed response. @returns `undefined` if it has no reason, as from older members. */
+export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
+  if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
+  try {
+    const { code, message } = decodeValue(payload, env) as { code?: unknown; message?: unknown };
+    if (code !== 'ERR_INVALID_DATA' || typeof message !== 'string') return undefined;
+    return new GossipError(code, `the request does not match the receiver's schema: ${message}`);
+  } catch {
+    return undefined;
+  }
+}

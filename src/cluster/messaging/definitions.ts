@@ -1,0 +1,35 @@
+/**
+ * Remembers which definition a member uses for each message type, and warns when two definitions have the same number.
+ */
+import type { Logger } from '../../base/logger.js';
+import { checkType } from './message.js';
+import type { Definition, Uses } from './two-definitions.js';
+
+export class Definitions {
+  readonly #uses = new Map<number, Uses>();
+
+  /** @param kind - `message` or `request`, for the warning. */
+  constructor(
+    private readonly kind: string,
+    private readonly owner: { readonly logger: Logger },
+  ) {}
+
+  /**
+   * Notes that the member receives (0) or sends (1) by a definition. @throws GossipError `ERR_OPTION`: it has no type.
+   */
+  use(definition: Definition, how: 0 | 1): void {
+    const { type } = definition;
+    const before = this.#uses.get(type) ?? [];
+    if (before[how] === definition) return;
+    checkType(type, 0);
+    const now = [...before];
+    now[how] = definition;
+    this.#uses.set(type, now as unknown as Uses);
+    // Loaded on demand, because hardly any program defines a number twice.
+    if (before.some((one) => one && one !== definition))
+      import('./two-definitions.js').then(
+        ({ warnOfTwo }) => warnOfTwo(this, this.kind, this.owner.logger, before, definition, how),
+        () => {},
+      );
+  }
+}

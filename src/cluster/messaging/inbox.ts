@@ -1,0 +1,115 @@
+/**
+ * Delivers messages to the application's handlers: those of the message's type, whose schema checks the data first, and
+ * those of the event `message`. Each handler gets a copy of the data, so that it cannot change what the others see.
+ */
+import { errorMessage } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { Subscribers } from '../../base/subscribers.js';
+import type { Effect } from '../../protocol/effect.js';
+import { APPLICATION_TYPE_MIN, isModuleType } from '../../protocol/message-types.js';
+import { decodeValue } from '../../wire/env.js';
+import type { Member, Message } from '../events.js';
+import type { ResolvedClusterOptions } from '../options.js';
+import { Definitions } from './definitions.js';
+import { type MessageType, type Schema, validate } from './message.js';
+
+interface InboxOwner {
+  readonly logger: Logger;
+  failed(error: unknown, handler: string | number): void;
+  drop(name: string, detail: string): void;
+}
+
+/** A received message. Each call of `read` decodes a new copy of the data. */
+interface Arrival {
+  readonly bytes: number;
+  read(): Message<unknown>;
+}
+
+/** Encoded bytes of the messages that may wait for the schema of one handler. */
+const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+
+export class Inbox {
+  readonly definitions: Definitions;
+  readonly #subscribers: Subscribers;
+
+  /** @param closing - fires when the member closes: messages whose schema is still at work are then dropped. */
+  constructor(
+    private readonly owner: InboxOwner,
+    private readonly options: ResolvedClusterOptions,
+    private readonly closing: AbortSignal,
+  ) {
+    this.definitions = new Definitions('message', owner);
+    this.#subscribers = new Subscribers(owner);
+  }
+
+  /** @returns a function that removes the handler. */
+  on(what: MessageType<unknown> | 'message', handler: (message: never) => unknown): () => void {
+    const hear = handler as (message: Message<unknown>) => unknown;
+    if (what !== 'message') {
+      this.definitions.use(what, 0);
+      if (what.schema) return this.#onChecked(what.type, what.schema, hear);
+    }
+    return this.#subscribers.add(what === 'message' ? what : what.type, ({ read }: Arrival) => hear(read()));
+  }
+
+  /** Checks messages in parallel and delivers them in the order in which they arrived. */
+  #onChecked(type: number, schema: Schema, handler: (message: Message<unknown>) => unknown): () => void {
+    const { clock, limits, requestTimeoutMs } = this.options;
+    let last: Promise<void> | undefined;
+    let waiting = 0;
+    let waitingBytes = 0;
+    let isStopped = false;
+    const remove = this.#subscribers.add(type, ({ read, bytes }: Arrival) => {
+      if (waiting >= limits.incomingRequestsMax || waitingBytes >= WAITING_BYTES_MAX) {
+        this.owner.drop('messagesOverLimit', `too many messages of type ${type} are waiting for validation`);
+        return;
+      }
+      const message = read();
+      waiting++;
+      waitingBytes += bytes;
+      let cancel = () => {};
+      const late = new Promise<never>((_, reject) => {
+        cancel = clock.schedule(requestTimeoutMs, () => reject('its schema took longer than requestTimeoutMs'));
+      });
+      // `allSettled`: after a message that fails its schema, the next one must still wait for those before it.
+      last = Promise.allSettled([Promise.race([validate(schema, message.data), late]), last]).then(([result]) => {
+        waiting--;
+        waitingBytes -= bytes;
+        cancel();
+        if (result.status === 'rejected') {
+          this.owner.drop('messagesInvalid', `type ${type}: ${errorMessage(result.reason)}`);
+        } else if (!isStopped && !this.closing.aborted) {
+          const hear = async () => handler({ ...message, data: result.value });
+          hear().catch((error) => this.owner.failed(error, type));
+        }
+      });
+    });
+    return () => {
+      isStopped = true;
+      remove();
+    };
+  }
+
+  /** Calls all handlers of a message. */
+  deliver({ messageType: type, payload, tag, direct }: Extract<Effect, { type: 'message' }>, from: Member): void {
+    // Go peers use the numbers of our modules for messages of their own.
+    if (from.protocol === 'v1' && isModuleType(type)) return;
+    let first: unknown;
+    let isUnheard = true;
+    try {
+      first = decodeValue(payload, this.options);
+    } catch (error) {
+      const why = `${errorMessage(error)}; is the option codec the same at all members?`;
+      this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${why}`);
+      return;
+    }
+    const read = () => {
+      const data = isUnheard ? first : decodeValue(payload, this.options);
+      isUnheard = false;
+      return { type, data, from, tag, direct };
+    };
+    const arrival: Arrival = { bytes: payload.length, read };
+    this.#subscribers.call(type, arrival);
+    if (type >= APPLICATION_TYPE_MIN) this.#subscribers.call('message', arrival);
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Typed messages and requests: a number on the wire, a type in the program, and an optional schema
+ * that validates received data. Any Standard Schema works (zod, valibot, arktype and others).
+ */
+import { errorMessage, GossipError, shorten } from '../../base/errors.js';
+import { checkKind, readOptions } from '../../base/read-options.js';
+
+/**
+ * The part of the Standard Schema interface (standardschema.dev, version 1) that this library uses.
+ * `T` is the schema's output type. `Input` differs from it if the schema transforms values.
+ */
+export interface Schema<T = unknown, Input = unknown> {
+  readonly '~standard': {
+    readonly version: 1;
+    readonly vendor: string;
+    readonly validate: (value: unknown) => SchemaResult<T> | Promise<SchemaResult<T>>;
+    readonly types?: { readonly input: Input; readonly output: T } | undefined;
+  };
+}
+
+/** One validation error of a schema, and the path of the field that it concerns. */
+interface Issue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
+/** The result of a schema: the validated value, or the validation errors. */
+export type SchemaResult<T> =
+  | { readonly value: T; readonly issues?: undefined }
+  | { readonly issues: readonly Issue[] };
+
+/**
+ * The type that senders pass: the schema's input type, or its output type if the input is not declared.
+ * Unlike a plain conditional type, this accepts the output type in a function that is generic over the schema.
+ */
+type Sent<T, Input> = { input: Input; output: T }[Input extends unknown
+  ? unknown extends Input
+    ? 'output'
+    : 'input'
+  : never];
+
+declare const DATA: unique symbol;
+declare const ANSWER: unique symbol;
+
+// The input types below are not used by any property. They are inferred from the definition, and do
+// not affect assignability: a definition with a transforming schema is still a `MessageType<T>`.
+
+/** A message type, created by {@link defineMessage}. Handlers receive `T`, and senders pass `_Input`. */
+export interface MessageType<T, _Input = T> {
+  readonly type: number;
+  readonly schema: Schema<T> | undefined;
+  readonly [DATA]?: T;
+}
+
+/**
+ * A request type, created by {@link defineRequest}. The handler receives `Q` and the caller receives
+ * `A`. The caller passes `_QInput` and the handler returns `_AInput`.
+ */
+export interface RequestType<Q, A, _QInput = Q, _AInput = A> {
+  readonly type: number;
+  readonly schema: Schema<Q> | undefined;
+  readonly answerSchema: Schema<A> | undefined;
+  readonly [DATA]?: Q;
+  readonly [ANSWER]?: A;
+}
+
+/** Where in the program each definition was made. The warning about two definitions of one number names the place. */
+export const PLACES = new WeakMap<object, Error>();
+
+/** Records the place of the call, whose stack has the caller of `defineMessage` or `defineRequest` next. */
+function placed<T extends object>(definition: T): T {
+  PLACES.set(definition, new Error());
+  return Object.freeze(definition);
+}
+
+/**
+ * Defines a message type. Define each number once and share the definition. A member logs a warning
+ * if it uses two conflicting definitions of one number.
+ *
+ * A schema validates the data after the codec has decoded it. Senders pass the schema's input type,
+ * and handlers receive its output type. Encoding changes some values:
+ *
+ * - `undefined` arrives as `null`, and properties that are `undefined` are left out. If the schema
+ *   rejects a top-level `null` and accepts `undefined`, the handler receives `undefined`.
+ * - A bigint arrives as a number if it is a safe integer. Use a coercing schema for bigints.
+ * - Class instances arrive as plain objects. The JSON codec delivers dates and bytes as strings.
+ *
+ * @param type - 128 to 65,535, the same at all members.
+ * @param schema - validates received data. An invalid message is dropped, counted (`messagesInvalid`) and logged.
+ * @throws GossipError `ERR_OPTION`
+ * @example
+ * ```ts
+ * const chat = defineMessage<{ text: string }>(1000);
+ * cluster.on(chat, ({ data, from }) => console.log(from.address, data.text));
+ * await cluster.broadcast(chat, { text: 'hello' });
+ * ```
+ */
+export function defineMessage<T = unknown, Input = unknown>(
+  type: number,
+  schema?: Schema<T, Input>,
+): MessageType<T, Sent<T, Input>> {
+  checkType(type);
+  if (schema) checkKind('schema', schema, 'schema');
+  return placed({ type, schema });
+}
+
+/**
+ * Defines a request type. See {@link defineMessage} for the values that schemas receive.
+ * @param schemas - `request` validates the request at the member that handles it. `response` validates
+ *   the response at the caller. In both cases the caller gets `ERR_INVALID_DATA` for invalid data.
+ * @throws GossipError `ERR_OPTION`
+ * @example
+ * ```ts
+ * const add = defineRequest<number[], number>(1001);
+ * cluster.handle(add, ({ data }) => data.reduce((sum, one) => sum + one, 0));
+ * ```
+ */
+export function defineRequest<Q = unknown, A = unknown, QInput = unknown, AInput = unknown>(
+  type: number,
+  schemas: { request?: Schema<Q, QInput>; response?: Schema<A, AInput> } = {},
+): RequestType<Q, A, Sent<Q, QInput>, Sent<A, AInput>> {
+  checkType(type);
+  const kinds = { request: 'schema', response: 'schema' } as const;
+  const { request, response } = readOptions<{ request?: Schema<Q>; response?: Schema<A> }>(schemas, kinds);
+  return placed({ type, schema: request, answerSchema: response });
+}
+
+/**
+ * Checks the number of a definition. This also finds arguments that are no definition.
+ * @param min - by default the first number for applications, the Go library's `UserMsg`. Modules of this package have
+ *   lower numbers.
+ */
+export function checkType(type: number, min = 128): void {
+  const TYPE_MAX = 65_535;
+  if (!Number.isInteger(type) || type < min || type > TYPE_MAX) {
+    const shown = typeof type === 'string' ? `"${type}" (a string)` : type;
+    throw new GossipError('ERR_OPTION', `message type ${shown} must be an integer from ${min} to ${TYPE_MAX}`);
+  }
+}
+
+/**
+ * Validates data with a schema. Without a schema all data is valid.
+ * @throws GossipError `ERR_INVALID_DATA`, with the first validation errors, or with the schema's
+ *   exception as its `cause`.
+ */
+export async function validate<T>(schema: Schema<T> | undefined, value: unknown): Promise<T> {
+  if (!schema) return value as T;
+  let reason: string;
+  try {
+    const result = await schema['~standard'].validate(value);
+    if (!result.issues) return result.value;
+    if (value === null) {
+      // Codecs encode `undefined` as `null`.
+      const absent = await schema['~standard'].validate(undefined);
+      if (!absent.issues) return absent.value;
+    }
+    reason = describe(result.issues);
+  } catch (error) {
+    throw new GossipError('ERR_INVALID_DATA', errorMessage(error), { cause: error ?? null });
+  }
+  throw new GossipError('ERR_INVALID_DATA', reason);
+}
+
+/** Lists the first validation errors, each after its path. A schema may report one for each element of an array. */
+function describe(issues: readonly Issue[]): string {
+  const ISSUES_MAX = 5;
+  const ISSUE_LENGTH_MAX = 200;
+  const lines = Array.from({ length: Math.min(issues.length, ISSUES_MAX) }, (_, at) => {
+    const { message, path = [] } = issues[at] as Issue;
+    const field = Array.from(path, (part) => String(typeof part === 'object' ? part.key : part)).join('.');
+    return shorten(field ? `${field}: ${message}` : message, ISSUE_LENGTH_MAX);
+  });
+  if (issues.length > ISSUES_MAX) lines.push(`and ${issues.length - ISSUES_MAX} more`);
+  return lines.join('; ');
+}

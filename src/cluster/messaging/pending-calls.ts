@@ -1,0 +1,51 @@
+/** Calls of the application that wait for the core. Each has a number, by which the core reports its end. */
+
+import { whenAborted } from '../../base/drive.js';
+import { GossipError } from '../../base/errors.js';
+import type { Input } from '../../protocol/input.js';
+
+export class PendingCalls {
+  /** An object by number. A map would keep its largest size for ever. */
+  readonly #waiting: Record<number, (value: unknown, error?: GossipError) => void> = {};
+  #ref = 0;
+
+  constructor(private readonly owner: { input(input: Input): void }) {}
+
+  /** Passes an input to the core and waits until the core has settled it. */
+  ask(inputOf: (ref: number) => Input, signal?: AbortSignal): Promise<unknown> {
+    const ref = ++this.#ref;
+    const settled = this.#wait(ref, signal);
+    if (!signal?.aborted) this.owner.input(inputOf(ref));
+    return settled;
+  }
+
+  /** A method of its own, so that its closures do not keep the input's payload in memory. */
+  #wait(ref: number, signal: AbortSignal | undefined): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const stop =
+        signal &&
+        whenAborted(signal, () => {
+          this.owner.input({ type: 'cancel', ref });
+          const cause = signal.reason;
+          this.settle(ref, undefined, new GossipError('ERR_ABORTED', 'the operation was aborted', { cause }));
+        });
+      this.#waiting[ref] = (value, error) => {
+        stop?.();
+        if (error) reject(error);
+        else resolve(value);
+      };
+    });
+  }
+
+  /** Settles a call. Without a `ref`, nobody waits. */
+  settle(ref = 0, value?: unknown, error?: GossipError): void {
+    const settle = this.#waiting[ref];
+    delete this.#waiting[ref];
+    settle?.(value, error);
+  }
+
+  /** Rejects all calls. */
+  fail(error: GossipError): void {
+    for (const ref in this.#waiting) this.settle(+ref, undefined, error);
+  }
+}

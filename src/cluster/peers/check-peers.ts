@@ -1,0 +1,62 @@
+/**
+ * Checks whether a connection may carry frames for an address. A peer that connects claims an address, and a stranger
+ * can claim any. So we wait for a frame that the cipher opens and that comes from the member with this address. A
+ * stranger may have recorded that frame. We therefore send a ping by this connection alone, and the member must answer
+ * it there. Without a cipher, anybody who reaches this member can pass both checks.
+ */
+
+import type { MemberId } from '../../base/member-id.js';
+import { addressParts } from '../../protocol/addresses.js';
+import type { Packet } from '../../protocol/input.js';
+import type { AddressClaim, FrameSource } from '../../transport/transport.js';
+import type { Cluster } from '../cluster.js';
+import type { Link } from '../link/link.js';
+
+/** The ping that was sent by a connection, and the member that must answer it. */
+interface Question {
+  readonly seq: number;
+  readonly of: MemberId;
+}
+
+/** Checks the peers of a member before it takes their packets. */
+export function checkPeers(cluster: Cluster): void {
+  const { core, options } = cluster.shell;
+  const link = cluster.shell.link as Link;
+  const { cipher, transport, v1 } = options;
+  if (v1 && cipher && transport.carriage('http://peer/') === 'native')
+    cluster.logger.info('Go peers that connect over HTTP need a bearerToken: the cipher does not encrypt v1 over HTTP');
+  const questions = new WeakMap<AddressClaim, Question>();
+
+  const ask = (packet: Packet & { dialect?: undefined }, address: string, claim: AddressClaim): void => {
+    const { from } = packet;
+    // A join and its reply carry the sender's own record.
+    const member = 'record' in packet && packet.record.id === from ? packet.record : core.members.get(from);
+    if (!member || from === core.self.id || !addressParts(member.address).includes(address)) return;
+    const seq = crypto.getRandomValues(new Uint32Array(1))[0] as number;
+    questions.set(claim, { seq, of: from });
+    claim.ask(link.encode({ type: 'ping', seq, from: core.self.id, news: [] }, false));
+  };
+
+  /** @returns true when the packet was only an answer to our ping, so that the core does not need it. */
+  const look = (packet: Packet, { address = '', claim }: FrameSource): boolean => {
+    if (!claim || packet.dialect === 'v1') return false;
+    const question = questions.get(claim);
+    if (!question) ask(packet, address, claim);
+    if (packet.type !== 'ack' || packet.seq !== question?.seq || packet.from !== question.of) return false;
+    claim.confirm();
+    return packet.news.length === 0;
+  };
+
+  link.owner = {
+    input(input) {
+      if (input.type === 'packet') {
+        const source = input.source as FrameSource;
+        source.opened?.();
+        if (look(input.packet, source)) return undefined;
+      }
+      return cluster.shell.input(input);
+    },
+    count: (name) => cluster.shell.count(name),
+    drop: (name, detail) => cluster.shell.drop(name, detail),
+  };
+}

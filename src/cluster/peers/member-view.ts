@@ -1,0 +1,86 @@
+/** Makes the `Member` objects of the API from the rows of the core's table. They are copies, and deeply frozen. */
+
+import { NO_METADATA } from '../../base/metadata.js';
+import { ReadOnly } from '../../base/read-only.js';
+import type { MembershipChange } from '../../protocol/effect.js';
+import type { KnownMember } from '../../protocol/membership/row.js';
+import { USER_TAG } from '../../protocol/user-tag.js';
+import type { ClusterEvent, Member } from '../events.js';
+
+interface List {
+  readonly members: readonly Member[];
+  /** The copy that callers get and may edit. */
+  readonly returned: Member[];
+  readonly inputs: number;
+}
+
+export class MemberView {
+  readonly #snapshots = new WeakMap<KnownMember, Member>();
+  readonly #readOnly = new ReadOnly();
+  /** The latest list of all members, and of each state. */
+  readonly #lists = new Map<string | undefined, List>();
+
+  /**
+   * Returns all members, or those in one state. The array is the same object until a member in it
+   * changes or a caller edits it.
+   * @param inputs - how many inputs the core has handled. Rows change only with an input, and checking 10,000 takes 3 ms.
+   */
+  list(rows: Iterable<KnownMember>, inputs: number, state?: string): Member[] {
+    const before = this.#lists.get(state);
+    const members =
+      before?.inputs === inputs
+        ? before.members
+        : Array.from(rows, (row) => this.member(row)).filter((one) => !state || one.state === state);
+    const isSame =
+      before?.returned.length === members.length && members.every((one, at) => one === before.returned[at]);
+    const returned = isSame ? before.returned : [...members];
+    this.#lists.set(state, { members, returned, inputs });
+    return returned;
+  }
+
+  /** The copy of a row. Returns the same object until the row changes. */
+  member(row: KnownMember): Member {
+    const known = this.#snapshots.get(row);
+    const { metadata = NO_METADATA } = row;
+    // This is called for the sender of each message, so the usual case is checked first.
+    if (
+      known &&
+      known.state === row.state &&
+      known.address === row.address &&
+      (known.metadata === metadata || known.metadata === this.#readOnly.of(metadata)) &&
+      known.tags === row.tags &&
+      known.via === row.via &&
+      known.applicationVersion === row.applicationVersion &&
+      known.protocol === row.dialect
+    ) {
+      return known;
+    }
+    // Only members behind a gateway have a user: the gateway sets this tag, and nobody else can.
+    const user = row.via && row.tags.find((tag) => tag.startsWith(USER_TAG))?.slice(USER_TAG.length);
+    const member: Member = Object.freeze({
+      ...(user && { user }),
+      id: row.id,
+      address: row.address,
+      via: row.via,
+      state: row.state,
+      tags: Object.freeze(row.tags),
+      metadata: this.#readOnly.of(metadata),
+      applicationVersion: row.applicationVersion,
+      protocol: row.dialect,
+    });
+    this.#snapshots.set(row, member);
+    return member;
+  }
+
+  /** Makes the event of a change. */
+  event(change: MembershipChange): ClusterEvent {
+    const current = this.member(change.row);
+    if (change.kind === 'metadata') return { type: 'metadata', member: current };
+    const { state, previous, asked } = change;
+    // The row may have changed again since.
+    const member = state === current.state ? current : Object.freeze({ ...current, state: state as Member['state'] });
+    const isChange = state === 'dead' || previous === 'alive' || previous === 'suspect';
+    const type = state === 'removed' ? state : state === 'leaving' ? 'left' : isChange ? 'state' : 'joined';
+    return asked && type === 'removed' ? { type, member, previous, asked } : { type, member, previous };
+  }
+}

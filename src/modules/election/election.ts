@@ -1,0 +1,291 @@
+/**
+ * Leader election. At most one of a known set of voters leads at a time. The leader holds a lease
+ * from a majority of them, and a fencing token that increases with each new leader.
+ */
+
+import { GossipError } from '../../base/errors.js';
+import { type Kinds, readOptions } from '../../base/read-options.js';
+import type { ModuleEvents } from '../../cluster/module-host.js';
+import type { Clock, Cluster, Member } from '../../index.js';
+import type { QuorumHost } from '../quorum/host.js';
+import type { Leadership, Quorum, QuorumStorage } from '../quorum/index.js';
+import { findMember, membersNamed } from '../quorum/names.js';
+import { startQuorum } from '../quorum/quorum.js';
+
+/** The options of {@link createElection}. */
+export interface ElectionOptions {
+  /**
+   * The name of the election, 1 to 64 characters. Use the same name on all members. A cluster can
+   * run several elections.
+   */
+  name: string;
+  /**
+   * The initial voters: 1 to 9 addresses or member ids. Pass the same list, in any order, on all
+   * members. Use whichever kind of name survives a restart. Only voters can vote and lead. Other
+   * members observe the election until `changeVoters` adds them.
+   */
+  voters: readonly string[];
+  /**
+   * Decides whether this member may lead, for example `({ tags }) => tags.includes('db')`. It is
+   * called repeatedly with this member and must return a boolean synchronously. A leader that stops
+   * being eligible hands over to another voter. Default: always eligible.
+   */
+  eligible?: (self: Member) => boolean;
+  /**
+   * How long a leader stays in office without a response from a majority, in milliseconds (100 to
+   * 600,000). Use the same value on all members. Default 2,000. Replacing a failed leader takes
+   * 1.25 to 3 times this long. The voters' clock rates may differ by 10%.
+   */
+  leaseMs?: number;
+  /** Persists a voter's state. Use it on all voters or on none. */
+  storage?: QuorumStorage;
+  /** Aborting this signal resigns and closes the election. */
+  signal?: AbortSignal;
+  /** The time source, for tests and simulations. Default: the platform's monotonic clock. */
+  clock?: Clock;
+  /** Returns random numbers in [0, 1), for tests and simulations. Default: `Math.random`. */
+  random?: () => number;
+}
+
+/** The leader, as seen by one member. */
+export interface Leader {
+  /** The leader's name in `voters`: an address or a member id. */
+  readonly name: string;
+  /** The leader's entry in the member list, or `undefined` if this member has none for it. */
+  readonly member: Member | undefined;
+  /** The leader's fencing token. */
+  readonly token: number;
+  /** Whether this member is the leader. */
+  readonly mine: boolean;
+}
+
+/** One period in which this member is the leader. */
+export interface Lease {
+  /**
+   * The fencing token, which is higher than that of any earlier leader. Send it with every write to
+   * an external system, and have that system reject tokens lower than the highest it has seen.
+   * Nothing else can stop a delayed write from a former leader.
+   */
+  readonly token: number;
+  /**
+   * Aborts when the lease ends. A paused process notices this late, so call `isValid` before any
+   * action that must not happen twice.
+   */
+  readonly signal: AbortSignal;
+  /** Checks the clock and returns whether the lease is still valid. */
+  isValid(): boolean;
+}
+
+/** The events of an election, by name. */
+export interface ElectionEvents {
+  /** This member has become the leader. A handler added while it leads is also called. */
+  elected: Lease;
+  /**
+   * This member is no longer the leader: it resigned, was replaced, or lost contact with the
+   * majority.
+   */
+  lost: Lease;
+  /**
+   * The known leader has changed. `leader` is `undefined` if there is none. A new handler is also
+   * called for a leader that was known before `createElection` resolved.
+   */
+  changed: { readonly leader: Leader | undefined; readonly before: Leader | undefined };
+}
+
+/** One member's view of an election. Create it with {@link createElection}. */
+export interface Election extends AsyncDisposable {
+  /** The leader known to this member. Updates take time to arrive, so it may be out of date. */
+  readonly leader: Leader | undefined;
+  /** This member's lease, or `undefined` if it is not the leader. */
+  readonly lease: Lease | undefined;
+  /** This member's fencing token, or `undefined` if it is not the leader. */
+  readonly token: number | undefined;
+  /**
+   * Returns whether this member is the leader. It checks the clock, so it is false as soon as the
+   * lease expires.
+   */
+  isLeader(): boolean;
+  /** The names of the current voters, as known to this member. */
+  readonly voters: readonly string[];
+  /**
+   * Adds an event handler. Errors in handlers are logged and counted in `handlersFailed`.
+   * @returns a function that removes the handler.
+   */
+  on<K extends keyof ElectionEvents>(event: K, handler: (event: ElectionEvents[K]) => unknown): () => void;
+  /**
+   * Hands leadership to another eligible voter, if this member is the leader. Resolves within half
+   * of `leaseMs`, once it no longer leads. It may be elected again later.
+   */
+  resign(): Promise<void>;
+  /**
+   * Replaces the set of voters, using Raft's joint consensus. Any member can call it. Without
+   * `storage`, the new voters must all be listed in the `voters` option.
+   * @throws GossipError
+   * - `ERR_OPTION`: the list is invalid.
+   * - `ERR_REFUSED`: this member connects through a gateway and is not a voter.
+   * - `ERR_UNREACHABLE`: there is no leader, or a new voter has not caught up. Nothing changed.
+   * - `ERR_TIMEOUT`: the change may or may not have happened.
+   * - `ERR_ABORTED` or `ERR_CLOSED`.
+   */
+  changeVoters(voters: readonly string[], options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<void>;
+  /** Returns the election's counters and current sizes. */
+  stats(): Record<string, number>;
+  /**
+   * Resigns, waits up to five times `leaseMs` until the other voters can form a majority without
+   * this one, and stops. Safe to call more than once.
+   */
+  close(): Promise<void>;
+}
+
+const KINDS: Kinds<ElectionOptions> = {
+  name: 'text',
+  voters: 'any',
+  eligible: 'function',
+  leaseMs: 'number',
+  storage: 'object',
+  signal: 'signal',
+  clock: 'object',
+  random: 'function',
+};
+
+/** The log of an election has no commands. */
+const NOTHING = { apply: () => null, snapshot: () => null, restore: () => {} };
+
+/**
+ * Joins an election. On a new cluster it resolves immediately. On a restarted voter it resolves
+ * once the others have added it again, after about twice `leaseMs`. It is then safe to restart the
+ * next voter.
+ * @throws GossipError `ERR_OPTION` if an option is invalid, or `ERR_STORAGE` if the saved state is
+ *   corrupt. Errors from `storage.load` are passed on.
+ * @example
+ * ```ts
+ * import { createElection } from 'isogossip/election';
+ *
+ * const election = await createElection(cluster, { name: 'scheduler', voters: [cluster.address] });
+ * election.on('elected', ({ token }) => console.log(`this member leads with token ${token}`));
+ * ```
+ */
+export async function createElection(cluster: Cluster, options: ElectionOptions): Promise<Election> {
+  const { name, eligible, ...others } = readOptions(options, KINDS);
+  if (typeof name !== 'string' || name.length < 1 || name.length > 64) {
+    throw new GossipError('ERR_OPTION', 'option name must be a string of 1 to 64 characters');
+  }
+  const quorum = await startQuorum<never, null>(cluster, {
+    ...others,
+    name: `election ${name}`,
+    machine: NOTHING,
+    // Otherwise any member could fill the voters' log.
+    accepts: () => false,
+    ...(eligible && { eligible: () => eligible(cluster.self) }),
+  });
+  await quorum.whenReady();
+  return new ElectionMember(cluster, quorum, quorum.host);
+}
+
+class ElectionMember implements Election {
+  readonly #events: ModuleEvents<ElectionEvents>;
+  #lease: (Lease & { end(): void }) | undefined;
+  #known: Leadership | undefined;
+  /** The leader that was known before the application could add a handler. */
+  readonly #first: Leadership | undefined;
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly quorum: Quorum<never, null>,
+    host: QuorumHost,
+  ) {
+    this.#events = host.events({ elected: 1, lost: 1, changed: 1 });
+    quorum.on('leadership', ({ now }) => this.#changed(now));
+    // The quorum may know a leader already.
+    this.#changed(quorum.leadership);
+    this.#first = this.#known;
+  }
+
+  #changed(now: Leadership | undefined): void {
+    const before = this.#known;
+    if (now?.token === before?.token) return;
+    this.#known = now;
+    const ended = this.#lease;
+    if (ended) {
+      this.#lease = undefined;
+      ended.end();
+      this.#events.emit('lost', ended);
+    }
+    if (now?.mine) this.#events.emit('elected', this.#begin(now.token));
+    this.#events.emit('changed', { leader: this.#leaderOf(now), before: this.#leaderOf(before) });
+  }
+
+  #begin(token: number): Lease {
+    const over = new AbortController();
+    const isValid = () => this.quorum.isLeader() && this.quorum.leadership?.token === token;
+    const end = () => over.abort(new GossipError('ERR_ABORTED', 'the leadership is over'));
+    this.#lease = { token, signal: over.signal, isValid, end };
+    return this.#lease;
+  }
+
+  #leaderOf(leadership: Leadership | undefined): Leader | undefined {
+    if (!leadership) return undefined;
+    const { leader: name, token, mine } = leadership;
+    const { cluster } = this;
+    const member = mine ? cluster.self : (findMember(cluster, name) ?? membersNamed(cluster, name)[0]);
+    return { name, token, mine, member };
+  }
+
+  get leader(): Leader | undefined {
+    return this.#leaderOf(this.quorum.leadership);
+  }
+
+  get lease(): Lease | undefined {
+    return this.#lease?.isValid() ? this.#lease : undefined;
+  }
+
+  get token(): number | undefined {
+    return this.lease?.token;
+  }
+
+  isLeader(): boolean {
+    return this.quorum.isLeader();
+  }
+
+  get voters(): readonly string[] {
+    return this.quorum.voters;
+  }
+
+  on<K extends keyof ElectionEvents>(event: K, handler: (event: ElectionEvents[K]) => unknown): () => void {
+    const remove = this.#events.on(event, handler);
+    let isRemoved = false;
+    const lease = this.#lease;
+    const known = this.#known;
+    const late = (value: unknown, isSo: () => boolean) =>
+      queueMicrotask(() => !isRemoved && isSo() && this.#events.call(event, () => handler(value as never)));
+    // The leadership may have begun before the application could add a handler.
+    if (event === 'elected' && lease) late(lease, () => lease === this.#lease);
+    if (event === 'changed' && known && known === this.#first)
+      late({ leader: this.#leaderOf(known), before: undefined }, () => known === this.#known);
+    return () => {
+      isRemoved = true;
+      remove();
+    };
+  }
+
+  resign(): Promise<void> {
+    return this.quorum.resign();
+  }
+
+  changeVoters(voters: readonly string[], options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<void> {
+    return this.quorum.changeVoters(voters, options);
+  }
+
+  stats(): Record<string, number> {
+    return { handlersFailed: 0, ...this.quorum.stats() };
+  }
+
+  /** The quorum emits `leadership` when it closes, which ends the lease. */
+  close(): Promise<void> {
+    return this.quorum.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

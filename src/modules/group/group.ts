@@ -1,0 +1,226 @@
+/**
+ * A group: the members of a cluster that have a tag or certain metadata. It follows the cluster's events, and sends
+ * messages and requests to its members.
+ */
+
+import { GossipError } from '../../base/errors.js';
+import { checkKind, type Kinds, readOptions } from '../../base/read-options.js';
+import { type ModuleEvents, ModuleHost } from '../../cluster/module-host.js';
+import type { Cluster, ClusterEvent, Member, MemberId, MessageType, RequestType } from '../../index.js';
+import type { CounterOf, GaugeOf } from '../metrics.js';
+import { Asking, type AskOptions, type GroupAnswer, isOf, pooled } from './asking.js';
+import { type GroupCriteria, matcher } from './criteria.js';
+import { type GroupEvent, isHere, Roster } from './roster.js';
+
+/** `resumed`: while a leaf was away, its own tags may have changed without another event. */
+const CHANGES = ['joined', 'state', 'metadata', 'left', 'removed', 'resumed'] as const;
+
+const ASK_KINDS: Kinds<AskOptions> = { timeoutMs: 'positive', signal: 'signal' };
+
+/**
+ * A live view of the cluster members that match a condition, including the local member if it
+ * matches. A suspect member stays in the group until it is declared dead. Each membership event
+ * checks only the affected member, not the whole cluster. Created by {@link createGroup}.
+ */
+export class Group implements Disposable, Iterable<Member> {
+  readonly #cluster: Cluster;
+  readonly #criteria: GroupCriteria;
+  readonly #roster: Roster;
+  readonly #asking: Asking;
+  readonly #host: ModuleHost<CounterOf<'group'>, GaugeOf<'group'>>;
+  readonly #events: ModuleEvents<Record<GroupEvent['type'], GroupEvent>>;
+  #self: Member;
+  #closed = false;
+
+  /** @internal Use {@link createGroup}. */
+  constructor(cluster: Cluster, criteria: GroupCriteria) {
+    const matches = matcher(criteria);
+    this.#cluster = cluster;
+    this.#criteria = criteria;
+    this.#self = cluster.self;
+    this.#host = new ModuleHost(cluster, { kind: 'group' });
+    this.#events = this.#host.events({ entered: 1, changed: 1, left: 1 });
+    this.#roster = new Roster((member) => {
+      try {
+        return matches(member);
+      } catch (error) {
+        this.#host.handlerFailed('option where', error, 'criteriaFailed');
+        return false;
+      }
+    });
+    this.#asking = new Asking(cluster, this.#roster.members);
+    for (const member of cluster.members()) this.#roster.take(member);
+    this.#host.report({
+      counters: () => ({ askedAgain: this.#asking.again }),
+      gauges: () => ({ asked: this.#asking.pending }),
+    });
+    this.#host.onDetach(...CHANGES.map((name) => cluster.on(name, (event) => this.#hear(event))));
+  }
+
+  /** The number of members in the group. */
+  get size(): number {
+    return this.#roster.members.size;
+  }
+
+  /** Returns true if the member is in the group. */
+  has(member: Member | MemberId): boolean {
+    return this.#roster.members.has(typeof member === 'string' ? member : member.id);
+  }
+
+  /** Iterates over the members in the order they entered the group. */
+  [Symbol.iterator](): IterableIterator<Member> {
+    return this.#roster.members.values();
+  }
+
+  /**
+   * Registers a handler for future changes. For each member, `entered` and `left` alternate.
+   * `changed` means that a member stays in the group with new metadata, a new state or a new
+   * address. If a handler throws or rejects, the group logs the error.
+   * @returns a function that removes the handler.
+   * @example
+   * ```ts
+   * const workers = createGroup(cluster, { tag: 'worker' });
+   * workers.on('entered', ({ member }) => console.log(`${member.address} can work`));
+   * ```
+   */
+  on<K extends GroupEvent['type']>(
+    event: K,
+    handler: (event: Extract<GroupEvent, { type: K }>) => unknown,
+  ): () => void {
+    checkKind('handler', handler, 'function');
+    // A handler may close the group, and the handlers after it are then not called.
+    return this.#events.on(event, (value) => this.#closed || handler(value as Extract<GroupEvent, { type: K }>));
+  }
+
+  /**
+   * Sends a message to all other members of the group. A group without `where` conditions uses one
+   * cluster broadcast. Otherwise the message is sent to each member separately.
+   *
+   * @param options - `reliable`: send to Go peers over a transport that retransmits lost packets.
+   * @returns a promise that resolves when the transport has accepted the message. Unreachable
+   *   members do not cause an error; they are counted in `sendsFailed`.
+   * @throws GossipError the other errors of {@link Cluster.broadcast} or {@link Cluster.send}.
+   */
+  broadcast<T, Input = T>(
+    message: MessageType<T, Input>,
+    data: Input,
+    options: { reliable?: boolean } = {},
+  ): Promise<void> {
+    this.#checkOpen();
+    const read = readOptions(options, { reliable: 'flag' });
+    const { tag = '', where } = this.#criteria;
+    if (!where) return this.#cluster.broadcast(message, data, { ...read, tag });
+    const sent = pooled(this.#others(), async (member) => {
+      try {
+        await this.#cluster.send(member, message, data, read);
+      } catch (error) {
+        if (!isOf(error, 'ERR_UNREACHABLE', 'ERR_UNKNOWN_MEMBER', 'ERR_OVERLOADED')) throw error;
+        this.#host.count('sendsFailed');
+      }
+    });
+    // The cluster counts and logs the failure.
+    sent.catch(() => {});
+    return sent;
+  }
+
+  /**
+   * Sends a request to all other members of the group, up to 256 at a time, and waits until each
+   * has responded or failed.
+   * @param options - see {@link Cluster.request}. `timeoutMs` applies to each member separately.
+   * @returns one result per member. Its `error` is the one that {@link Cluster.request} would
+   *   throw.
+   * @throws GossipError `ERR_ABORTED`, `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_OPTION`, `ERR_CLOSED`.
+   */
+  async request<Q, A, QInput = Q>(
+    request: RequestType<Q, A, QInput>,
+    data: QInput,
+    options: AskOptions = {},
+  ): Promise<GroupAnswer<A>[]> {
+    this.#checkOpen();
+    return this.#asking.all<unknown, A>(this.#others(), request, data, readOptions(options, ASK_KINDS));
+  }
+
+  /**
+   * Sends a request to one member of the group, choosing a different member for each call. If that
+   * member is unreachable, leaves, times out or has no handler, the other members are tried, each
+   * at most once and suspect members last. Several members may therefore receive the request, so it
+   * must be idempotent. An error thrown by the remote handler is not retried.
+   * @param options - see {@link Cluster.request}. `timeoutMs` applies to each member separately.
+   * @throws GossipError `ERR_UNKNOWN_MEMBER` if the group has no other member. Otherwise the error
+   *   of the last attempt; see {@link Cluster.request}.
+   * @example
+   * ```ts
+   * const resize = defineRequest<{ width: number }, Uint8Array>(1002);
+   * const workers = createGroup(cluster, { tag: 'worker' });
+   * if (workers.size > 0) console.log(await workers.requestAny(resize, { width: 200 }));
+   * ```
+   */
+  async requestAny<Q, A, QInput = Q>(
+    request: RequestType<Q, A, QInput>,
+    data: QInput,
+    options: AskOptions = {},
+  ): Promise<A> {
+    this.#checkOpen();
+    return this.#asking.any<unknown, A>(request, data, readOptions(options, ASK_KINDS));
+  }
+
+  /** Returns the group's counters and its number of members. */
+  stats(): Record<string, number> {
+    const zeros = { entered: 0, changed: 0, left: 0, criteriaFailed: 0, handlersFailed: 0, sendsFailed: 0 };
+    return { ...zeros, ...this.#host.stats(), members: this.size };
+  }
+
+  /**
+   * Stops tracking the cluster and empties the group without emitting events. Pending requests fail
+   * with `ERR_CLOSED`. Idempotent.
+   */
+  close(): void {
+    this.#closed = true;
+    this.#host.detach();
+    this.#roster.clear();
+    this.#asking.close();
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  /**
+   * Checks the member of an event in its present state. Also checks this member, because a gateway may change a leaf
+   * without an event.
+   */
+  #hear({ member }: ClusterEvent): void {
+    const { self } = this.#cluster;
+    if (self.id !== this.#self.id) this.#take(gone(this.#self));
+    this.#self = self;
+    this.#take(self);
+    if (member.id !== self.id) this.#take(this.#cluster.member(member.id) ?? gone(member));
+  }
+
+  #take(member: Member): void {
+    if (this.#closed) return;
+    if (!isHere(member)) this.#asking.gone(member.id);
+    const event = this.#roster.take(member);
+    if (!event) return;
+    this.#host.count(event.type);
+    this.#events.emit(event.type, event);
+  }
+
+  /** @internal Calls a function of the application as a handler of this event. */
+  protected call(event: GroupEvent['type'], run: () => unknown): void {
+    this.#events.call(event, run);
+  }
+
+  #others(): Member[] {
+    return [...this].filter(({ id }) => id !== this.#cluster.id);
+  }
+
+  #checkOpen(): void {
+    if (this.#closed) throw new GossipError('ERR_CLOSED', 'this group is closed');
+  }
+}
+
+/** A member that the cluster has forgotten. */
+function gone(member: Member): Member {
+  return { ...member, state: 'removed' };
+}

@@ -1,0 +1,452 @@
+/**
+ * A client of the lock table: one session with the voters, and the claims in it. It is a pure machine: inputs and times
+ * in, effects out. It sends one call at a time, and repeats it until it is answered. A session's time counts from when
+ * the call was first sent. So a client stops believing in its locks before the voters can grant them to another one.
+ */
+import type { GossipErrorCode } from '../../base/errors.js';
+import { type Answer, type Call, LOCK_LIMITS, type Operation } from './commands.js';
+
+/**
+ * The part of a session's time in which its client believes that it holds its locks. The voters count the whole time,
+ * from a later moment. So clocks may differ in speed by 10 % each way before two clients believe in the same lock: 0.9
+ * / 1.1 is above this. Source: as the leases of a quorum.
+ */
+const BELIEVED = 0.8;
+/**
+ * The client sends a sign of life after this part of the session's time. Source: a third, as the keep-alives of etcd's
+ * leases.
+ */
+const BEAT = 1 / 3;
+/**
+ * How long one attempt of a call may take, and the pause before the next; parts of the session's time. Source: guess.
+ */
+const ATTEMPT = 1 / 4;
+const PAUSE = 1 / 20;
+/**
+ * One clock may say that a session is over while the other one does not. The voters have this part of its time to
+ * confirm the session. Source: guess, one attempt.
+ */
+const DOUBTED = ATTEMPT;
+
+/** The inputs of a client. `claim` is a number of the caller's, higher each time. */
+export type ClientInput =
+  | {
+      readonly type: 'acquire';
+      readonly claim: number;
+      readonly name: string;
+      /** Only if the lock is free. */
+      readonly isTry: boolean;
+      readonly timeoutMs: number;
+    }
+  /** Releases a lock, or stops waiting for it. */
+  | { readonly type: 'release'; readonly claim: number }
+  | { readonly type: 'extend'; readonly claim: number }
+  /** `call`: the number from the effect that sent it. */
+  | { readonly type: 'answer'; readonly call: number; readonly answer: Answer }
+  /** The voters have not answered. They may still carry out the call. */
+  | { readonly type: 'failed'; readonly call: number }
+  /** A voter has told about a grant without being asked. */
+  | { readonly type: 'told'; readonly answer: Answer }
+  | { readonly type: 'close' }
+  | { readonly type: 'tick' };
+
+/** The effects of a client. */
+export type ClientEffect =
+  | { readonly type: 'call'; readonly call: number; readonly what: Call; readonly timeoutMs: number }
+  | { readonly type: 'granted'; readonly claim: number; readonly token: number }
+  | { readonly type: 'refused'; readonly claim: number; readonly code: RefusalCode | 'held' }
+  /** The client has lost a lock that it held. */
+  | { readonly type: 'lost'; readonly claim: number }
+  | { readonly type: 'extended'; readonly claim: number }
+  /** The voters have the lock back, or will have it when the session's time is over. */
+  | { readonly type: 'released'; readonly claim: number }
+  | { readonly type: 'closed' };
+
+/** Why a lock was not granted. `ERR_TIMEOUT`: others held it all the time. (A try gets the answer `held` instead.) */
+export type RefusalCode = Extract<GossipErrorCode, 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' | 'ERR_OVERLOADED' | 'ERR_CLOSED'>;
+
+interface Claim {
+  readonly name: string;
+  readonly isTry: boolean;
+  readonly deadlineMs: number;
+  state: 'asking' | 'waiting' | 'held';
+}
+
+/** A call that has not been answered. */
+interface Flight {
+  /** The number of its latest attempt. */
+  call: number;
+  readonly what: Call;
+  readonly firstSentMs: number;
+  sentMs: number;
+  /** When it is sent again after a failure. */
+  retryAtMs: number;
+  readonly extending: readonly number[];
+  /** How long the machine may have slept before the call was first sent. */
+  readonly sleptMs: number;
+}
+
+export interface ClientOptions {
+  readonly ttlMs: number;
+  /** Makes a unique name for a session. */
+  readonly newKey: () => string;
+}
+
+export class LockClient {
+  readonly #options: ClientOptions;
+  readonly #claims = new Map<number, Claim>();
+  /** No claim that waits has an earlier deadline. So the client need not look at all its claims for each answer. */
+  #dueMs = Number.POSITIVE_INFINITY;
+  #todo: Operation[] = [];
+  #extending: number[] = [];
+  #flight: Flight | undefined;
+  /** Number of the latest attempt of a call. */
+  #calls = 0;
+  /** 0: there is no session. */
+  #session = 0;
+  #previous = 0;
+  #turn = 0;
+  #seen = 0;
+  /** When the latest answered call was first sent, and how long the machine may have slept until then. */
+  #heardMs = 0;
+  #heardSleptMs = 0;
+  /** How long the machine may have slept in all, and when that last increased. */
+  #sleptMs = 0;
+  #wokeMs = Number.NEGATIVE_INFINITY;
+  /** By claim: tokens that were granted while it was unknown whether the session still exists. */
+  readonly #unsure = new Map<number, number>();
+  #nowMs = Number.NEGATIVE_INFINITY;
+  /** For how long no call has been answered. */
+  #silentMs = 0;
+  #isClosing = false;
+  #isClosed = false;
+  #effects: ClientEffect[] = [];
+
+  constructor(options: ClientOptions) {
+    this.#options = options;
+  }
+
+  /** Until when the locks are certainly held, by our clock. It is in the past when there is no session. */
+  get untilMs(): number {
+    return this.#untilMs(this.#sleptMs);
+  }
+
+  /** @param sleptMs - time in which the machine may have slept. The voters' clocks continued then. */
+  #untilMs(sleptMs: number): number {
+    return this.#awakeUntilMs - (sleptMs - this.#heardSleptMs);
+  }
+
+  /** Until when the locks are held if the machine has not slept. */
+  get #awakeUntilMs(): number {
+    return this.#session > 0 ? this.#heardMs + this.#options.ttlMs * BELIEVED : Number.NEGATIVE_INFINITY;
+  }
+
+  /**
+   * When the locks count as lost. Either their time is over by both clocks, or the voters have not confirmed the
+   * session soon enough.
+   */
+  get #lostAtMs(): number {
+    const doubtedMs = this.#options.ttlMs * DOUBTED;
+    return Math.min(this.#awakeUntilMs, Math.max(this.untilMs, this.#wokeMs) + doubtedMs);
+  }
+
+  get claims(): number {
+    return this.#claims.size;
+  }
+
+  /**
+   * For how long a claim certainly holds its lock. 0 when it does not, or when only the voters know.
+   * @param sleptMs - as in {@link handle}, perhaps newer.
+   */
+  remainingMs(claim: number, nowMs: number, sleptMs = this.#sleptMs): number {
+    return this.#claims.get(claim)?.state === 'held'
+      ? Math.max(0, this.#untilMs(Math.max(sleptMs, this.#sleptMs)) - nowMs)
+      : 0;
+  }
+
+  /** Whether a claim certainly holds its lock at this moment. */
+  holds(claim: number, nowMs: number, sleptMs?: number): boolean {
+    return this.remainingMs(claim, nowMs, sleptMs) > 0;
+  }
+
+  /** When the next tick is needed. */
+  get wakeAtMs(): number {
+    let atMs = this.#flight ? this.#flight.retryAtMs : Number.POSITIVE_INFINITY;
+    if (this.#claims.size === 0) return atMs;
+    if (this.#session > 0) atMs = Math.min(atMs, this.#lostAtMs, this.#flight ? atMs : this.#beatAtMs);
+    return Math.min(atMs, this.#dueMs);
+  }
+
+  get #beatAtMs(): number {
+    return this.untilMs - this.#options.ttlMs * (BELIEVED - BEAT);
+  }
+
+  /**
+   * @param nowMs - a clock that may stand still while the machine sleeps.
+   * @param sleptMs - the longest time that the machine can have slept so far: another clock has run ahead by this much.
+   *   Perhaps somebody has only set that clock. When a session is over by one clock alone, its locks are neither held
+   *   nor lost until the voters decide.
+   */
+  handle(input: ClientInput, nowMs: number, sleptMs = this.#sleptMs): ClientEffect[] {
+    this.#effects = [];
+    this.#nowMs = nowMs;
+    if (sleptMs > this.#sleptMs) {
+      this.#sleptMs = sleptMs;
+      this.#wokeMs = nowMs;
+    }
+    // This comes first, so that a late answer is not believed.
+    this.#lapse(nowMs);
+    this.#route(input, nowMs);
+    this.#lapse(nowMs);
+    this.#timeOut(nowMs);
+    this.#proceed(nowMs);
+    return this.#effects;
+  }
+
+  #route(input: ClientInput, nowMs: number): void {
+    switch (input.type) {
+      case 'acquire':
+        this.#acquire(input, nowMs);
+        return;
+      case 'release':
+        this.#release(input.claim);
+        return;
+      case 'extend':
+        if (this.#claims.get(input.claim)?.state === 'held') this.#extending.push(input.claim);
+        return;
+      case 'answer':
+        if (this.#flight?.call === input.call) this.#answered(this.#flight, input.answer, nowMs);
+        return;
+      case 'failed':
+        if (this.#flight?.call === input.call) this.#failed(this.#flight, nowMs);
+        return;
+      case 'told':
+        if (input.answer.type === 'view' && input.answer.session === this.#session) this.#grants(input.answer);
+        return;
+      case 'close':
+        this.#close();
+        return;
+      case 'tick':
+        return;
+    }
+  }
+
+  #acquire({ claim, name, isTry, timeoutMs }: Extract<ClientInput, { type: 'acquire' }>, nowMs: number): void {
+    if (this.#isClosing || this.#claims.size >= LOCK_LIMITS.claimsPerSessionMax) {
+      const code = this.#isClosing ? 'ERR_CLOSED' : 'ERR_OVERLOADED';
+      this.#effects.push({ type: 'refused', claim, code });
+      return;
+    }
+    // Earlier silence does not count against new claims.
+    if (this.#claims.size === 0 && !this.#flight) this.#silentMs = 0;
+    const deadlineMs = nowMs + timeoutMs;
+    this.#claims.set(claim, { name, isTry, deadlineMs, state: 'asking' });
+    this.#dueMs = Math.min(this.#dueMs, deadlineMs);
+    this.#todo.push({ type: isTry ? 'try' : 'acquire', claim, name });
+  }
+
+  #release(claim: number): void {
+    if (!this.#claims.delete(claim)) return;
+    const unsent = this.#todo.findIndex((operation) => 'claim' in operation && operation.claim === claim);
+    if (unsent < 0 && this.#session > 0) {
+      this.#todo.push({ type: 'release', claim });
+      return;
+    }
+    if (unsent >= 0) this.#todo.splice(unsent, 1);
+    this.#effects.push({ type: 'released', claim });
+  }
+
+  #close(): void {
+    if (this.#isClosing) return;
+    this.#isClosing = true;
+    for (const [claim, { state }] of this.#claims) {
+      this.#effects.push(state === 'held' ? { type: 'lost', claim } : { type: 'refused', claim, code: 'ERR_CLOSED' });
+    }
+    this.#claims.clear();
+    this.#todo = this.#todo.filter(({ type }) => type === 'release');
+    this.#todo.push({ type: 'close' });
+  }
+
+  #answered(flight: Flight, answer: Answer, nowMs: number): void {
+    this.#silentMs = 0;
+    this.#flight = undefined;
+    if (answer.type === 'opened' && flight.what.type === 'open') {
+      this.#session = answer.session;
+      this.#heard(flight);
+      this.#turn = 0;
+      this.#seen = 0;
+    } else if (answer.type === 'view' && flight.what.type === 'turn' && answer.turn === flight.what.turn) {
+      this.#heard(flight);
+      // An answer that has taken too long confirms a time that is already over.
+      if (nowMs < this.#lostAtMs) this.#settle(flight, flight.what.operations, answer);
+      else this.#abandon(flight);
+    } else if (answer.type === 'refused' && flight.what.type === 'open') {
+      this.#refuse('ERR_OVERLOADED');
+    } else this.#abandon(flight);
+  }
+
+  #heard({ firstSentMs, sleptMs }: Flight): void {
+    this.#heardMs = firstSentMs;
+    this.#heardSleptMs = sleptMs;
+    const unsure = [...this.#unsure];
+    this.#unsure.clear();
+    for (const [claim, token] of unsure) this.#granted(claim, token);
+  }
+
+  /** Only the voters know whether the session still exists. */
+  get #doubts(): boolean {
+    return this.#nowMs >= this.untilMs;
+  }
+
+  #settle(flight: Flight, operations: readonly Operation[], view: Extract<Answer, { type: 'view' }>): void {
+    for (const [at, operation] of operations.entries()) {
+      if (operation.type === 'close') {
+        this.#session = 0;
+        continue;
+      }
+      const { claim } = operation;
+      const answer = view.answers[at];
+      if (operation.type === 'release') this.#effects.push({ type: 'released', claim });
+      // A claim that was withdrawn is followed by its release.
+      else if (typeof answer === 'number') this.#granted(claim, answer);
+      else if (answer === 'waiting') {
+        const waiting = this.#claims.get(claim);
+        if (waiting?.state === 'asking') waiting.state = 'waiting';
+      } else if (this.#claims.delete(claim)) {
+        const code = answer === 'held' ? answer : 'ERR_OVERLOADED';
+        this.#effects.push({ type: 'refused', claim, code });
+      }
+    }
+    this.#grants(view);
+    for (const claim of flight.extending) {
+      if (this.#claims.get(claim)?.state !== 'held') continue;
+      if (this.#doubts) this.#extending.push(claim);
+      else this.#effects.push({ type: 'extended', claim });
+    }
+  }
+
+  #grants({ grants }: Extract<Answer, { type: 'view' }>): void {
+    for (const [claim, token] of grants) {
+      this.#seen = Math.max(this.#seen, token);
+      this.#granted(claim, token);
+    }
+  }
+
+  #granted(claim: number, token: number): void {
+    const granted = this.#claims.get(claim);
+    if (!granted || granted.state === 'held') return;
+    // After a pause, the session may end before the present call is answered. The lock would be lost right after it was
+    // granted.
+    if (this.#doubts || (this.#flight && this.#nowMs >= this.#beatAtMs)) {
+      this.#unsure.set(claim, token);
+      return;
+    }
+    granted.state = 'held';
+    this.#effects.push({ type: 'granted', claim, token });
+  }
+
+  #failed(flight: Flight, nowMs: number): void {
+    const { ttlMs } = this.#options;
+    // While the process stood still, it did not ask.
+    this.#silentMs += Math.min(nowMs - flight.sentMs, ttlMs * ATTEMPT) + ttlMs * PAUSE;
+    flight.retryAtMs = nowMs + ttlMs * PAUSE;
+    if (this.#silentMs < ttlMs) return;
+    this.#silentMs = 0;
+    this.#refuse('ERR_NO_QUORUM');
+    if (this.#session === 0) this.#flight = undefined;
+  }
+
+  /** Refuses all claims that wait. */
+  #refuse(code: RefusalCode): void {
+    for (const [claim, { state }] of this.#claims) {
+      if (state === 'held') continue;
+      this.#effects.push({ type: 'refused', claim, code });
+      this.#release(claim);
+    }
+  }
+
+  /** Gives up the session when its time is over by our clock. */
+  #lapse(nowMs: number): void {
+    if (this.#session > 0 && nowMs >= this.#lostAtMs) this.#abandon(this.#flight);
+  }
+
+  /** The session has ended. Its locks are lost, and waiting claims ask again in the next session. */
+  #abandon(flight: Flight | undefined): void {
+    if (this.#session > 0) this.#previous = this.#session;
+    this.#session = 0;
+    this.#flight = undefined;
+    const operations = flight?.what.type === 'turn' ? [...flight.what.operations, ...this.#todo] : this.#todo;
+    for (const operation of operations) {
+      if (operation.type === 'release') this.#effects.push({ type: 'released', claim: operation.claim });
+    }
+    this.#todo = [];
+    this.#extending = [];
+    this.#unsure.clear();
+    for (const [claim, held] of this.#claims) {
+      if (held.state === 'held') {
+        this.#claims.delete(claim);
+        this.#effects.push({ type: 'lost', claim });
+        continue;
+      }
+      held.state = 'asking';
+      this.#todo.push({ type: held.isTry ? 'try' : 'acquire', claim, name: held.name });
+    }
+  }
+
+  #timeOut(nowMs: number): void {
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    for (const [claim, { state, deadlineMs }] of this.#claims) {
+      if (state === 'held') continue;
+      if (nowMs < deadlineMs) {
+        this.#dueMs = Math.min(this.#dueMs, deadlineMs);
+        continue;
+      }
+      this.#effects.push({ type: 'refused', claim, code: state === 'waiting' ? 'ERR_TIMEOUT' : 'ERR_NO_QUORUM' });
+      this.#release(claim);
+    }
+  }
+
+  /** Sends the next call, if there is one. */
+  #proceed(nowMs: number): void {
+    const { ttlMs } = this.#options;
+    const flight = this.#flight;
+    if (flight) {
+      if (nowMs >= flight.retryAtMs) this.#send(flight, nowMs);
+      return;
+    }
+    if (this.#session === 0) {
+      if (this.#isClosing && !this.#isClosed) {
+        this.#isClosed = true;
+        this.#effects.push({ type: 'closed' });
+      }
+      if (this.#claims.size > 0) {
+        const { newKey } = this.#options;
+        this.#fly({ type: 'open', key: newKey(), ttlMs, previous: this.#previous }, [], nowMs);
+      }
+      return;
+    }
+    const isBeatDue = this.#claims.size > 0 && nowMs >= this.#beatAtMs;
+    if (this.#todo.length === 0 && this.#extending.length === 0 && !isBeatDue) return;
+    const operations = this.#todo.splice(0, LOCK_LIMITS.operationsMax);
+    const extending = this.#extending;
+    this.#extending = [];
+    this.#turn++;
+    const { session, turn, seen } = { session: this.#session, turn: this.#turn, seen: this.#seen };
+    this.#fly({ type: 'turn', session, turn, seen, operations }, extending, nowMs);
+  }
+
+  #fly(what: Call, extending: readonly number[], nowMs: number): void {
+    const sleptMs = this.#sleptMs;
+    this.#flight = { call: 0, what, firstSentMs: nowMs, sentMs: nowMs, retryAtMs: 0, extending, sleptMs };
+    this.#send(this.#flight, nowMs);
+  }
+
+  #send(flight: Flight, nowMs: number): void {
+    flight.call = ++this.#calls;
+    flight.sentMs = nowMs;
+    flight.retryAtMs = Number.POSITIVE_INFINITY;
+    const timeoutMs = this.#options.ttlMs * ATTEMPT;
+    this.#effects.push({ type: 'call', call: flight.call, what: flight.what, timeoutMs });
+  }
+}

@@ -1,0 +1,117 @@
+/** Starts locks at a member: reads the options, and connects the quorum with the voter's and the client's part. */
+
+import { GossipError } from '../../base/errors.js';
+import { type Kinds, readOptions } from '../../base/read-options.js';
+import { ModuleHost } from '../../cluster/module-host.js';
+import type { Clock, Cluster } from '../../index.js';
+import { platformClock } from '../quorum/clock.js';
+import type { QuorumStorage } from '../quorum/index.js';
+import { startQuorum } from '../quorum/quorum.js';
+import { type Answer, type Command, isCommand, LOCK_LIMITS } from './commands.js';
+import { Locks, type LocksHost } from './locks.js';
+import { LockVoter } from './voter.js';
+
+/** The options of {@link createLocks}. Only `voters` is required. */
+export interface LocksOptions {
+  /**
+   * The members that store the locks: 1 to 9 addresses or member ids, whichever stay the same when
+   * a voter restarts. Use the same list on every member. Three voters tolerate one failure, and
+   * five tolerate two. All other members, including leaves, use the locks as clients.
+   */
+  voters: readonly string[];
+  /** The name of this set of locks, needed if a cluster has several. Default `locks`. */
+  name?: string;
+  /** Persists a voter's state. Without it, a restarted voter gets its state from the others. */
+  storage?: QuorumStorage;
+  /**
+   * A holder loses its locks if the voters receive nothing from it for this long, in ms: 500 to
+   * 600,000, default 15,000. Members may use different values. Use at least six times `leaseMs`, so
+   * that locks survive a change of leader among the voters.
+   */
+  sessionTtlMs?: number;
+  /**
+   * How long a voter remains leader without a response from a majority, in ms; see
+   * `isogossip/quorum`. Must be the same on all voters. Default 2000.
+   */
+  leaseMs?: number;
+  /** The time source, for tests and simulations. Default: the platform's clock. */
+  clock?: Clock;
+  /** Returns random numbers in [0, 1), for tests and simulations. Default: `Math.random`. */
+  random?: () => number;
+  /** Closes the locks when aborted. */
+  signal?: AbortSignal;
+}
+
+const KINDS: Kinds<LocksOptions> = {
+  voters: 'any',
+  name: 'text',
+  storage: 'object',
+  sessionTtlMs: 'number',
+  leaseMs: 'number',
+  clock: 'object',
+  random: 'function',
+  signal: 'signal',
+};
+
+/**
+ * Starts the lock service on this member, as a voter if the member is listed in `voters` and as a
+ * client otherwise.
+ *
+ * On a voter, the promise resolves when it is safe to restart the next voter. On the first start
+ * that is immediately. After a restart it is when the other voters have added this one again, which
+ * takes about twice `leaseMs`.
+ *
+ * Call it once per `name`, with the same options on all voters. `cluster.leave()` closes the locks
+ * gracefully.
+ * @throws GossipError `ERR_OPTION`, and any error from `storage`.
+ * @example
+ * ```ts
+ * import { createLocks } from 'isogossip/lock';
+ *
+ * const locks = await createLocks(cluster, { voters: [cluster.address] }); // three or five voters in production
+ * await using lock = await locks.acquire('invoices');
+ * console.log(lock.token);
+ * ```
+ */
+export async function createLocks(cluster: Cluster, given: LocksOptions): Promise<Locks> {
+  const options = readOptions(given, KINDS);
+  const { name = 'locks', sessionTtlMs = 15_000, clock = platformClock(), signal } = options;
+  const { ttlMsMin, ttlMsMax } = LOCK_LIMITS;
+  if (!Number.isInteger(sessionTtlMs) || sessionTtlMs < ttlMsMin || sessionTtlMs > ttlMsMax) {
+    const range = `an integer from ${ttlMsMin} to ${ttlMsMax}`;
+    throw new GossipError('ERR_OPTION', `option sessionTtlMs is ${sessionTtlMs}; it must be ${range}`);
+  }
+  let locks: Locks | undefined;
+  let host: LocksHost | undefined;
+  const voter = new LockVoter({
+    clock,
+    cluster,
+    tell: (member, answer) => locks?.tell(member, answer),
+    count: (what) => host?.count(what),
+  });
+  const { voters, storage, leaseMs, random } = options;
+  const quorum = await startQuorum<Command, Answer>(cluster, {
+    name: `lock/${name}`,
+    voters,
+    machine: voter.machine,
+    // A member may only send calls of its own. Verdicts come from voters.
+    accepts: (command, from) =>
+      isCommand(command) &&
+      (command.type === 'open' || command.type === 'turn'
+        ? command.member === from.id
+        : (locks?.isVoter(from) ?? false)),
+    watches: false,
+    clock,
+    ...(storage && { storage }),
+    ...(leaseMs !== undefined && { leaseMs }),
+    ...(random && { random }),
+  });
+  // The locks close their quorum when they have been released.
+  quorum.host.onLeave(() => {}, { concurrent: true });
+  host = new ModuleHost(cluster, { kind: 'locks', name, clock });
+  locks = new Locks(host, quorum, voter, { name, sessionTtlMs, clock, signal });
+  voter.start(quorum);
+  if (signal?.aborted) await locks.close();
+  await quorum.whenReady();
+  return locks;
+}

@@ -1,0 +1,401 @@
+/**
+ * The API of locks. It connects the client's machine to the clock and the quorum, and settles promises by its effects.
+ */
+
+import { isWhole } from '../../base/carried.js';
+import { Driver, End, whenAborted } from '../../base/drive.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
+import { readOptions } from '../../base/read-options.js';
+import type { ModuleHost } from '../../cluster/module-host.js';
+import type { Cluster, Member, MemberId } from '../../index.js';
+import type { CounterOf, GaugeOf } from '../metrics.js';
+import type { LeaseClock } from '../quorum/clock.js';
+import type { Quorum } from '../quorum/index.js';
+import { absentVoters, isNamed } from '../quorum/names.js';
+import { moduleMessage } from '../wire-types.js';
+import { type ClientEffect, type ClientInput, LockClient, type RefusalCode } from './client.js';
+import { type Answer, type Call, type Command, hasControl, isAnswer, LOCK_LIMITS } from './commands.js';
+import { Lock } from './lock.js';
+import type { LockVoter } from './voter.js';
+
+/** Options for acquiring a lock. */
+export interface AcquireOptions {
+  /** How long to wait, in ms. Default: no limit. */
+  timeoutMs?: number;
+  /** Cancels the wait when aborted. */
+  signal?: AbortSignal;
+}
+
+interface Told {
+  locks: string;
+  answer: unknown;
+}
+
+/** The leading voter notifies a waiting client with this that a lock was granted. */
+const TOLD = moduleMessage<Told>('lockGrant');
+
+/** @internal */
+export type LocksHost = ModuleHost<CounterOf<'locks'>, GaugeOf<'locks'>>;
+
+/** How long `close()` waits for the voters. Source: guess, as a cluster's farewell. */
+const CLOSE_MS = 1000;
+/** How long `cluster.leave()` waits for `withLock` functions to stop. Platforms kill a process after 10 s or more. */
+const STOP_MS = 5000;
+
+interface Waiting {
+  readonly name: string;
+  settle(lock: Lock | undefined, error?: GossipError): void;
+}
+
+interface ResolvedOptions {
+  readonly name: string;
+  readonly sessionTtlMs: number;
+  readonly clock: LeaseClock;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** One member's handle to a set of distributed locks. Created by `createLocks`. */
+export class Locks implements AsyncDisposable {
+  readonly #cluster: Cluster;
+  readonly #clock: LeaseClock;
+  readonly #name: string;
+  readonly #quorum: Quorum<Command, Answer>;
+  readonly #voter: LockVoter;
+  readonly #client: LockClient;
+  readonly #driver: Driver<ClientInput, ClientEffect>;
+  readonly #host: LocksHost;
+  readonly #waiting = new Map<number, Waiting>();
+  readonly #held = new Map<number, Lock>();
+  readonly #extending = new Map<number, ((error?: GossipError) => void)[]>();
+  readonly #releasing = new Map<number, () => void>();
+  #claim = 0;
+  #lastFailure = 'no voter has been contacted yet';
+  /** The `withLock` functions that are running. */
+  readonly #running = new Set<Promise<unknown>>();
+  readonly #leaving = new AbortController();
+  readonly #end = new End();
+  #onClosed = () => {};
+
+  /** @internal Use `createLocks`. */
+  constructor(host: LocksHost, quorum: Quorum<Command, Answer>, voter: LockVoter, options: ResolvedOptions) {
+    const { name, clock, sessionTtlMs: ttlMs, signal } = options;
+    this.#host = host;
+    this.#cluster = host.cluster;
+    this.#quorum = quorum;
+    this.#voter = voter;
+    this.#name = name;
+    this.#clock = clock;
+    const client = new LockClient({ ttlMs, newKey });
+    this.#client = client;
+    this.#driver = new Driver<ClientInput, ClientEffect>(
+      {
+        handle: (input) => client.handle(input, clock.now(), clock.aheadMs?.()),
+        wakeAtMs: () => client.wakeAtMs,
+        perform: (effect) => this.#perform(effect),
+        failed: (error, { type }) => host.failed('effectsFailed', `${type} failed`, error),
+      },
+      clock,
+    );
+    host.report({ gauges: () => ({ ...voter.stats(), claims: client.claims }) });
+    host.onMessage(TOLD, ({ answer }, from) => {
+      if (this.isVoter(from)) this.#told(answer);
+      else host.count('lockAnswersUnwelcome');
+    });
+    host.onLeave(() => this.#leave(), { concurrent: true });
+    // A closed cluster cannot release locks, so there is no response to wait for.
+    host.onDetach(whenAborted(host.closed, () => this.#onClosed()));
+    if (signal) host.onDetach(whenAborted(signal, () => void this.close()));
+  }
+
+  /**
+   * Waits for a lock. Waiting members get the lock in the order they requested it. If the call
+   * fails, the lock is not held: a grant that arrives late is released automatically.
+   * @param name - 1 to 100 characters, without control characters. Locks are not reentrant: a
+   *   second call for the same name on the same member waits until the first lock is released.
+   * @throws GossipError `ERR_TIMEOUT` if the lock did not become free within `timeoutMs`.
+   *   `ERR_NO_QUORUM` if a majority of the voters did not respond within `timeoutMs` or
+   *   `sessionTtlMs`. `ERR_OVERLOADED` if one of `LOCK_LIMITS` is reached. Also `ERR_ABORTED`,
+   *   `ERR_OPTION` and `ERR_CLOSED`.
+   * @example
+   * ```ts
+   * await using lock = await locks.acquire('invoices', { timeoutMs: 5000 });
+   * console.log(lock.token);
+   * ```
+   */
+  async acquire(name: string, options: AcquireOptions = {}): Promise<Lock> {
+    return (await this.#ask(name, false, options)) as Lock;
+  }
+
+  /**
+   * Acquires a lock only if it is free and nobody is waiting for it.
+   * @returns the lock, or `undefined` if it is taken. Both results need a majority of the voters.
+   * @throws GossipError the same errors as {@link acquire}.
+   * @example
+   * ```ts
+   * const lock = await locks.tryAcquire('nightly-report');
+   * if (lock) await lock.release();
+   * ```
+   */
+  tryAcquire(name: string, options: AcquireOptions = {}): Promise<Lock | undefined> {
+    return this.#ask(name, true, options);
+  }
+
+  /**
+   * Acquires a lock, calls `run`, and releases the lock when `run` finishes.
+   * @param run - receives the fencing token and a signal. The signal aborts when the lock is lost,
+   *   when `options.signal` aborts, or when `run` fails, so that any work it started is cancelled.
+   *   It does not abort after `run` succeeds. `cluster.leave()` also aborts it, and then waits up
+   *   to 5 s for `run` to finish before it releases the lock.
+   * @returns the result of `run`.
+   * @throws any error from `run`. GossipError `ERR_LOCK_LOST` if `run` succeeded but the lock was
+   *   lost before it finished. Also the errors of {@link acquire}.
+   * @example
+   * ```ts
+   * await locks.withLock('invoices', (token) => console.log(token));
+   * ```
+   */
+  async withLock<T>(
+    name: string,
+    run: (token: number, signal: AbortSignal) => T | Promise<T>,
+    options: AcquireOptions = {},
+  ): Promise<T> {
+    const lock = await this.acquire(name, options);
+    const either = new AbortController();
+    const stops = [lock.signal, options?.signal, this.#leaving.signal].map((source) => {
+      const pass = () => either.abort(source?.reason);
+      if (source?.aborted) pass();
+      return source && whenAborted(source, pass);
+    });
+    // In a microtask, so that a function which calls `leave()` is already registered.
+    const running = Promise.resolve().then(() => run(lock.token, either.signal));
+    this.#running.add(running);
+    try {
+      const result = await running;
+      // The clocks disagree. The voters may know that the lock was held all the time.
+      if (lock.remainingMs === 0) await lock.extend();
+      return result;
+    } catch (error) {
+      either.abort(error);
+      throw error;
+    } finally {
+      this.#running.delete(running);
+      for (const stop of stops) stop?.();
+      await lock.release();
+    }
+  }
+
+  /** Stops the `withLock` functions while their locks are still held, and then closes. */
+  async #leave(): Promise<void> {
+    const { shell } = this.#cluster;
+    if (this.#running.size > 0 && !shell.closed.aborted) {
+      this.#leaving.abort(closed());
+      for (const { settle } of this.#waiting.values()) settle(undefined, closed());
+      await shell.within(Promise.allSettled(this.#running), STOP_MS, shell.closed);
+    }
+    return this.close();
+  }
+
+  /** Returns all counters and gauges, including those of the underlying quorum. */
+  stats(): Record<string, number> {
+    return { ...this.#quorum.stats(), ...this.#host.stats() };
+  }
+
+  /**
+   * Releases all locks, ends the session and stops, which takes at most one second.
+   * `cluster.leave()` calls this automatically. Idempotent.
+   *
+   * A voter that is the leader also hands over leadership, within half of `leaseMs`. A voter then
+   * waits until the others can reach a majority without it: about twice `leaseMs` if another voter
+   * has just restarted, and at most five times `leaseMs`.
+   */
+  close(): Promise<void> {
+    return this.#end.begin(async () => {
+      const asked = new Promise<void>((resolve) => {
+        const cancel = this.#clock.schedule(CLOSE_MS, resolve);
+        this.#onClosed = () => {
+          cancel();
+          resolve();
+        };
+      });
+      this.#driver.tell({ type: 'close' });
+      if (this.#host.closed.aborted) this.#onClosed();
+      await asked;
+      this.#voter.stop();
+      this.#driver.stop();
+      this.#host.detach(this.close());
+      // The voters do not answer any more. The locks end with the session's time.
+      for (const released of this.#releasing.values()) released();
+      this.#releasing.clear();
+      await this.#quorum.close();
+    });
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** @internal */
+  isVoter(member: Member): boolean {
+    return this.#quorum.voters.some((name) => isNamed(member, name));
+  }
+
+  /** @internal Tells a waiting client that it was granted a lock. */
+  tell(member: MemberId, answer: Answer): void {
+    const data = { locks: this.#name, answer };
+    if (member === this.#cluster.id) this.#told(answer);
+    else this.#cluster.send(member, TOLD, data, { reliable: true }).catch(() => this.#host.count('tellsFailed'));
+  }
+
+  /** A voter has told about a grant without being asked. */
+  #told(answer: unknown): void {
+    if (isAnswer(answer)) this.#driver.tell({ type: 'told', answer });
+    else this.#host.count('lockAnswersMalformed');
+  }
+
+  async #ask(name: string, isTry: boolean, options: AcquireOptions): Promise<Lock | undefined> {
+    const kinds = { timeoutMs: 'positive', signal: 'signal' } as const;
+    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = readOptions(options, kinds);
+    const { nameLengthMax } = LOCK_LIMITS;
+    if (typeof name !== 'string' || name.length < 1 || name.length > nameLengthMax) {
+      throw new GossipError('ERR_OPTION', `a lock name must be 1 to ${nameLengthMax} characters`);
+    }
+    if (hasControl(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain control characters');
+    if (!isWhole(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain an unpaired surrogate');
+    if (this.#end.begun || this.#leaving.signal.aborted) throw closed();
+    const aborted = () => new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signal?.reason });
+    if (signal?.aborted) throw aborted();
+    const claim = ++this.#claim;
+    return new Promise((resolve, reject) => {
+      const giveUp = () => {
+        this.#waiting.get(claim)?.settle(undefined, aborted());
+        this.#driver.tell({ type: 'release', claim });
+      };
+      const stop = signal && whenAborted(signal, giveUp);
+      this.#waiting.set(claim, {
+        name,
+        settle: (lock, error) => {
+          this.#waiting.delete(claim);
+          stop?.();
+          if (error) reject(error);
+          else resolve(lock);
+        },
+      });
+      this.#driver.tell({ type: 'acquire', claim, name, isTry, timeoutMs });
+    });
+  }
+
+  #perform(effect: ClientEffect): void {
+    switch (effect.type) {
+      case 'call':
+        void this.#call(effect.call, effect.what, effect.timeoutMs);
+        return;
+      case 'granted': {
+        const waiting = this.#waiting.get(effect.claim);
+        if (!waiting) return;
+        const lock = new Lock(this, effect.claim, waiting.name, effect.token);
+        this.#held.set(effect.claim, lock);
+        this.#host.count('locksGranted');
+        waiting.settle(lock);
+        return;
+      }
+      case 'refused': {
+        const { claim, code } = effect;
+        const waiting = this.#waiting.get(claim);
+        waiting?.settle(undefined, code === 'held' ? undefined : this.#refusal(waiting.name, code));
+        return;
+      }
+      case 'lost': {
+        this.#host.count('locksLost');
+        const lock = this.#held.get(effect.claim);
+        this.#held.delete(effect.claim);
+        lock?.lose();
+        this.#extended(effect.claim, lock?.signal.reason);
+        return;
+      }
+      case 'extended':
+        this.#extended(effect.claim);
+        return;
+      case 'released':
+        this.#releasing.get(effect.claim)?.();
+        this.#releasing.delete(effect.claim);
+        return;
+      case 'closed':
+        this.#onClosed();
+        return;
+    }
+  }
+
+  #refusal(name: string, code: RefusalCode): GossipError {
+    const absent = absentVoters(this.#cluster, this.#quorum.voters);
+    const why = {
+      ERR_TIMEOUT: `lock ${name} did not become free before the timeout`,
+      ERR_NO_QUORUM: `lock ${name}: a majority of the voters did not respond in time${absent || `: ${this.#lastFailure}`}`,
+      ERR_OVERLOADED: `lock ${name}: the lock table is full, or this member holds or waits for too many locks`,
+      ERR_CLOSED: 'the locks were closed',
+    };
+    return new GossipError(code, why[code]);
+  }
+
+  async #call(call: number, what: Call, timeoutMs: number): Promise<void> {
+    const command: Command = { ...what, member: this.#cluster.id };
+    let answer: Answer | undefined;
+    try {
+      const result = await this.#quorum.propose(command, { timeoutMs, idempotent: true });
+      if (isAnswer(result)) answer = result;
+      else this.#host.count('lockAnswersMalformed');
+    } catch (error) {
+      this.#lastFailure = errorMessage(error);
+      if (error instanceof GossipError && error.code === 'ERR_CLOSED') {
+        // The quorum or the cluster has closed, so the locks cannot be released.
+        void this.close();
+        this.#onClosed();
+        return;
+      }
+    }
+    this.#driver.tell(answer ? { type: 'answer', call, answer } : { type: 'failed', call });
+  }
+
+  /** @internal */
+  remainingMs(claim: number): number {
+    const remainingMs = this.#client.remainingMs(claim, this.#clock.now(), this.#clock.aheadMs?.());
+    // The clocks disagree, so the voters are asked at once.
+    if (remainingMs === 0) queueMicrotask(() => this.#driver.tell({ type: 'tick' }));
+    return remainingMs;
+  }
+
+  /** @internal */
+  extend(claim: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const settle = (error?: GossipError) => (error ? reject(error) : resolve());
+      this.#extending.set(claim, [...(this.#extending.get(claim) ?? []), settle]);
+      this.#driver.tell({ type: 'extend', claim });
+    });
+  }
+
+  #extended(claim: number, error?: GossipError): void {
+    const waiting = this.#extending.get(claim) ?? [];
+    this.#extending.delete(claim);
+    for (const settle of waiting) settle(error);
+  }
+
+  /** @internal */
+  release(claim: number): Promise<void> {
+    const lock = this.#held.get(claim);
+    if (!lock) return Promise.resolve();
+    this.#held.delete(claim);
+    this.#extended(claim, new GossipError('ERR_LOCK_LOST', `lock ${lock.name} was released`));
+    return new Promise((resolve) => {
+      this.#releasing.set(claim, resolve);
+      this.#driver.tell({ type: 'release', claim });
+    });
+  }
+}
+
+/** A unique name for a session. Pages without TLS have no `randomUUID`. */
+function newKey(): string {
+  return Array.from(crypto.getRandomValues(new Uint32Array(4)), (word) => word.toString(36)).join('');
+}
+
+function closed(): GossipError {
+  return new GossipError('ERR_CLOSED', 'the locks were closed');
+}

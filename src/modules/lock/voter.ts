@@ -1,0 +1,106 @@
+/**
+ * The voter's part of the locks. It runs the table as the machine of the quorum. While this voter leads, it also
+ * proposes the verdicts of the session expiry, and tells waiting clients about their grants.
+ */
+
+import { Driver } from '../../base/drive.js';
+import type { Clock, Cluster, MemberId } from '../../index.js';
+import type { GaugeOf } from '../metrics.js';
+import type { Quorum, ReplicatedMachine } from '../quorum/index.js';
+import type { Answer, Command } from './commands.js';
+import { SessionExpiry } from './session-expiry.js';
+import { LockTable } from './table.js';
+
+interface VoterOwner {
+  readonly clock: Clock;
+  readonly cluster: Cluster;
+  /** Tells a member that its session was granted a lock. */
+  tell(member: MemberId, answer: Answer): void;
+  count(name: 'verdictsFailed'): void;
+}
+
+export class LockVoter {
+  readonly table = new LockTable();
+  readonly #expiry = new SessionExpiry(this.table);
+  readonly #owner: VoterOwner;
+  #quorum: Quorum<Command, Answer> | undefined;
+  /** Sessions with new grants that their members have not been told about. */
+  readonly #granted = new Set<number>();
+  readonly #driver: Driver<never, Command>;
+  #wakeAtMs = Number.POSITIVE_INFINITY;
+  readonly #stops: (() => void)[] = [];
+
+  constructor(owner: VoterOwner) {
+    this.#owner = owner;
+    const failed = () => owner.count('verdictsFailed');
+    this.#driver = new Driver<never, Command>(
+      {
+        handle: () => this.#judge(),
+        wakeAtMs: () => this.#wakeAtMs,
+        perform: (verdict) => void this.#quorum?.propose(verdict).catch(failed),
+        failed,
+      },
+      owner.clock,
+    );
+  }
+
+  readonly machine: ReplicatedMachine<Command, Answer> = {
+    apply: (command, { term }) => {
+      const { answer, granted } = this.table.apply(command, term);
+      for (const session of granted) this.#granted.add(session);
+      return answer;
+    },
+    snapshot: () => this.table.snapshot(),
+    restore: (snapshot) => this.table.restore(snapshot),
+  };
+
+  start(quorum: Quorum<Command, Answer>): void {
+    this.#quorum = quorum;
+    const { cluster } = this.#owner;
+    const judge = () => void this.#driver.tell({ type: 'tick' });
+    this.#stops.push(
+      quorum.on('applied', ({ command, result }) => this.#applied(command, result)),
+      quorum.on('leadership', judge),
+      cluster.on('state', judge),
+      cluster.on('left', judge),
+    );
+    judge();
+  }
+
+  stop(): void {
+    this.#driver.stop();
+    for (const stop of this.#stops.splice(0)) stop();
+  }
+
+  stats(): Partial<Record<GaugeOf<'locks'>, number>> {
+    return { ...this.table.stats(), sessionsWatched: this.#expiry.size };
+  }
+
+  #applied(command: Command, answer: Answer): void {
+    const granted = [...this.#granted];
+    this.#granted.clear();
+    const number = answer.type === 'opened' ? answer.session : command.type === 'open' ? 0 : command.session;
+    if (!this.#quorum?.leadership?.mine) return;
+    this.#expiry.heard(number, this.#owner.clock.now());
+    for (const session of granted) {
+      const told = this.table.view(session);
+      if (told) this.#owner.tell(told.member as MemberId, told.view);
+    }
+    // Calls of known sessions only postpone their expiry. A new session needs an earlier check.
+    if (answer.type === 'opened') this.#driver.tell({ type: 'tick' });
+  }
+
+  /** The verdicts that are due, if this voter leads. */
+  #judge(): Command[] {
+    this.#wakeAtMs = Number.POSITIVE_INFINITY;
+    if (!this.#quorum?.leadership?.mine) return [];
+    const { cluster, clock } = this.#owner;
+    const isDead = (member: string) => {
+      const state = cluster.member(member as MemberId)?.state;
+      return state === 'dead' || state === 'leaving';
+    };
+    const { verdicts, wakeAtMs } = this.#expiry.judge(clock.now(), isDead);
+    this.#wakeAtMs = wakeAtMs;
+    return verdicts;
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * The clock of leases: monotonic time, and how long the machine has slept. The monotonic clock may stand still during a
+ * sleep, while the lease runs out for the other voters.
+ */
+
+import { uptimeClock } from '../../base/uptime.js';
+import type { Clock } from '../../index.js';
+
+/** A clock that notices sleep. */
+export interface LeaseClock extends Clock {
+  /** The longest time that the machine may have slept since the clock was made, in ms. */
+  aheadMs?(): number;
+}
+
+/**
+ * A clock of `performance.now` and `setTimeout`. It notices sleep by the wall clock. When that one has moved far, it
+ * reads the machine's uptime.
+ */
+export function platformClock(): LeaseClock {
+  /** The longest delay that platforms' timers take. Whoever is woken early sets another timer. */
+  const DELAY_MS_MAX = 2_000_000_000;
+  /**
+   * Two clocks that are read one after the other may differ by this. Source: guess, some ticks of a wall clock in
+   * milliseconds.
+   */
+  const JITTER_MS = 5;
+  /** Some platforms round the uptime to seconds. The wall clock is more exact for shorter times. */
+  const ROUNDED_MS = 2000;
+  const uptimeMs = uptimeClock();
+  const startMs = performance.now();
+  const epochMs = Date.now() - startMs;
+  let wallMs = epochMs;
+  let upMs = (uptimeMs?.() ?? startMs) - startMs;
+  let sleptMs = 0;
+  return {
+    epochMs,
+    now: () => performance.now(),
+    aheadMs() {
+      const nowMs = performance.now();
+      const movedMs = Date.now() - nowMs - wallMs;
+      if (Math.abs(movedMs) < JITTER_MS) return sleptMs;
+      wallMs += movedMs;
+      const asleepMs = uptimeMs ? uptimeMs() - nowMs - upMs : movedMs;
+      if (uptimeMs) upMs += asleepMs;
+      sleptMs += Math.max(0, Math.max(movedMs, asleepMs) < ROUNDED_MS ? movedMs : asleepMs);
+      return sleptMs;
+    },
+    schedule(delayMs, run) {
+      const timer = setTimeout(run, Math.min(delayMs, DELAY_MS_MAX));
+      return () => clearTimeout(timer);
+    },
+  };
+}

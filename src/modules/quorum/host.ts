@@ -1,0 +1,16 @@
+/** The module host of a quorum, and the two message types that all quorums, elections and locks share. */
+import type { ModuleHost } from '../../cluster/module-host.js';
+import type { CounterOf, GaugeOf } from '../metrics.js';
+import { moduleMessage, moduleRequest } from '../wire-types.js';
+
+export type QuorumHost = ModuleHost<CounterOf<'quorum'>, GaugeOf<'quorum'>>;
+
+/** A message for one quorum. */
+interface Envelope {
+  /** The name of the quorum. */
+  readonly q: string;
+  readonly m: unknown;
+}
+
+export const SAY = moduleMessage<Envelope>('quorumMessage');
+export const ASK = moduleRequest<Envelope, unknown>('quorumRequest');

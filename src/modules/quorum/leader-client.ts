@@ -1,0 +1,125 @@
+/** Finds the leader and sends requests to it. */
+import { whenAborted } from '../../base/drive.js';
+import { GossipError } from '../../base/errors.js';
+import { readOptions } from '../../base/read-options.js';
+import type { Clock, Cluster } from '../../index.js';
+import type { ProposeOptions } from './api.js';
+import type { Leadership } from './machine.js';
+import { absentVoters } from './names.js';
+import { type LeaderRequest, refusal, type VoterAnswer } from './requests.js';
+
+/** The quorum at this member. */
+interface Owner {
+  readonly name: string;
+  readonly cluster: Cluster;
+  readonly clock: Clock;
+  readonly voters: readonly string[];
+  readonly leadership: Leadership | undefined;
+  readonly isClosed: boolean;
+  /** Sends a request to one voter, which may be this member. @returns `undefined` when no member has this name. */
+  bring(
+    name: string,
+    request: LeaderRequest,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<VoterAnswer | undefined>;
+  /** Resolves when the leader has changed, or after a time. */
+  changed(ms: number, signal: AbortSignal): Promise<void>;
+}
+
+export class LeaderClient {
+  /** The index of the voter that is asked first when the leader is not known: the latest known leader. */
+  #asked = 0;
+  /** How long the latest successful request took. With slow disks, retries must wait longer. */
+  #tookMs = 0;
+
+  constructor(
+    private readonly owner: Owner,
+    private readonly leaseMs: number,
+    private readonly closing: AbortSignal,
+  ) {}
+
+  /**
+   * Sends a request to the leader. Other voters answer with the leader's name. A request that was certainly not carried
+   * out is sent again until the deadline.
+   */
+  async send(request: LeaderRequest, options: ProposeOptions): Promise<unknown> {
+    const kinds = { timeoutMs: 'positive', signal: 'signal', idempotent: 'flag' } as const;
+    const { timeoutMs = 10_000, signal, idempotent = false } = readOptions(options, kinds);
+    const { owner } = this;
+    const { clock } = owner;
+    const untilMs = clock.now() + timeoutMs;
+    let unknown: unknown;
+    let hint: string | undefined;
+    for (let tries = 0; ; tries++) {
+      if (owner.isClosed) throw new GossipError('ERR_CLOSED', `the quorum "${owner.name}" is closed`);
+      if (signal?.aborted) throw new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signal.reason });
+      const leftMs = untilMs - clock.now();
+      if (leftMs <= 0) break;
+      const { voters } = owner;
+      // A dead voter does not answer, so the next one is asked soon. Each round over all voters waits longer than the
+      // one before.
+      const patienceMs = Math.max(2 * this.#tookMs, (this.leaseMs / 2) * 2 ** Math.floor(tries / voters.length));
+      const soonMs = idempotent ? Math.min(leftMs, patienceMs, 2 * this.leaseMs) : leftMs;
+      const name = hint ?? owner.leadership?.leader ?? (voters[this.#asked % voters.length] as string);
+      hint = undefined;
+      let told: VoterAnswer | undefined;
+      try {
+        const fromMs = clock.now();
+        const asked = owner.bring(name, request, leftMs, signal);
+        // An answer that comes too late tells how long to wait next time.
+        const learn = (late: VoterAnswer | undefined) => {
+          if (late?.outcome && !('refused' in late.outcome)) this.#tookMs = clock.now() - fromMs;
+        };
+        asked.then(learn, () => {});
+        told = await within(asked, soonMs, clock, signal ? [signal, this.closing] : [this.closing]);
+      } catch (error) {
+        const { code } = error as GossipError;
+        const closing = code === 'ERR_ABORTED' && this.closing.aborted && !signal?.aborted;
+        if (closing || code === 'ERR_TIMEOUT' || code === 'ERR_HANDLER' || code === 'ERR_UNREACHABLE') unknown = error;
+        else if (code !== 'ERR_UNKNOWN_MEMBER' && code !== 'ERR_NO_HANDLER') throw error;
+      }
+      const { outcome, leader } = told ?? {};
+      if (outcome && !('refused' in outcome)) {
+        this.#asked = Math.max(0, voters.indexOf(name));
+        return outcome.result;
+      }
+      const refused = refusal(outcome);
+      if (refused) throw refused;
+      if (outcome?.refused === 'lost') unknown = new GossipError('ERR_TIMEOUT', 'the leader has lost its leadership');
+      if (unknown && !idempotent) break;
+      if (leader !== undefined && leader !== name) hint = leader;
+      else this.#asked++;
+      if (hint === undefined) await owner.changed(Math.min(leftMs, this.leaseMs / 8), signal ?? this.closing);
+    }
+    if (unknown)
+      throw new GossipError('ERR_TIMEOUT', 'the outcome is unknown: the operation may or may not have been applied', {
+        cause: unknown,
+      });
+    throw new GossipError(
+      'ERR_UNREACHABLE',
+      `no leader of "${owner.name}" was found within ${timeoutMs} ms; nothing was applied${absentVoters(owner.cluster, owner.voters)}`,
+    );
+  }
+}
+
+/** Waits for a result until a deadline or until one of the signals fires. */
+export async function within<T>(
+  outcome: Promise<T>,
+  timeoutMs: number,
+  clock: Clock,
+  signals: readonly AbortSignal[],
+): Promise<T> {
+  const stops: (() => void)[] = [];
+  const late = new Promise<never>((_, reject) => {
+    const expired = () => reject(new GossipError('ERR_TIMEOUT', `timed out after ${timeoutMs} ms`));
+    const aborted = () =>
+      reject(new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signals[0]?.reason }));
+    stops.push(clock.schedule(timeoutMs, expired), ...signals.map((one) => whenAborted(one, aborted)));
+  });
+  try {
+    return await Promise.race([outcome, late]);
+  } finally {
+    for (const stop of stops) stop();
+  }
+}

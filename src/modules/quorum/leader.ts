@@ -1,0 +1,417 @@
+/**
+ * Raft's leader, for one term. It replicates the log, and commits what a majority holds. Its lease counts from the time
+ * when a message was sent that a majority has answered. It also changes the voters and hands the leadership over.
+ */
+import type { CounterOf } from '../metrics.js';
+import type { Refusal, ReplicaOptions } from './input.js';
+import {
+  type Configuration,
+  type Entry,
+  isQuorum,
+  type Log,
+  nameOf,
+  quorumValue,
+  type Snapshot,
+  votersOf,
+} from './log.js';
+import type { QuorumMessage, Unsigned } from './messages.js';
+import { fitting } from './size.js';
+
+/** The replica that leads. */
+interface LeadingReplica {
+  readonly options: ReplicaOptions;
+  readonly id: string;
+  readonly term: number;
+  readonly log: Log;
+  readonly committed: number;
+  readonly nowMs: number;
+  readonly electionMs: number;
+  readonly eligible: boolean;
+  append(entry: Entry): number;
+  commit(index: number): void;
+  send(message: Unsigned): void;
+  settle(ref: number, refused?: Refusal, result?: unknown): void;
+  count(name: CounterOf<'quorum'>): void;
+  /** Becomes a follower in this term, which ends the leadership. */
+  follow(term: number, why?: CounterOf<'quorum'>): void;
+}
+
+/** The state of another replica, as the leader knows it. */
+interface Progress {
+  /** The last index up to which its log equals ours. */
+  match: number;
+  /** The next index to send. */
+  next: number;
+  /** When the latest message was sent that it has answered, by our clock. */
+  ackedAtMs: number;
+  /** When the messages were sent that are not answered yet, in their order. */
+  readonly sentAtMs: number[];
+  /** The latest message is not answered yet. */
+  asked: boolean;
+  eligible: boolean;
+}
+
+/**
+ * A change of voters. First the new voters catch up. Then both sets must agree to every decision, and in the end the
+ * new set decides alone.
+ */
+interface Change {
+  names: readonly string[];
+  /** The request that asked for it. `undefined`: this leader replaces a voter that has lost its state. */
+  ref: number | undefined;
+  untilMs: number;
+}
+
+/** Commands that may wait to be committed. Source: guess. */
+const PENDING_MAX = 256;
+/**
+ * A log with this many entries takes no more commands: its machine fails to make snapshots. Source: half the entries
+ * that are accepted from the storage.
+ */
+const LOG_FULL = 512;
+/** Entries in one message. Source: all that may wait, because each message waits for two disks. */
+const ENTRIES_MAX = PENDING_MAX;
+/** How many unanswered messages to one voter are remembered. Source: guess, the messages of 16 leases. */
+const WORDS_MAX = 64;
+
+export class Leader {
+  leaseUntilMs: number;
+  /** When the clock was last doubted. Answers to earlier messages do not extend the lease. */
+  #doubtedAtMs = Number.NEGATIVE_INFINITY;
+  /** False after the clock was doubted, until a majority has answered again. When none does, the leadership ends. */
+  isSure = true;
+  #heartbeatAtMs: number;
+  readonly #progress = new Map<string, Progress>();
+  /**
+   * The first entry of this term. When it is committed, this leader knows everything that was committed before. In a
+   * new quorum, it is the entry after which a majority is enough; until then nobody is told about this leader.
+   */
+  #start = Number.POSITIVE_INFINITY;
+  /** By index: the request that waits for the entry. */
+  readonly #pending = new Map<number, number>();
+  #change: Change | undefined;
+  /**
+   * By name: the ids of replicas that are to become voters. They are new members of the set, or voters that have lost
+   * their state.
+   */
+  readonly #newcomers = new Map<string, string>();
+  /** Former voters that are still told about their removal, each with the time when that ends. */
+  readonly #dismissed = new Map<string, number>();
+  /** This leader hands over. It waits until this time for a voter with a complete log. */
+  #leavingUntilMs: number | undefined;
+  /**
+   * A random part of a clock tick, which is added to `sentAtMs`. Replies repeat `sentAtMs`, and may belong to an
+   * earlier term in which the clock showed the same time. The mark tells them apart.
+   */
+  readonly #mark: number;
+  readonly #sinceMs: number;
+
+  constructor(private readonly replica: LeadingReplica) {
+    this.#mark = replica.options.random() / 1024;
+    this.leaseUntilMs = replica.nowMs + replica.options.leaseMs;
+    this.#heartbeatAtMs = this.#sinceMs = replica.nowMs;
+  }
+
+  /** @param anew - the voters of a new quorum; absent for a leader that continues an existing one. */
+  begin(anew?: Configuration): void {
+    const { replica } = this;
+    const { term } = replica;
+    this.#start = replica.append(anew ? { type: 'voters', term, configuration: anew } : { type: 'start', term });
+    this.#advance();
+  }
+
+  /** The machine may have slept, or the wall clock was set. The lease holds again when a majority answers. */
+  doubt(): void {
+    const { nowMs, options } = this.replica;
+    this.isSure = false;
+    this.#doubtedAtMs = nowMs;
+    this.leaseUntilMs = nowMs + options.leaseMs / 2;
+    // A message from before the sleep may have the same time.
+    this.#heartbeatAtMs = nowMs + 1;
+  }
+
+  /** Everything that was committed before this term is known here. */
+  get #ready(): boolean {
+    return this.replica.committed >= this.#start;
+  }
+
+  /** Whether this leader is ready and may lead. The lease is checked elsewhere. */
+  get leads(): boolean {
+    return this.#ready && this.replica.eligible && this.#leavingUntilMs === undefined;
+  }
+
+  get wakeAtMs(): number {
+    return Math.min(this.#heartbeatAtMs, this.leaseUntilMs, this.#leavingUntilMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  get #configuration(): Configuration {
+    return this.replica.log.configuration;
+  }
+
+  /** The voters are not being changed. */
+  get #isPlain(): boolean {
+    return !this.#configuration.next && !this.#configuration.all;
+  }
+
+  propose(command: unknown, ref: number): void {
+    const { replica } = this;
+    if (this.#leavingUntilMs !== undefined) {
+      replica.settle(ref, 'not-leader');
+      return;
+    }
+    if (this.#pending.size >= PENDING_MAX || replica.log.entries.length >= LOG_FULL) {
+      replica.settle(ref, 'overloaded');
+      return;
+    }
+    this.#pending.set(replica.append({ type: 'command', term: replica.term, command }), ref);
+    this.#advance();
+  }
+
+  /** An entry was applied. @param refused - the machine threw. */
+  applied(index: number, result: unknown, refused?: 'failed'): void {
+    const ref = this.#pending.get(index);
+    this.#pending.delete(index);
+    if (ref !== undefined) this.replica.settle(ref, refused, result);
+  }
+
+  /** The leadership is over. Uncommitted commands may still be applied by the next leader. */
+  end(): void {
+    for (const ref of this.#pending.values()) this.replica.settle(ref, 'lost');
+    this.#endChange('lost');
+  }
+
+  resign(): void {
+    this.#leavingUntilMs ??= this.replica.nowMs + this.replica.options.leaseMs / 2;
+  }
+
+  change(names: readonly string[], ref: number): void {
+    const { names: first, durable } = this.replica.options;
+    // Without disks, the first voters may start a new quorum together when all of them have lost their state. That is
+    // safe only if nobody else votes.
+    if (!durable && names.some((name) => !first.includes(name))) {
+      this.replica.settle(ref, 'strangers');
+      return;
+    }
+    if (this.#change || !this.#isPlain) {
+      this.replica.settle(ref, 'busy');
+      return;
+    }
+    this.#startChange(names, ref);
+  }
+
+  #startChange(names: readonly string[], ref?: number): void {
+    const { nowMs, electionMs } = this.replica;
+    this.#change = { names, ref, untilMs: nowMs + 2 * electionMs };
+    this.#heartbeatAtMs = nowMs;
+  }
+
+  #endChange(refused?: 'lost' | 'unreachable'): void {
+    if (this.#change?.ref !== undefined) this.replica.settle(this.#change.ref, refused);
+    this.#change = undefined;
+    this.#newcomers.clear();
+  }
+
+  /** A replica has told its id. A voter's name with a new id means that the voter has restarted and lost its state. */
+  met(id: string): void {
+    const name = nameOf(id);
+    const known = votersOf(this.#configuration);
+    const former = known.find((other) => nameOf(other) === name);
+    if (!this.#isPlain || known.includes(id) || this.#newcomers.get(name) === id) return;
+    if (!former && !this.#change?.names.includes(name)) return;
+    // Two processes use this name, or a message of the former one was still under way.
+    if (former && this.#heardWithin(former, this.replica.electionMs)) {
+      this.replica.count('namesTwice');
+      return;
+    }
+    this.#newcomers.set(name, id);
+    if (!this.#change) this.#startChange(known.map(nameOf));
+  }
+
+  #heardWithin(id: string, ms: number): boolean {
+    return id === this.replica.id || this.replica.nowMs - this.#of(id).ackedAtMs < ms;
+  }
+
+  /** Does everything that is due. */
+  tick(): void {
+    const { replica } = this;
+    const { nowMs } = replica;
+    if (nowMs >= this.#heartbeatAtMs) {
+      this.#heartbeatAtMs = nowMs + replica.options.leaseMs / 4;
+      if (this.#change && this.#isPlain && nowMs >= this.#change.untilMs) this.#endChange('unreachable');
+      for (const id of this.#others()) this.#append(id);
+      this.#lookForVoters();
+      this.#renew();
+    }
+    if (this.#leavingUntilMs !== undefined || (this.#ready && !replica.eligible)) this.#handOver();
+  }
+
+  /** Asks for the present ids of voters that are silent, and of new ones. */
+  #lookForVoters(): void {
+    const { replica } = this;
+    const known = votersOf(this.#configuration);
+    const silent = known.filter((id) => !this.#heardWithin(id, replica.electionMs)).map(nameOf);
+    const wanted = this.#change?.names.filter((name) => !known.some((id) => nameOf(id) === name)) ?? [];
+    for (const name of new Set([...silent, ...wanted])) {
+      if (!this.#newcomers.has(name)) replica.send({ type: 'who', to: `${name}#` });
+    }
+  }
+
+  /** All replicas that get messages. Forgets the others. */
+  #others(): string[] {
+    const { log, nowMs } = this.replica;
+    for (const [id, untilMs] of this.#dismissed) {
+      if (nowMs >= untilMs || this.#of(id).match >= log.configurationIndex) this.#dismissed.delete(id);
+    }
+    const ids = new Set([...votersOf(this.#configuration), ...this.#newcomers.values(), ...this.#dismissed.keys()]);
+    ids.delete(this.replica.id);
+    for (const known of this.#progress.keys()) if (!ids.has(known)) this.#progress.delete(known);
+    return [...ids];
+  }
+
+  #of(id: string): Progress {
+    let progress = this.#progress.get(id);
+    if (!progress) {
+      const never = Number.NEGATIVE_INFINITY;
+      const next = this.replica.log.lastIndex + 1;
+      progress = { match: 0, next, ackedAtMs: never, sentAtMs: [], asked: false, eligible: false };
+      this.#progress.set(id, progress);
+    }
+    return progress;
+  }
+
+  #append(to: string): void {
+    const { log, term, nowMs, committed } = this.replica;
+    const progress = this.#of(to);
+    progress.asked = true;
+    if (progress.sentAtMs.at(-1) !== nowMs) progress.sentAtMs.push(nowMs);
+    if (progress.sentAtMs.length > WORDS_MAX) progress.sentAtMs.shift();
+    let snapshot: Snapshot | undefined;
+    let previousIndex = progress.next - 1;
+    if (previousIndex < log.snapshot.index) {
+      ({ snapshot } = log);
+      previousIndex = snapshot.index;
+    }
+    this.replica.send({
+      type: 'append',
+      to,
+      term,
+      sentAtMs: nowMs + this.#mark,
+      previousIndex,
+      previousTerm: log.termAt(previousIndex) as number,
+      // A snapshot may fill a whole frame.
+      entries: snapshot ? [] : fitting(log.from(previousIndex + 1, ENTRIES_MAX)),
+      commit: committed,
+      leads: this.leads,
+      ...(snapshot && { snapshot }),
+    });
+  }
+
+  onReply({ from, term, sentAtMs, match, lastIndex, eligible }: QuorumMessage & { type: 'append-reply' }): void {
+    const { log } = this.replica;
+    const progress = this.#progress.get(from);
+    // A higher term ends ours, whichever message it answers.
+    if (progress && term > this.replica.term) {
+      this.replica.follow(term, 'termsOverheard');
+      return;
+    }
+    const word = progress?.sentAtMs.findIndex((atMs) => atMs + this.#mark === sentAtMs) ?? -1;
+    if (!progress || term < this.replica.term || word < 0 || match > log.lastIndex) {
+      this.replica.count('repliesNobodyAskedFor');
+      return;
+    }
+    // Earlier messages need no answer any more.
+    progress.sentAtMs.splice(0, word);
+    progress.eligible = eligible;
+    progress.ackedAtMs = progress.sentAtMs[0] as number;
+    const answered = progress.sentAtMs.length === 1;
+    if (match >= 0) {
+      if (answered) progress.asked = false;
+      progress.match = Math.max(progress.match, match);
+      progress.next = progress.match + 1;
+    } else {
+      const next = Math.max(progress.match + 1, Math.min(progress.next - 1, lastIndex + 1));
+      // A follower that refuses entries which it must have is asked again with the next heartbeat, not at once.
+      if (answered) progress.asked = next === progress.next;
+      progress.next = next;
+    }
+    this.#renew();
+    this.#advance();
+  }
+
+  /**
+   * Extends the lease to `leaseMs` after the time when a message was sent that a majority has answered. A voter that
+   * answers votes for nobody else for longer than that.
+   */
+  #renew(): void {
+    const { nowMs, id, options } = this.replica;
+    const heardMs = quorumValue(this.#configuration, (voter) => (voter === id ? nowMs : this.#of(voter).ackedAtMs));
+    if (heardMs <= this.#doubtedAtMs) return;
+    this.isSure = true;
+    this.leaseUntilMs = Math.max(this.leaseUntilMs, heardMs + options.leaseMs);
+  }
+
+  /** Commits what a majority holds, continues a change of voters, and sends new entries. */
+  #advance(): void {
+    const { replica } = this;
+    const { log, id, term } = replica;
+    const wasReady = this.#ready;
+    const held = quorumValue(this.#configuration, (voter) => (voter === id ? log.lastIndex : this.#of(voter).match));
+    // Entries of earlier terms are committed only together with one of this term (Raft, 5.4.2).
+    if (held > replica.committed && log.termAt(held) === term) replica.commit(held);
+    // Tells the followers at once that this leader is ready.
+    if (this.#ready && !wasReady) this.#heartbeatAtMs = replica.nowMs;
+    // A leader that hands over adds no entries, or no other voter would ever have all of them.
+    const next = this.#ready && this.#leavingUntilMs === undefined && this.#nextConfiguration();
+    if (next) {
+      const dismissed = votersOf(this.#configuration).filter((voter) => !votersOf(next).includes(voter));
+      for (const voter of dismissed) this.#dismissed.set(voter, replica.nowMs + 2 * replica.electionMs);
+      const begins = this.#configuration.all !== undefined;
+      const index = replica.append({ type: 'voters', term, configuration: next });
+      if (begins) this.#start = index;
+      this.#advance();
+      return;
+    }
+    for (const other of this.#others()) {
+      const progress = this.#of(other);
+      if (!progress.asked && progress.next <= log.lastIndex) this.#append(other);
+    }
+  }
+
+  #nextConfiguration(): Configuration | undefined {
+    const { log, committed, id, electionMs } = this.replica;
+    const { voters, next = voters } = log.configuration;
+    const change = this.#change;
+    if (committed < log.configurationIndex) return undefined;
+    if (!this.#isPlain) return { voters: next };
+    if (!voters.includes(id)) this.resign();
+    if (!change) return undefined;
+    const ids = change.names.map((name) => this.#newcomers.get(name) ?? voters.find((other) => nameOf(other) === name));
+    const target = ids.filter((other) => other !== undefined);
+    if (target.length === voters.length && target.every((other) => voters.includes(other))) {
+      this.#endChange();
+      return undefined;
+    }
+    // A voter that has lost its disk meanwhile would block all decisions for ever.
+    if (!isQuorum({ voters: target }, (other) => this.#heardWithin(other, electionMs))) return undefined;
+    const caughtUp = (other: string) => voters.includes(other) || this.#of(other).match >= this.#start;
+    return target.length === ids.length && target.every(caughtUp) ? { voters, next: target } : undefined;
+  }
+
+  /** Makes a voter with a complete log the next leader. This replica does not lead again in this term. */
+  #handOver(): void {
+    const { replica } = this;
+    const { voters, next = voters } = this.#configuration;
+    const others = next.filter((id) => id !== replica.id);
+    const able = others.filter((id) => this.#of(id).eligible && this.#heardWithin(id, replica.options.leaseMs));
+    // A new leader has no answers yet.
+    const isNew = replica.nowMs < this.#sinceMs + replica.options.leaseMs / 2;
+    const isHopeless = able.length === 0 && (others.length === 0 || !isNew);
+    const heir = able.find((id) => this.#of(id).match === replica.log.lastIndex);
+    if (heir) {
+      replica.send({ type: 'timeout-now', to: heir, term: replica.term });
+      replica.follow(replica.term, 'handOvers');
+    } else if (this.#leavingUntilMs !== undefined && (isHopeless || replica.nowMs >= this.#leavingUntilMs)) {
+      replica.follow(replica.term, 'handOversToNobody');
+    }
+  }
+}

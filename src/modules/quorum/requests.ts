@@ -1,0 +1,96 @@
+/** The requests that members send to voters, the answers, and the checks of both. */
+import { GossipError, type GossipErrorCode } from '../../base/errors.js';
+import type { Refusal } from './input.js';
+import type { Standing } from './replica.js';
+
+/** The result of a request to the leader. */
+export type Outcome =
+  | { readonly result: unknown }
+  /** `failed`: the machine threw. */
+  | { readonly refused: Refusal; readonly failed?: boolean };
+
+/** A request to the leader. */
+export type LeaderRequest =
+  | { readonly do: 'propose'; readonly value: unknown }
+  | { readonly do: 'query'; readonly value: unknown }
+  | { readonly do: 'change'; readonly value: readonly string[] };
+
+/** A request to a voter. */
+export type VoterRequest =
+  | LeaderRequest
+  /**
+   * Who leads? The voter answers when its leader has another token than this one, or after a while. No leader has the
+   * token -1, which therefore gets an answer at once.
+   */
+  | { readonly do: 'watch'; readonly token: number };
+
+/** The answer of a voter: the result, and who leads. */
+export interface VoterAnswer {
+  readonly outcome?: Outcome | undefined;
+  readonly leader?: string | undefined;
+  readonly token: number;
+  readonly voters: readonly string[];
+  /** Whether the voter takes part in decisions. `ends`: it is closing. Released versions leave this out. */
+  readonly standing?: Standing | 'ends';
+}
+
+const REFUSED: Partial<Record<Refusal, [code: GossipErrorCode, text: string]>> = {
+  'too-large': ['ERR_TOO_LARGE', 'the command exceeds the limit of 32 KiB'],
+  'not-carried': [
+    'ERR_CODEC',
+    'a command must be plain data nested at most 32 levels deep, without NaN, Infinity or unpaired surrogates',
+  ],
+  unwelcome: ['ERR_REFUSED', 'the voter does not allow this member to make this request'],
+  overloaded: ['ERR_OVERLOADED', 'too many commands are waiting to be committed'],
+  unreachable: ['ERR_UNREACHABLE', 'a new voter did not catch up in time; nothing was changed'],
+  strangers: ['ERR_OPTION', 'without storage, every new voter must be listed in option voters'],
+};
+
+/**
+ * The result when the machine threw. Versions that do not know `failed` take it for a refusal, and do not ask again.
+ */
+export const FAILED: Outcome = { refused: 'unwelcome', failed: true };
+
+/**
+ * The error for a request that was certainly not carried out. `undefined`: it may still succeed when it is sent again.
+ */
+export function refusal(outcome: Outcome | undefined): GossipError | undefined {
+  if (!outcome || !('refused' in outcome)) return undefined;
+  if (outcome.failed)
+    return new GossipError('ERR_HANDLER', "the quorum's state machine threw an error; see the voters' logs");
+  const { refused } = outcome;
+  // A peer may send the name of a property that every object has, such as `toString`.
+  const why = Object.hasOwn(REFUSED, refused) ? REFUSED[refused] : undefined;
+  return why && new GossipError(...why);
+}
+
+/** Whether this is a request to the leader. */
+export function isLeaderRequest(ask: Partial<VoterRequest>): ask is LeaderRequest {
+  return ask.do === 'propose' || ask.do === 'query' || (ask.do === 'change' && isVoters(ask.value));
+}
+
+/** Whether this is a list of voters' names. */
+function isVoters(value: unknown): value is readonly string[] {
+  return (
+    Array.isArray(value) && value.length > 0 && value.length <= 9 && value.every((name) => typeof name === 'string')
+  );
+}
+
+/** Whether this is an answer of a voter. */
+export function isVoterAnswer(value: unknown): value is VoterAnswer {
+  const told = value as Partial<VoterAnswer> | null;
+  const { outcome } = told ?? {};
+  return (
+    typeof told === 'object' &&
+    told !== null &&
+    Number.isSafeInteger(told.token) &&
+    (told.leader === undefined || typeof told.leader === 'string') &&
+    isVoters(told.voters) &&
+    (outcome === undefined || isOutcome(outcome))
+  );
+}
+
+function isOutcome(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return !('refused' in value) || typeof value.refused === 'string';
+}

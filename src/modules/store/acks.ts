@@ -1,0 +1,165 @@
+/**
+ * Writes that wait for acks. Each is sent to the members directly, and again until enough of them have confirmed it.
+ */
+import { GossipError } from '../../index.js';
+import type { Cell } from './cell.js';
+import type { Electorate } from './electorate.js';
+import type { Effect, ReplicaOptions, Wanted } from './machine.js';
+import { type CellsMessage, pagesOf, record } from './messages.js';
+import type { VersionVectors } from './version-vectors.js';
+
+/**
+ * A member that has not answered gets the write again after this. Source: guess, above the round trip of any network.
+ */
+const AGAIN_MS = 1000;
+/** How many writes may wait at the same time. Source: as `limits.pendingRequestsMax` of a cluster. */
+const WAITING_MAX = 10_000;
+
+interface Waiting {
+  /** Emptied when the write settles, because requests in flight still refer to it. */
+  readonly pages: (readonly Cell[])[];
+  /** How many of the first pages hold only tombstones below the floor. */
+  readonly oldPages: number;
+  readonly bytes: number;
+  readonly untilMs: number;
+  againAtMs: number;
+  /** By member: the pages that it has confirmed. */
+  readonly had: Map<string, Set<number>>;
+  readonly wanted: Wanted;
+}
+
+/** The replica that has written them. */
+interface WritingReplica {
+  readonly options: ReplicaOptions;
+  readonly effects: Effect[];
+  readonly table: { readonly floor: number };
+  readonly vectors: VersionVectors;
+  readonly electorate: Electorate;
+  readonly alive: readonly string[];
+  readonly all: readonly string[];
+  readonly isLeaf: boolean;
+  readonly isSeeking: boolean;
+  nextRef(): number;
+  messageOf(cells: readonly Cell[]): CellsMessage;
+}
+
+export class Acks {
+  readonly #waiting = new Set<Waiting>();
+  readonly #asked = new Map<number, { readonly waiting: Waiting; readonly page: number }>();
+  /** The size of the cells that wait. The table may have replaced them since. */
+  #bytes = 0;
+
+  constructor(private readonly replica: WritingReplica) {}
+
+  get wakeAtMs(): number {
+    let atMs = Number.POSITIVE_INFINITY;
+    for (const { untilMs, againAtMs } of this.#waiting) atMs = Math.min(atMs, untilMs, againAtMs);
+    return atMs;
+  }
+
+  want(cells: readonly Cell[], wanted: Wanted, nowMs: number): void {
+    const { table, options } = this.replica;
+    const isOld = ({ removed, time }: Cell) => removed && time <= table.floor;
+    const old = pagesOf(cells.filter(isOld));
+    // A removal that finds nothing also waits: its acks show that enough members are reachable.
+    const pages = cells.length === 0 ? [[]] : [...old, ...pagesOf(cells.filter((cell) => !isOld(cell)))];
+    const bytes = cells.reduce((sum, cell) => sum + cell.bytes, 0);
+    const untilMs = nowMs + wanted.timeoutMs;
+    const waiting: Waiting = { pages, oldPages: old.length, bytes, untilMs, againAtMs: nowMs, had: new Map(), wanted };
+    if (this.#isDone(waiting)) {
+      this.replica.effects.push({ type: 'settled', ref: wanted.ref, error: undefined });
+      return;
+    }
+    const { size } = this.#waiting;
+    if (size >= WAITING_MAX || (size > 0 && this.#bytes + bytes > options.limits.bytesMax)) {
+      const error = new GossipError(
+        'ERR_OVERLOADED',
+        `${size} writes of ${this.#bytes} bytes already wait for acks (the limits are ${WAITING_MAX} writes and limits.bytesMax); this write was applied, but its acks are not awaited`,
+      );
+      this.replica.effects.push({ type: 'settled', ref: wanted.ref, error });
+      return;
+    }
+    this.#waiting.add(waiting);
+    this.#bytes += bytes;
+  }
+
+  /**
+   * The members that count, and how many of them must confirm. `undefined`: this replica does not know yet who counts.
+   */
+  #wanted({ had, wanted: { acks } }: Waiting): { need: number; of: Iterable<string> } | undefined {
+    const { all, vectors, electorate, isLeaf, isSeeking } = this.replica;
+    if (acks !== 'majority') return { need: acks, of: had.keys() };
+    // When several members have restarted together, none of them may know who else counts. So this one first hears from
+    // every full member that is present.
+    if (!electorate.knows && (isSeeking || !vectors.allHeard(electorate.present()))) return undefined;
+    const voters = electorate.voters();
+    // No full member keeps the store, so the leaves count.
+    const isOfLeaves = isLeaf && [...voters].every((one) => vectors.isWithout(one));
+    const of = isOfLeaves ? new Set(all) : voters;
+    const counts = !isLeaf || isOfLeaves;
+    return { need: counts ? Math.floor((of.size + 1) / 2) : Math.floor(of.size / 2) + 1, of };
+  }
+
+  #isDone(waiting: Waiting): boolean {
+    const wanted = this.#wanted(waiting);
+    return wanted !== undefined && this.#whole(waiting, wanted.of) >= wanted.need;
+  }
+
+  answered(from: string, message: unknown, ref: number): void {
+    const asked = this.#asked.get(ref);
+    this.#asked.delete(ref);
+    if (!asked || message === undefined || message === null || !this.#waiting.has(asked.waiting)) return;
+    const { waiting, page } = asked;
+    const { x } = record(message);
+    // Older versions count a tombstone that they have already collected as refused.
+    if (x !== 0 && !(page < waiting.oldPages && typeof x === 'number')) return;
+    waiting.had.set(from, (waiting.had.get(from) ?? new Set()).add(page));
+    if (this.#isDone(waiting)) this.#settle(waiting, undefined);
+  }
+
+  tick(nowMs: number): void {
+    for (const waiting of this.#waiting) {
+      if (this.#isDone(waiting)) this.#settle(waiting, undefined);
+      else if (nowMs >= waiting.untilMs) {
+        this.#settle(waiting, new GossipError('ERR_TIMEOUT', this.#why(waiting)));
+      } else if (nowMs >= waiting.againAtMs) {
+        waiting.againAtMs = nowMs + AGAIN_MS;
+        this.#ask(waiting);
+      }
+    }
+  }
+
+  #ask(waiting: Waiting): void {
+    const { alive, effects } = this.replica;
+    for (const to of alive) {
+      waiting.pages.forEach((cells, page) => {
+        if (waiting.had.get(to)?.has(page)) return;
+        const ref = this.replica.nextRef();
+        this.#asked.set(ref, { waiting, page });
+        effects.push({ type: 'ask', to, what: 'put', message: this.replica.messageOf(cells), ref });
+      });
+    }
+  }
+
+  /** How many of the given members have confirmed all pages. */
+  #whole({ had, pages }: Waiting, of: Iterable<string>): number {
+    return Array.from(of).filter((member) => had.get(member)?.size === pages.length).length;
+  }
+
+  #why(waiting: Waiting): string {
+    const wanted = this.#wanted(waiting);
+    if (!wanted) return 'no other member responded in time; the write is applied locally and will still replicate';
+    const missing = waiting.wanted.acks === 'majority' ? this.replica.electorate.missing() : [];
+    const some = `${missing.slice(0, 3).join(', ')}${missing.length > 3 ? ' …' : ''}`;
+    const gone = `; ${missing.length} dead or unreachable members count toward the majority until store.forget() removes them: ${some}`;
+    const has = `${this.#whole(waiting, wanted.of)} of ${wanted.need} members confirmed the write in time`;
+    return `${has}; it is applied locally and will still replicate${missing.length > 0 ? gone : ''}`;
+  }
+
+  #settle(waiting: Waiting, error: GossipError | undefined): void {
+    this.#waiting.delete(waiting);
+    this.#bytes -= waiting.bytes;
+    waiting.pages.length = 0;
+    this.replica.effects.push({ type: 'settled', ref: waiting.wanted.ref, error });
+  }
+}

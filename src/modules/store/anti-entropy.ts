@@ -1,0 +1,402 @@
+/**
+ * Anti-entropy. A replica compares its table with another member's at intervals, and when it meets new members. First
+ * they compare one fingerprint of the whole table, then those of its parts. Of the parts that differ, the replica
+ * fetches newer cells, page by page. When it has everything that the other had, it also takes over what the other knows
+ * about all members, and its floor. The member that is asked keeps no state. When it finds a difference, it starts a
+ * comparison of its own.
+ */
+import type { CounterOf } from '../metrics.js';
+import { type Cell, type CellData, compareCells, endOf, idOf, PARTS, renewedCell } from './cell.js';
+import { type Electorate, MISSING_MAX } from './electorate.js';
+import type { Effect, ReplicaOptions } from './machine.js';
+import type { Merge } from './merge.js';
+import {
+  type CellsMessage,
+  type CompareAnswer,
+  type CompareMessage,
+  check,
+  number,
+  PAGE_BYTES,
+  type PullAnswer,
+  type PullMessage,
+  readMembers,
+  readNumbers,
+  readTimes,
+  readVersions,
+  record,
+  tellCells,
+} from './messages.js';
+import type { Outbox } from './outbox.js';
+import { Seen, WRITERS_MAX } from './seen.js';
+import type { Table } from './table.js';
+import type { Has, VersionVectors } from './version-vectors.js';
+
+/** How long a question waits for its answer. Source: guess, as the default of a request. */
+const ANSWER_MS = 5000;
+/**
+ * The cells whose versions one question may list; the last part may exceed it. A page of keys ends a question earlier.
+ * Source: guess, some 50 KiB.
+ */
+const VERSIONS_MAX = 1000;
+/**
+ * The longest time of one comparison, so that a slow peer does not block the others. The next comparison fetches the
+ * rest. Source: guess, 64 MiB at 1 Mbit/s.
+ */
+const SESSION_MS = 600_000;
+/**
+ * The longest delay before a comparison that is known to be needed. It is random, so that not all members ask at once.
+ * Source: guess.
+ */
+const SOON_MS = 500;
+
+/** The replica that compares. */
+interface ComparingReplica {
+  readonly options: ReplicaOptions;
+  readonly effects: Effect[];
+  readonly table: Table;
+  readonly vectors: VersionVectors;
+  readonly seen: Seen;
+  readonly electorate: Electorate;
+  readonly alive: readonly string[];
+  readonly former: readonly string[];
+  readonly latest: number;
+  nextRef(): number;
+  mint(): number;
+  count(name: CounterOf<'store'>, times?: number): void;
+  readHas(message: unknown): Has;
+  read(message: unknown): { cells: Cell[]; refused: number };
+  messageOf(cells: readonly Cell[]): CellsMessage;
+  heard(from: string, theirs: Has, missing: readonly string[], former: readonly string[]): string[];
+  removeVoter(member: string, successor?: string): void;
+  readonly merge: Merge;
+  readonly outbox: Outbox;
+  synced(theirs: Has, seen?: Seen): void;
+}
+
+/** A comparison that is under way. */
+interface Session {
+  readonly member: string;
+  readonly endMs: number;
+  ref: number;
+  untilMs: number;
+  /** What the peer has said about its state. */
+  theirs: Has | undefined;
+  /** What the peer has seen; `undefined`: the same as this replica. */
+  seen: Seen | undefined;
+  /** How many parts the tables are compared by. */
+  of: number;
+  /** The parts that are still to be fetched. */
+  parts: number[];
+  /** The cells whose versions the open question lists. */
+  told: Cell[];
+  /** Cells that the peer has removed and forgotten. */
+  readonly gone: Set<Cell>;
+  /** No cell had to be refused. */
+  complete: boolean;
+}
+
+export class AntiEntropy {
+  #session: Session | undefined;
+  #nextAtMs = 0;
+  /** Members that probably have newer cells. */
+  readonly #wanted = new Set<string>();
+  /**
+   * Members with cells that this replica could not take. They are compared at the usual interval only, because their
+   * fingerprints always differ.
+   */
+  readonly #refused = new Set<string>();
+
+  constructor(private readonly replica: ComparingReplica) {}
+
+  get wakeAtMs(): number {
+    if (this.#session) return this.#session.untilMs;
+    return this.replica.alive.length > 0 ? this.#nextAtMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** New members have appeared. When there were none before, one of them is asked at once. */
+  met(members: readonly string[], nowMs: number): void {
+    for (const member of this.#refused) if (!this.replica.alive.includes(member)) this.#refused.delete(member);
+    if (members.length === 0) return;
+    const first = members.length === this.replica.alive.length;
+    for (const member of members) this.#wanted.add(member);
+    this.#soon(nowMs, first ? 0 : SOON_MS);
+  }
+
+  tick(nowMs: number): void {
+    if (this.#session && nowMs >= this.#session.untilMs) this.#end(false, nowMs);
+    const { alive, options } = this.replica;
+    if (this.#session || nowMs < this.#nextAtMs || alive.length === 0) return;
+    const wanted = this.#wanted.size > 0 ? alive.filter((one) => this.#wanted.has(one)) : [];
+    // Those that remain in the set have gone.
+    if (wanted.length === 0) this.#wanted.clear();
+    const from = wanted.length > 0 ? wanted : alive;
+    const member = from[Math.floor(options.random() * from.length)] as string;
+    this.#wanted.delete(member);
+    this.#session = {
+      member,
+      endMs: nowMs + SESSION_MS,
+      ref: 0,
+      untilMs: 0,
+      theirs: undefined,
+      seen: undefined,
+      of: 0,
+      parts: [],
+      told: [],
+      gone: new Set(),
+      complete: true,
+    };
+    const { vectors } = this.replica;
+    this.#ask('compare', this.#has(vectors.floorOf(member), !vectors.allHeard([member])), nowMs);
+  }
+
+  /** Answers a member that compares its table with ours. @throws GossipError */
+  compared(from: string, message: unknown, nowMs: number): CompareAnswer {
+    const theirs = this.replica.readHas(message);
+    const { table, seen, electorate } = this.replica;
+    const { r, s, m, o, u } = record(message);
+    const root = readNumbers(r, 2 ** 32);
+    const sawTheSame = !theirs.sees || same(readNumbers(s, 2 ** 32), seen.root);
+    if (u === undefined) electorate.knows = true;
+    const struck = this.replica.heard(from, theirs, readMembers(m), readMembers(o));
+    const answer: CompareAnswer = {
+      ...this.#has(theirs.floor, u !== undefined),
+      ...(sawTheSame ? {} : { e: seen.tell() }),
+      ...(struck.length > 0 ? { g: struck } : {}),
+    };
+    if (!same(root, answer.r)) {
+      if (!this.#refused.has(from)) {
+        this.#wanted.add(from);
+        this.#soon(nowMs, SOON_MS);
+      }
+      return { ...answer, p: table.digest(partsFor(table.size), theirs.floor) };
+    }
+    // Otherwise our own comparison asks what the peer has seen.
+    if (sawTheSame) this.replica.synced(theirs);
+    return answer;
+  }
+
+  /** Answers a member that fetches cells. @throws GossipError */
+  pulled(message: unknown): PullAnswer {
+    const { table, options } = this.replica;
+    const of = partsOf(record(message).m);
+    const parts = readNumbers(record(message).p, of);
+    check(parts.length <= of);
+    const floor = number(record(message).f);
+    const theirs = new Map<string, CellData>();
+    const gone: number[] = [];
+    for (const [place, one] of readVersions(message, options.limits).entries()) {
+      if (!one) continue;
+      const id = idOf(one);
+      theirs.set(id, one);
+      if (!table.get(id) && this.replica.merge.wasHere(one)) gone.push(place);
+    }
+    const cells: Cell[] = [];
+    let [bytes, done] = [0, 0];
+    for (const part of parts) {
+      for (const cell of table.inPart(part, of)) {
+        const held = theirs.get(cell.id);
+        // The peer has forgotten removed cells below its floor, and does not need them.
+        const isOver = this.replica.vectors.allSee ? endOf(cell) <= floor : cell.time <= floor;
+        if (held ? compareCells(cell, held) <= 0 : isOver) continue;
+        if (bytes + cell.bytes > PAGE_BYTES && cells.length > 0) {
+          return { ...this.replica.messageOf(cells), d: done, x: gone };
+        }
+        bytes += cell.bytes;
+        cells.push(cell);
+      }
+      done++;
+    }
+    return { ...this.replica.messageOf(cells), d: done, x: gone };
+  }
+
+  /** Takes an answer. @returns false when no question of a comparison has this number. @throws GossipError */
+  answered(message: unknown, ref: number, nowMs: number): boolean {
+    const session = this.#session;
+    if (!session || session.ref !== ref) return false;
+    session.ref = 0;
+    try {
+      if (message === null) this.#without(session.member, nowMs);
+      else if (message === undefined) this.#end(false, nowMs);
+      else if (!session.theirs) this.#compare(session, message, nowMs);
+      else this.#fetched(session, message, nowMs);
+    } catch (error) {
+      session.complete = false;
+      this.#end(false, nowMs);
+      throw error;
+    }
+    return true;
+  }
+
+  /** The member does not keep this store. When no member does, this replica has everything. */
+  #without(member: string, nowMs: number): void {
+    const { vectors, alive, effects } = this.replica;
+    vectors.without(member);
+    this.#end(false, nowMs);
+    if (vectors.allWithout(alive)) effects.push({ type: 'synced' });
+    else if (this.#wanted.size > 0) this.#soon(nowMs, 0);
+  }
+
+  #compare(session: Session, message: unknown, nowMs: number): void {
+    const theirs = this.replica.readHas(message);
+    const { p, r, e, m, o, g, u } = record(message);
+    const struck = readMembers(g);
+    for (let i = 0; i < struck.length; i += 2) this.replica.removeVoter(struck[i] as string, struck[i + 1]);
+    if (u === undefined) this.replica.electorate.knows = true;
+    this.replica.heard(session.member, theirs, readMembers(m), readMembers(o));
+    session.theirs = theirs;
+    if (e !== undefined) {
+      session.seen = new Seen();
+      session.seen.merge(readTimes(e, WRITERS_MAX, this.replica.latest));
+    }
+    if (p !== undefined) {
+      const { table } = this.replica;
+      const sums = readNumbers(p, 2 ** 32);
+      const of = partsOf(sums.length);
+      const ours = table.digest(of, theirs.floor);
+      // At least as many parts as our table needs, so that no question is too large for a message.
+      session.of = Math.max(of, partsFor(table.size));
+      const all = Array.from({ length: session.of }, (_, part) => part);
+      session.parts = all.filter((part) => ours[part % of] !== sums[part % of]);
+      // The tables differ, and the fingerprints of their parts are equal by chance.
+      if (session.parts.length === 0 && !same(readNumbers(r, 2 ** 32), table.rootAt(theirs.floor))) session.parts = all;
+      this.replica.count('comparisonsDiffering');
+    }
+    this.replica.count('comparisons');
+    this.#fetch(session, nowMs);
+  }
+
+  #fetch(session: Session, nowMs: number): void {
+    const { table, options } = this.replica;
+    if (nowMs >= session.endMs) session.complete = false;
+    if (session.parts.length === 0 || nowMs >= session.endMs) {
+      this.#end(session.complete, nowMs);
+      return;
+    }
+    const { floor } = session.theirs as Has;
+    const parts: number[] = [];
+    session.told = [];
+    let bytes = 0;
+    for (const part of session.parts) {
+      parts.push(part);
+      for (const cell of table.inPart(part, session.of)) {
+        if (endOf(cell) <= floor) continue;
+        session.told.push(cell);
+        bytes += cell.id.length;
+      }
+      if (session.told.length >= VERSIONS_MAX || bytes >= PAGE_BYTES) break;
+    }
+    const message: PullMessage = {
+      ...tellCells(options.name, session.told, false),
+      f: table.floor,
+      m: session.of,
+      p: parts,
+    };
+    this.#ask('pull', message, nowMs);
+  }
+
+  #fetched(session: Session, message: unknown, nowMs: number): void {
+    const { replica } = this;
+    const { d, x } = record(message);
+    const done = number(d);
+    for (const place of readNumbers(x, session.told.length)) session.gone.add(session.told[place] as Cell);
+    const read = replica.read(message);
+    const { taken, refused } = replica.merge.take(read.cells, false);
+    replica.count('cellsFetched', taken.length);
+    if (refused + read.refused > 0) session.complete = false;
+    if (done === 0 && taken.length === 0) {
+      // The peer cannot send this part.
+      session.complete = false;
+      session.parts.shift();
+    } else session.parts.splice(0, done);
+    this.#fetch(session, nowMs);
+  }
+
+  /**
+   * Drops the cells that the peer has removed and forgotten. While some members decide by the floor alone, a cell of
+   * our own may be new to the peer: this member was away for longer than removals are remembered. Such a cell is
+   * written once more.
+   */
+  #bury({ gone, theirs, member, seen }: Session, nowMs: number): void {
+    const { table, vectors } = this.replica;
+    const here = [...gone].filter((cell) => table.get(cell.id) === cell);
+    if (vectors.allSee) {
+      this.replica.merge.drop(here.filter(({ writer, time }) => (seen ?? this.replica.seen).covers(writer, time)));
+      return;
+    }
+    const held = here.filter(({ time }) => time <= (theirs as Has).believed);
+    const confirmed = vectors.confirmed(member);
+    const unknown = held.filter(
+      ({ writer, time, value }) => writer === vectors.writer && time > confirmed && value !== undefined,
+    );
+    this.replica.merge.drop(held);
+    const again = unknown.map((cell) => renewedCell(cell, this.replica.mint()));
+    this.replica.outbox.add(this.replica.merge.take(again, true).taken, nowMs);
+  }
+
+  #end(complete: boolean, nowMs: number): void {
+    const session = this.#session as Session;
+    this.#session = undefined;
+    const { options, effects } = this.replica;
+    if (!session.complete) this.#refused.add(session.member);
+    if (complete) {
+      this.#refused.delete(session.member);
+      // In the same step as the floor, so that no other member brings these cells back.
+      this.#bury(session, nowMs);
+      this.replica.synced(session.theirs as Has, session.seen);
+      effects.push({ type: 'synced' });
+    } else this.replica.count('comparisonsFailed');
+    this.#nextAtMs = nowMs + options.syncIntervalMs * (0.5 + options.random());
+    if (this.#wanted.size > 0) this.#soon(nowMs, SOON_MS);
+  }
+
+  #soon(nowMs: number, withinMs: number): void {
+    this.#nextAtMs = Math.min(this.#nextAtMs, nowMs + withinMs * this.replica.options.random());
+  }
+
+  #ask(what: 'compare' | 'pull', message: object, nowMs: number): void {
+    const session = this.#session as Session;
+    session.ref = this.replica.nextRef();
+    session.untilMs = nowMs + ANSWER_MS;
+    this.replica.effects.push({ type: 'ask', to: session.member, what, message, ref: session.ref });
+  }
+
+  /**
+   * @param floor - the peer's floor: cells below it do not count. @param isNew - the peer may not know the other
+   *   members.
+   */
+  #has(floor: number, isNew: boolean): CompareMessage {
+    const { vectors, options, table, seen, electorate, former } = this.replica;
+    const [w, k] = vectors.tell(this.replica.mint());
+    return {
+      n: options.name,
+      w,
+      k,
+      f: table.floor,
+      r: table.rootAt(floor),
+      s: [...seen.root],
+      m: (isNew ? [...electorate.voters()].slice(0, MISSING_MAX) : electorate.missing()).filter(
+        (one) => !vectors.isWithout(one),
+      ),
+      ...(electorate.knows ? {} : { u: 1 }),
+      ...(former.length > 0 ? { o: former } : {}),
+    };
+  }
+}
+
+function same(a: readonly number[], b: readonly number[]): boolean {
+  return a[0] === b[0] && a[1] === b[1];
+}
+
+/** The number of parts that gives each about eight cells. */
+function partsFor(cells: number): number {
+  let parts = 1;
+  while (parts < PARTS && parts * 8 < cells) parts *= 2;
+  return parts;
+}
+
+/** Reads a number of parts. @throws GossipError */
+function partsOf(value: unknown): number {
+  const parts = number(value);
+  check(parts > 0 && parts <= PARTS && (parts & (parts - 1)) === 0);
+  return parts;
+}

@@ -1,0 +1,144 @@
+/**
+ * A store consists of cells. A **cell** is a value with a version, `(time, writer)`. The greater version wins. Of two
+ * equal versions, the removed one wins. This merge is commutative, associative and idempotent: replicas that have
+ * received the same cells hold the same state, in whatever order and however often the cells came. The kinds of keys
+ * differ in who writes a cell:
+ *
+ * - A register is one cell that all members write. The last writer wins.
+ * - An element of a set, or a field of a map, has one cell for each writer. Only that writer renews it. A removal marks
+ *   the cells that the remover has seen, with the versions that it has seen. An element that somebody adds at the same
+ *   time has a newer version, and stays (observed-remove).
+ * - A counter has one cell for each writer, with the sum of that writer's increments.
+ */
+import { utf8Bytes } from '../../base/carried.js';
+import { timeAt } from './hybrid-clock.js';
+
+/** The data type of a key. Each kind has its own namespace of keys. */
+export type Kind = 'register' | 'set' | 'map' | 'counter';
+
+/** The number of a kind in messages and files is its place in this list. */
+export const KINDS: readonly Kind[] = ['register', 'set', 'map', 'counter'];
+
+/** A cell as it is sent and saved. */
+export interface CellData {
+  readonly kind: Kind;
+  readonly key: string;
+  /** The field of a map, or the element of a set. Otherwise empty. */
+  readonly field: string;
+  /** Who wrote this version: an id that is made at random each time a store is opened. */
+  readonly writer: string;
+  /** When it was written, by the writer's hybrid clock. */
+  readonly time: number;
+  /** It was deleted. The rest of the cell stays as a tombstone, so that older versions do not come back. */
+  readonly removed: boolean;
+  /** Unix milliseconds; 0: never. */
+  readonly expiresAtMs: number;
+  /** `undefined` when it was removed or has expired. */
+  readonly value: unknown;
+}
+
+/** A cell in a replica's table. */
+export interface Cell extends CellData {
+  readonly id: string;
+  /** Its size, as it counts against `limits.bytesMax`. */
+  readonly bytes: number;
+  /** The part of the table that it belongs to when two tables are compared. */
+  readonly part: number;
+  /** 64 bits of a hash of its id and version. */
+  readonly hashLow: number;
+  readonly hashHigh: number;
+}
+
+/**
+ * How many parts a table has. Source: guess. With 100,000 cells, each part has about 100, and a digest of all parts
+ * takes 4 KiB.
+ */
+export const PARTS = 1024;
+
+/** The memory of a cell beside its strings and its value. Source: measured, 100,000 registers with a number in Node. */
+const CELL_BYTES = 280;
+/** The memory of a cell in the index of sets, maps and counters. Source: measured, one key for each. */
+const INDEX_BYTES = 200;
+
+/** Cells with the same id are versions of each other. */
+export function idOf({ kind, key, field, writer }: Pick<CellData, 'kind' | 'key' | 'field' | 'writer'>): string {
+  return kind === 'register' ? `r\0${key}` : `${kind[0]}\0${key}\0${field}\0${writer}`;
+}
+
+/** Adds the id, size and hash to a cell. */
+export function makeCell(data: CellData, valueBytes: number): Cell {
+  const { kind, writer, time, removed, expiresAtMs, value } = data;
+  const id = idOf(data);
+  const [low, high] = hash(id);
+  const [hashLow, hashHigh] = hash(`${time}${removed ? '-' : '+'}${writer}`, low, high);
+  const bytes = CELL_BYTES + (kind === 'register' ? 0 : INDEX_BYTES) + utf8Bytes(id) + valueBytes;
+  // Cut from the id, whose memory they then share. The given strings may be parts of a large one.
+  const key = id.slice(2, 2 + data.key.length);
+  const field = kind === 'register' ? '' : id.slice(3 + key.length, -1 - writer.length);
+  // One literal, so that V8 gives all cells one hidden class.
+  return {
+    kind,
+    key,
+    field,
+    writer,
+    time,
+    removed,
+    expiresAtMs,
+    value,
+    id,
+    bytes,
+    part: low % PARTS,
+    hashLow,
+    hashHigh,
+  };
+}
+
+/** A tombstone with the same version. */
+export function removedCell(cell: Cell): Cell {
+  return makeCell({ ...cell, removed: true, expiresAtMs: 0, value: undefined }, 0);
+}
+
+/** The time from which nobody needs the cell: its removal or its expiry; never for a live cell that does not expire. */
+export function endOf({ time, value, expiresAtMs }: CellData): number {
+  if (expiresAtMs > 0) return Math.max(time, timeAt(expiresAtMs));
+  return value === undefined ? time : Number.POSITIVE_INFINITY;
+}
+
+/** What remains of a cell that has expired by the clocks of all members. Its version and its hash stay. */
+export function expiredCell(cell: Cell): Cell {
+  return makeCell({ ...cell, value: undefined }, 0);
+}
+
+/** The same content with a newer version. */
+export function renewedCell(cell: Cell, time: number): Cell {
+  const { bytes } = cell;
+  return { ...makeCell({ ...cell, time }, 0), bytes };
+}
+
+/** Above 0: `a` wins. 0: they are equal. */
+export function compareCells(a: CellData, b: CellData): number {
+  if (a.time !== b.time) return a.time - b.time;
+  if (a.writer !== b.writer) return a.writer > b.writer ? 1 : -1;
+  return Number(a.removed) - Number(b.removed);
+}
+
+/** Whether readers see it. */
+export function isLive(cell: Cell, nowMs: number): boolean {
+  return cell.value !== undefined && (cell.expiresAtMs === 0 || cell.expiresAtMs > nowMs);
+}
+
+/** Two hashes of 32 bits in one pass. @source FNV-1a; the prime of the second and the final mix are MurmurHash3's */
+export function hash(text: string, a = 0x811c9dc5, b = 0x9e3779b9): [number, number] {
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i);
+    a = Math.imul(a ^ unit, 0x01000193);
+    b = Math.imul(b ^ unit, 0x85ebca6b);
+  }
+  return [mix(a), mix(b)];
+}
+
+function mix(h: number): number {
+  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
+  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
+  return (h ^ (h >>> 16)) >>> 0;
+}

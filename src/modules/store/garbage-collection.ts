@@ -1,0 +1,139 @@
+/**
+ * Forgets tombstones and expired cells. A replica may forget one when every member has received everything up to its
+ * time, when `tombstoneMs` has passed since, and when the replica can still tell that the cell once existed. The time
+ * up to which it has forgotten is its **floor**, which it tells the others. A full store forgets sooner.
+ */
+import type { CounterOf } from '../metrics.js';
+import type { Cell, CellData } from './cell.js';
+import { earlier, type HybridClock, Least, timeAt } from './hybrid-clock.js';
+import type { ReplicaOptions } from './machine.js';
+import type { Merge } from './merge.js';
+import type { Seen } from './seen.js';
+import type { Table } from './table.js';
+import type { VersionVectors } from './version-vectors.js';
+
+/**
+ * The shortest time between two steps of the floor. Source: guess; a step compares what each member knows of each
+ * other.
+ */
+const EVERY_MS = 1000;
+/**
+ * A tombstone is kept this many times longer when other writes of its writer may be missing. Source: guess, a month.
+ */
+const UNSEEN_TIMES = 30;
+/**
+ * The share of `cellsMax` that a full store forgets at once, so that it does not search again for each write. Source:
+ * guess.
+ */
+const AT_ONCE = 1 / 16;
+
+/** The replica that owns the cells. */
+interface ForgettingReplica {
+  readonly options: ReplicaOptions;
+  readonly table: Table;
+  readonly vectors: VersionVectors;
+  readonly seen: Seen;
+  readonly all: readonly string[];
+  readonly unixMs: number;
+  mint(): number;
+  readonly clock: HybridClock;
+  readonly merge: Merge;
+  save(put: readonly CellData[], drop: readonly CellData[]): void;
+  count(name: CounterOf<'store'>, times?: number): void;
+}
+
+export class GarbageCollection {
+  #atMs = 0;
+  /** A full store searches for room again at this time. */
+  #roomAtMs = 0;
+  /** Since when no other member keeps the store. */
+  #aloneSinceMs: number | undefined;
+  #nowMs = 0;
+  readonly #ahead: Least;
+  /** The wall clock without leaps forward. It may be wrong at all members at once. */
+  #soberMs = 0;
+  /** The stable time at the last step. */
+  #lastStable = 0;
+
+  constructor(private readonly replica: ForgettingReplica) {
+    this.#ahead = new Least(replica.options.tombstoneMs);
+  }
+
+  get wakeAtMs(): number {
+    return this.replica.table.empty > 0 ? this.#atMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** Updates the times before an input is handled. */
+  look(nowMs: number): void {
+    const { vectors, all, unixMs, table, options } = this.replica;
+    this.#nowMs = nowMs;
+    if (vectors.allSee && table.floor > timeAt(unixMs + options.clockDriftMaxMs)) {
+      this.replica.merge.lowerFloor(earlier(timeAt(unixMs), options.tombstoneMs));
+    }
+    this.#soberMs = nowMs + this.#ahead.see(unixMs - nowMs, nowMs);
+    if (vectors.size > 0 || !vectors.allWithout(all)) this.#aloneSinceMs = undefined;
+    else this.#aloneSinceMs ??= nowMs;
+  }
+
+  tick(): void {
+    const { table, options } = this.replica;
+    if (table.empty === 0 || this.#nowMs < this.#atMs) return;
+    this.#atMs = this.#nowMs + Math.max(EVERY_MS, options.syncIntervalMs);
+    const stable = this.#stable(options.tombstoneMs);
+    this.#lastStable = stable;
+    const left = table.clear(stable);
+    if (left.length > 0) this.replica.save(left, []);
+    // A write of a member that has gone may have reached another member late, but not by more than this.
+    this.raise(earlier(stable, options.tombstoneMs));
+  }
+
+  /** Raises the floor to a time up to which this replica has everything. */
+  raise(floor: number): void {
+    if (floor > this.replica.table.floor) this.#forget(floor);
+  }
+
+  /** Whether there is room for cells. If not, forgets the oldest tombstones that every member has received. */
+  makeRoom(cells: readonly Cell[]): boolean {
+    const { table, vectors, options } = this.replica;
+    if (table.hasRoom(cells)) return true;
+    if (!vectors.allSee || this.#nowMs < this.#roomAtMs) return false;
+    // Other members refuse a floor that is later than their own time.
+    const limit = earlier(this.#stable(0), this.#aloneSinceMs === undefined ? options.clockDriftMaxMs : 0);
+    const count = Math.ceil(options.limits.cellsMax * AT_ONCE);
+    while (this.#forget(table.floorFor(count, limit), true) > 0) if (table.hasRoom(cells)) return true;
+    this.#roomAtMs = this.#nowMs + EVERY_MS;
+    return false;
+  }
+
+  /** @returns how many cells were forgotten. */
+  #forget(floor: number, isFull = false): number {
+    const { table, vectors, seen, options, merge } = this.replica;
+    if (!vectors.allSee) seen.raise(floor);
+    // New writes are always above the floor, also when this member's clock is behind.
+    this.replica.clock.observe(floor);
+    // A tombstone shows that the cell existed. Without it, the versions seen of its writer must show that. They do not
+    // when the writer had gone before this replica had all of its writes; such a tombstone is kept longer.
+    const old = earlier(floor, UNSEEN_TIMES * options.tombstoneMs);
+    const isKnown = ({ writer, time }: Cell) => time <= old || !vectors.allSee || seen.covers(writer, time);
+    // A retried removal sends its tombstones again, so they stay until all members have them.
+    const isEverywhere = (cell: Cell) => (merge.removedAt.get(cell) ?? 0) <= Math.max(floor, this.#lastStable);
+    const mayForget = !options.isDiskBehind?.();
+    const gone = table.collect(floor, (cell) => mayForget && (isFull || (isKnown(cell) && isEverywhere(cell))));
+    this.replica.count('collected', gone.length);
+    // The marks replace these tombstones, so they are saved in the same step.
+    this.replica.save(seen.marks(), gone);
+    return gone.length;
+  }
+
+  /**
+   * The time up to which all members have everything.
+   * @param aloneMs - a member without others may have lost sight of them. It counts as the only one after this time.
+   */
+  #stable(aloneMs: number): number {
+    const { vectors, all } = this.replica;
+    const now = timeAt(this.#soberMs);
+    const since = this.#aloneSinceMs;
+    if (!vectors.allSee || since === undefined) return Math.min(now, vectors.stable(this.replica.mint(), all));
+    return this.#nowMs - since < aloneMs ? 0 : now;
+  }
+}

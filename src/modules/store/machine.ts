@@ -1,0 +1,157 @@
+/** The inputs, effects and options of a replica. */
+import type { GossipError } from '../../index.js';
+import type { CellData, Kind } from './cell.js';
+import type { CellsMessage, Question } from './messages.js';
+
+/** A write by this member. */
+export type Write =
+  /** `ttlMs` 0: no expiry. */
+  | {
+      readonly type: 'put';
+      readonly kind: Kind;
+      readonly key: string;
+      readonly field: string;
+      readonly value: unknown;
+      readonly ttlMs: number;
+    }
+  /** A field of `undefined` stands for all fields of the key, and `null` for none. */
+  | { readonly type: 'remove'; readonly kind: Kind; readonly key: string; readonly field: string | undefined | null }
+  | { readonly type: 'increment'; readonly key: string; readonly by: number };
+
+/** How many members must confirm a write, and within which time. */
+export interface Wanted {
+  readonly acks: number | 'majority';
+  readonly timeoutMs: number;
+  readonly ref: number;
+}
+
+export type Input =
+  | { readonly type: 'write'; readonly write: Write; readonly wanted: Wanted | undefined }
+  /** Cells from the persistence or from a snapshot. `told`: send them to the others as well. */
+  | {
+      readonly type: 'restore';
+      readonly cells: CellsMessage;
+      readonly drop: readonly string[];
+      readonly floor: number;
+      readonly told: boolean;
+    }
+  /**
+   * The other members that keep the store. `alive` can be asked now. `full` are those that are no leaves; default: all.
+   * `ended` will not come back: each with the member that has replaced it, or an empty string.
+   */
+  | {
+      readonly type: 'members';
+      readonly alive: readonly string[];
+      readonly all: readonly string[];
+      readonly full?: readonly string[];
+      readonly ended?: ReadonlyMap<string, string>;
+      /** This member still looks for the others. */
+      readonly isSeeking?: boolean;
+      /** This member is a leaf. */
+      readonly isLeaf?: boolean;
+    }
+  /** A member has sent its writes. */
+  | { readonly type: 'told'; readonly from: string; readonly message: unknown }
+  /** A member asks a question. */
+  | {
+      readonly type: 'asked';
+      readonly from: string;
+      readonly what: Question;
+      readonly message: unknown;
+      readonly ref: number;
+    }
+  /** The answer to a question. `undefined`: none came. `null`: the member does not keep this store. */
+  | { readonly type: 'answered'; readonly from: string; readonly message: unknown; readonly ref: number }
+  /** This member was cut off, and may have missed writes. */
+  | { readonly type: 'missed' }
+  /** Sends the batched writes at once. */
+  | { readonly type: 'flush' }
+  | { readonly type: 'tick' };
+
+/** A change for watchers. */
+export interface Change {
+  readonly kind: Kind;
+  readonly key: string;
+  /** The field of a map, or the element of a set as it is saved. Otherwise empty. */
+  readonly field: string;
+  /** The new value. `undefined`: it was removed. `true` for an element of a set, the sum for a counter. */
+  readonly value: unknown;
+  /** This member wrote it. */
+  readonly local: boolean;
+  /** The approximate memory that the change retains. */
+  readonly bytes: number;
+}
+
+export type Effect =
+  /** To all other members that keep the store. */
+  | { readonly type: 'tell'; readonly message: CellsMessage }
+  | {
+      readonly type: 'ask';
+      readonly to: string;
+      readonly what: Question;
+      readonly message: object;
+      readonly ref: number;
+    }
+  /** To the member that has asked. The shell first saves what the answer promises. */
+  | { readonly type: 'answer'; readonly ref: number; readonly message: object }
+  | { readonly type: 'changed'; readonly change: Change }
+  | {
+      readonly type: 'save';
+      readonly put: readonly CellData[];
+      readonly drop: readonly CellData[];
+      readonly floor: number;
+    }
+  /** A write has been confirmed by enough members, or has failed. */
+  | { readonly type: 'settled'; readonly ref: number; readonly error: GossipError | undefined }
+  /** This replica has everything that another member had, or no other member keeps the store. */
+  | { readonly type: 'synced' }
+  /** For the log: the application should know this. */
+  | { readonly type: 'warn'; readonly message: string };
+
+/**
+ * The limits of a store. A local write that exceeds one throws. Entries from other members that
+ * exceed one are rejected and counted in `stats()`. Use the same limits on all members.
+ */
+export interface StoreLimits {
+  /**
+   * The maximum number of entries: registers, set elements, map fields and counters. The last three
+   * count once per writing process. Deleted entries count until they are garbage collected. Default
+   * 100,000.
+   */
+  readonly cellsMax: number;
+  /** The maximum size of a key or field, in UTF-8 bytes. Default 1,024. */
+  readonly keyBytesMax: number;
+  /** The maximum encoded size of one value, in bytes. Default 64 KiB. */
+  readonly valueBytesMax: number;
+  /**
+   * The maximum estimated memory of all entries, in bytes. The same limit applies separately to
+   * writes that wait for acks. Default 64 MiB.
+   */
+  readonly bytesMax: number;
+  /**
+   * The number of entries that this member may write per second, and in one burst. Default 1,000.
+   */
+  readonly writesPerSecond: number;
+  /**
+   * The number of entries per second that this member accepts from the others. The excess is
+   * dropped and fetched by a later sync. Default 10,000.
+   */
+  readonly toldPerSecond: number;
+}
+
+/** Options of a replica. Times in milliseconds. */
+export interface ReplicaOptions {
+  readonly name: string;
+  /** The id of this member. */
+  readonly member?: string;
+  /** 16 random hexadecimal digits: a new id for each start. */
+  readonly writer: string;
+  /** Numbers in [0, 1). */
+  readonly random: () => number;
+  readonly limits: StoreLimits;
+  readonly syncIntervalMs: number;
+  readonly tombstoneMs: number;
+  readonly clockDriftMaxMs: number;
+  /** Whether too many deletions wait for the disk. No tombstones are collected meanwhile. */
+  readonly isDiskBehind?: () => boolean;
+}

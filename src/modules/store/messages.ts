@@ -1,0 +1,282 @@
+/**
+ * The messages between replicas, and their readers. A reader checks everything before it makes cells of it. The message
+ * types are in the range that the protocol reserves for modules of this package (`docs/protocol.md`).
+ */
+import { detached, isWhole, utf8Bytes } from '../../base/carried.js';
+import { GossipError } from '../../index.js';
+import { moduleMessage, moduleRequest } from '../wire-types.js';
+import { type Cell, type CellData, KINDS, makeCell } from './cell.js';
+import { MISSING_MAX } from './electorate.js';
+import type { StoredCell } from './persistence.js';
+import { keep } from './value.js';
+import { type Has, REPLICAS_MAX } from './version-vectors.js';
+
+/**
+ * `[kind, key, field, index of the writer in w, time, state, expiresAtMs, value]`; state 0 is live, 1 removed, 2
+ * expired.
+ */
+type CellTuple = readonly unknown[];
+
+/** Cells. Each writer is sent once. */
+export interface CellsMessage {
+  /** The name of the store. */
+  readonly n: string;
+  readonly w: readonly string[];
+  readonly c: readonly CellTuple[];
+  /**
+   * The sender is the first of `w`. This is the time of its last write before these cells. A receiver that has that
+   * write has missed nothing.
+   */
+  readonly b?: number;
+  /** The sender's wall clock in Unix milliseconds. Present if a cell is dated later, by an inherited time. */
+  readonly t?: number;
+}
+
+/**
+ * The state of a replica: up to which time (`k`) it has everything of each writer (`w`). Its own writer comes first.
+ */
+export interface CompareMessage {
+  readonly n: string;
+  readonly w: readonly string[];
+  readonly k: readonly number[];
+  /** The floor. */
+  readonly f: number;
+  /** The fingerprint of the whole table. */
+  readonly r: readonly [number, number];
+  /** The fingerprint of what it has seen. Without it, the sender decides by its floor alone what was removed. */
+  readonly s?: readonly [number, number];
+  /** Members that count for a majority and are away. For a receiver that may know nobody: all that count. */
+  readonly m?: readonly string[];
+  /** Present when the sender does not know yet whether more members count. */
+  readonly u?: number;
+  /** Members that had the sender's disk before it. */
+  readonly o?: readonly string[];
+}
+
+export interface CompareAnswer extends CompareMessage {
+  /** The fingerprints of the table's parts; their number is the sender's choice. Absent when the tables are equal. */
+  readonly p?: readonly number[];
+  /** What the sender has seen of each writer. Present when that differs from the asker's. */
+  readonly e?: readonly [writers: readonly string[], times: readonly number[]];
+  /**
+   * Those of the asker's `m` that no longer count, each followed by the member that has replaced it, or by an empty
+   * string.
+   */
+  readonly g?: readonly string[];
+}
+
+export interface PullMessage extends CellsMessage {
+  readonly f: number;
+  /** The number of parts, a power of two. */
+  readonly m: number;
+  /** The parts that the asker wants. `c` has the versions of its own cells in them, without values. */
+  readonly p: readonly number[];
+}
+
+export interface PullAnswer extends CellsMessage {
+  /** How many of the parts are complete. */
+  readonly d: number;
+  /** The cells of the asker that were removed and forgotten here, as indexes of its `c`. */
+  readonly x: readonly number[];
+}
+
+export interface PutAnswer {
+  /** How many cells were refused, or count as removed long ago. */
+  readonly x: number;
+}
+
+/** What a member asks another one. */
+export type Question = 'compare' | 'pull' | 'put';
+
+/** The size of a page of cells. Source: guess, well below what gateways allow a leaf. */
+export const PAGE_BYTES = 128 * 1024;
+
+/** Sent to all members after a write. */
+export const CHANGED = moduleMessage<CellsMessage>('storeChange');
+
+/** The questions. The answer is `null` when a member has no such store. */
+export const QUESTIONS = {
+  compare: moduleRequest<object, object | null>('storeCompare'),
+  pull: moduleRequest<object, object | null>('storePull'),
+  put: moduleRequest<object, object | null>('storePut'),
+} as const satisfies Record<Question, unknown>;
+
+/** Makes a message of cells. @param first - writers that come first in `w`. */
+export function tellCells(
+  name: string,
+  cells: Iterable<CellData>,
+  withValues = true,
+  first: readonly string[] = [],
+): CellsMessage {
+  const places = new Map(first.map((writer, place) => [writer, place]));
+  const place = (writer: string) => {
+    const at = places.get(writer) ?? places.size;
+    places.set(writer, at);
+    return at;
+  };
+  const c = Array.from(cells, (one): CellTuple => {
+    const state = one.removed ? 1 : one.value === undefined ? 2 : 0;
+    const tuple: unknown[] = [KINDS.indexOf(one.kind), one.key, one.field, place(one.writer), one.time, state];
+    if (withValues && !one.removed) tuple.push(one.expiresAtMs);
+    if (withValues && state === 0) tuple.push(one.value);
+    return tuple;
+  });
+  return { n: name, w: [...places.keys()], c };
+}
+
+/** Splits cells into pages that each fit a message. */
+export function pagesOf(cells: Iterable<Cell>): Cell[][] {
+  const pages: Cell[][] = [];
+  let bytes = PAGE_BYTES;
+  for (const cell of cells) {
+    if (bytes + cell.bytes > PAGE_BYTES) {
+      pages.push([]);
+      bytes = 0;
+    }
+    bytes += cell.bytes;
+    pages.at(-1)?.push(cell);
+  }
+  return pages;
+}
+
+/** The limits that arriving cells are checked by. */
+export interface CellLimits {
+  readonly keyBytesMax: number;
+  readonly valueBytesMax: number;
+}
+
+/** Why a cell is left out; also the name of the counter. */
+export type Refusal = 'keysTooLong' | 'valuesTooLarge' | 'cellsMalformed';
+
+/**
+ * Reads cells. Calls `refused` for each one that exceeds a limit or is malformed, and leaves it out.
+ * @throws GossipError `ERR_INVALID_DATA`: this is no message with cells.
+ */
+export function readCells(message: unknown, limits: CellLimits, refused: (reason: Refusal) => void): Cell[] {
+  const { w, c } = record(message);
+  const writers = list(w);
+  return list(c).flatMap((tuple) => {
+    try {
+      const data = readVersion(writers, tuple, limits);
+      if (data) return [readCell(data, tuple as CellTuple, limits)];
+      refused('keysTooLong');
+    } catch (error) {
+      refused((error as GossipError).code === 'ERR_TOO_LARGE' ? 'valuesTooLarge' : 'cellsMalformed');
+    }
+    return [];
+  });
+}
+
+function readCell(data: CellData, tuple: CellTuple, limits: CellLimits): Cell {
+  const [, , , , , state, expires = 0, value] = tuple;
+  const expiresAtMs = number(expires);
+  if (state !== 0) return makeCell({ ...data, expiresAtMs }, 0);
+  if (data.kind === 'counter') check(Number.isFinite(value));
+  if (data.kind === 'set') check(value === true);
+  const kept = keep(value, limits.valueBytesMax);
+  return makeCell({ ...data, expiresAtMs, value: kept.value }, kept.bytes);
+}
+
+/**
+ * Reads cells without values, each at its index; `undefined` where a key is too long. @throws GossipError
+ * `ERR_INVALID_DATA`
+ */
+export function readVersions(message: unknown, limits: CellLimits): (CellData | undefined)[] {
+  const { w, c } = record(message);
+  const writers = list(w);
+  return list(c).map((tuple) => readVersion(writers, tuple, limits));
+}
+
+function readVersion(writers: readonly unknown[], tuple: unknown, limits: CellLimits): CellData | undefined {
+  const [kind, key, field, place, time, state] = list(tuple);
+  check(number(kind) < KINDS.length && typeof key === 'string' && typeof field === 'string');
+  check(state === 0 || state === 1 || state === 2);
+  if (!fits(key as string, limits) || !fits(field as string, limits)) return undefined;
+  return {
+    kind: KINDS[kind as number] as CellData['kind'],
+    key: key as string,
+    field: field as string,
+    writer: writerOf(writers[number(place)]),
+    time: number(time),
+    removed: state === 1,
+    expiresAtMs: 0,
+    value: undefined,
+  };
+}
+
+/** Whether a string can be a key or a field. */
+export function fits(text: string, { keyBytesMax }: CellLimits): boolean {
+  return text.length <= keyBytesMax && utf8Bytes(text) <= keyBytesMax && !text.includes('\0') && isWhole(text);
+}
+
+/** Reads the state of a replica. Times in the future are cut to `latest`. @throws GossipError `ERR_INVALID_DATA` */
+export function readHas(message: unknown, latest: number): Omit<Has, 'believed'> {
+  const { w, k, f, s } = record(message);
+  const has = readTimes([w, k], REPLICAS_MAX, latest);
+  return { writer: writerOf(list(w)[0]), has, floor: number(f), sees: s !== undefined };
+}
+
+/** Reads a version vector. @throws GossipError `ERR_INVALID_DATA` */
+export function readTimes(message: unknown, most: number, latest: number): Map<string, number> {
+  const [writers, times] = list(message).map(list) as [unknown[], unknown[]];
+  check(writers !== undefined && times !== undefined && writers.length <= most);
+  return new Map(writers.map((writer, i) => [writerOf(writer), Math.min(number(times[i]), latest)]));
+}
+
+/** Reads a list of whole numbers below a bound. @throws GossipError `ERR_INVALID_DATA` */
+export function readNumbers(value: unknown, below: number): number[] {
+  return list(value).map((one) => {
+    check(number(one) < below);
+    return one as number;
+  });
+}
+
+/** Reads a list of member ids, which may be absent. @throws GossipError `ERR_INVALID_DATA` */
+export function readMembers(value: unknown = []): string[] {
+  const members = list(value);
+  check(members.length <= 2 * MISSING_MAX && members.every((one) => typeof one === 'string' && one.length <= 64));
+  return (members as string[]).map(detached);
+}
+
+/** @throws GossipError `ERR_INVALID_DATA`: this is no object. */
+export function record(value: unknown): Record<string, unknown> {
+  check(typeof value === 'object' && value !== null);
+  return value as Record<string, unknown>;
+}
+
+function list(value: unknown): unknown[] {
+  check(Array.isArray(value));
+  return value as unknown[];
+}
+
+/** Reads a whole number from 0. @throws GossipError `ERR_INVALID_DATA` */
+export function number(value: unknown): number {
+  check(Number.isSafeInteger(value) && (value as number) >= 0);
+  return value as number;
+}
+
+function writerOf(value: unknown): string {
+  check(typeof value === 'string' && /^[0-9a-f]{16}$/.test(value));
+  return detached(value as string);
+}
+
+/** @throws GossipError `ERR_INVALID_DATA` when the condition is false. */
+export function check(holds: boolean): void {
+  if (!holds) throw new GossipError('ERR_INVALID_DATA', 'not a message of a store');
+}
+
+/** A cell in the form of the persistence, which has the writer itself instead of an index. */
+export function storedCell(cell: CellData): StoredCell {
+  const [tuple] = tellCells('', [cell]).c as [CellTuple];
+  return tuple.map((one, i) => (i === 3 ? cell.writer : one));
+}
+
+/** Makes a message of saved cells. @throws GossipError `ERR_INVALID_DATA` */
+export function tellStored(cells: Iterable<StoredCell>): CellsMessage {
+  const all = Array.from(cells, list);
+  return {
+    n: '',
+    w: all.map((one) => one[3] as string),
+    c: all.map((one, place) => one.map((x, i) => (i === 3 ? place : x))),
+  };
+}

@@ -1,0 +1,127 @@
+/** The options of a store: types, defaults and checks. */
+
+import { checkKind, type Kinds, readOptions } from '../../base/read-options.js';
+import { type Clock, GossipError, type Member } from '../../index.js';
+import type { StoreLimits } from './machine.js';
+import type { StorePersistence } from './persistence.js';
+
+/** Options of {@link createStore}. */
+export interface StoreOptions {
+  /**
+   * The name of the store, 1 to 255 characters. Stores with the same name share their data. Default
+   * `'default'`.
+   */
+  name?: string;
+  /** Replicates the store only to members with this tag. This member must have it too. */
+  tag?: string;
+  /**
+   * Selects the other members that replicate the store. It must return a boolean synchronously; a
+   * member is excluded if it throws or returns an object or a promise. Cannot be combined with
+   * `tag`. Default: all members except Go peers.
+   */
+  members?: (member: Member) => boolean;
+  /** Saves the store locally. Without it, a restarted member fetches all data from the others. */
+  persistence?: StorePersistence;
+  /** Size and rate limits: see {@link StoreLimits}. */
+  limits?: Partial<StoreLimits>;
+  /**
+   * The average interval between syncs with another member, in milliseconds. A sync fetches writes
+   * that this member has missed. Default 10,000.
+   */
+  syncIntervalMs?: number;
+  /**
+   * How long a deletion is remembered after all members have received it, in milliseconds. Must
+   * exceed `clockDriftMaxMs`. Default: one day.
+   */
+  tombstoneMs?: number;
+  /**
+   * How far another member's clock may be ahead of this one's, in milliseconds. Writes from a clock
+   * that is further ahead are rejected until their time comes within the limit. Default 60,000.
+   */
+  clockDriftMaxMs?: number;
+  /**
+   * The time source, for tests. Its `epochMs` may change, like a wall clock. Default: the cluster's
+   * clock.
+   */
+  clock?: Clock;
+  /** Returns random numbers in [0, 1), for tests. */
+  random?: () => number;
+}
+
+/** The default {@link StoreLimits}. */
+export const DEFAULT_STORE_LIMITS: StoreLimits = Object.freeze({
+  cellsMax: 100_000,
+  keyBytesMax: 1024,
+  valueBytesMax: 64 * 1024,
+  bytesMax: 64 * 1024 * 1024,
+  writesPerSecond: 1000,
+  toldPerSecond: 10_000,
+});
+
+/** The options with all defaults filled in. */
+export type ResolvedStoreOptions = ReturnType<typeof resolveStoreOptions>;
+
+const KINDS: Kinds<StoreOptions> = {
+  name: 'text',
+  tag: 'text',
+  members: 'function',
+  persistence: 'object',
+  limits: 'object',
+  syncIntervalMs: 'positive',
+  tombstoneMs: 'positive',
+  clockDriftMaxMs: 'positive',
+  clock: 'object',
+  random: 'function',
+};
+
+const LIMIT_KINDS: Kinds<StoreLimits> = {
+  cellsMax: 'positive',
+  keyBytesMax: 'positive',
+  valueBytesMax: 'positive',
+  bytesMax: 'positive',
+  writesPerSecond: 'positive',
+  toldPerSecond: 'positive',
+};
+
+/** Checks the options and fills in the defaults. @throws GossipError `ERR_OPTION` */
+export function resolveStoreOptions(given: StoreOptions) {
+  const options = readOptions(given, KINDS);
+  const { name = 'default', tag } = options;
+  const limits = readOptions<Partial<StoreLimits>>(options.limits, LIMIT_KINDS, 'limits.');
+  if (name === '' || name.length > 255) {
+    throw new GossipError('ERR_OPTION', 'option name must be a string of 1 to 255 characters');
+  }
+  for (const method of options.persistence ? (['open', 'save'] as const) : []) {
+    checkKind(`persistence.${method}`, options.persistence?.[method], 'function');
+  }
+  const { tombstoneMs = 86_400_000, clockDriftMaxMs = 60_000 } = options;
+  // After a restart, a member's clock may be behind by this much.
+  if (!(tombstoneMs > clockDriftMaxMs)) {
+    throw new GossipError(
+      'ERR_OPTION',
+      `tombstoneMs (${tombstoneMs}) must be greater than clockDriftMaxMs (${clockDriftMaxMs})`,
+    );
+  }
+  if (tag === '')
+    throw new GossipError('ERR_OPTION', 'option tag is empty; omit it to replicate the store to all members');
+  if (tag && options.members) throw new GossipError('ERR_OPTION', 'pass either option tag or option members, not both');
+  return {
+    name,
+    tag,
+    members:
+      options.members ?? ((one: Member) => one.protocol === 'native' && (tag === undefined || one.tags.includes(tag))),
+    /** Whether a broadcast reaches only members that keep the store. */
+    broadcasts: options.members === undefined,
+    persistence: options.persistence,
+    limits: { ...DEFAULT_STORE_LIMITS, ...limits },
+    syncIntervalMs: options.syncIntervalMs ?? 10_000,
+    tombstoneMs,
+    clockDriftMaxMs,
+    clock: options.clock,
+    random: options.random ?? secureRandom,
+  };
+}
+
+function secureRandom(): number {
+  return (crypto.getRandomValues(new Uint32Array(1))[0] as number) / 0x1_0000_0000;
+}

@@ -1,0 +1,413 @@
+/**
+ * The state machine of a store at one member. It has no I/O and no clock: its result depends only on the inputs and
+ * their times. This file hands each input to the part that it is for: `new-cells.ts` dates what is written here,
+ * `merge.ts` puts cells into the table, `outbox.ts` sends them, `acks.ts` waits for confirmations, `anti-entropy.ts`
+ * fetches what was missed, and `garbage-collection.ts` removes old tombstones.
+ */
+import { GossipError, type GossipErrorCode } from '../../index.js';
+import type { CounterOf } from '../metrics.js';
+import { Acks } from './acks.js';
+import { AntiEntropy } from './anti-entropy.js';
+import type { Cell, CellData } from './cell.js';
+import { Electorate } from './electorate.js';
+import { GarbageCollection } from './garbage-collection.js';
+import { earlier, HybridClock, timeAt, unixMsOf } from './hybrid-clock.js';
+import type { Effect, Input, ReplicaOptions } from './machine.js';
+import { Merge } from './merge.js';
+import { type CellsMessage, check, number, type PutAnswer, readCells, readHas, record, tellCells } from './messages.js';
+import { cellsToConfirm, newCells } from './new-cells.js';
+import { lastOf, Outbox } from './outbox.js';
+import { RateLimit } from './rate-limit.js';
+import { isMark, markOf, memberOf, Seen } from './seen.js';
+import { Table } from './table.js';
+import { type Has, VersionVectors } from './version-vectors.js';
+
+/** Former members that are sent to others. Source: guess; one is enough if it has met any other member. */
+const FORMER_MAX = 8;
+const NO_LIMITS = { keyBytesMax: Number.POSITIVE_INFINITY, valueBytesMax: Number.POSITIVE_INFINITY };
+
+export class Replica {
+  readonly table: Table;
+  readonly vectors: VersionVectors;
+  readonly seen = new Seen();
+  readonly electorate = new Electorate();
+  /** Members that had this store's disk before this one. */
+  former: string[] = [];
+  /** Other members know this one, so its id is saved on the disk. */
+  #isNamed = false;
+  /** This member still looks for the others. */
+  isSeeking = true;
+  isLeaf = false;
+  readonly counters: Partial<Record<CounterOf<'store'>, number>> = {};
+  readonly effects: Effect[] = [];
+  /** The wall clock at the present input. */
+  unixMs = 0;
+  alive: readonly string[] = [];
+  all: readonly string[] = [];
+  readonly clock = new HybridClock();
+  readonly merge: Merge;
+  readonly outbox: Outbox;
+  readonly #antiEntropy: AntiEntropy;
+  readonly #acks: Acks;
+  readonly #garbage: GarbageCollection;
+  /** The disk has saved what was seen. */
+  #isMarked = false;
+  /** A cell with our member id that is not saved yet. */
+  #mark: CellData[] = [];
+  /** When a peer may next be asked at once for missed writes. */
+  #gapAtMs = 0;
+  #lastRef = 0;
+  /** The time of the latest write here. */
+  writtenThrough = 0;
+  /** The wall clock minus the monotonic clock. */
+  #wallAheadMs = 0;
+  /** How far ahead of the wall clock a new write may be dated. */
+  #leadMaxMs: number;
+  readonly #written: RateLimit;
+  readonly #told: RateLimit;
+
+  constructor(readonly options: ReplicaOptions) {
+    const { limits } = options;
+    this.#leadMaxMs = options.clockDriftMaxMs;
+    this.table = new Table(limits);
+    this.vectors = new VersionVectors(options.writer);
+    this.merge = new Merge(this);
+    this.outbox = new Outbox(this);
+    this.#garbage = new GarbageCollection(this);
+    this.#written = new RateLimit(limits.writesPerSecond);
+    this.#told = new RateLimit(limits.toldPerSecond);
+    this.#antiEntropy = new AntiEntropy(this);
+    this.#acks = new Acks(this);
+  }
+
+  /** When the replica wants a `tick`. */
+  get wakeAtMs(): number {
+    const expireAtMs = Math.max(this.table.expiresAtMs - this.#wallAheadMs, this.merge.expireAtMs);
+    const parts = [this.#garbage, this.#antiEntropy, this.#acks];
+    return Math.min(this.outbox.atMs, expireAtMs, ...parts.map(({ wakeAtMs }) => wakeAtMs));
+  }
+
+  /**
+   * @param nowMs - the monotonic clock, for everything that waits.
+   * @param unixMs - the wall clock, which may be set. It dates writes and expires cells.
+   * @throws GossipError for a write that is refused; nothing was changed.
+   */
+  handle(input: Input, nowMs: number, unixMs: number): Effect[] {
+    this.unixMs = unixMs;
+    this.#wallAheadMs = unixMs - nowMs;
+    this.#garbage.look(nowMs);
+    switch (input.type) {
+      case 'write': {
+        if (this.aheadMs(this.clock.last) > 0) this.#beginAnew();
+        const cells = newCells(input.write, this);
+        this.write(cells, nowMs);
+        if (input.wanted) this.#acks.want(cellsToConfirm(input.write, cells, this.table), input.wanted, nowMs);
+        break;
+      }
+      case 'restore':
+        if (input.told) this.#restoreSnapshot(input.cells, nowMs);
+        else this.#restore(input);
+        break;
+      case 'members': {
+        const { alive, full = input.all, ended = new Map(), isSeeking = false, isLeaf = false } = input;
+        const all = this.electorate.look({ alive, all: input.all, full, ended }, (one) => this.vectors.isWithout(one));
+        this.isSeeking = isSeeking;
+        if (!isSeeking && input.all.length === 0) this.electorate.knows = true;
+        this.isLeaf = isLeaf;
+        const before = new Set(this.alive);
+        const fresh = alive.filter((one) => !before.has(one));
+        this.alive = alive;
+        this.all = all;
+        this.vectors.keep(new Set(all));
+        this.#antiEntropy.met(fresh, nowMs);
+        break;
+      }
+      case 'told':
+        this.#reading(() => {
+          const { cells } = this.read(input.message);
+          if (this.#told.take(cells.length, nowMs)) this.#follow(input.from, input.message, cells, nowMs);
+          else this.count('toldTooFast', cells.length);
+        });
+        break;
+      case 'asked':
+        this.#reading(() => {
+          const { from, what, message, ref } = input;
+          const answer =
+            what === 'compare'
+              ? this.#antiEntropy.compared(from, message, nowMs)
+              : what === 'pull'
+                ? this.#antiEntropy.pulled(message)
+                : this.#put(message);
+          this.effects.push({ type: 'answer', ref, message: answer });
+        });
+        break;
+      case 'answered':
+        this.#reading(() => {
+          const { from, message, ref } = input;
+          if (!this.#antiEntropy.answered(message, ref, nowMs)) this.#acks.answered(from, message, ref);
+        });
+        break;
+      case 'missed':
+        this.#antiEntropy.met(this.alive, nowMs);
+        break;
+      case 'flush':
+        this.outbox.atMs = nowMs;
+        break;
+      case 'tick':
+        break;
+    }
+    this.#tick(nowMs);
+    return this.effects.splice(0);
+  }
+
+  /** A number for a question. */
+  nextRef(): number {
+    return ++this.#lastRef;
+  }
+
+  count(name: CounterOf<'store'>, times = 1): void {
+    this.counters[name] = (this.counters[name] ?? 0) + times;
+  }
+
+  /** A time for a new write, later than all before. */
+  mint(): number {
+    return this.clock.mint(this.unixMs);
+  }
+
+  /** A message with cells and their values. @param first - writers that come first in `w`. */
+  messageOf(cells: readonly Cell[], first: readonly string[] = []): CellsMessage {
+    const message = tellCells(this.options.name, cells, true, first);
+    const t = Math.floor(this.unixMs);
+    const last = cells.reduce((latest, { time }) => Math.max(latest, time), 0);
+    // Cells from a time when our own clock was wrong get no wider margin.
+    return unixMsOf(last) > t && this.aheadMs(last) <= 0 ? { ...message, t } : message;
+  }
+
+  /**
+   * Reads the cells of another member's message.
+   * @returns the cells, and how many were left out.
+   * @throws GossipError
+   */
+  read(message: unknown): { cells: Cell[]; refused: number } {
+    let refused = 0;
+    const refuse = (reason: CounterOf<'store'>) => {
+      this.count(reason);
+      refused++;
+    };
+    const leadMaxMs = this.#leadAllowedMs(record(message).t);
+    const cells = readCells(message, this.options.limits, refuse).filter(({ time }) => {
+      const leadMs = unixMsOf(time) - this.unixMs;
+      if (leadMs > leadMaxMs) refuse('clockDrift');
+      else this.#allowLead(leadMs);
+      return leadMs <= leadMaxMs;
+    });
+    return { cells, refused };
+  }
+
+  /**
+   * How far ahead of our wall clock a sender's cells may be dated. A member's hybrid clock follows
+   * the fastest clock that it accepts, so its cells can be ahead although its own clock is correct.
+   * A sender whose wall clock is within the limit therefore gets a wider margin.
+   */
+  #leadAllowedMs(senderMs: unknown): number {
+    const driftMs = this.options.clockDriftMaxMs;
+    const senderLeadMs = senderMs === undefined ? Number.POSITIVE_INFINITY : number(senderMs) - this.unixMs;
+    return senderLeadMs > driftMs ? driftMs : Math.max(0, senderLeadMs) + 2 * driftMs;
+  }
+
+  /** Lets this member overwrite a cell that it has accepted with the wider margin. */
+  #allowLead(leadMs: number): void {
+    const driftMs = this.options.clockDriftMaxMs;
+    if (leadMs > driftMs) this.#leadMaxMs = Math.max(this.#leadMaxMs, leadMs + driftMs);
+  }
+
+  /** The latest time that another member's clock may show. */
+  get latest(): number {
+    return timeAt(this.unixMs + this.options.clockDriftMaxMs);
+  }
+
+  /** Reads the state of another replica. @throws GossipError */
+  readHas(message: unknown): Has {
+    const read = readHas(message, this.latest);
+    // `tombstoneMs` is longer than clocks may differ, so a valid floor is never later than now.
+    check(read.floor <= timeAt(this.unixMs));
+    return { ...read, believed: Math.min(read.floor, earlier(this.latest, this.options.tombstoneMs)) };
+  }
+
+  /**
+   * Takes over what another replica has said about itself.
+   * @param missing - members that count for it and are away. @param former - members whose disk it has.
+   * @returns those of `missing` that no longer count, each with its successor.
+   */
+  heard(from: string, theirs: Has, missing: readonly string[], former: readonly string[]): string[] {
+    this.vectors.heard(from, theirs);
+    for (const member of former) this.electorate.remove(member, from);
+    const { member } = this.options;
+    if (!this.#isNamed && member !== undefined) this.#mark = [markOf(member, this.vectors.writer, this.mint())];
+    this.#isNamed = true;
+    return this.electorate.missed(missing.filter((one) => one !== member));
+  }
+
+  /** Another replica says that a member no longer counts. */
+  removeVoter(member: string, successor?: string): void {
+    this.electorate.remove(member, successor === this.options.member ? '' : successor);
+  }
+
+  /**
+   * This replica has everything that another one had. @param seen - what the other has seen; default: the same as this
+   * one.
+   */
+  synced({ has, sees, believed }: Has, seen?: Seen): void {
+    this.vectors.synced(has);
+    if (seen) this.seen.merge(seen);
+    else if (!sees) this.seen.merge(has);
+    this.raiseFloor(believed);
+  }
+
+  /** Merges a snapshot and sends it to the others. @throws GossipError: nothing was restored. */
+  #restoreSnapshot(message: CellsMessage, nowMs: number): void {
+    const { limits, clockDriftMaxMs } = this.options;
+    const refuse = (code: GossipErrorCode, why: string): never => {
+      throw new GossipError(code, `${why}; nothing was restored`);
+    };
+    const cells = readCells(message, limits, (reason) => {
+      if (reason === 'cellsMalformed') refuse('ERR_INVALID_DATA', 'the snapshot has a malformed entry');
+      const limit = reason === 'keysTooLong' ? 'keyBytesMax' : 'valueBytesMax';
+      refuse('ERR_TOO_LARGE', `an entry of the snapshot exceeds limits.${limit} (${limits[limit]})`);
+    }).filter((cell) => !isMark(cell));
+    if (cells.some(({ time }) => unixMsOf(time) > this.unixMs + clockDriftMaxMs)) {
+      refuse('ERR_INVALID_DATA', `an entry is dated more than clockDriftMaxMs (${clockDriftMaxMs}) in the future`);
+    }
+    const growth = (cell: Cell) => cell.bytes - (this.table.get(cell.id)?.bytes ?? 0);
+    // Cells that free memory come first, so that each one fits if all fit together.
+    const newer = cells.filter((cell) => this.merge.isNewer(cell)).sort((a, b) => growth(a) - growth(b));
+    if (!this.#garbage.makeRoom(newer)) refuse('ERR_OVERLOADED', `the snapshot does not fit: ${this.#usage()}`);
+    this.outbox.add(this.merge.take(newer, true).taken, nowMs);
+  }
+
+  /** Takes cells of the disk. @throws GossipError */
+  #restore(input: Extract<Input, { type: 'restore' }>): void {
+    // Saved data is read whole even if the limits were lowered. The next compaction would lose the rest.
+    const read = readCells(input.cells, NO_LIMITS, (reason) => {
+      check(reason !== 'cellsMalformed');
+      this.count(reason);
+    });
+    const cells = read.filter((cell) => !isMark(cell));
+    this.merge.take(cells, true, true);
+    const leadMs = unixMsOf(this.clock.last) - this.unixMs;
+    if (leadMs <= 2 * this.options.clockDriftMaxMs) this.#allowLead(leadMs);
+    for (const mark of read.filter(isMark)) {
+      const member = memberOf(mark);
+      if (!member) this.seen.raise(mark.time, mark.writer);
+      else if (member !== this.options.member) this.former = [member, ...this.former].slice(0, FORMER_MAX);
+    }
+    this.merge.drop(input.drop.flatMap((id) => this.table.get(id) ?? []));
+    this.#isMarked ||= cells.length < read.length;
+    const floor = number(input.floor);
+    // Released versions saved no other trace of removed cells.
+    if (!this.#isMarked) this.seen.raise(floor);
+    this.raiseFloor(floor);
+  }
+
+  /** Merges the writes that a member has sent. If this replica had all of its earlier writes, it now has these too. */
+  #follow(from: string, message: unknown, cells: readonly Cell[], nowMs: number): void {
+    const { w, b, c } = record(message);
+    const { refused } = this.merge.take(cells, false);
+    if (b === undefined || refused > 0 || cells.length < (c as unknown[]).length) return;
+    const writer = (w as string[])[0] as string;
+    if (this.seen.through(writer) >= number(b)) {
+      this.seen.raise(lastOf(writer, cells), writer);
+    } else if (nowMs >= this.#gapAtMs && this.alive.includes(from)) {
+      // Not after each message: when too many writes arrive, some are refused all the time.
+      this.#gapAtMs = nowMs + this.options.syncIntervalMs;
+      this.#antiEntropy.met([from], nowMs);
+    }
+  }
+
+  /** Forgets what may be forgotten. @returns whether there is room for these cells now. */
+  makeRoom(cells: readonly Cell[]): boolean {
+    return this.#garbage.makeRoom(cells);
+  }
+
+  /** Writes new cells and sends them to the others. @throws GossipError `ERR_OVERLOADED`: nothing was written. */
+  write(cells: readonly Cell[], nowMs: number): void {
+    const { writesPerSecond } = this.options.limits;
+    // Removals need no room, and are always accepted.
+    const added = cells.filter(({ removed }) => !removed);
+    if (added.length > 0 && !this.#garbage.makeRoom(added)) {
+      throw new GossipError('ERR_OVERLOADED', `the store is full: ${this.#usage()}`);
+    }
+    if (!this.#written.take(added.length > 0 ? cells.length : 1, nowMs)) {
+      throw new GossipError('ERR_OVERLOADED', `more writes than limits.writesPerSecond (${writesPerSecond})`);
+    }
+    this.merge.take(cells, true);
+    // Removals are sent even when the table has no room for their tombstones.
+    this.outbox.add(cells, nowMs);
+  }
+
+  /** Describes how much of the limits is used, for errors. */
+  #usage(): string {
+    const { size, bytes, empty } = this.table;
+    const { limits, tombstoneMs } = this.options;
+    const used = `${size} of limits.cellsMax (${limits.cellsMax}), ${bytes} of limits.bytesMax (${limits.bytesMax})`;
+    const deleted = `; ${empty} of the entries are deleted keys, which are kept for tombstoneMs (${tombstoneMs})`;
+    return empty > 0 ? used + deleted : used;
+  }
+
+  /** Raises the floor to a time up to which this replica has everything. */
+  raiseFloor(floor: number): void {
+    this.#garbage.raise(floor);
+  }
+
+  #tick(nowMs: number): void {
+    this.merge.expire(nowMs);
+    this.#garbage.tick();
+    this.outbox.tick(nowMs);
+    this.#antiEntropy.tick(nowMs);
+    this.#acks.tick(nowMs);
+  }
+
+  /** Takes cells for a member that waits for acks. */
+  #put(message: unknown): PutAnswer {
+    const read = this.read(message);
+    const { refused, collected } = this.merge.take(read.cells, false);
+    return { x: read.refused + refused + collected };
+  }
+
+  /** Saves changes. */
+  save(put: readonly CellData[], drop: readonly CellData[]): void {
+    this.effects.push({ type: 'save', put: [...put, ...this.#mark], drop, floor: this.table.floor });
+    this.#mark = [];
+  }
+
+  /**
+   * Continues under a new writer id after the clock was ahead and is right again. The others believe that they have
+   * everything of the old writer up to a time in the future, and would miss new writes. If a cell of that future time
+   * is still here, this is not possible.
+   */
+  #beginAnew(): void {
+    let last = this.table.floor;
+    for (const { time } of this.table.all()) last = Math.max(last, time);
+    if (this.aheadMs(last) > 0) return;
+    const digits = Array.from({ length: 16 }, () => Math.floor(this.options.random() * 16).toString(16));
+    this.vectors.writer = digits.join('');
+    this.clock.reset(last);
+    this.writtenThrough = Math.min(this.writtenThrough, last);
+    this.outbox.toldThrough = 0;
+  }
+
+  /** How far a time is beyond what other members accept, in ms. */
+  aheadMs(time: number): number {
+    return unixMsOf(time) - (this.unixMs + this.#leadMaxMs);
+  }
+
+  /** Counts a message that cannot be read. It changes nothing. */
+  #reading(read: () => void): void {
+    try {
+      read();
+    } catch (error) {
+      if (!(error instanceof GossipError)) throw error;
+      this.count('messagesMalformed');
+    }
+  }
+}

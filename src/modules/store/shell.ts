@@ -1,0 +1,445 @@
+/**
+ * The shell around a replica. It sends and receives messages, follows the members, saves changes, and has the timer.
+ * All decisions are made in the replica.
+ */
+
+import { Driver, End } from '../../base/drive.js';
+import { errorMessage } from '../../base/errors.js';
+import { isAllowed, readOptions } from '../../base/read-options.js';
+import { ModuleHost } from '../../cluster/module-host.js';
+import { type Cluster, GossipError, type Member } from '../../index.js';
+import type { CounterOf, GaugeOf } from '../metrics.js';
+import { idOf, type Kind } from './cell.js';
+import type { Backing, WriteOptions } from './handles.js';
+import type { Effect, Input, Write } from './machine.js';
+import { type CellsMessage, CHANGED, QUESTIONS, type Question, storedCell, tellStored } from './messages.js';
+import type { ResolvedStoreOptions } from './options.js';
+import type { StoredCell, StoredChange } from './persistence.js';
+import { Replica } from './replica.js';
+import { checkString } from './value.js';
+import { closed, type StoreChange, Watchers } from './watch.js';
+import { WriteBehind } from './write-behind.js';
+
+/** How long a question waits for its answer. Source: as `anti-entropy.ts`. */
+const ANSWER_MS = 5000;
+/** The longest delay that platforms' timers take. */
+const WAIT_MS_MAX = 2_000_000_000;
+/**
+ * A member that finds no other one within this time counts as alone. Source: `joinTimeoutMs`, within which a seed
+ * answers.
+ */
+const SEEKING_MS = 5000;
+/**
+ * The pause between a change of the members and the update of the replica, so that many changes are one update. Source:
+ * guess.
+ */
+const MEMBERS_MS = 20;
+/** How long after `beforeunload` writes are sent without delay. The user may cancel the navigation. */
+const UNLOADING_MS = 1000;
+
+export class Shell implements Backing {
+  /**
+   * Resolves when this replica has everything that another one had. When there is no other member, it resolves as soon
+   * as the cluster no longer looks for one.
+   */
+  readonly ready: Promise<void>;
+  readonly watchers = new Watchers((error) => this.#host.handlerFailed('a handler', error));
+  readonly #cluster: Cluster;
+  readonly #options: ResolvedStoreOptions;
+  readonly #replica: Replica;
+  readonly #driver: Driver<Input, Effect>;
+  readonly #host: ModuleHost<CounterOf<'store'>, GaugeOf<'store'>>;
+  readonly #end = new End();
+  readonly #closing = new AbortController();
+  readonly #answers = new Map<number, (message: object) => void>();
+  readonly #writes = new Map<number, { resolve(): void; reject(error: GossipError): void }>();
+  #writeBehind: WriteBehind | undefined;
+  #refs = 0;
+  #isReady = () => {};
+  #started = false;
+  /** `SEEKING_MS` have passed. */
+  #sought = false;
+  #cancelLook: (() => void) | undefined;
+  #unloadingUntilMs = Number.NEGATIVE_INFINITY;
+  /** Whether a broadcast reaches only members that keep the store. */
+  #byBroadcast = false;
+  /**
+   * Members that will not come back, since the last update of the replica. Each with its successor, or an empty string.
+   */
+  readonly #ended = new Map<string, string>();
+
+  constructor(cluster: Cluster, options: ResolvedStoreOptions) {
+    this.#cluster = cluster;
+    this.#options = options;
+    const digits = () =>
+      Math.floor(options.random() * 0x1_0000_0000)
+        .toString(16)
+        .padStart(8, '0');
+    const isDiskBehind = () => (this.#writeBehind?.dropBytes ?? 0) > options.limits.bytesMax / 4;
+    const replica = new Replica({ ...options, member: cluster.id, writer: digits() + digits(), isDiskBehind });
+    this.#replica = replica;
+    this.#host = new ModuleHost(cluster, { kind: 'store', name: options.name, clock: options.clock });
+    this.#host.report({
+      counters: () => ({
+        ...replica.counters,
+        handlersFailed: 0,
+        changesDropped: this.watchers.dropped,
+        saves: this.#writeBehind?.saves ?? 0,
+        savesFailed: this.#writeBehind?.failed ?? 0,
+      }),
+      gauges: () => ({
+        cells: replica.table.size,
+        cellsEmpty: replica.table.empty,
+        bytes: replica.table.bytes,
+        replicas: replica.vectors.size + 1,
+        watchers: this.watchers.size,
+        unsaved: this.#writeBehind?.unsaved ?? 0,
+      }),
+    });
+    this.#driver = new Driver<Input, Effect>(
+      {
+        handle: (input) => replica.handle(input, this.#nowMs, this.#unixMs),
+        wakeAtMs: () => replica.wakeAtMs,
+        perform: (effect) => this.#perform(effect),
+        failed: (error, { type }) => this.#host.failed('effectsFailed', `${type} failed`, error),
+      },
+      this.#host.clock,
+    );
+    this.ready = new Promise((resolve) => {
+      this.#isReady = resolve;
+    });
+  }
+
+  async start(): Promise<void> {
+    const host = this.#host;
+    const { name, persistence } = this.#options;
+    // Messages are ignored until the disk has been read.
+    host.onMessage(CHANGED, (message, from) => {
+      if (this.#started && this.#belongs(from)) this.#driver.tell({ type: 'told', from: from.id, message });
+    });
+    for (const what of ['compare', 'pull', 'put'] as const) {
+      // An empty object is no answer: the store could not read the request, or ignores the member.
+      host.onRequest(
+        QUESTIONS[what],
+        2 * ANSWER_MS,
+        async (data, from) => (await this.#answer(from, what, data)) ?? {},
+      );
+    }
+    try {
+      if (persistence) {
+        const restore = ({ put, drop, floor }: StoredChange) =>
+          ({ type: 'restore', cells: tellStored(put.values()), drop, floor, told: false }) as const;
+        const kept = await persistence.open(() => this.whole(), {
+          warn: (text) => host.log('warn', text),
+          found: (change) => void this.#driver.tell(restore(change)),
+        });
+        const later = (delayMs: number, run: () => void) => this.#host.clock.schedule(delayMs, run);
+        this.#writeBehind = new WriteBehind(persistence, later, (error) => {
+          this.#cluster.logger.error(`store "${name}" could not be saved, and will try again: ${errorMessage(error)}`);
+        });
+        for (const change of kept) this.#replica.handle(restore(change), this.#nowMs, this.#unixMs);
+      }
+    } catch (error) {
+      host.detach();
+      // The first error says more than one from closing.
+      await this.#writeBehind?.close().catch(() => {});
+      if ((error as GossipError).code !== 'ERR_INVALID_DATA') throw error;
+      const why = "the store's saved data is invalid; restore a backup, or remove the saved data";
+      throw new GossipError('ERR_STORAGE', why, { cause: error });
+    }
+    this.#started = true;
+    this.#watchPage();
+    const changed = () => this.#lookSoon();
+    for (const event of ['joined', 'state', 'left', 'removed', 'metadata', 'status'] as const) {
+      host.onDetach(this.#cluster.on(event, changed));
+    }
+    const forget = this.#cluster.on('removed', ({ member, asked }) => {
+      if (asked) this.#ended.set(member.id, '');
+    });
+    host.onDetach(forget, () => this.#cancelLook?.());
+    const seek = () => {
+      this.#sought = true;
+      this.#look();
+    };
+    host.onDetach(this.#host.clock.schedule(SEEKING_MS, seek));
+    host.onDetach(this.#cluster.on('resumed', () => void this.#driver.tell({ type: 'missed' })));
+    host.onLeave(() => this.close());
+    this.#look();
+  }
+
+  /** Firefox closes a page's WebSockets right after `beforeunload`, so batched writes must leave in that event. */
+  #watchPage(): void {
+    if (!globalThis.document) return;
+    const unloading = () => {
+      this.#unloadingUntilMs = this.#nowMs + UNLOADING_MS;
+      this.#driver.tell({ type: 'flush' });
+    };
+    globalThis.addEventListener?.('beforeunload', unloading, { signal: this.#closing.signal });
+  }
+
+  /** Applies a local change. The application's own `beforeunload` listener may run after ours. */
+  #apply(input: Input): void {
+    this.#driver.ask(input);
+    if (this.#nowMs < this.#unloadingUntilMs) this.#driver.tell({ type: 'flush' });
+  }
+
+  get #nowMs(): number {
+    return this.#host.clock.now();
+  }
+
+  /** The wall clock. */
+  get #unixMs(): number {
+    return this.#nowMs + this.#host.clock.epochMs;
+  }
+
+  /** @throws GossipError `ERR_CLOSED` */
+  open(): void {
+    if (this.#end.begun) throw closed();
+  }
+
+  write(write: Write, options: WriteOptions): Promise<void> {
+    this.open();
+    const { acks = 0, timeoutMs = 10_000 } = readOptions(options, { acks: 'any', timeoutMs: 'positive' });
+    if (acks !== 'majority' && !(Number.isInteger(acks) && acks >= 0)) {
+      const shown = typeof acks === 'string' ? JSON.stringify(acks) : errorMessage(acks);
+      throw new GossipError('ERR_OPTION', `option acks is ${shown}; it must be a non-negative integer or "majority"`);
+    }
+    if (acks === 0) {
+      this.#apply({ type: 'write', write, wanted: undefined });
+      return Promise.resolve();
+    }
+    const ref = ++this.#refs;
+    const untilMs = this.#nowMs + timeoutMs;
+    const settled = new Promise<void>((resolve, reject) => this.#writes.set(ref, { resolve, reject }));
+    try {
+      this.#apply({ type: 'write', write, wanted: { acks, timeoutMs, ref } });
+    } catch (error) {
+      this.#writes.delete(ref);
+      throw error;
+    }
+    const confirmed = settled.then(() => this.#saved(untilMs));
+    // A caller that does not await the write finds the failure in the counters and the log.
+    confirmed.catch((error) => this.#host.failed('writesNotConfirmed', 'a write was not confirmed', error, 'warn'));
+    return confirmed;
+  }
+
+  /** Resolves when this member's disk has everything. @throws GossipError `ERR_TIMEOUT`, `ERR_CLOSED` */
+  async #saved(untilMs: number): Promise<void> {
+    const timeoutMs = Math.min(Math.max(0, untilMs - this.#nowMs), WAIT_MS_MAX);
+    if (!this.#writeBehind || (await this.#writeBehind.saved(timeoutMs))) return;
+    throw new GossipError('ERR_TIMEOUT', 'other members confirmed the write, but this member did not save it in time');
+  }
+
+  visible(kind: Kind, key: string, field: string): unknown {
+    const { table } = this.#replica;
+    return table.readOnly.of(table.visible(kind, key, field, this.#unixMs));
+  }
+
+  /** All keys of a kind, with those whose values were removed. */
+  keys(kind: Kind): Iterable<string> {
+    return this.#replica.table.keys(kind);
+  }
+
+  fields(kind: Kind, key: string): string[] {
+    const { table } = this.#replica;
+    const unixMs = this.#unixMs;
+    return [...table.fields(kind, key)].filter((field) => table.visible(kind, key, field, unixMs) !== undefined);
+  }
+
+  watchKey(kind: Kind, key: string, handler: (change: StoreChange) => unknown): () => void {
+    return this.watchers.add(key, kind, handler);
+  }
+
+  restore(cells: readonly StoredCell[]): void {
+    this.open();
+    this.#apply({ type: 'restore', cells: tellStored(cells), drop: [], floor: 0, told: true });
+  }
+
+  /** @returns how many other members have everything that was written here. */
+  async flush(): Promise<number> {
+    this.open();
+    const time = this.#replica.writtenThrough;
+    await this.#writeBehind?.saved();
+    return this.#replica.vectors.having(time);
+  }
+
+  /** A member that will not come back no longer counts for a majority. */
+  forget(member: string): void {
+    this.open();
+    checkString('the id of a member', member);
+    this.#ended.set(member, '');
+    this.#look();
+  }
+
+  stats(): Record<string, number> {
+    return this.#host.stats();
+  }
+
+  close(): Promise<void> {
+    return this.#end.begin(async () => {
+      // Sends the last writes.
+      this.#driver.tell({ type: 'flush' });
+      this.#driver.stop();
+      this.#closing.abort();
+      this.#host.detach(this.close());
+      this.watchers.close();
+      for (const { reject } of this.#writes.values()) reject(closed());
+      this.#writes.clear();
+      this.#isReady();
+      await this.#writeBehind?.close();
+      const lost = this.#writeBehind?.unsaved ?? 0;
+      if (lost > 0) this.#cluster.logger.error(`store "${this.#options.name}" was closed with ${lost} unsaved changes`);
+    });
+  }
+
+  /** All data, for the persistence. */
+  whole(): StoredChange {
+    const { table, seen } = this.#replica;
+    return {
+      put: new Map(Array.from([...table.all(), ...seen.marks(true)], (cell) => [idOf(cell), storedCell(cell)])),
+      drop: [],
+      floor: table.floor,
+    };
+  }
+
+  /** Whether a member keeps the store. */
+  #belongs(member: Member): boolean {
+    if (this.#chooses(member)) return true;
+    this.#host.count('strangers');
+    return false;
+  }
+
+  /** The answer of the application's function; false when it throws. */
+  #chooses(member: Member): boolean {
+    try {
+      return isAllowed(this.#options.members(member));
+    } catch (error) {
+      this.#host.failed('membersFailed', 'option members failed', error);
+      return false;
+    }
+  }
+
+  /** Checks a receiver again, because the application's function may change its answer at any time. */
+  #mayReceive(id: string): boolean {
+    const member = this.#cluster.member(id);
+    if (member && this.#chooses(member)) return true;
+    this.#lookSoon();
+    return false;
+  }
+
+  async #answer(from: Member, what: Question, message: unknown): Promise<object | undefined> {
+    if (!this.#belongs(from) || !this.#started) return undefined;
+    // The application's function may have admitted this member since the last update.
+    if (what === 'compare' && !this.#replica.alive.includes(from.id)) this.#lookSoon();
+    const ref = ++this.#refs;
+    let answer: object | undefined;
+    this.#answers.set(ref, (given) => {
+      answer = given;
+    });
+    this.#driver.tell({ type: 'asked', from: from.id, what, message, ref });
+    this.#answers.delete(ref);
+    // An ack promises that the write is on this member's disk.
+    if (what === 'put' && (await this.#writeBehind?.saved(ANSWER_MS)) === false) return undefined;
+    return answer;
+  }
+
+  #lookSoon(): void {
+    this.#cancelLook ??= this.#host.clock.schedule(MEMBERS_MS, () => {
+      this.#cancelLook = undefined;
+      this.#look();
+    });
+  }
+
+  /** Tells the replica which members there are. */
+  #look(): void {
+    if (this.#end.begun) return;
+    const { tag, broadcasts } = this.#options;
+    const members = this.#cluster.members();
+    this.#byBroadcast =
+      broadcasts && members.every((one) => one.protocol === 'native' || (tag && !one.tags.includes(tag)));
+    const all = members.filter((one) => one.id !== this.#cluster.id && one.state !== 'leaving' && this.#chooses(one));
+    const isThere = ({ state }: Member) => state === 'alive' || state === 'suspect';
+    const alive = all.filter(isThere).map(({ id }) => id);
+    // A member that is dead has ended for good when another member answers at its address.
+    const taken = new Map(members.filter(isThere).map(({ address, id }) => [address, id]));
+    for (const { id, via, state, address } of members) {
+      if (state === 'leaving') this.#ended.set(id, '');
+      else if (state === 'dead' && !via && taken.has(address)) this.#ended.set(id, taken.get(address) as string);
+    }
+    this.#driver.tell({
+      type: 'members',
+      alive,
+      all: all.map(({ id }) => id),
+      full: all.filter(({ via }) => !via).map(({ id }) => id),
+      ended: new Map(this.#ended),
+      isSeeking: alive.length === 0 && this.#cluster.status === 'connecting',
+      isLeaf: this.#cluster.self.via !== undefined,
+    });
+    this.#ended.clear();
+    if (alive.length === 0 && (this.#sought || this.#cluster.status !== 'connecting')) this.#isReady();
+  }
+
+  #perform(effect: Effect): void {
+    switch (effect.type) {
+      case 'tell':
+        this.#tell(effect.message);
+        return;
+      case 'ask': {
+        const { to, what, message, ref } = effect;
+        if (this.#end.begun) return;
+        const answered = (answer: unknown) => this.#driver.tell({ type: 'answered', from: to, message: answer, ref });
+        const how = { timeoutMs: ANSWER_MS, signal: this.#closing.signal };
+        const request = async () =>
+          this.#mayReceive(to) ? this.#cluster.request(to, QUESTIONS[what], message, how) : undefined;
+        request().then(
+          (answer: unknown) => answered(answer),
+          (error: unknown) => answered((error as GossipError).code === 'ERR_NO_HANDLER' ? null : undefined),
+        );
+        return;
+      }
+      case 'answer':
+        this.#answers.get(effect.ref)?.(effect.message);
+        return;
+      case 'changed':
+        this.watchers.tell(effect.change);
+        return;
+      case 'save':
+        this.#writeBehind?.save(effect.put, effect.drop, effect.floor);
+        return;
+      case 'settled': {
+        const write = this.#writes.get(effect.ref);
+        this.#writes.delete(effect.ref);
+        if (effect.error) write?.reject(effect.error);
+        else write?.resolve();
+        return;
+      }
+      case 'warn':
+        this.#host.log('warn', effect.message);
+        return;
+      case 'synced':
+        this.#isReady();
+    }
+  }
+
+  /**
+   * Sends by broadcast when all receivers keep the store, and otherwise to each member directly. Other members have no
+   * use for the message, and Go peers must not get types that they have not registered.
+   */
+  #tell(message: CellsMessage): void {
+    const { tag } = this.#options;
+    const attempt = async (send: () => Promise<void>) => {
+      try {
+        await send();
+      } catch {
+        this.#host.count('tellsFailed');
+      }
+    };
+    if (this.#byBroadcast) {
+      void attempt(() => this.#cluster.broadcast(CHANGED, message, tag ? { tag } : {}));
+      return;
+    }
+    for (const to of this.#replica.alive) {
+      if (this.#mayReceive(to)) void attempt(() => this.#cluster.send(to, CHANGED, message, { reliable: true }));
+    }
+  }
+}

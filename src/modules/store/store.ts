@@ -1,0 +1,215 @@
+/**
+ * `isogossip/store`: a replicated, eventually consistent key-value store. Every member, or a chosen
+ * group of them, holds all data in memory. A write is visible locally at once and replicates in the
+ * background. Members converge again after a partition.
+ */
+// TypeScript before 5.2 does not know `AsyncDisposable`.
+/// <reference lib="esnext.disposable" preserve="true" />
+
+import { ReadOnly } from '../../base/read-only.js';
+import { checkKind, readOptions } from '../../base/read-options.js';
+import { type Cluster, GossipError, type Member } from '../../index.js';
+import { Counter, Register, type RegisterOptions, StoreMap, StoreSet, type WriteOptions } from './handles.js';
+import { resolveStoreOptions, type StoreOptions } from './options.js';
+import type { StoredCell } from './persistence.js';
+import { Shell } from './shell.js';
+import type { StoreChange, Watched } from './watch.js';
+
+export type { Kind } from './cell.js';
+export { Counter, Register, type RegisterOptions, StoreMap, StoreSet, type WriteOptions } from './handles.js';
+export type { StoreLimits } from './machine.js';
+export { DEFAULT_STORE_LIMITS, type StoreOptions } from './options.js';
+export type { StoredCell, StoredChange, StoreOwner, StorePersistence } from './persistence.js';
+export type { StoreChange, Watched } from './watch.js';
+
+/** The full contents of a store, as plain values. */
+export interface StoreSnapshot {
+  readonly version: 1;
+  readonly cells: readonly StoredCell[];
+}
+
+/**
+ * Opens a store on a member. It also works on a leaf, a member that connects through a gateway.
+ * @returns the store, once its saved data is loaded. Data from other members arrives later: see
+ *   {@link Store.ready}.
+ * @throws GossipError `ERR_OPTION` if an option is invalid, or `ERR_STORAGE` if the saved data
+ *   cannot be opened.
+ * @example
+ * ```ts
+ * import { createStore } from 'isogossip/store';
+ *
+ * const store = await createStore(cluster);
+ * await store.ready;
+ * store.set('motd', 'hello');
+ * console.log(store.get('motd')); // 'hello' here now, and soon on all members
+ * ```
+ */
+export async function createStore(cluster: Cluster, options: StoreOptions = {}): Promise<Store> {
+  const resolved = resolveStoreOptions(options);
+  if (resolved.tag && !cluster.self.tags.includes(resolved.tag)) {
+    throw new GossipError(
+      'ERR_OPTION',
+      `this member lacks the store's tag "${resolved.tag}"; add it to the tags option of createCluster`,
+    );
+  }
+  const shell = new Shell(cluster, resolved);
+  await shell.start();
+  return new Store(shell);
+}
+
+/** One member's replica of a store. Create it with {@link createStore}. */
+export class Store implements AsyncDisposable {
+  readonly #shell: Shell;
+
+  /** @internal Use {@link createStore}. */
+  constructor(shell: Shell) {
+    this.#shell = shell;
+  }
+
+  /**
+   * Resolves after the first complete sync with another member. If there is no other member, it
+   * resolves once the cluster stops looking for one, after five seconds at most.
+   */
+  get ready(): Promise<void> {
+    return this.#shell.ready;
+  }
+
+  /** Returns the value of a key, or `undefined`. Shorthand for `register(key).get()`. */
+  get<T = unknown>(key: string): T | undefined {
+    return this.register<T>(key).get();
+  }
+
+  /**
+   * Writes a value. You do not have to await the call. Shorthand for `register(key).set(value)`.
+   * @returns a promise that by default resolves immediately. With `acks`, it resolves once those
+   *   have arrived and this member has saved the value. It rejects with `ERR_TIMEOUT` if too few
+   *   members confirm in time, `ERR_OVERLOADED` if too many writes are waiting, or `ERR_CLOSED`.
+   *   The write stays applied in these cases.
+   * @throws GossipError synchronously, with nothing written: `ERR_OPTION`, `ERR_TOO_LARGE`,
+   *   `ERR_CODEC`, `ERR_OVERLOADED`, `ERR_CLOCK` or `ERR_CLOSED`.
+   */
+  set<T>(key: string, value: T, options: RegisterOptions = {}): Promise<void> {
+    return this.register<T>(key).set(value, options);
+  }
+
+  /** Deletes the value of a key. Shorthand for `register(key).delete()`. */
+  delete(key: string, options: WriteOptions = {}): Promise<void> {
+    return this.register(key).delete(options);
+  }
+
+  /** Returns the keys of all registers that have a value, optionally filtered by prefix. */
+  keys(options: { prefix?: string } = {}): string[] {
+    return this.entries(options).map(([key]) => key);
+  }
+
+  /** Returns the keys and values of all registers, optionally filtered by key prefix. */
+  entries<T = unknown>(options: { prefix?: string } = {}): [string, T][] {
+    const { prefix = '' } = readOptions(options, { prefix: 'text' });
+    const found: [string, T][] = [];
+    for (const key of this.#shell.keys('register')) {
+      const value = key.startsWith(prefix) ? this.get<T>(key) : undefined;
+      if (value !== undefined) found.push([key, value]);
+    }
+    return found;
+  }
+
+  /** Returns the register with this key. A register holds a single value. */
+  register<T = unknown>(key: string): Register<T> {
+    return new Register(this.#shell, key);
+  }
+
+  /** Returns the set with this key. It is independent of a register or map with the same key. */
+  setOf<T extends string | number = string>(key: string): StoreSet<T> {
+    return new StoreSet(this.#shell, key);
+  }
+
+  /** Returns the map with this key. */
+  map<V = unknown>(key: string): StoreMap<V> {
+    return new StoreMap(this.#shell, key);
+  }
+
+  /** Returns the counter with this key. */
+  counter(key: string): Counter {
+    return new Counter(this.#shell, key);
+  }
+
+  /**
+   * Calls a handler on every change to a key, or to any key with a prefix.
+   * @returns a function that removes the handler. Aborting `signal` does the same.
+   */
+  watch(what: Watched, handler: (change: StoreChange) => unknown, options: { signal?: AbortSignal } = {}): () => void {
+    const { signal } = readOptions(options, { signal: 'signal' });
+    checkKind('handler', handler, 'function');
+    return this.#shell.watchers.add(what, undefined, (change) => handler(change), signal);
+  }
+
+  /**
+   * Iterates over future changes. An iterator that falls more than 10,000 changes or 16 MiB behind
+   * loses the oldest ones, which are counted in `changesDropped`.
+   */
+  changes(what: Watched = { prefix: '' }, options: { signal?: AbortSignal } = {}): AsyncIterableIterator<StoreChange> {
+    const { signal } = readOptions(options, { signal: 'signal' });
+    return this.#shell.watchers.iterate(what, signal);
+  }
+
+  /** Returns the full contents of the store, including the markers of deleted keys. */
+  snapshot(): StoreSnapshot {
+    const readOnly = new ReadOnly();
+    return {
+      version: 1,
+      cells: Array.from(this.#shell.whole().put.values(), (cell) => cell.map((one) => readOnly.of(one))),
+    };
+  }
+
+  /**
+   * Merges a snapshot into the store and replicates it. Newer values and later deletions are kept.
+   * @throws GossipError with nothing restored: `ERR_INVALID_DATA` if the snapshot is malformed or
+   *   an entry is dated more than `clockDriftMaxMs` in the future, and `ERR_TOO_LARGE` or
+   *   `ERR_OVERLOADED` if it exceeds the store's limits.
+   */
+  restore(snapshot: StoreSnapshot): void {
+    if (snapshot?.version !== 1 || !Array.isArray(snapshot.cells)) {
+      throw new GossipError('ERR_INVALID_DATA', 'restore() needs an object returned by snapshot()');
+    }
+    this.#shell.restore(snapshot.cells);
+  }
+
+  /**
+   * Waits until this member has saved all changes. It keeps waiting while saves fail, and rejects
+   * with `ERR_CLOSED` if the store closes first.
+   * @returns `members`, the number of other members that had all of this member's writes at their
+   *   last sync.
+   */
+  async flush(): Promise<{ members: number }> {
+    return { members: await this.#shell.flush() };
+  }
+
+  /**
+   * Stops counting a permanently failed member toward `acks: 'majority'`, on all members. Pass its
+   * id if the cluster no longer lists it. `cluster.forget` has the same effect for a member that is
+   * still listed.
+   */
+  forget(member: Member | string): void {
+    this.#shell.forget(typeof member === 'string' ? member : member?.id);
+  }
+
+  /** Returns the store's counters and current sizes. */
+  stats(): Record<string, number> {
+    return this.#shell.stats();
+  }
+
+  /**
+   * Sends pending writes, saves all changes and closes the store. The other members keep the data.
+   * If the last save fails, this logs an error and still resolves. Safe to call more than once.
+   *
+   * The store also closes with its cluster. `cluster.leave()` sends pending writes first;
+   * `cluster.close()` does not.
+   */
+  close(): Promise<void> {
+    return this.#shell.close();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

@@ -1,0 +1,308 @@
+/**
+ * The cells of one replica. The table merges cells, finds them by key and field, counts them, and keeps fingerprints by
+ * which two tables are compared. It keeps tombstones and expired cells above the **floor**, the time up to which they
+ * were forgotten.
+ */
+import { ReadOnly } from '../../base/read-only.js';
+import { type Cell, compareCells, endOf, expiredCell, idOf, isLive, type Kind, PARTS } from './cell.js';
+import { Expiring } from './expiring.js';
+
+/** The result of a merge. */
+export type Merged =
+  /** The cell is in the table now. */
+  | 'taken'
+  /** The table had this version or a newer one. */
+  | 'known'
+  /** The table has no room. */
+  | 'full';
+
+export class Table {
+  readonly #cells = new Map<string, Cell>();
+  /** By kind and key, then by field. Registers are only in `#cells`. */
+  readonly #keys = new Map<string, Map<string, Cell[]>>();
+  readonly #parts: (Set<string> | undefined)[] = new Array(PARTS).fill(undefined);
+  readonly #expiring = new Expiring();
+  /**
+   * Cells that have expired by this member's clock. The clock may be wrong, so they keep their values. Readers do not
+   * see them.
+   */
+  readonly #over = new Map<string, Cell>();
+  readonly #empty = new Set<string>();
+  /** Makes read-only views of values for the application. */
+  readonly readOnly = new ReadOnly();
+  /** The fingerprint of each part. */
+  readonly fingerprints = new Uint32Array(PARTS);
+  /** The fingerprint of the whole table. */
+  readonly root: [low: number, high: number] = [0, 0];
+  bytes = 0;
+  floor = 0;
+  /** No tombstone and no expired cell is older than this. */
+  #endsFrom = Number.POSITIVE_INFINITY;
+  /** When the wall clock is before this time, it was set back, and a cell of `#over` is live again. */
+  #overAtMs = 0;
+
+  constructor(private readonly limits: { readonly cellsMax: number; readonly bytesMax: number }) {}
+
+  get size(): number {
+    return this.#cells.size;
+  }
+
+  /** No cell expires before this time. */
+  get expiresAtMs(): number {
+    return this.#expiring.nextMs;
+  }
+
+  /** Tombstones and expired cells. */
+  get empty(): number {
+    return this.#empty.size + this.#over.size;
+  }
+
+  get(id: string): Cell | undefined {
+    return this.#cells.get(id);
+  }
+
+  all(): Iterable<Cell> {
+    return this.#cells.values();
+  }
+
+  /** The cells that a replica with this floor has forgotten. */
+  #below(floor: number): Cell[] {
+    if (floor < this.#endsFrom) return [];
+    const below: Cell[] = [];
+    this.#endsFrom = Number.POSITIVE_INFINITY;
+    const look = (cell: Cell) => {
+      const end = endOf(cell);
+      if (end < this.#endsFrom) this.#endsFrom = end;
+      if (end <= floor) below.push(cell);
+    };
+    for (const id of this.#empty) look(this.#cells.get(id) as Cell);
+    for (const cell of this.#over.values()) look(cell);
+    return below;
+  }
+
+  /** The fingerprint that the table would have with a floor, if that is above ours. */
+  rootAt(floor: number): [low: number, high: number] {
+    let [low, high] = this.root;
+    for (const { hashLow, hashHigh } of this.#below(Math.max(floor, this.floor))) {
+      low = (low ^ hashLow) >>> 0;
+      high = (high ^ hashHigh) >>> 0;
+    }
+    return [low, high];
+  }
+
+  /** The fingerprints of the parts, as `rootAt`. An array of numbers comes back the same from every codec. */
+  digest(parts: number, floor = this.floor): number[] {
+    const sums = this.#digest(parts);
+    for (const { part, hashLow } of this.#below(Math.max(floor, this.floor))) {
+      sums[part % parts] = ((sums[part % parts] as number) ^ hashLow) >>> 0;
+    }
+    return [...sums];
+  }
+
+  #digest(parts: number): Uint32Array {
+    const sums = new Uint32Array(parts);
+    if (this.size < PARTS) {
+      for (const { part, hashLow } of this.#cells.values())
+        sums[part % parts] = (sums[part % parts] as number) ^ hashLow;
+      return sums;
+    }
+    // An iterator takes ten times as long.
+    for (let part = 0; part < PARTS; part++) {
+      const at = part % parts;
+      sums[at] = (sums[at] as number) ^ (this.fingerprints[part] as number);
+    }
+    return sums;
+  }
+
+  /** The cells of one part, when the table has `of` parts. */
+  *inPart(part: number, of: number): Iterable<Cell> {
+    if (this.size < PARTS / of) {
+      for (const cell of this.#cells.values()) if (cell.part % of === part) yield cell;
+      return;
+    }
+    for (let at = part; at < PARTS; at += of) {
+      const ids = this.#parts[at];
+      if (ids) for (const id of ids) yield this.#cells.get(id) as Cell;
+    }
+  }
+
+  /** The cells of a field. A register has one; otherwise there is one for each writer. */
+  field(kind: Kind, key: string, field: string): readonly Cell[] {
+    if (!isKey(key)) return [];
+    if (kind !== 'register') return this.#keys.get(`${kind}\0${key}`)?.get(field) ?? [];
+    const cell = this.#cells.get(idOf({ kind, key, field, writer: '' }));
+    return cell ? [cell] : [];
+  }
+
+  /** The fields of a key, with those whose values were removed. */
+  fields(kind: Kind, key: string): Iterable<string> {
+    if (!isKey(key)) return [];
+    if (kind === 'register') return [''];
+    return this.#keys.get(`${kind}\0${key}`)?.keys() ?? [];
+  }
+
+  /** The keys of a kind, with those whose values were removed. */
+  *keys(kind: Kind): Iterable<string> {
+    if (kind === 'register') {
+      for (const cell of this.#cells.values()) if (cell.kind === kind) yield cell.key;
+    } else {
+      for (const name of this.#keys.keys()) if (name.startsWith(`${kind}\0`)) yield name.slice(kind.length + 1);
+    }
+  }
+
+  /** The value that readers see: the latest of concurrent writes, or the sum of a counter. */
+  visible(kind: Kind, key: string, field: string, nowMs: number): unknown {
+    let best: Cell | undefined;
+    let sum: number | undefined;
+    for (const cell of this.field(kind, key, field)) {
+      if (!isLive(cell, nowMs)) continue;
+      if (kind === 'counter') sum = (sum ?? 0) + (cell.value as number);
+      else if (!best || compareCells(cell, best) > 0) best = cell;
+    }
+    return kind === 'counter' ? sum : best?.value;
+  }
+
+  /** The value that watchers were last told. */
+  shown(kind: Kind, key: string, field: string): unknown {
+    const [first] = this.field(kind, key, field);
+    if (first && this.#over.has(first.id)) return undefined;
+    return this.visible(kind, key, field, 0);
+  }
+
+  /** Whether the limits have room for new cells. */
+  hasRoom(cells: readonly Cell[]): boolean {
+    let [count, bytes] = [0, 0];
+    for (const cell of cells) {
+      const held = this.#cells.get(cell.id);
+      if (!held) count++;
+      bytes += cell.bytes - (held?.bytes ?? 0);
+    }
+    const { cellsMax, bytesMax } = this.limits;
+    return (count === 0 || this.size + count <= cellsMax) && (bytes <= 0 || this.bytes + bytes <= bytesMax);
+  }
+
+  /**
+   * @param nowMs - the wall clock. A cell that has expired on arrival is never shown.
+   * @param isSaved - the cell comes from our own disk, and is taken even above the limits.
+   */
+  merge(cell: Cell, nowMs = 0, isSaved = false): Merged {
+    const held = this.#cells.get(cell.id);
+    if (held && compareCells(held, cell) >= 0) return 'known';
+    if (!isSaved && !this.hasRoom([cell])) return 'full';
+    this.#put(cell, held, nowMs);
+    return 'taken';
+  }
+
+  /**
+   * Finds the cells that have expired since the last call, and after the clock was set back those that are live again.
+   * @returns both.
+   */
+  expire(nowMs: number): Cell[] {
+    const changed: Cell[] = [];
+    // The wall clock was set back.
+    if (nowMs < this.#overAtMs) {
+      this.#overAtMs = 0;
+      for (const cell of [...this.#over.values()]) {
+        if (cell.expiresAtMs > nowMs) changed.push(cell);
+        this.#time(cell, nowMs);
+      }
+    }
+    for (const cell of this.#expiring.take(nowMs)) {
+      changed.push(cell);
+      this.#time(cell, nowMs);
+    }
+    return changed;
+  }
+
+  /** Removes the values of cells that expired before a time. @returns what remains of these cells. */
+  clear(through: number): Cell[] {
+    const over = [...this.#over.values()].filter((cell) => endOf(cell) <= through);
+    return over.map((cell) => {
+      const left = expiredCell(cell);
+      this.#put(left, cell, 0);
+      return left;
+    });
+  }
+
+  /**
+   * Raises the floor and forgets the cells below it. @param isKnown - whether a cell may be forgotten. @returns the
+   * forgotten cells.
+   */
+  collect(floor: number, isKnown: (cell: Cell) => boolean = () => true): Cell[] {
+    this.floor = Math.max(floor, this.floor);
+    const gone = this.#below(this.floor).filter(isKnown);
+    for (const cell of gone) this.drop(cell);
+    return gone;
+  }
+
+  /** The lowest floor that forgets so many cells. It is not above the limit. 0: there are no cells to forget. */
+  floorFor(count: number, limit: number): number {
+    const ends = this.#below(limit)
+      .map(endOf)
+      .sort((a, b) => a - b);
+    return ends[Math.min(count, ends.length) - 1] ?? 0;
+  }
+
+  /** Forgets a cell, if it is held. */
+  drop(cell: Cell): void {
+    if (this.#cells.get(cell.id) !== cell) return;
+    this.#cells.delete(cell.id);
+    this.#parts[cell.part]?.delete(cell.id);
+    this.#expiring.delete(cell.id);
+    this.#over.delete(cell.id);
+    this.#empty.delete(cell.id);
+    this.#sum(cell, -1);
+    if (cell.kind !== 'register') this.#index(cell, undefined);
+  }
+
+  #put(cell: Cell, held: Cell | undefined, nowMs: number): void {
+    if (held) this.#sum(held, -1);
+    this.#sum(cell, 1);
+    this.#cells.set(cell.id, cell);
+    const part = this.#parts[cell.part] ?? new Set<string>();
+    this.#parts[cell.part] = part.add(cell.id);
+    if (cell.value === undefined) this.#empty.add(cell.id);
+    else this.#empty.delete(cell.id);
+    this.#time(cell, nowMs);
+    if (cell.value === undefined) this.#endsFrom = Math.min(this.#endsFrom, endOf(cell));
+    if (cell.kind !== 'register') this.#index(cell, cell);
+  }
+
+  /** Notes that a cell has expired, or when it will expire. */
+  #time(cell: Cell, nowMs: number): void {
+    this.#expiring.delete(cell.id);
+    this.#over.delete(cell.id);
+    const { expiresAtMs, value } = cell;
+    if (expiresAtMs === 0 || value === undefined) return;
+    if (expiresAtMs <= nowMs) {
+      this.#over.set(cell.id, cell);
+      this.#endsFrom = Math.min(this.#endsFrom, endOf(cell));
+      if (expiresAtMs > this.#overAtMs) this.#overAtMs = expiresAtMs;
+    } else this.#expiring.add(cell);
+  }
+
+  /** Replaces a cell in the index, or removes it. */
+  #index({ kind, key, field, id }: Cell, now: Cell | undefined): void {
+    const name = `${kind}\0${key}`;
+    const fields = this.#keys.get(name) ?? new Map<string, Cell[]>();
+    // Not `push`, which allocates spare capacity for 16 more.
+    const cells = (fields.get(field) ?? []).filter((one) => one.id !== id).concat(now ?? []);
+    if (cells.length > 0) fields.set(field, cells);
+    else fields.delete(field);
+    if (fields.size > 0) this.#keys.set(name, fields);
+    else this.#keys.delete(name);
+  }
+
+  #sum(cell: Cell, sign: 1 | -1): void {
+    const { hashLow: low, hashHigh: high } = cell;
+    this.bytes += sign * cell.bytes;
+    this.fingerprints[cell.part] = ((this.fingerprints[cell.part] as number) ^ low) >>> 0;
+    this.root[0] = (this.root[0] ^ low) >>> 0;
+    this.root[1] = (this.root[1] ^ high) >>> 0;
+  }
+}
+
+/** Without this check, reading `undefined` or `['a']` would find the keys `"undefined"` and `"a"`. */
+function isKey(key: unknown): boolean {
+  return typeof key === 'string' || typeof key === 'number';
+}

@@ -1,0 +1,137 @@
+/** The watchers of a store: handlers, and iterators with a limited queue. */
+
+import { checkKind, readOptions } from '../../base/read-options.js';
+import { AsyncQueue } from '../../base/subscribers.js';
+import { GossipError } from '../../index.js';
+import type { Kind } from './cell.js';
+import type { Change } from './machine.js';
+
+/** A change to a store, as passed to watchers. */
+export interface StoreChange {
+  readonly kind: Kind;
+  readonly key: string;
+  /** The field of a map, or the element of a set. */
+  readonly field: string | number | undefined;
+  /**
+   * The new value, or `undefined` after a deletion. For a set element it is `true`, and for a
+   * counter the total.
+   */
+  readonly value: unknown;
+  /** Whether this member made the change. */
+  readonly local: boolean;
+}
+
+/** A single key, or all keys with a prefix. An empty prefix matches every key. */
+export type Watched = string | { readonly prefix: string };
+
+/** The longest queue of an iterator. Source: `limits.eventQueueMax` of a cluster. */
+const BEHIND_MAX = 10_000;
+
+interface Watcher {
+  readonly what: Watched;
+  readonly kind: Kind | undefined;
+  readonly handler: (change: StoreChange, bytes: number) => unknown;
+  stop(): void;
+}
+
+export class Watchers {
+  readonly #watchers = new Set<Watcher>();
+  readonly #queues = new Set<AsyncQueue<StoreChange>>();
+  #closed = false;
+  dropped = 0;
+
+  /** @param onFailed - called with the error of a handler. */
+  constructor(private readonly onFailed: (error: unknown) => void) {}
+
+  get size(): number {
+    return this.#watchers.size;
+  }
+
+  /** @throws GossipError `ERR_CLOSED` */
+  add(what: Watched, kind: Kind | undefined, handler: Watcher['handler'], signal?: AbortSignal): () => void {
+    if (this.#closed) throw closed();
+    if (typeof what !== 'string') checkKind('prefix', readOptions(what, { prefix: 'text' }).prefix, 'text');
+    const stop = () => {
+      this.#watchers.delete(watcher);
+      signal?.removeEventListener('abort', stop);
+    };
+    const watcher = { what: typeof what === 'string' ? what : { prefix: what.prefix }, kind, handler, stop };
+    if (signal?.aborted) return stop;
+    this.#watchers.add(watcher);
+    signal?.addEventListener('abort', stop);
+    return stop;
+  }
+
+  tell(given: Change): void {
+    if (this.#watchers.size === 0) return;
+    const { kind, key, field, value, local, bytes } = given;
+    const change: StoreChange = Object.freeze({
+      kind,
+      key,
+      field: kind === 'set' ? elementOf(field) : kind === 'map' ? field : undefined,
+      value,
+      local,
+    });
+    for (const one of [...this.#watchers]) {
+      // An earlier handler may have removed it.
+      if (!this.#watchers.has(one)) continue;
+      if (one.kind !== undefined && one.kind !== kind) continue;
+      if (typeof one.what === 'string' ? one.what !== key : !key.startsWith(one.what.prefix)) continue;
+      try {
+        const result = one.handler(change, bytes);
+        if (typeof result === 'object' && result) Promise.resolve(result).catch(this.onFailed);
+      } catch (error) {
+        this.onFailed(error);
+      }
+    }
+  }
+
+  /**
+   * Iterates over changes until the signal fires or the store closes. An iterator that is too far behind loses the
+   * oldest changes.
+   */
+  iterate(what: Watched, signal?: AbortSignal): AsyncIterableIterator<StoreChange> {
+    let stop = () => {};
+    const queue = new AsyncQueue<StoreChange>(
+      BEHIND_MAX,
+      () => {
+        this.dropped++;
+      },
+      (ended) => {
+        stop();
+        this.#queues.delete(ended);
+        signal?.removeEventListener('abort', end);
+      },
+    );
+    const end = () => queue.end();
+    if (this.#closed || signal?.aborted) {
+      end();
+      return queue;
+    }
+    stop = this.add(what, undefined, (change, bytes) => queue.push(change, bytes));
+    this.#queues.add(queue);
+    signal?.addEventListener('abort', end);
+    return queue;
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const queue of [...this.#queues]) queue.end();
+    for (const { stop } of this.#watchers) stop();
+  }
+}
+
+/** The error of every call on a closed store. */
+export function closed(): GossipError {
+  return new GossipError('ERR_CLOSED', 'this store is closed');
+}
+
+/** The string under which an element of a set is saved. */
+export function fieldOf(element: string | number): string {
+  return typeof element === 'number' ? `n${element}` : `s${element}`;
+}
+
+/** The element that belongs to such a string. */
+export function elementOf(field: string): string | number {
+  return field.startsWith('n') ? Number(field.slice(1)) : field.slice(1);
+}

@@ -1,0 +1,146 @@
+/**
+ * Write-behind: hands changes to a store's persistence. There is one save at a time, and the next one takes all changes
+ * that came meanwhile.
+ */
+import { GossipError } from '../../index.js';
+import type { CellData } from './cell.js';
+import { idOf } from './cell.js';
+import { storedCell } from './messages.js';
+import type { StoredCell, StorePersistence } from './persistence.js';
+
+/** The pause after a save that has failed. Source: guess; a full disk stays full for a while. */
+const AGAIN_MS = 1000;
+/** The memory of a waiting deletion beside its id. Source: measured in Node. */
+const DROP_BYTES = 80;
+
+/** A caller that waits for a save. */
+interface Waiter {
+  resolve(): void;
+  reject(error: GossipError): void;
+}
+
+export class WriteBehind {
+  #put = new Map<string, StoredCell>();
+  #drop = new Set<string>();
+  #floor = 0;
+  /** Changes that are being saved. */
+  #underWay = 0;
+  readonly #waiting = new Set<Waiter>();
+  #running: Promise<void> | undefined;
+  /** Ends that pause. */
+  #again = () => {};
+  #closing = false;
+  #isFailing = false;
+  /** The memory of the deletions that are not saved yet. Unlike other changes, the table does not bound them. */
+  dropBytes = 0;
+  saves = 0;
+  failed = 0;
+
+  constructor(
+    private readonly place: StorePersistence,
+    private readonly later: (delayMs: number, run: () => void) => () => void,
+    /** Called for the first of several failures in a row. */
+    private readonly onFailure: (error: unknown) => void = () => {},
+  ) {}
+
+  /** Changes that are not saved yet. */
+  get unsaved(): number {
+    return this.#put.size + this.#drop.size + this.#underWay;
+  }
+
+  save(put: readonly CellData[], drop: readonly CellData[], floor: number): void {
+    for (const cell of put) {
+      const id = idOf(cell);
+      this.#drop.delete(id);
+      this.#put.set(id, storedCell(cell));
+    }
+    for (const cell of drop) {
+      const id = idOf(cell);
+      this.#put.delete(id);
+      this.#drop.add(id);
+      this.dropBytes += DROP_BYTES + id.length;
+    }
+    this.#floor = floor;
+    this.#running ??= this.#run();
+  }
+
+  /**
+   * Waits until all changes up to now are saved.
+   * @returns false if `timeoutMs` passed first.
+   * @throws GossipError `ERR_CLOSED`: the store was closed before.
+   */
+  async saved(timeoutMs?: number): Promise<boolean> {
+    if (!this.#running) {
+      if (this.unsaved > 0) throw unsafe();
+      return true;
+    }
+    let cancel = () => {};
+    return await new Promise<boolean>((resolve, reject) => {
+      const waiter = { resolve: () => resolve(true), reject };
+      this.#waiting.add(waiter);
+      if (timeoutMs === undefined) return;
+      cancel = this.later(timeoutMs, () => {
+        this.#waiting.delete(waiter);
+        resolve(false);
+      });
+    }).finally(() => cancel());
+  }
+
+  async #run(): Promise<void> {
+    // Changes of the same turn are saved together.
+    await undefined;
+    while (this.unsaved > 0) {
+      const [put, drop, waiting, dropBytes] = [this.#put, this.#drop, [...this.#waiting], this.dropBytes];
+      this.#put = new Map();
+      this.#drop = new Set();
+      this.#underWay = put.size + drop.size;
+      try {
+        try {
+          await this.place.save({ put, drop: [...drop], floor: this.#floor });
+        } finally {
+          this.#underWay = 0;
+        }
+        this.saves++;
+        this.#isFailing = false;
+        this.dropBytes -= dropBytes;
+        for (const waiter of waiting) if (this.#waiting.delete(waiter)) waiter.resolve();
+      } catch (error) {
+        this.failed++;
+        if (!this.#isFailing) this.onFailure(error);
+        this.#isFailing = true;
+        // A change that came meanwhile is newer.
+        for (const [id, cell] of put) if (!this.#put.has(id) && !this.#drop.has(id)) this.#put.set(id, cell);
+        for (const id of drop) if (!this.#put.has(id)) this.#drop.add(id);
+        if (this.#closing) break;
+        await new Promise<void>((resolve) => {
+          const cancel = this.later(AGAIN_MS, resolve);
+          this.#again = () => {
+            cancel();
+            resolve();
+          };
+        });
+      }
+    }
+    this.#running = undefined;
+    for (const { resolve, reject } of this.#waiting) {
+      if (this.unsaved > 0) reject(unsafe());
+      else resolve();
+    }
+    this.#waiting.clear();
+  }
+
+  /** Tries once more to save the remaining changes, and closes the persistence. */
+  async close(): Promise<void> {
+    this.#closing = true;
+    // The store may be closed by a handler of a change. That change arrives here after this call.
+    await undefined;
+    // A save that waits after a failure is tried now, for the last time.
+    this.#again();
+    await this.#running;
+    await this.place.close();
+  }
+}
+
+function unsafe(): GossipError {
+  return new GossipError('ERR_CLOSED', 'the store was closed before all changes could be saved');
+}

@@ -1,0 +1,180 @@
+/**
+ * Passes on what leaves say, and confirms it to them when the member that must pass it on or take it has it: the gateway sends a ping behind
+ * the message, by the same connection, and the ack shows that all before it has arrived. Each member has one such ping at a time.
+ */
+
+import type { MemberId } from '../../base/member-id.js';
+import type { AddressedPacket, NativePacket, ReplyStatus } from '../../wire/packet.js';
+import { isActive, type MemberRow, toRecord } from '../membership/row.js';
+import type { GatewayContext, Leaf, Receipts } from './gateway-context.js';
+
+/** For this long after a leaf attached, each recipient is told which gateway the leaf uses. Source: guess; news is everywhere by then. */
+const NEW_HERE_MS = 5000;
+
+/** What a leaf said, until another member has it. */
+interface Open {
+  readonly leaf: Leaf;
+  readonly receipts: Receipts;
+  readonly number: number;
+  /** The member to which it was sent; absent: no other. */
+  readonly at: MemberId | 'all' | undefined;
+  /** Its payload is not kept. */
+  readonly message: Pick<AddressedPacket, 'type' | 'to' | 'messageId'> | undefined;
+}
+
+export class Forwarding {
+  /** By member: messages that were sent after the ping that has no answer yet. The next ping confirms them. */
+  readonly #next = new Map<MemberId, Open[]>();
+  /**
+   * Grows when a member does not answer, so that another neighbour is asked. Source: simulation; beside a silent member a broadcast is confirmed
+   * after 0.9 s at most, and without this after 2.7 s.
+   */
+  #turn = 0;
+
+  constructor(
+    private readonly context: GatewayContext,
+    private readonly sendTo: (leaf: Leaf, packet: NativePacket) => void,
+  ) {}
+
+  forward(leaf: Leaf, packet: AddressedPacket | Extract<NativePacket, { type: 'broadcast' }>): void {
+    if (packet.type === 'broadcast') {
+      this.context.broadcasts.enter({ ...packet, origin: leaf.id, hops: 0 }, { reliable: true });
+      this.#passed(leaf, 'all');
+    } else {
+      const { type, to, messageId } = packet;
+      this.#passed(leaf, this.#forwardTo(leaf, packet), { type, to, messageId });
+    }
+  }
+
+  /** @returns the member to which it was sent, if another than this one. */
+  #forwardTo(leaf: Leaf, packet: AddressedPacket): MemberId | undefined {
+    const { context } = this;
+    const { goRules, members, requests, self } = context;
+    const row = members.get(packet.to);
+    if (row === self) requests.receive(packet);
+    else if (!row || row.state === 'dead' || (row.dialect === 'v1' && !goRules)) {
+      if (packet.type === 'request') this.#answer(leaf, packet, 'unreachable');
+      else this.#lost(leaf, packet);
+    } else if (row.dialect === 'v1') {
+      goRules?.pass(row, packet, (answer) => {
+        if ('payload' in answer) {
+          if (leaf.sees?.(row.id) ?? true) this.#answer(leaf, packet, 'ok', answer.payload);
+        } else if (answer.error.code !== 'ERR_TIMEOUT') {
+          // On a timeout the leaf's own deadline ends the request.
+          this.#answer(leaf, packet, 'unreachable');
+        }
+      });
+    } else {
+      const at = row.via ?? row.id;
+      this.introduce(leaf, at);
+      context.send(row, packet, true);
+      if (at !== self.id) return at;
+    }
+    return undefined;
+  }
+
+  /** Tells a leaf that it may not say this. Older leaves expect that of requests alone. */
+  refuse(leaf: Leaf, packet: NativePacket): void {
+    if (!('payload' in packet)) return;
+    if (packet.type === 'request' || (leaf.receipts && packet.type !== 'reply')) {
+      this.#answer(leaf, { to: packet.from, ...packet }, 'refused');
+    }
+    this.#passed(leaf, undefined);
+  }
+
+  /**
+   * Tells a member where a leaf is, before it gets a message of the leaf: the news may be slower, and an answer must find its way. Source:
+   * simulation, 60 faults of gateways and leaves; 2 requests of leaves to a member had no answer, and 47 without this.
+   */
+  introduce({ id, attachedMs, shown }: Leaf, at: MemberId): void {
+    const { context } = this;
+    const { members, nowMs, self } = context;
+    const to = members.get(at);
+    const record = members.get(id);
+    if (!to || !record || to === self || shown.has(at) || nowMs - attachedMs > NEW_HERE_MS) return;
+    shown.add(at);
+    context.send(to, { type: 'news', from: self.id, news: [{ kind: 'record', record: toRecord(record, true) }] }, true);
+  }
+
+  /** Tells the leaf that a message may be lost. Its requests end when it hears that the receiver is gone. */
+  #lost(leaf: Leaf, message: NonNullable<Open['message']>): void {
+    if (leaf.receipts && message.type === 'message') this.#answer(leaf, message, 'unreachable');
+  }
+
+  #answer(
+    leaf: Leaf,
+    { to, messageId }: Pick<AddressedPacket, 'to' | 'messageId'>,
+    status: ReplyStatus,
+    payload: Uint8Array = new Uint8Array(),
+  ): void {
+    this.sendTo(leaf, { type: 'reply', from: to, to: leaf.id, messageId, status, payload });
+  }
+
+  #passed(leaf: Leaf, at: Open['at'], message?: Open['message']): void {
+    const { receipts } = leaf;
+    if (!receipts) return;
+    const number = ++receipts.said;
+    receipts.open.add(number);
+    this.#ask({ leaf, receipts, number, at, message });
+  }
+
+  /** Pings the member to which a message was sent, and for a broadcast one neighbour. */
+  #ask(open: Open): void {
+    const { at, leaf, message, number, receipts } = open;
+    // The connection of the leaf has ended.
+    if (!receipts.open.has(number)) return;
+    const row = at === 'all' ? this.#neighbour() : at && this.#active(at);
+    if (row) {
+      const next = this.#next.get(row.id);
+      if (next) next.push(open);
+      else this.#ping(row, [open]);
+      return;
+    }
+    if (at && message) this.#lost(leaf, message);
+    receipts.open.delete(number);
+    this.#confirm(leaf);
+  }
+
+  #ping(row: MemberRow, all: readonly Open[]): void {
+    const { pings, tree } = this.context;
+    this.#next.set(row.id, []);
+    tree.push();
+    pings.verify(row, (alive) => {
+      const next = this.#next.get(row.id) ?? [];
+      this.#next.delete(row.id);
+      if (next.length > 0) this.#ping(row, next);
+      if (!alive) {
+        this.#turn++;
+        for (const open of all) this.#ask(open);
+        return;
+      }
+      for (const { receipts, number } of all) receipts.open.delete(number);
+      for (const leaf of new Set(all.map((open) => open.leaf))) this.#confirm(leaf);
+    });
+  }
+
+  /** Tells a leaf how much was received without a gap. */
+  #confirm(leaf: Leaf): void {
+    const { receipts } = leaf;
+    if (!receipts) return;
+    const [oldest = receipts.said + 1] = receipts.open;
+    const count = oldest - 1;
+    if (count === receipts.confirmed) return;
+    receipts.confirmed = count;
+    this.sendTo(leaf, { type: 'taken', from: this.context.self.id, count });
+  }
+
+  /** The neighbour whose ack confirms a broadcast, one to which broadcasts are pushed if there is any. */
+  #neighbour(): MemberRow | undefined {
+    const { neighbours, tree } = this.context;
+    const isLazy = ({ id }: MemberRow) => Number(!tree.isEager(id));
+    const rows = [...neighbours.all()].map(({ id }) => this.#active(id)).filter((row) => row !== undefined);
+    return rows.sort((a, b) => isLazy(a) - isLazy(b))[this.#turn % rows.length];
+  }
+
+  #active(id: MemberId): MemberRow | undefined {
+    const { members, self } = this.context;
+    const row = members.get(id);
+    return row && row !== self && isActive(row) ? row : undefined;
+  }
+}

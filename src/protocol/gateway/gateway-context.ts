@@ -1,0 +1,78 @@
+/** What the parts of a gateway share: what they ask of their member, and what they remember of a leaf. */
+
+import type { Hlc } from '../../base/hlc.js';
+import type { MemberId } from '../../base/member-id.js';
+import type { AddressedPacket, BroadcastMessage, ByeWhy, MemberRecord, NativePacket } from '../../wire/packet.js';
+import type { Context, MemberLookup, PacketSource, PartEffect } from '../context.js';
+import type { MemberRow } from '../membership/row.js';
+
+export interface GatewayContext extends Context {
+  readonly config: {
+    readonly timing: { readonly clockDriftMaxMs: number };
+    refuseVersion(applicationVersion: string): string | undefined;
+  };
+  readonly members: MemberLookup & {
+    readonly hasRoom: boolean;
+    readonly activeCount: number;
+    readonly fingerprint: number;
+    all(): Iterable<MemberRow>;
+    merge(record: MemberRecord, by: MemberId): void;
+    mergeInfo(row: MemberRow, record: MemberRecord): void;
+    mergeState(row: MemberRow, incarnation: bigint, state: MemberRow['state'], by: MemberId): void;
+  };
+  readonly hlc: Pick<Hlc, 'epochMs' | 'aheadMs' | 'observe' | 'now'>;
+  readonly leaves: { readonly host: object | undefined };
+  readonly broadcasts: {
+    readonly begunMs: number;
+    since(sinceMs: number): Iterable<BroadcastMessage & { atMs: number }>;
+    enter(message: BroadcastMessage, source: PacketSource): void;
+  };
+  readonly requests: { receive(packet: AddressedPacket): void };
+  readonly pings: { verify(row: MemberRow, done: (alive: boolean) => void): void };
+  readonly tree: { readonly cache: { readonly lostMs: number }; push(): void; isEager(id: MemberId): boolean };
+  readonly neighbours: { all(): Iterable<{ readonly id: MemberId }> };
+  readonly goRules:
+    | {
+        leafChanged(row: MemberRow, gone: boolean): void;
+        pass(
+          row: MemberRow,
+          packet: AddressedPacket,
+          done: (answer: { payload: Uint8Array } | { error: { readonly code: string } }) => void,
+        ): void;
+      }
+    | undefined;
+  emit(
+    effect:
+      | PartEffect
+      | { type: 'leaf-send'; sessions: readonly number[]; packet: NativePacket }
+      | { type: 'leaf-close'; session: number; why: ByeWhy; reason: string },
+  ): void;
+}
+
+/** A leaf of this gateway, as all parts see it. `LeafEvent` explains `sees` and `receives`; `gateway-rules.ts` remembers more. */
+export interface Leaf {
+  readonly id: MemberId;
+  readonly record: { readonly tags: readonly string[] };
+  /** Its connection; absent while it is away. */
+  session: number | undefined;
+  readonly attachedMs: number;
+  readonly sees: ((id: MemberId) => boolean) | undefined;
+  readonly receives: ReadonlySet<number> | undefined;
+  /** Present until the leaf has got the table: the fingerprint and the number of the members that it knew when it came. */
+  fresh: readonly [fingerprint: number, members: number] | undefined;
+  /** Present while the leaf is slow: the members that have changed meanwhile, and whether more than their state did. */
+  behind: Map<MemberId, boolean> | undefined;
+  /** Members that were told that the leaf is here. */
+  readonly shown: Set<MemberId>;
+  /** Absent: the leaf wants no confirmation. */
+  readonly receipts: Receipts | undefined;
+}
+
+/** How much of what a leaf has said by one connection was received. Messages, requests and answers are counted from 1. */
+export interface Receipts {
+  said: number;
+  /** The leaf was told that so many were received. */
+  confirmed: number;
+  /** The numbers of those that others may not have yet, in their order. */
+  readonly open: Set<number>;
+}

@@ -1,0 +1,22 @@
+/** The error of a port that cannot be bound. */
+import nodeCluster from 'node:cluster';
+import { errorMessage, GossipError } from '../base/errors.js';
+import { asIpv6AndPort, type BindAddress, formatHostPort, withPort } from './address.js';
+
+/**
+ * Says which address cannot be bound, why, and what a worker of `node:cluster` can do.
+ * @param carrier - whose port it is.
+ * @returns `ERR_ADDRESS_IN_USE`, else `ERR_ADDRESS`.
+ */
+export function bindError({ host, port }: BindAddress, carrier: 'TCP' | 'UDP', cause: unknown): GossipError {
+  const address = formatHostPort(host, port);
+  if ((cause as NodeJS.ErrnoException | undefined)?.code !== 'EADDRINUSE') {
+    const hint = asIpv6AndPort(host) ? `; write ${withPort(host)}` : '';
+    return new GossipError('ERR_ADDRESS', `cannot bind ${address}: ${errorMessage(cause)}${hint}`, { cause });
+  }
+  const workers = nodeCluster.isWorker
+    ? '. Each node:cluster worker is a separate member and needs its own port: bind port 0, or a different port in each worker'
+    : '';
+  const message = `cannot bind ${address}: its ${carrier} port is in use${workers}`;
+  return new GossipError('ERR_ADDRESS_IN_USE', message, { cause });
+}

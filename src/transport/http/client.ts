@@ -1,0 +1,208 @@
+/**
+ * The sending half of the HTTP transport: it posts frames with `fetch`, in batches for each peer.
+ */
+import { checkBytes, errorMessage, GossipError } from '../../base/errors.js';
+import { blockedPort } from '../blocked-ports.js';
+import { createDeadline, type Deadline } from '../deadline.js';
+import type { Lookup } from '../resolver.js';
+import { retryKept } from '../retry-kept.js';
+import { SendQueues } from '../send-queues.js';
+import type { RequestOptions, SendOptions, TransportHost } from '../transport.js';
+import { checkLength, invalid, parseUrlAddress, type UrlAddress } from '../url-address.js';
+import { FRAME_BYTES_MIN, FRAMES, ONE_FRAME, readBody } from './body.js';
+import { Outbox, packFrames } from './outbox.js';
+
+/** The transport's settings, as the client needs them. */
+export interface HttpClientOptions {
+  fetch(url: string, init: RequestInit): Promise<Response>;
+  lookup: Lookup;
+  path: string | undefined;
+  bearerToken: string | undefined;
+  timeoutMs: number;
+}
+
+/** A repeated request gets twice this time, and each further one twice as much. Source: guess. */
+const RETRY_MS = 125;
+/** How long `close` waits for frames in flight. Source: the Transport contract. */
+const FLUSH_MS = 1_000;
+
+/** The client of one running transport. */
+export class HttpClient {
+  /** The deadlines of all requests in flight. */
+  readonly #deadlines = new Set<Deadline>();
+  /** In-flight POST requests, by native peer. `renew` aborts them. */
+  readonly #posting = new Map<string, AbortController>();
+  readonly #queues: SendQueues;
+  readonly #outbox = new Outbox((address, frames) => this.#postBatch(address, frames).catch(rethrowForSend));
+  #isClosed = false;
+
+  constructor(
+    private readonly host: TransportHost,
+    private readonly options: HttpClientOptions,
+  ) {
+    this.#queues = new SendQueues(host);
+  }
+
+  /** As `Transport.send`, but it may also throw synchronously. */
+  send(address: string, frame: Uint8Array, { connection }: SendOptions): Promise<void> {
+    this.#check(address, frame);
+    const { timeoutMs } = this.options;
+    return this.#queues.add(address, frame, (queued) =>
+      connection === 'single'
+        ? this.#post(address, [queued], { timeoutMs }).then(() => {}, rethrowForSend)
+        : this.#outbox.send(address, queued, this.host.limits.frameBytesMax),
+    );
+  }
+
+  async request(address: string, frame: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
+    this.#check(address, frame);
+    const answer = await this.#post(address, [frame], options);
+    if (answer) return answer;
+    throw new GossipError('ERR_TIMEOUT', `${address} sent an empty response`);
+  }
+
+  /** Repeats the request in flight to a peer, because its connection has gone silent. */
+  renew(address: string): void {
+    this.#posting.get(address)?.abort();
+  }
+
+  async close(): Promise<void> {
+    const limit = createDeadline(FLUSH_MS, 'not flushed');
+    await limit.race(this.#queues.emptied()).catch(() => {});
+    limit.done();
+    this.#isClosed = true;
+    for (const deadline of this.#deadlines) deadline.cancel(notRunning());
+  }
+
+  #check(address: string, frame: Uint8Array): void {
+    const { frameBytesMax, stringBytesMax } = this.host.limits;
+    checkBytes('a frame', frame.length, frameBytesMax, 'frameBytesMax');
+    httpUrl(address, stringBytesMax);
+  }
+
+  /** Posts to a native peer, and again after `renew`. The peer ignores duplicates. */
+  async #postBatch(address: string, frames: readonly Uint8Array[]): Promise<unknown> {
+    const endMs = performance.now() + this.options.timeoutMs;
+    for (let tries = 0; ; tries++) {
+      const silent = new AbortController();
+      this.#posting.set(address, silent);
+      // Fetch may have pooled other connections that are just as silent.
+      const timer = tries > 0 ? setTimeout(() => silent.abort(), RETRY_MS * 2 ** tries) : undefined;
+      const timeoutMs = Math.max(1, Math.round(endMs - performance.now()));
+      try {
+        return await retryKept(() => this.#post(address, frames, { timeoutMs, signal: silent.signal }));
+      } catch (error) {
+        if (!silent.signal.aborted) throw error;
+      } finally {
+        clearTimeout(timer);
+        this.#posting.delete(address);
+      }
+    }
+  }
+
+  /** Posts frames in one request. Returns the frame in the response, if there is one. */
+  async #post(
+    address: string,
+    frames: readonly Uint8Array[],
+    { timeoutMs, signal }: RequestOptions,
+  ): Promise<Uint8Array | undefined> {
+    if (this.#isClosed) throw notRunning();
+    const { limits, count } = this.host;
+    if (this.#deadlines.size >= limits.connectionsMax) {
+      count('connectionsFull');
+      const message = `too many HTTP requests in flight: limits.connectionsMax is ${limits.connectionsMax}`;
+      throw new GossipError('ERR_OVERLOADED', message);
+    }
+    const { lookup, path } = this.options;
+    const url = httpUrl(address);
+    const deadline = createDeadline(timeoutMs, `no response from ${address}`, signal);
+    this.#deadlines.add(deadline);
+    try {
+      let failure: unknown;
+      for (const target of await deadline.race(targets(url, path, lookup))) {
+        try {
+          return await this.#fetch(target, frames, deadline);
+        } catch (error) {
+          if (error instanceof GossipError) throw error;
+          failure = error;
+        }
+      }
+      if (url.srv) lookup.failed(`srv+${url.host}`);
+      const why = [fetchFailure(failure), blockedPort(address) ?? []].flat().join('; ');
+      throw new GossipError('ERR_UNREACHABLE', `cannot reach ${address}: ${why}`, { cause: failure });
+    } finally {
+      this.#deadlines.delete(deadline);
+      deadline.done();
+    }
+  }
+
+  async #fetch(url: string, frames: readonly Uint8Array[], deadline: Deadline): Promise<Uint8Array | undefined> {
+    const { bearerToken } = this.options;
+    // A single frame is sent as it is, so that Go peers understand it.
+    const single = frames.length === 1 && frames[0];
+    const headers: Record<string, string> = { 'content-type': single ? ONE_FRAME : FRAMES };
+    if (bearerToken !== undefined) headers.authorization = `Bearer ${bearerToken}`;
+    const init: RequestInit = {
+      method: 'POST',
+      headers,
+      body: single ? single.slice() : packFrames(frames),
+      // A frame is only for the peer it was sent to. Not every runtime supports 'error'.
+      redirect: 'manual',
+      signal: deadline.signal,
+    };
+    const response = await deadline.race(this.options.fetch(url, init));
+    try {
+      if (!response.ok) {
+        const hint = response.status === 401 ? ': check the option bearerToken' : '';
+        throw new GossipError('ERR_UNREACHABLE', `${url} responded with status ${response.status}${hint}`);
+      }
+      if (response.status !== 200) return undefined;
+      const { frameBytesMax } = this.host.limits;
+      const answer = await deadline.race(readBody(response, frameBytesMax));
+      if (answer === 'too large') {
+        throw new GossipError('ERR_TOO_LARGE', `the response of ${url} exceeds the limit of ${frameBytesMax} bytes`);
+      }
+      return answer.length < FRAME_BYTES_MIN ? undefined : answer;
+    } finally {
+      // Frees the connection.
+      if (response.body && !response.body.locked) await response.body.cancel().catch(() => {});
+    }
+  }
+}
+
+/** The error of a transport that was not started, or is closed. */
+export function notRunning(): GossipError {
+  return new GossipError('ERR_CLOSED', 'the HTTP transport is not running');
+}
+
+/** Parses an HTTP or HTTPS address. @throws {GossipError} `ERR_ADDRESS` */
+export function httpUrl(text: string, stringBytesMax?: number): UrlAddress {
+  checkLength(text, stringBytesMax);
+  if (/^(srv\+)?https?:\/\//i.test(text)) return parseUrlAddress(text);
+  throw invalid(text, 'the HTTP transport needs a URL such as https://host[:port]/path');
+}
+
+/** `send` reports a timeout as an unreachable peer. */
+function rethrowForSend(error: unknown): never {
+  const isLate = error instanceof GossipError && error.code === 'ERR_TIMEOUT';
+  throw isLate ? new GossipError('ERR_UNREACHABLE', error.message, { cause: error }) : error;
+}
+
+/**
+ * The URLs to try for an address. An SRV record supplies only the port, because TLS checks the
+ * host.
+ */
+async function targets(address: UrlAddress, path: string | undefined, lookup: Lookup): Promise<string[]> {
+  const host = address.host.includes(':') ? `[${address.host}]` : address.host;
+  const at = (port: number | undefined) =>
+    `${address.scheme}://${host}${port === undefined ? '' : `:${port}`}${path ?? address.path}`;
+  if (!address.srv) return [at(address.port)];
+  const ports = (await lookup.srv(address.host)).map(({ port }) => port);
+  return [...new Set(ports)].map(at);
+}
+
+/** The message of a failed fetch is only "fetch failed"; the reason is in its cause. */
+function fetchFailure(error: unknown): string {
+  const cause = error instanceof Error ? error.cause : undefined;
+  return cause instanceof Error ? cause.message || String((cause as { code?: unknown }).code) : errorMessage(error);
+}

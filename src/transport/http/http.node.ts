@@ -1,0 +1,9 @@
+/** `isogossip/transport/http` for Node.js, Deno and Bun, which have a DNS resolver. */
+
+import { systemResolver } from '../resolver.node.js';
+import { type HttpTransport, type HttpTransportOptions, httpTransport as transport } from './http.js';
+
+/** Creates an HTTP transport. It opens nothing until the member starts. */
+export function httpTransport(options?: HttpTransportOptions): HttpTransport {
+  return transport(options, systemResolver());
+}

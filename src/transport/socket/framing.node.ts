@@ -1,0 +1,142 @@
+/**
+ * Frames on a byte stream: `[u32 LE length][frame]`, both ways, as the Go library does. The length is checked before
+ * anything is allocated for it, and memory grows only with bytes that have really arrived.
+ */
+import { Buffer } from 'node:buffer';
+import { GossipError } from '../../base/errors.js';
+
+/** Bytes of the length in front of a frame. */
+export const PREFIX_BYTES = 4;
+// Source: guess; most frames are smaller, so that most need one allocation.
+const FIRST_BYTES = 2_048;
+const NOTHING = new Uint8Array(0);
+
+/** Puts frames one after the other, each behind its length. The result is a copy, which short frames take from Node's pool of memory. */
+export function withLength(...frames: readonly Uint8Array[]): Buffer {
+  let bytes = frames.length * PREFIX_BYTES;
+  for (const { length } of frames) bytes += length;
+  const joined = Buffer.allocUnsafe(bytes);
+  let at = 0;
+  for (const frame of frames) {
+    const { length } = frame;
+    joined[at] = length;
+    joined[at + 1] = length >>> 8;
+    joined[at + 2] = length >>> 16;
+    joined[at + 3] = length >>> 24;
+    joined.set(frame, at + PREFIX_BYTES);
+    at += PREFIX_BYTES + length;
+  }
+  return joined;
+}
+
+/** Cuts a byte stream into frames, one at a time, so that its owner can stop between two. */
+export class FrameReader {
+  readonly #frameBytesMax: number;
+  /** Bytes received and not looked at. */
+  #input: Uint8Array = NOTHING;
+  readonly #prefix = new Uint8Array(PREFIX_BYTES);
+  #prefixHave = 0;
+  /** Length of the frame being read; -1 while its prefix is incomplete. */
+  #length = -1;
+  #frame: Uint8Array = NOTHING;
+  #have = 0;
+
+  /** @param frameBytesMax - longest frame to accept, in bytes. */
+  constructor(frameBytesMax: number) {
+    this.#frameBytesMax = frameBytesMax;
+  }
+
+  /** Whether a frame has begun and not ended. */
+  get partial(): boolean {
+    return this.#prefixHave > 0 || this.#input.length > 0;
+  }
+
+  /** The bytes that have arrived of the frame being read. */
+  get held(): number {
+    return this.#have;
+  }
+
+  /** Takes what has arrived; nothing is cut before {@link next}. */
+  push(chunk: Uint8Array): void {
+    if (this.#input.length === 0) {
+      this.#input = chunk;
+      return;
+    }
+    const joined = new Uint8Array(this.#input.length + chunk.length);
+    joined.set(this.#input);
+    joined.set(chunk, this.#input.length);
+    this.#input = joined;
+  }
+
+  /**
+   * The next whole frame, a copy that belongs to the caller, or `undefined` when more bytes are needed.
+   * @throws {GossipError} `ERR_TOO_LARGE`: the length is above the limit; the stream cannot be read any further.
+   */
+  next(): Uint8Array | undefined {
+    const input = this.#input;
+    if (input.length === 0) return undefined;
+    if (this.#prefixHave === 0 && input.length > PREFIX_BYTES) {
+      const end = PREFIX_BYTES + this.#check(input);
+      if (end <= input.length) {
+        // Most frames arrive whole.
+        const whole = new Uint8Array(end - PREFIX_BYTES);
+        whole.set(input.subarray(PREFIX_BYTES, end));
+        this.#skip(end);
+        return whole;
+      }
+    }
+    if (this.#length < 0 && !this.#readPrefix()) return undefined;
+    const missing = this.#length - this.#have;
+    const part = this.#input.subarray(0, missing);
+    this.#reserve(this.#have + part.length);
+    this.#frame.set(part, this.#have);
+    this.#have += part.length;
+    this.#skip(part.length);
+    if (this.#have < this.#length) return undefined;
+    const frame = this.#frame;
+    this.#frame = NOTHING;
+    this.#have = 0;
+    this.#prefixHave = 0;
+    this.#length = -1;
+    return frame;
+  }
+
+  /** Consumes input. An empty view would keep the whole chunk in memory. */
+  #skip(bytes: number): void {
+    this.#input = bytes === this.#input.length ? NOTHING : this.#input.subarray(bytes);
+  }
+
+  #readPrefix(): boolean {
+    const part = this.#input.subarray(0, PREFIX_BYTES - this.#prefixHave);
+    this.#prefix.set(part, this.#prefixHave);
+    this.#prefixHave += part.length;
+    this.#skip(part.length);
+    if (this.#prefixHave < PREFIX_BYTES) return false;
+    this.#length = this.#check(this.#prefix);
+    return true;
+  }
+
+  /** The length that stands first in some bytes. @throws {GossipError} `ERR_TOO_LARGE`, `ERR_FRAME` */
+  #check(bytes: Uint8Array): number {
+    const at = (i: number) => (bytes[i] as number) << (8 * i);
+    const length = (at(0) | at(1) | at(2) | at(3)) >>> 0;
+    if (length > this.#frameBytesMax) {
+      throw new GossipError(
+        'ERR_TOO_LARGE',
+        `a frame of ${length} bytes exceeds limits.frameBytesMax (${this.#frameBytesMax})`,
+      );
+    }
+    // No peer sends it, and a stream of zeros would be read without end.
+    if (length === 0) throw new GossipError('ERR_FRAME', 'received an empty frame');
+    return length;
+  }
+
+  /** Makes room by doubling, never beyond the frame's length: at most twice what has arrived, and exact in the end. */
+  #reserve(bytes: number): void {
+    if (bytes <= this.#frame.length) return;
+    const size = bytes === this.#length ? bytes : Math.max(bytes, this.#frame.length * 2, FIRST_BYTES);
+    const larger = new Uint8Array(Math.min(size, this.#length));
+    larger.set(this.#frame.subarray(0, this.#have));
+    this.#frame = larger;
+  }
+}

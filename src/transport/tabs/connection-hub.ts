@@ -1,0 +1,101 @@
+/**
+ * The connection hub of shared tabs. It runs in the tab that leads, has one real WebSocket per URL, and carries the channels
+ * of all tabs over them. It stores nothing and sets no timer, so it works in a hidden page, too.
+ */
+import { errorMessage } from '../../base/errors.js';
+import type { WebSocketConstructor } from '../websocket/client.js';
+import { CLOSE } from '../websocket/connection.js';
+import { createMux, MUX_PROTOCOL, type Mux } from '../websocket/mux.js';
+import { closePayload, GOING_AWAY, KIND, type MuxSocketOptions, type Post } from '../websocket/mux-socket.js';
+
+/** One tab's access to the hub. It never throws. The tab numbers its channels. */
+export interface HubPort {
+  /** Opens a channel. The tab is told when it is open, or closed. `target` is from {@link targetOf}. */
+  dial(channel: number, target: string): void;
+  post(channel: number, ...message: Parameters<Post>): void;
+  /** The tab is gone: closes its channels. */
+  leave(): void;
+}
+
+/** Hands a tab what came for one of its channels. */
+export type ToTab = (channel: number, ...message: Parameters<Post>) => void;
+
+export interface ConnectionHub {
+  /** @param isOwn - the tab is the one that leads. */
+  attach(toTab: ToTab, isOwn?: boolean): HubPort;
+  /** Whether it carries any channel. */
+  readonly busy: boolean;
+  /** Ends every connection. */
+  close(): void;
+}
+
+/** What a connection can be shared for: the same URL, asked for in the same way. */
+export const targetOf = (url: string, protocols: string[]): string => JSON.stringify([url, protocols]);
+
+/**
+ * Opens the hub.
+ * @param onIdle - called when the last channel has ended.
+ */
+export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, onIdle: () => void): ConnectionHub {
+  const muxes = new Map<string, Mux>();
+  let carried = 0;
+
+  const muxFor = (target: string): Mux => {
+    const known = muxes.get(target);
+    if (known) return known;
+    const [url, protocols] = JSON.parse(target) as [string, string[]];
+    const mux = createMux(new Real(url, [MUX_PROTOCOL, ...protocols]), {
+      ...options,
+      onEnd: () => muxes.delete(target),
+    });
+    muxes.set(target, mux);
+    return mux;
+  };
+
+  return {
+    get busy() {
+      return carried > 0;
+    },
+
+    attach(toTab, isOwn) {
+      const posts = new Map<number, Post>();
+      const forget = (channel: number): void => {
+        if (!posts.delete(channel)) return;
+        carried--;
+        if (carried === 0) onIdle();
+      };
+      const refuse = (channel: number, reason: string, code?: number) =>
+        toTab(channel, KIND.close, closePayload(reason, code));
+      const port: HubPort = {
+        dial(channel, target) {
+          try {
+            const post = muxFor(target).open((kind, payload) => {
+              if (kind === KIND.close) forget(channel);
+              toTab(channel, kind, payload);
+            }, isOwn);
+            if (!post) return refuse(channel, 'too many channels', CLOSE.full);
+            posts.set(channel, post);
+            carried++;
+          } catch (error) {
+            refuse(channel, errorMessage(error));
+          }
+        },
+        post(channel, kind, payload) {
+          const post = posts.get(channel);
+          if (kind === KIND.close) forget(channel);
+          post?.(kind, payload);
+        },
+        // In Firefox the goodbye of a tab that is closed may not come. With this code a gateway knows there that the tab has left.
+        leave() {
+          for (const channel of [...posts.keys()])
+            port.post(channel, KIND.close, closePayload('the tab is gone', GOING_AWAY));
+        },
+      };
+      return port;
+    },
+
+    close() {
+      for (const mux of [...muxes.values()]) mux.close('the leading tab closed it');
+    },
+  };
+}

@@ -1,0 +1,276 @@
+/**
+ * Shares one WebSocket among all tabs of an origin. The tabs elect a leader with a Web Lock. The
+ * leader opens the connection, and the others reach it through a BroadcastChannel. Each tab also
+ * holds a lock of its own, so the others notice at once when it closes, crashes or is frozen.
+ */
+import { GossipError } from '../../base/errors.js';
+import { DEFAULT_LIMITS, type Limits } from '../../base/limits.js';
+import { readOptions } from '../../base/read-options.js';
+import type { WebSocketConstructor } from '../websocket/client.js';
+import { closePayload, KIND, MuxSocket, type MuxSocketOptions } from '../websocket/mux-socket.js';
+import { type ConnectionHub, type HubPort, openHub, type ToTab, targetOf } from './connection-hub.js';
+import { FallbackSocket } from './fallback-socket.js';
+
+/** Options of {@link sharedTabs}. */
+export interface SharedTabsOptions {
+  /** Tabs with the same name share a connection. Default: `isogossip`. */
+  name?: string;
+  /** The client for the real connection. Default: the global `WebSocket`. */
+  WebSocket?: WebSocketConstructor;
+  /** The `limits` that you pass to `createCluster`, if any. */
+  limits?: Partial<Limits>;
+}
+
+// On the common channel: a leader asks who is there. Anything else there is the id of a tab that looks for its leader.
+const WHO_IS_THERE = '';
+
+// What a tab said last may come after its lock has fallen, by another way. Source: guess, some turns of a busy page.
+const LAST_WORDS_MS = 100;
+
+// How long a tab without sockets keeps its place. Source: guess, above a leaf's first pause between attempts.
+const LINGER_MS = 1_000;
+
+// Targets that a tab remembers. Source: guess, more gateways than a page lists.
+const TARGETS_MAX = 64;
+
+/** What a tab keeps while it has sockets. */
+interface Session {
+  id: string;
+  /** Ends the session and lets go of its locks. */
+  ending: AbortController;
+  hall: BroadcastChannel;
+  /** Shared with the leader and nobody else. */
+  own: BroadcastChannel;
+  /** Whom we know as the leader, and the way to it. */
+  leader?: { id: string; port: Pick<HubPort, 'dial' | 'post'> };
+  /** Where we lead. */
+  hub?: ConnectionHub;
+  links: Map<string, BroadcastChannel>;
+}
+
+/**
+ * Creates a WebSocket class for `webSocketTransport({ WebSocket: sharedTabs() })`. Its sockets are
+ * channels of one real connection per URL and origin. Each worker counts as a tab. When the leading
+ * tab closes, the sockets of all tabs close and can reconnect at once.
+ *
+ * Sharing needs Web Locks, BroadcastChannel and a server that selects the subprotocol
+ * `isogossip.mux`, as `webSocketListener` does. Otherwise each tab opens its own connection.
+ * @throws {GossipError} `ERR_OPTION` if there is no global `WebSocket` and none is given.
+ * @example
+ * ```ts
+ * import { sharedTabs } from 'isogossip/transport/shared-tabs';
+ * import { webSocketTransport } from 'isogossip/transport/websocket';
+ *
+ * const gateways = ['wss://a.example.org/gossip'];
+ * const member = await createCluster({ transport: webSocketTransport({ gateways, WebSocket: sharedTabs() }) });
+ * ```
+ */
+export function sharedTabs(given: SharedTabsOptions = {}): WebSocketConstructor {
+  const options = readOptions(given, { name: 'text', WebSocket: 'function', limits: 'object' });
+  const Real = options.WebSocket ?? globalThis.WebSocket;
+  if (!Real) throw new GossipError('ERR_OPTION', 'this runtime has no WebSocket of its own; pass option WebSocket');
+  const { locks } = (globalThis.navigator ?? {}) as { locks?: LockManager };
+  if (!locks || !globalThis.BroadcastChannel) return Real;
+  const socketOptions = { limits: { ...DEFAULT_LIMITS, ...options.limits }, count() {} };
+  const tab = createTab(`isogossip 1 ${options.name ?? 'isogossip'}`, locks, Real, socketOptions);
+  /** Targets that have accepted a shared connection. If one fails later, it is down. */
+  const sharing = new Set<string>();
+  return class extends FallbackSocket {
+    constructor(url: string, protocols: string[] = []) {
+      const channel = tab.nextChannel();
+      const target = targetOf(url, protocols);
+      const shared = new MuxSocket((...message) => tab.post(channel, ...message), socketOptions);
+      super({ shared, plain: () => (sharing.has(target) ? undefined : new Real(url, protocols)) });
+      shared.addEventListener('open', () => {
+        if (sharing.size >= TARGETS_MAX) sharing.clear();
+        sharing.add(target);
+      });
+      tab.dial(channel, shared, target);
+    }
+  };
+}
+
+function createTab(name: string, locks: LockManager, Real: WebSocketConstructor, options: MuxSocketOptions) {
+  // What belongs to this tab, whatever globals are later; a worker has no document.
+  const { BroadcastChannel, document, crypto } = globalThis;
+  const page = globalThis as Partial<Pick<typeof globalThis, 'addEventListener'>>;
+  const sockets = new Map<number, { socket: MuxSocket; target: string; dialled: boolean }>();
+  let session: Session | undefined;
+  let frozen = false;
+  let lastChannel = 0;
+
+  const lifeOf = (id: string) => `${name} ${id}`;
+
+  /** Settles when the lock is ours, which it then is until the session ends. */
+  const hold = (lock: string, { signal }: AbortController) =>
+    new Promise<void>((resolve, reject) => {
+      const held = () =>
+        new Promise<void>((release) => {
+          if (signal.aborted) release();
+          signal.addEventListener('abort', () => release());
+          resolve();
+        });
+      locks.request(lock, { signal }, held).catch(reject);
+    });
+
+  /** Calls back when a tab has gone, unless the session ends before. */
+  const whenGone = (id: string, { signal }: AbortController, then: () => void) => {
+    locks
+      .request(lifeOf(id), { signal }, () => {})
+      .catch(() => {})
+      .then(() => signal.aborted || then());
+  };
+
+  const fromLeader: ToTab = (channel, kind, payload) => {
+    const entry = sockets.get(channel);
+    if (kind === KIND.close) sockets.delete(channel);
+    entry?.socket.receive(kind, payload);
+    if (sockets.size === 0) endSoon();
+  };
+
+  /** The sockets that it carried are gone. */
+  const loseLeader = (now: Session) => {
+    for (const [channel, { dialled }] of [...sockets]) {
+      if (!dialled) continue;
+      const payload = closePayload('the leading tab is gone');
+      now.leader?.port.post(channel, KIND.close, payload);
+      fromLeader(channel, KIND.close, payload);
+    }
+    delete now.leader;
+  };
+
+  const setLeader = (now: Session, leader: Session['leader'] & {}) => {
+    loseLeader(now);
+    now.leader = leader;
+    for (const [channel, entry] of sockets) {
+      entry.dialled = true;
+      leader.port.dial(channel, entry.target);
+    }
+  };
+
+  const onLeader = (now: Session, id: string) => {
+    if (now.hub || id === now.leader?.id) return;
+    setLeader(now, {
+      id,
+      port: {
+        dial: (...message) => now.own.postMessage(message),
+        post: (...message) => now.own.postMessage(message),
+      },
+    });
+    whenGone(id, now.ending, () => {
+      if (now.leader?.id !== id) return;
+      loseLeader(now);
+      // There may be another already, if this one had gone before it was heard.
+      now.hall.postMessage(now.id);
+    });
+  };
+
+  /** As the leader: a tab looks for us. A name without a living tab goes as quickly as it came. */
+  const onTab = (now: Session, hub: ConnectionHub, id: string) => {
+    const link = now.links.get(id) ?? new BroadcastChannel(lifeOf(id));
+    if (!now.links.has(id)) {
+      now.links.set(id, link);
+      const port = hub.attach((...message) => now.links.has(id) && link.postMessage(message));
+      link.onmessage = ({ data }) => {
+        const [channel, what, payload] = Array.isArray(data) ? data : [];
+        if (typeof what === 'string') port.dial(channel, what);
+        else if (ArrayBuffer.isView(payload as unknown)) port.post(channel, what, payload);
+      };
+      whenGone(id, now.ending, () =>
+        setTimeout(() => {
+          now.links.delete(id);
+          link.close();
+          port.leave();
+        }, LAST_WORDS_MS),
+      );
+    }
+    link.postMessage(now.id);
+  };
+
+  const lead = (now: Session) => {
+    const hub = openHub(Real, options, endSoon);
+    const port = hub.attach((...message) => queueMicrotask(() => fromLeader(...message)), true);
+    setLeader(now, { id: now.id, port });
+    now.hub = hub;
+    now.hall.postMessage(WHO_IS_THERE);
+  };
+
+  const start = () => {
+    const id = crypto.randomUUID();
+    const [hall, own] = [new BroadcastChannel(name), new BroadcastChannel(lifeOf(id))];
+    const ending = new AbortController();
+    const now: Session = { id, ending, hall, own, links: new Map() };
+    session = now;
+    own.onmessage = ({ data }: MessageEvent<string | Parameters<ToTab>>) => {
+      if (typeof data === 'string') onLeader(now, data);
+      else if (Array.isArray(data) && ArrayBuffer.isView(data[2])) fromLeader(...data);
+    };
+    hall.onmessage = ({ data }) => {
+      if (data === WHO_IS_THERE) hall.postMessage(id);
+      else if (now.hub && typeof data === 'string') onTab(now, now.hub, data);
+    };
+    const { signal } = ending;
+    document?.addEventListener('freeze', freeze, { signal });
+    page.addEventListener?.('pagehide', (event) => event.persisted && freeze(), { signal });
+    hold(lifeOf(id), ending)
+      .then(() => {
+        hall.postMessage(id);
+        return hold(name, ending);
+      })
+      // Where locks are refused, such as in a sandboxed frame, each tab leads itself.
+      .catch(() => {})
+      .then(() => signal.aborted || lead(now));
+  };
+
+  const end = () => {
+    if (!session) return;
+    const { ending, hub, links, hall, own } = session;
+    session = undefined;
+    for (const link of links.values()) link.close();
+    links.clear();
+    hub?.close();
+    hall.close();
+    own.close();
+    ending.abort();
+  };
+
+  /** Whoever lost its socket will want another: a lead is not given up for that. */
+  const endSoon = () => {
+    const timer = setTimeout(() => {
+      if (sockets.size === 0 && !session?.hub?.busy) end();
+    }, LINGER_MS);
+    // A number in browsers and workers.
+    (timer as { unref?(): void }).unref?.();
+  };
+
+  /** A page that does not run must not lead, and its own sockets are dead: nothing would answer on them. */
+  const freeze = () => {
+    frozen = true;
+    const thaw = () => {
+      if (!frozen) return;
+      frozen = false;
+      if (sockets.size > 0) start();
+    };
+    document?.addEventListener('resume', thaw, { once: true });
+    page.addEventListener?.('pageshow', thaw, { once: true });
+    if (session) loseLeader(session);
+    end();
+  };
+
+  return {
+    nextChannel: () => ++lastChannel,
+
+    dial(channel: number, socket: MuxSocket, target: string) {
+      const leader = session?.leader;
+      sockets.set(channel, { socket, target, dialled: leader !== undefined });
+      if (leader) leader.port.dial(channel, target);
+      else if (!session && !frozen) start();
+    },
+
+    post: ((channel, kind, payload) => {
+      if (kind === KIND.close) sockets.delete(channel);
+      session?.leader?.port.post(channel, kind, payload);
+      if (sockets.size === 0) endSoon();
+    }) satisfies ToTab,
+  };
+}

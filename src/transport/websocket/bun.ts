@@ -1,0 +1,134 @@
+/**
+ * Connects the WebSockets of `Bun.serve` to a `webSocketTransport` or a gateway. Bun has one set of
+ * handlers for all sockets, and this adapter turns them into standard sockets.
+ */
+import { DEFAULT_LIMITS } from '../../base/limits.js';
+import type { AcceptedInfo } from '../accepted-request.js';
+import { PushedSocket, upgradeHeaders, upgradeRequired, type WebSocketAcceptor } from './pushed.js';
+
+export type { WebSocketAcceptor } from './pushed.js';
+
+/** The subset of Bun's `Server` that is needed. */
+export interface BunServer {
+  upgrade(request: Request, options: { data: object; headers: Headers }): boolean;
+  requestIP(request: Request): { readonly address: string } | null;
+}
+
+/** The subset of Bun's `ServerWebSocket` that is needed. */
+export interface BunSocket {
+  readonly data: unknown;
+  readonly readyState: number;
+  binaryType?: string;
+  send(data: string | Uint8Array<ArrayBuffer>): number;
+  close(code?: number, reason?: string): void;
+  terminate(): void;
+  getBufferedAmount(): number;
+}
+
+/** The `websocket` option of `Bun.serve`. */
+export interface BunWebSocketHandlers {
+  /**
+   * The largest message in bytes. It is the default of `limits.frameBytesMax`; raise both together.
+   */
+  maxPayloadLength: number;
+  /** Zero, which disables Bun's own limit. `limits.sendQueueBytesMax` bounds the queue. */
+  backpressureLimit: number;
+  open(socket: BunSocket): void;
+  message(socket: BunSocket, message: string | Uint8Array<ArrayBuffer> | ArrayBuffer): void;
+  close(socket: BunSocket, code: number, reason: string): void;
+}
+
+/** The request handler and the `websocket` option for `Bun.serve`. */
+export interface BunWebSockets {
+  /**
+   * Call this from `fetch` for the cluster's path, and return its result: `undefined` after an
+   * upgrade, or a 426 response.
+   */
+  upgrade(request: Request, server: BunServer): Response | undefined;
+  /** Pass this to `Bun.serve`. It ignores sockets that `upgrade` did not create. */
+  websocket: BunWebSocketHandlers;
+}
+
+/**
+ * Creates the adapter. It passes each socket to `acceptor`, with its URL, headers and IP address.
+ * @example
+ * ```ts
+ * import { webSocketTransport } from 'isogossip/transport/websocket';
+ * import { bunWebSockets } from 'isogossip/transport/websocket-bun';
+ *
+ * const transport = webSocketTransport({ advertise: 'ws://127.0.0.1:8000/' });
+ * const { upgrade, websocket } = bunWebSockets(transport);
+ * Bun.serve({ hostname: '127.0.0.1', port: 8000, fetch: upgrade, websocket });
+ * const member = await createCluster({ transport });
+ * ```
+ */
+export function bunWebSockets(acceptor: WebSocketAcceptor): BunWebSockets {
+  return {
+    upgrade(request, server) {
+      const remoteAddress = server.requestIP(request)?.address;
+      const info = { url: request.url, headers: request.headers };
+      const headers = upgradeHeaders(acceptor, request);
+      const data = new Upgraded(remoteAddress === undefined ? info : { ...info, remoteAddress }, headers);
+      return server.upgrade(request, { data, headers }) ? undefined : upgradeRequired();
+    },
+    websocket: {
+      maxPayloadLength: DEFAULT_LIMITS.frameBytesMax,
+      backpressureLimit: 0,
+      open(socket) {
+        if (!(socket.data instanceof Upgraded)) return;
+        // The default is a Buffer.
+        socket.binaryType = 'arraybuffer';
+        socket.data.socket = new Pushed(socket, socket.data.headers);
+        acceptor.accept(socket.data.socket, socket.data.info);
+      },
+      message({ data }, message) {
+        if (data instanceof Upgraded) data.socket?.tell({ type: 'message', data: message });
+      },
+      close({ data }, code, reason) {
+        if (data instanceof Upgraded) data.socket?.tell({ type: 'close', code, reason });
+      },
+    },
+  };
+}
+
+/** What Bun keeps with a socket for us. */
+class Upgraded {
+  readonly info: AcceptedInfo;
+  readonly headers: Headers;
+  socket?: Pushed;
+
+  constructor(info: AcceptedInfo, headers: Headers) {
+    this.info = info;
+    this.headers = headers;
+  }
+}
+
+class Pushed extends PushedSocket {
+  readonly #socket: BunSocket;
+
+  constructor(socket: BunSocket, headers: Headers) {
+    super(headers);
+    this.#socket = socket;
+  }
+
+  get readyState(): number {
+    return this.#socket.readyState;
+  }
+
+  get bufferedAmount(): number {
+    return this.#socket.getBufferedAmount();
+  }
+
+  send(data: string | Uint8Array<ArrayBuffer>): void {
+    // -1 is what waits, 0 what is lost.
+    if (this.#socket.send(data) === 0) throw new Error('Bun dropped the message');
+  }
+
+  close(code?: number, reason?: string): void {
+    this.#socket.close(code, reason);
+  }
+
+  terminate(): void {
+    this.#socket.terminate();
+  }
+}

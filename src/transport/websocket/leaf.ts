@@ -1,0 +1,38 @@
+/** The WebSocket transport of a leaf: it dials its gateways, and nobody dials it. */
+import { GossipError } from '../../base/errors.js';
+import { readAddresses } from '../../base/read-options.js';
+import type { WebSocketConstructor } from './client.js';
+import { CLOSE, refuseSocket } from './connection.js';
+import { checkUrl, createWebSocketLinks } from './links.js';
+import type { WebSocketTransport, WebSocketTransportOptions } from './options.js';
+
+/**
+ * Makes it; nothing is opened before `start`.
+ * @param client - gives the client to dial with, unless the options do.
+ * @param retry - makes attempts to connect; default: one.
+ * @throws {GossipError} `ERR_ADDRESS`, `ERR_OPTION` when an option cannot work.
+ */
+export function leafTransport(
+  options: WebSocketTransportOptions,
+  client: (frameBytesMax: number) => WebSocketConstructor | Promise<WebSocketConstructor>,
+  retry?: (attempt: () => Promise<void>) => Promise<void>,
+): WebSocketTransport {
+  const { advertise, listen, gateways, ticket, protocols, idleTimeoutMs, timeoutMs } = options;
+  if (advertise !== undefined || listen)
+    throw new GossipError('ERR_OPTION', 'a leaf accepts no connections; remove options advertise and listen');
+  const urls = Array.isArray(gateways) ? readAddresses(gateways) : [];
+  if (urls.length === 0) throw new GossipError('ERR_OPTION', 'option gateways must be a non-empty array of URLs');
+  for (const url of urls) checkUrl(url);
+  return {
+    ...createWebSocketLinks({
+      protocols,
+      idleTimeoutMs,
+      timeoutMs,
+      // It paces itself: it has other gateways to go to.
+      retry,
+      client: (frameBytesMax) => options.WebSocket ?? client(frameBytesMax),
+    }),
+    gateways: { urls, ...(ticket && { ticket: () => (typeof ticket === 'function' ? ticket() : ticket) }) },
+    accept: (socket) => refuseSocket(socket, CLOSE.full, 'a leaf accepts no connections'),
+  };
+}

@@ -1,0 +1,121 @@
+/**
+ * A WebSocket server for `webSocketTransport({ listen })` and `createGateway(cluster, { listen })`
+ * on Node.js. It opens its own port, or serves one path of an existing HTTP server.
+ */
+import type { RequestListener, Server } from 'node:http';
+import { Server as TlsServer } from 'node:https';
+import { GossipError } from '../../base/errors.js';
+import { readOptions } from '../../base/read-options.js';
+import { formatHostPort } from '../address.js';
+import { HTTP_SERVER_KINDS, type HttpServerOptions, type OpenHttpServer, openHttpServer } from '../http/server.node.js';
+import { dialableHost, followAddress } from '../interfaces.node.js';
+import type { ListenContext } from '../transport.js';
+import { readPath } from '../url-address.js';
+import type { WebSocketListening } from './links.js';
+import { addRoute } from './routes.node.js';
+import { createUpgrader, pathOf } from './upgrader.node.js';
+import type { WebSocketListenContext, WebSocketListenFunction } from './websocket.js';
+
+/** Options of {@link webSocketListener}: an address to bind, or an existing server. */
+export type WebSocketListenerOptions = {
+  /** URL path at which connections are accepted. Default: `/`. */
+  path?: string;
+} & (
+  | HttpServerOptions
+  | {
+      /**
+       * An HTTP server that is already listening. Upgrade requests for other paths are left to its
+       * other `upgrade` listeners, and get a 404 response if none responds within 10 s.
+       *
+       * If two gateways or two transports use the same path, as after a hot reload, the newer one
+       * gets all new connections and logs a warning.
+       */
+      server: Server | TlsServer;
+    }
+);
+
+/** Both forms of the options in one type. */
+interface ListenerOptions extends HttpServerOptions {
+  path?: string;
+  server?: Server | TlsServer;
+}
+
+/**
+ * Creates the `listen` option of `webSocketTransport` or `createGateway`.
+ * @throws {GossipError} `ERR_OPTION` or `ERR_ADDRESS` for an invalid option. Starting fails with
+ *   `ERR_ADDRESS_IN_USE` if the port is taken, or if a transport and a gateway use the same path
+ *   of one server.
+ * @example
+ * ```ts
+ * import { webSocketTransport } from 'isogossip/transport/websocket';
+ * import { webSocketListener } from 'isogossip/transport/websocket-listener';
+ *
+ * const listen = webSocketListener({ bind: '127.0.0.1:0' });
+ * const member = await createCluster({ transport: webSocketTransport({ listen }) });
+ * ```
+ */
+export function webSocketListener(options: WebSocketListenerOptions): WebSocketListenFunction {
+  const kinds = { ...HTTP_SERVER_KINDS, path: 'text', server: 'object' } as const;
+  const { path: typed = '/', server, ...own } = readOptions<ListenerOptions>(options as ListenerOptions, kinds);
+  const path = readPath(typed);
+  if (server) return async (context) => listenOnServer(server, path, context);
+  const open = openHttpServer(own);
+  return (context) => listenOnPort(open, path, context);
+}
+
+async function listenOnPort(
+  open: OpenHttpServer,
+  path: string,
+  context: WebSocketListenContext,
+): Promise<WebSocketListening> {
+  const server = await open(reportingUrls(context, path), upgradeRequired);
+  const upgrader = createUpgrader(context, server.origin, path);
+  server.onUpgrade((request, stream, head) => {
+    if (pathOf(request) === upgrader.path) upgrader.accept(request, stream, head);
+    else upgrader.notFound(request, stream, head);
+  });
+  return {
+    url: urlAt(server.origin, path),
+    close() {
+      upgrader.close();
+      return server.close();
+    },
+  };
+}
+
+/** The application owns the server, and closes it. */
+function listenOnServer(server: Server | TlsServer, path: string, context: WebSocketListenContext): WebSocketListening {
+  const address = server.address();
+  if (typeof address !== 'object' || !address) {
+    throw new GossipError('ERR_OPTION', 'option server must be listening on a TCP port before the member starts');
+  }
+  const { advertised, moved } = reportingUrls(context, path);
+  const host = advertised ? address.address : dialableHost(address.address, false);
+  const scheme = server instanceof TlsServer ? 'https' : 'http';
+  const originAt = (host: string) => `${scheme}://${formatHostPort(host, address.port)}`;
+  const upgrader = createUpgrader(context, originAt(host), path);
+  const removeRoute = addRoute(server, upgrader, (message) => context.warn?.(message));
+  const unfollow = followAddress(address.address, false, host, moved && ((now) => moved(originAt(now))));
+  return {
+    url: urlAt(originAt(host), path),
+    async close() {
+      removeRoute();
+      upgrader.close();
+      unfollow();
+    },
+  };
+}
+
+function urlAt(origin: string, path: string): string {
+  return `${origin.replace(/^http/, 'ws')}${path}`;
+}
+
+/** The same context, with a `moved` that takes the server's new origin. */
+function reportingUrls(context: ListenContext, path: string): ListenContext {
+  return { ...context, ...(context.moved && { moved: (origin) => context.moved?.(urlAt(origin, path)) }) };
+}
+
+const upgradeRequired: RequestListener = (_request, response) => {
+  response.writeHead(426, { 'content-type': 'text/plain', connection: 'Upgrade', upgrade: 'websocket' });
+  response.end('this URL accepts only WebSocket connections\n');
+};

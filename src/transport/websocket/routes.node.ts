@@ -1,0 +1,65 @@
+/**
+ * Routes the upgrade requests of an HTTP server that is shared with other listeners: our own, those
+ * of another copy of this library (after a hot reload), and foreign ones such as Socket.IO.
+ *
+ * Each of our `upgrade` listeners carries its route under a global symbol. The server's list of
+ * listeners is therefore the routing table, and all copies of the library choose the same route.
+ */
+import type { IncomingMessage, Server } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { GossipError } from '../../base/errors.js';
+import { pathOf, type Upgrader } from './upgrader.node.js';
+
+/** Other versions of the library read this, so fields may only be added. */
+type Route = Pick<Upgrader, 'path' | 'isGateway'>;
+
+const ROUTE = Symbol.for('isogossip.webSocketRoute');
+/** Time for a foreign listener to respond. Source: the default request timeout of our servers. */
+const FOREIGN_MS = 10_000;
+
+/**
+ * Serves one path of a server.
+ * @returns a function that removes the route.
+ * @throws {GossipError} `ERR_ADDRESS_IN_USE` if a gateway and a transport would share the path.
+ */
+export function addRoute(server: Server, upgrader: Upgrader, warn: (message: string) => void): () => void {
+  const { path, isGateway } = upgrader;
+  const existing = routesOf(server).find((other) => other.path === path);
+  if (existing) {
+    const conflict = `a ${existing.isGateway ? 'gateway' : 'transport'} already uses the path ${path} of this server`;
+    if (existing.isGateway !== isGateway) {
+      throw new GossipError('ERR_ADDRESS_IN_USE', `${conflict}; give each webSocketListener its own path`);
+    }
+    warn(`${conflict}; new connections go to the newer one. Close the old member, for example on hot reload`);
+  }
+  const route: Route = { path, isGateway };
+
+  const listener = (request: IncomingMessage, stream: Duplex, head: Buffer): void => {
+    const routes = routesOf(server);
+    const match = routes.find((other) => other.path === pathOf(request));
+    // A gateway can tell a browser tab that its path is wrong.
+    if ((match ?? routes.find((other) => other.isGateway) ?? routes[0]) !== route) return;
+    // Node.js removes its own error listener before it emits `upgrade`.
+    stream.on('error', () => {});
+    const { bytesWritten } = stream as Socket;
+    const isHandled = () => !stream.writable || (stream as Socket).bytesWritten !== bytesWritten;
+    if (match) {
+      // Wait for the other listeners: `ws` throws if a connection is upgraded twice.
+      process.nextTick(() => (isHandled() ? upgrader.intercepted() : upgrader.accept(request, stream, head)));
+    } else if (server.listenerCount('upgrade') === routes.length) {
+      upgrader.notFound(request, stream, head);
+    } else {
+      const timer = setTimeout(() => isHandled() || upgrader.notFound(request, stream, head), FOREIGN_MS).unref();
+      stream.once('close', () => clearTimeout(timer));
+    }
+  };
+  // First in the list, so that it sees the connection before any foreign listener has responded.
+  server.prependListener('upgrade', Object.assign(listener, { [ROUTE]: route }));
+  return () => server.removeListener('upgrade', listener);
+}
+
+/** The routes of a server, newest first. */
+function routesOf(server: Server): Route[] {
+  return server.listeners('upgrade').flatMap((listener) => (listener as { [ROUTE]?: Route })[ROUTE] ?? []);
+}

@@ -1,0 +1,187 @@
+/**
+ * The WebSocket transport, which works in every runtime. It keeps one connection to each peer and
+ * uses it in both directions. It accepts connections through a listener or from your own server.
+ * Browser bundles get a smaller version that supports only leaves.
+ */
+import { errorMessage, GossipError } from '../../base/errors.js';
+import { readOptions } from '../../base/read-options.js';
+import { isOwnPage, readRequest, UNREADABLE_REQUEST } from '../accepted-request.js';
+import { warnOfBlockedPort } from '../blocked-ports.js';
+import { Flow } from '../flow.js';
+import { createLookup, type Resolver } from '../resolver.js';
+import { retryKept } from '../retry-kept.js';
+import type { TransportHost } from '../transport.js';
+import { advertisedAt, parseUrlAddress, type UrlAddress } from '../url-address.js';
+import { createBackoff } from './backoff.js';
+import { platformWebSocket } from './client.js';
+import { CLOSE, refuseSocket, type WebSocketConnection, type WebSocketLike } from './connection.js';
+import { leafTransport } from './leaf.js';
+import { checkUrl, createWebSocketLinks } from './links.js';
+import { KINDS, type WebSocketTransport, type WebSocketTransportOptions } from './options.js';
+import { WebSocketPeers } from './peers.js';
+import type { Dialled, WebSocketPool } from './pool.js';
+
+export type { AcceptedInfo } from '../accepted-request.js';
+export type { WebSocketConstructor } from './client.js';
+export type { WebSocketLike, WebSocketLikeEvent } from './connection.js';
+export type { WebSocketListening } from './links.js';
+export type {
+  WebSocketListenContext,
+  WebSocketListenFunction,
+  WebSocketTransport,
+  WebSocketTransportOptions,
+} from './options.js';
+
+// The share of `connectionsMax` kept free for connections of our own, so that a flood cannot silence us. Source: guess.
+const OUTGOING_SHARE = 0.25;
+// A connection that was dialled so lately is not replaced: so a slow peer does not collect connections. Source: guess.
+const SETTLED_MS = 10_000;
+// After a dial that was to replace a silent connection and failed, the next one waits this long. Source: guess, as of sockets.
+const REDIAL_MS = 1_500;
+const SRV = /^srv\+/i;
+
+/**
+ * Creates a WebSocket transport. It opens nothing until the member starts.
+ * @param resolver - the default for the `resolver` option.
+ * @throws {GossipError} `ERR_OPTION` or `ERR_ADDRESS` for an invalid option.
+ * @example
+ * ```ts
+ * import { webSocketTransport } from 'isogossip/transport/websocket';
+ * import { webSocketListener } from 'isogossip/transport/websocket-listener';
+ *
+ * const listen = webSocketListener({ bind: '127.0.0.1:0' });
+ * const member = await createCluster({ transport: webSocketTransport({ listen }) });
+ * ```
+ */
+export function webSocketTransport(given: WebSocketTransportOptions = {}, resolver?: Resolver): WebSocketTransport {
+  const options = readOptions(given, KINDS);
+  const { advertise, listen, gateways, protocols, idleTimeoutMs, timeoutMs } = options;
+  if (gateways) return leafTransport(options, platformWebSocket, retryKept);
+  if (advertise !== undefined) checkUrl(advertise);
+  else if (!listen) {
+    const text =
+      'webSocketTransport needs option gateways (for a leaf), listen (webSocketListener()) or advertise (the URL that peers connect to)';
+    throw new GossipError('ERR_OPTION', text);
+  }
+  let host: TransportHost | undefined;
+  let links: WebSocketPool | undefined;
+  let accepted = 0;
+  const peers = new WebSocketPeers();
+  /** Connections that have gone silent, and the earliest time at which to dial a replacement. */
+  const silent = new WeakMap<WebSocketConnection, number>();
+  const allowsOrigin = (origin: string, asked: string) => isOwnPage(origin, asked, advertise);
+
+  const hasRoom = (): boolean => {
+    const { connectionsMax } = host?.limits ?? { connectionsMax: 0 };
+    const most = Math.max(1, Math.floor(connectionsMax * (1 - OUTGOING_SHARE)));
+    return links !== undefined && accepted < most && links.count() < connectionsMax;
+  };
+
+  /** Takes a socket in if there is room, or a stranger has a place. */
+  const adopt = (socket: WebSocketLike): boolean => {
+    if (!hasRoom() && peers.makeRoom())
+      host?.count('refusedConnections', 'closed an unauthenticated connection to accept a new one');
+    if (!links || !hasRoom()) return false;
+    accepted++;
+    peers.add(
+      links.adopt(socket, () => {
+        accepted--;
+      }),
+    );
+    return true;
+  };
+
+  const accept: WebSocketTransport['accept'] = (socket, info = {}) => {
+    const request = readRequest(info);
+    // A page of another site must not speak to us with its visitor's reach.
+    if (!request || (request.origin !== undefined && !allowsOrigin(request.origin, request.host))) {
+      host?.count('foreignOrigins', request?.origin ?? UNREADABLE_REQUEST);
+      refuseSocket(socket, CLOSE.refused, 'origin not allowed');
+    } else if (!adopt(socket)) {
+      host?.count('refusedConnections', request.remoteAddress);
+      refuseSocket(socket, CLOSE.full, 'too many connections');
+    }
+  };
+
+  const transport = createWebSocketLinks({
+    protocols,
+    idleTimeoutMs,
+    timeoutMs,
+    backoff: createBackoff(options.random),
+    peers,
+    retry: retryKept,
+    makeRoom: evict,
+    flowOf: () => new Flow(),
+    client: (frameBytesMax) => options.WebSocket ?? platformWebSocket(frameBytesMax),
+    async listen(owner, ofOwner) {
+      [host, links] = [owner, ofOwner];
+      const { limits, count, logger } = owner;
+      const moved = (url: string) => {
+        place.url = url;
+        owner.moved?.(url);
+      };
+      const where = advertise === undefined ? { moved } : advertisedAt(advertise);
+      const listening = await listen?.({ limits, count, warn: logger.warn, allowsOrigin, accept, ...where });
+      const place = {
+        url: advertise ?? (listening?.url as string),
+        close: async () => listening?.close(),
+      };
+      warnOfBlockedPort(place.url, logger);
+      return place;
+    },
+  });
+  const names = createLookup({ resolver: options.resolver ?? resolver });
+  const connectionTo = (address: string) => links?.dialled.get(address)?.connection ?? peers.connection(address);
+  const renew = (address: string): void => {
+    const connection = connectionTo(address);
+    const nowMs = performance.now();
+    if (!links || links.count() === Number.POSITIVE_INFINITY || !connection?.usable) return;
+    if (nowMs < (silent.get(connection) ?? 0) || connection.flow?.isFlood(nowMs)) return;
+    if (nowMs - connection.bornMs < SETTLED_MS) return;
+    silent.set(connection, Number.POSITIVE_INFINITY);
+    const retryLater = () => silent.has(connection) && silent.set(connection, performance.now() + REDIAL_MS);
+    try {
+      // The old connection carries frames until the new one is open, and closes once it is idle.
+      const fresh = links.connect(address, retryLater, () => {
+        silent.delete(connection);
+        links?.dialled.set(address, { connection: fresh });
+      });
+    } catch (error) {
+      retryLater();
+      host?.count('socketErrors', `cannot connect to ${address}: ${errorMessage(error)}`);
+    }
+  };
+  const check = (address: string): UrlAddress => {
+    checkUrl(address.replace(SRV, ''));
+    return parseUrlAddress(address);
+  };
+  return {
+    ...transport,
+    accept,
+    // Those behind an `srv+` address are dialled, never itself.
+    carriage: (address) => transport.carriage(address.replace(SRV, '')),
+    check: (address) => void check(address),
+    renew,
+    send(address, frame, how) {
+      // The path may be open again since the last dial failed.
+      const connection = connectionTo(address);
+      if (connection && silent.has(connection)) renew(address);
+      return transport.send(address, frame, how);
+    },
+    lookup: async (address) => names.behind(address, check(address)),
+  };
+}
+
+/** Closes the connection of ours that has been unused the longest. */
+function evict(host: TransportHost, dialled: Map<string, Dialled>, used: { has(address: string): boolean }): void {
+  for (const [address, { connection }] of dialled) {
+    if (connection.usable && connection.quiet && !used.has(address)) {
+      dialled.delete(address);
+      connection.close(CLOSE.idle, 'evicted');
+      return;
+    }
+  }
+  const { connectionsMax } = host.limits;
+  host.count('connectionsFull');
+  throw new GossipError('ERR_OVERLOADED', `all ${connectionsMax} connections are busy (limits.connectionsMax)`);
+}
