@@ -1,29 +1,29 @@
 /** Every test suite, as a named project. The npm scripts build first and select with `--project`. */
 import { availableParallelism } from 'node:os';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
-import { first } from './test/first.js';
+import { first } from './test/support/first.js';
 
 type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 
 /** Tests with real sockets, processes, files or `dist/`. */
-const IO = ['test/node/**/*.test.ts', 'test/runtime/**/*.test.ts', 'test/hostile/carriers.test.ts'];
+const IO = ['test/**/*.io.test.ts'];
 
 /** Tests that only compute, but for long: simulations, fuzzing and large properties. */
-const SIM = ['test/{sim,quorum,lock,election,hostile}/**/*.test.ts', 'test/property/fuzz.test.ts'];
+const SIM = ['test/**/*.sim.test.ts'];
 
 /** Go tests that watch an idle cluster for a minute. A busy host would cause false suspicions. */
-const WATCHED = ['test/interop/stability.live.ts', 'test/interop/leaf-idle.live.ts'];
+const WATCHED = ['test/system/interop/stability.live.ts', 'test/system/interop/leaf-idle.live.ts'];
 
 /** The slowest files start first in their project, because a run ends when its last file does. */
 const SLOWEST = [
-  'cli.test.ts',
-  'examples.test.ts',
-  'demo.test.ts',
-  'docs.test.ts',
-  'types.test.ts',
-  'fuzz.test.ts',
-  'versions.test.ts',
-  'v1-failure.test.ts',
+  'command.io.test.ts',
+  'examples.io.test.ts',
+  'demo.io.test.ts',
+  'docs.io.test.ts',
+  'types.io.test.ts',
+  'fuzz.sim.test.ts',
+  'members.io.test.ts',
+  'failure.sim.test.ts',
   'page-hidden.browser.ts',
   'page-life.browser.ts',
   'partitions.field.ts',
@@ -31,7 +31,7 @@ const SLOWEST = [
   'paths.field.ts',
 ];
 
-const seeded: Options = { setupFiles: ['test/seeds.ts'] };
+const seeded: Options = { setupFiles: ['test/support/seeds.ts'] };
 
 /**
  * Pure tests leave nothing behind, so one process runs many files and loads shared modules once.
@@ -42,21 +42,32 @@ const pure: Options = { ...seeded, isolate: false, testTimeout: 180_000 };
 /** The projects of `npm test`. They run at the same time. */
 const main: Options[] = [
   { ...pure, name: 'unit', include: ['test/**/*.test.ts'], exclude: [...IO, ...SIM] },
-  { ...pure, name: 'sim', include: SIM, exclude: IO },
+  { ...pure, name: 'sim', include: SIM },
   { ...seeded, name: 'io', include: IO, testTimeout: 20_000 },
 ];
 
-const go: Options = { globalSetup: ['test/interop/build-go-peer.ts'], testTimeout: 60_000, hookTimeout: 30_000 };
+const go: Options = { globalSetup: ['test/system/interop/build-go-peer.ts'], testTimeout: 60_000, hookTimeout: 30_000 };
 
 /** Suites that need more than the root's `npm ci`. They run one after the other, two files at a time. */
 const system: Options[] = [
   // These install with npm and bundle, in CI at a low priority.
-  { name: 'bundles', include: ['test/bundles/*.bundle.ts'], testTimeout: 600_000, hookTimeout: 600_000 },
-  { name: 'runtime', include: ['test/runtime/**/*.runtime.ts'], testTimeout: 30_000, hookTimeout: 30_000 },
+  { name: 'bundles', include: ['test/system/bundles/*.bundle.ts'], testTimeout: 600_000, hookTimeout: 600_000 },
+  { name: 'runtime', include: ['test/system/runtime/**/*.runtime.ts'], testTimeout: 30_000, hookTimeout: 30_000 },
   // One test has a tab beside a Go peer. Many tests wait for the same minutes concurrently.
-  { ...go, name: 'browsers', include: ['test/browsers/**/*.browser.ts'], hookTimeout: 60_000, maxConcurrency: 20 },
-  { name: 'field', include: ['test/field/*.field.ts'], globalSetup: ['test/field/setup.ts'], testTimeout: 120_000 },
-  { ...go, name: 'interop', include: ['test/interop/*.live.ts'], exclude: WATCHED },
+  {
+    ...go,
+    name: 'browsers',
+    include: ['test/system/browsers/**/*.browser.ts'],
+    hookTimeout: 60_000,
+    maxConcurrency: 20,
+  },
+  {
+    name: 'field',
+    include: ['test/system/field/*.field.ts'],
+    globalSetup: ['test/system/field/setup.ts'],
+    testTimeout: 120_000,
+  },
+  { ...go, name: 'interop', include: ['test/system/interop/*.live.ts'], exclude: WATCHED },
   { ...go, name: 'interop-idle', include: WATCHED, testTimeout: 150_000 },
 ];
 

@@ -34,7 +34,7 @@ export async function measureCodecs({ turns, rounds, roundMs, root, scratch, ski
     logLevel: 'warning',
   });
   const frames = goProgram(join(root, 'bench/peers/frames'), join(scratch, 'frames'), skipped);
-  const vectors = join(root, 'test/vectors/v1.json');
+  const vectors = join(root, 'test/support/vectors/v1.json');
   const pairs = frames ? PAIRS : PAIRS.filter((pair, i) => PAIRS.findIndex((p) => same(p, pair)) === i);
   const go = new Map();
   /** By what our program is given. Rows that differ only in the Go codec beside them share its rounds: so they have one figure, and not two of which one was disturbed. */

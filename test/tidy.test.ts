@@ -7,7 +7,7 @@ import { dirname, join, normalize, relative } from 'node:path/posix';
 import type { Identifier, Node, SourceFile, StringLiteral, VariableDeclaration } from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { importable, sources } from '../tools/entries.mjs';
-import { ts } from './typescript.js';
+import { ts } from './support/typescript.js';
 
 interface Import {
   /** A path from the root for our own files, the specifier as written for everything else. */
@@ -373,7 +373,15 @@ describe('nothing is left lying about', () => {
     ...ts.sys.readDirectory(
       '.',
       ['.ts', '.mts', '.mjs', '.js', '.json', '.md', '.html', '.go', '.mod', '.sh', '.s', '.yml', '.yaml'],
-      ['**/node_modules', '**/dist', 'dist.*', 'docs/api', '.ci/out', 'test/vectors/**/*.json', 'package-lock.json'],
+      [
+        '**/node_modules',
+        '**/dist',
+        'dist.*',
+        'docs/api',
+        '.ci/out',
+        'test/support/vectors/**/*.json',
+        'package-lock.json',
+      ],
     ),
     ...['.ci/run', '.gitignore', '.npmrc'].filter((path) => existsSync(path)),
   ].map((path) => normalize(path));
@@ -393,7 +401,7 @@ describe('nothing is left lying about', () => {
     expect(lines(/\b(TODO|FIXME|XXX)\b/)).toEqual([]);
     expect(lines(/\b(it|test|describe|suite)\.(only|skip|todo)\b/, /^docs\//)).toEqual([]);
     expect(lines(/@ts-(ignore|nocheck)/)).toEqual([]);
-    expect(lines(/@ts-expect-error/, /^test\/types(-consumer)?\//)).toEqual([]);
+    expect(lines(/@ts-expect-error/, /^test\/system\/types(-consumer)?\//)).toEqual([]);
   });
 
   test("no path of somebody's machine", () => {

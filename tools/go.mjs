@@ -7,7 +7,7 @@ import { cpSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 /** The module of the tests' Go peers. It requires the Go library of gossip. */
-export const GO_PEER = fileURLToPath(new URL('../test/interop/go-peer', import.meta.url));
+export const GO_PEER = fileURLToPath(new URL('../test/system/interop/go-peer', import.meta.url));
 
 /**
  * Says why a Go module cannot be built here: Go is not installed, or cannot get a module that go.mod requires. The answer takes less

@@ -1,6 +1,6 @@
 /**
  * The context that each part of a member gets. The member itself is the context. When a part needs more, its own file extends this
- * interface. A unit test makes a part with `test/unit/fake-context.ts`, without a cluster.
+ * interface. A unit test makes a part with `test/support/fake-context.ts`, without a cluster.
  */
 import type { Limits } from '../base/limits.js';
 import type { MemberId } from '../base/member-id.js';

@@ -32,9 +32,9 @@ export async function bundle() {
   };
   const outside = { platform: 'neutral', packages: 'external', external: ['node:*'] };
   const [node, web, stage] = await Promise.all([
-    one('node', 'test/runtime/contracts.node.ts', outside),
-    one('web', 'test/runtime/contracts.web.ts', { platform: 'browser' }),
-    one('stage', 'test/contract/gateway-stage.node.ts', outside),
+    one('node', 'test/system/runtime/contracts.node.ts', outside),
+    one('web', 'test/system/runtime/contracts.web.ts', { platform: 'browser' }),
+    one('stage', 'test/support/contract/gateway-stage.node.ts', outside),
   ]);
   const hash = createHash('sha256');
   for (const path of [node, web, stage]) hash.update(await readFile(path));

@@ -1,6 +1,6 @@
 /**
  * The server on loopback for a page that runs the contracts: it serves the page and the bundle, takes the report, and
- * accepts WebSockets in the page's name (`test/runtime/relay-listener.ts` is the other half). It joins two sockets frame
+ * accepts WebSockets in the page's name (`test/system/runtime/relay-listener.ts` is the other half). It joins two sockets frame
  * by frame, so that each end speaks with the other, its closing handshake included, and not with the relay.
  */
 import { createHash } from 'node:crypto';

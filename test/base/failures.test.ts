@@ -1,0 +1,171 @@
+/** What fails behind a call of the application, and what is left when a member is closed: nothing is lost in silence. */
+import { describe, expect, test } from 'vitest';
+import { Failures } from '../../src/base/failures.js';
+import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
+import { alone, code, failing, Harness, pair, recorder, settled } from '../support/cluster-harness.js';
+
+const note = defineMessage<string>(129);
+
+test('a failure that repeats word for word is told once a minute, any other at once', () => {
+  const logger = recorder();
+  let nowMs = 0;
+  const failures = new Failures(logger, () => nowMs);
+  for (let i = 0; i < 130; i++) {
+    failures.tell('the disk', new Error('is full'));
+    nowMs += 1000;
+  }
+  expect(logger.lines).toEqual(Array(3).fill('error: the disk'));
+  failures.tell('the disk', 'is gone');
+  failures.tell('a clock', 'is gone', 'warn');
+  expect(logger.lines.slice(3)).toEqual(['error: the disk', 'warn: a clock']);
+  expect(logger.fields[0]).toMatchObject({ error: 'is full', stack: expect.stringContaining('failures.test') });
+});
+
+describe('a member', () => {
+  test('does what is behind something that fails, and counts and logs that by its name', async () => {
+    const logger = recorder();
+    const [h, a, b] = await pair({ logger }, {});
+    a.shell.extend({ perform: failing('a carrier of our own') });
+    const { core } = a.shell;
+    core.emit({ type: 'disconnect', address: 'm1' });
+    core.emit({ type: 'log', level: 'info', message: 'behind it' });
+    a.shell.input({ type: 'tick' });
+    expect(logger.lines.at(-1)).toBe('info: isogossip: behind it');
+    a.shell.input({ type: 'tick' });
+    expect(logger.lines.at(-1)).toBe('warn: isogossip: dropped: effectsFailed (logged once, counted in stats)');
+    expect(logger.fields.at(-1)).toEqual({ detail: 'disconnect: a carrier of our own' });
+    expect(a.stats().effectsFailed).toBe(1);
+    const heard: string[] = [];
+    b.on(note, ({ data }) => heard.push(data));
+    a.broadcast(note, 'still here');
+    await h.clock.advance(10);
+    expect(heard).toEqual(['still here']);
+  });
+
+  test('whose state machine fails at a wish tells whoever has it', async () => {
+    const [, a, b] = await pair();
+    const { core } = a.shell;
+    core.requests.send = failing('a fault of ours');
+    await expect(a.send(b.id, note, 'x')).rejects.toMatchObject({ message: 'a fault of ours' });
+    core.handle = failing('another one');
+    expect(() => a.setMetadata({ a: 1 })).toThrow('another one');
+    expect(a.shell.core.counted('effectsFailed')).toBe(1);
+  });
+
+  test('counts and logs a message that could not be sent, though nobody waits for it', async () => {
+    const logger = recorder();
+    const [h, a, b] = await pair({ logger }, {});
+    await b.leave();
+    await h.clock.advance(100);
+    // The harness fails a test that leaves a rejection to nobody.
+    a.send(b.id, note, 'too late');
+    a.send(b.id, note, (() => {}) as never);
+    await settled();
+    expect(a.stats().messagesNotSent).toBe(2);
+    const line = 'info: isogossip: dropped: messagesNotSent (logged once, counted in stats)';
+    expect(logger.lines.filter((one) => one.includes('messagesNotSent'))).toEqual([line]);
+    await a.close();
+    a.send(b.id, note, 'far too late');
+    await settled();
+    expect(logger.lines.at(-1)).toBe('info: isogossip: a message was not sent');
+  });
+
+  test('that is closed while its carriers are behind tells those who wait to broadcast more', async () => {
+    const [h, a] = await pair({ limits: { broadcastQueueBytesMax: 10_000 } }, {});
+    a.shell.link.transport.send = () => new Promise(() => {});
+    a.broadcast(note, 'x'.repeat(5000));
+    await h.clock.advance(1);
+    const waiting = a.broadcast(note, 'x');
+    a.broadcast(note, 'nobody waits for this');
+    await a.close();
+    await expect(waiting).rejects.toEqual(code('ERR_CLOSED'));
+  });
+});
+
+describe('the signal of a member that is closed', () => {
+  test.each(['leave', 'close'] as const)('fires once, with a reason, at %s()', async (end) => {
+    const [, a] = await alone();
+    let fired = 0;
+    a.closed.addEventListener('abort', () => {
+      fired++;
+      expect(a.status).not.toBe('connecting');
+    });
+    expect(a.closed.aborted).toBe(false);
+    const ended = a[end]();
+    expect(a.closed).toMatchObject({ aborted: true, reason: { code: 'ERR_CLOSED' } });
+    await ended;
+    await a.close();
+    expect(fired).toBe(1);
+  });
+
+  test('lets its listeners say the last word of a member that leaves, and none of one that is closed', async () => {
+    for (const end of ['leave', 'close'] as const) {
+      const [h, a, b] = await pair();
+      const heard: string[] = [];
+      b.on(note, ({ data }) => heard.push(data));
+      let code = '';
+      a.closed.addEventListener('abort', () => {
+        a.send(b.id, note, 'and').catch(() => {});
+        try {
+          a.broadcast(note, 'farewell');
+        } catch (error) {
+          code = (error as { code: string }).code;
+        }
+      });
+      await h.within(a[end](), 1000);
+      await h.clock.advance(10);
+      expect([heard.sort(), code]).toEqual(end === 'leave' ? [['and', 'farewell'], ''] : [[], 'ERR_CLOSED']);
+      expect(() => a.broadcast(note, 'x')).toThrow('closed');
+    }
+  });
+
+  test('may end the member again, as may whoever hears that it leaves', async () => {
+    const [h, a, b] = await pair();
+    const work = defineRequest<null, string>(130);
+    a.handle(work, async () => {
+      await new Promise((resolve) => void h.clock.schedule(500, () => resolve(undefined)));
+      return 'done';
+    });
+    const asked = b.request(a.id, work, null);
+    await h.clock.advance(10);
+    const ends: Promise<void>[] = [];
+    a.on('status', () => void ends.push(a.leave()));
+    a.closed.addEventListener('abort', () => void ends.push(a.leave(), a.close()));
+    const left = a.leave();
+    expect(ends).toEqual([left]);
+    expect(await h.within(asked, 1000)).toBe('done');
+    await h.within(left, 2000);
+    expect(ends.length).toBeGreaterThan(3);
+    await Promise.all(ends);
+    expect(b.member(a.id)?.state).toBe('leaving');
+  });
+});
+
+test('a leaf without a gateway keeps 256 calls, and says so of those above', async () => {
+  const h = new Harness();
+  const leaf = await h.leaf(new Map([['wss://a/', undefined as never]]));
+  const outcomes = Array.from({ length: 260 }, (_, i) =>
+    leaf.broadcast(note, `${i}`).then(
+      () => 'arrived',
+      ({ code }) => code,
+    ),
+  );
+  // Nobody waits for this one.
+  leaf.broadcast(note, 'x');
+  expect(await Promise.all(outcomes.slice(256))).toEqual(Array(4).fill('ERR_OVERLOADED'));
+  expect(leaf.stats()).toMatchObject({ waiting: 256, waitingOverLimit: 5 });
+  // What had nowhere to go ends with the leaf.
+  await leaf.close();
+  expect(new Set(await Promise.all(outcomes.slice(0, 256)))).toEqual(new Set(['ERR_CLOSED']));
+});
+
+test('a page’s broadcast that its gateway refuses is counted and logged, though nobody awaits it', async () => {
+  const harness = new Harness();
+  const [member] = (await harness.members(1)) as [Cluster];
+  const logger = recorder();
+  const leaf = await harness.leafAt(member, { policy: { send: () => false } }, { logger });
+  void leaf.broadcast(note, 'not for you');
+  await harness.until(() => leaf.stats().broadcastsRefused === 1, 1000);
+  await harness.clock.advance(1000);
+  expect(logger.lines.join()).toContain('broadcastsRefused');
+});

@@ -1,0 +1,18 @@
+/** Ids that are read again are the same, and never another member's. */
+import { expect, test } from 'vitest';
+import { memberIdFromBytes } from '../../../src/base/member-id.js';
+import { idReader } from '../../../src/cluster/link/ids.js';
+
+test('each id is its own, however many share a slot', () => {
+  const readId = idReader(4);
+  // They differ in the last four bytes alone.
+  const ids = Array.from({ length: 300 }, (_, i) =>
+    Uint8Array.from({ length: 20 }, (_, k) => (k < 12 ? 7 : (i * (k + 3)) & 255)),
+  );
+  for (const bytes of [...ids, ...ids]) {
+    for (const at of [0, 4]) {
+      expect(readId(bytes, at)).toBe(memberIdFromBytes(bytes, at));
+      expect(readId(bytes, at)).toBe(memberIdFromBytes(bytes, at));
+    }
+  }
+});

@@ -1,0 +1,232 @@
+/** Handlers of messages with a schema that takes its time, handlers that are stopped, and several that hear the same message. */
+import { describe, expect, test } from 'vitest';
+import { type Cluster, defineMessage, defineRequest, type Schema, type SchemaResult } from '../../../src/index.js';
+import { code, failing, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
+
+/** A schema whose answers are given by hand, in any order. */
+function slowSchema() {
+  const open = new Map<unknown, (result: SchemaResult<unknown> | Error) => void>();
+  const schema: Schema = {
+    '~standard': {
+      version: 1,
+      vendor: 'slow',
+      validate: (value) =>
+        new Promise((resolve, reject) => {
+          open.set(value, (result) => (result instanceof Error ? reject(result) : resolve(result)));
+        }),
+    },
+  };
+  const answer = (value: unknown, result: SchemaResult<unknown> | Error = { value: `checked ${value}` }) =>
+    open.get(value)?.(result);
+  return { schema, answer, open };
+}
+
+async function talking(options: Parameters<Harness['member']>[0] = {}) {
+  const [harness, a, b] = await pair({}, options);
+  const { schema, answer, open } = slowSchema();
+  const heard: unknown[] = [];
+  const stop = b.on(defineMessage(129, schema), ({ data }) => heard.push(data));
+  const say = async (...data: unknown[]) => {
+    for (const one of data) a.broadcast(defineMessage(129), one);
+    await harness.clock.advance(50);
+  };
+  return { harness, a, b, heard, stop, answer, open, say };
+}
+
+describe('with an asynchronous schema', () => {
+  test('messages are heard in the order in which they came, and checked side by side', async () => {
+    const { harness, b, heard, answer, open, say } = await talking();
+    await say(1, 2, 3, 4);
+    expect([...open.keys()]).toEqual([1, 2, 3, 4]);
+    answer(4);
+    answer(2, { issues: [{ message: 'no' }] });
+    await harness.clock.advance(10);
+    expect(heard).toEqual([]);
+    answer(1);
+    await harness.clock.advance(10);
+    expect(heard).toEqual(['checked 1']);
+    answer(3, new Error('offline'));
+    await harness.clock.advance(10);
+    expect(heard).toEqual(['checked 1', 'checked 4']);
+    expect(b.stats().messagesInvalid).toBe(2);
+  });
+
+  test('a check that never ends holds the others up for requestTimeoutMs', async () => {
+    const { harness, b, heard, answer, say } = await talking({ requestTimeoutMs: 3000 });
+    await say(1, 2);
+    answer(2);
+    await harness.clock.advance(2900);
+    expect(heard).toEqual([]);
+    await harness.clock.advance(200);
+    expect(heard).toEqual(['checked 2']);
+    expect(b.stats().messagesInvalid).toBe(1);
+  });
+
+  test('a handler that was stopped, or whose member has closed, hears nothing more', async () => {
+    const { harness, b, heard, stop, answer, say } = await talking();
+    await say(1);
+    stop();
+    stop();
+    answer(1);
+    const { schema, answer: answerOther } = slowSchema();
+    b.on(defineMessage(129, schema), ({ data }) => heard.push(data));
+    await say(2);
+    await b.close();
+    answerOther(2);
+    await harness.clock.advance(10);
+    expect(heard).toEqual([]);
+  });
+
+  test('no more than so many wait for a check', async () => {
+    const { harness, b, heard, answer, say } = await talking({ limits: { incomingRequestsMax: 20 } });
+    // A few at a time: the network has the same limit.
+    for (let i = 0; i < 30; i += 10) await say(...Array.from({ length: 10 }, (_, at) => i + at));
+    expect(b.stats().messagesOverLimit).toBe(10);
+    for (let i = 0; i < 30; i++) answer(i);
+    await harness.clock.advance(10);
+    expect(heard).toHaveLength(20);
+    await say('again');
+    answer('again');
+    await harness.clock.advance(10);
+    expect(heard.at(-1)).toBe('checked again');
+  });
+
+  test('a handler that fails, at once or later, is told of as every other', async () => {
+    const { harness, a, b, heard } = await talking();
+    const schema: Schema = { '~standard': { version: 1, vendor: 'x', validate: async (value) => ({ value }) } };
+    b.on(defineMessage(130, schema), failing('now'));
+    b.on(defineMessage(130, schema), async ({ data }) => {
+      heard.push(data);
+      throw new Error('later');
+    });
+    a.broadcast(defineMessage(130), 1);
+    a.broadcast(defineMessage(130), 2);
+    await harness.clock.advance(50);
+    expect(heard).toEqual([1, 2]);
+    expect(b.stats().handlersFailed).toBe(4);
+  });
+
+  test('a question whose handler was stopped meanwhile, or whose time is over, does not reach it', async () => {
+    const [harness, a, b] = await pair({}, { requestTimeoutMs: 2000 });
+    const asked: unknown[] = [];
+    const { schema, answer } = slowSchema();
+    const sum = defineRequest(130, { request: schema });
+    const stop = b.handle(sum, ({ data }) => asked.push(data));
+    const first = a.request(b.id, sum, 1);
+    await harness.clock.advance(50);
+    stop();
+    answer(1);
+    await expect(harness.within(first, 1000)).rejects.toEqual(code('ERR_NO_HANDLER'));
+    b.handle(sum, ({ data }) => asked.push(data));
+    const second = a.request(b.id, sum, 2);
+    await expect(harness.within(second, 3000)).rejects.toEqual(code('ERR_HANDLER'));
+    answer(2);
+    await harness.clock.advance(50);
+    expect(asked).toEqual([]);
+  });
+});
+
+test('each handler hears data of its own', async () => {
+  const [harness, a, b] = await pair();
+  const note = defineMessage<{ list: number[]; bytes: Uint8Array }>(129);
+  const heard: unknown[] = [];
+  const spoil = ({ data, ...rest }: { data: unknown }) => {
+    const { list, bytes } = data as { list: number[]; bytes: Uint8Array };
+    heard.push([...list, ...bytes]);
+    list.push(9);
+    bytes[0] = 9;
+    Object.assign(rest, { tag: 'x' });
+  };
+  b.on(note, spoil);
+  b.on(note, spoil);
+  b.on('message', spoil);
+  const given = { list: [1], bytes: Uint8Array.of(2) };
+  a.broadcast(note, given);
+  given.list.push(8);
+  await harness.clock.advance(50);
+  expect(heard).toEqual(Array(3).fill([1, 2]));
+});
+
+describe('one number with two definitions', () => {
+  const schema = (vendor: string): Schema => ({
+    '~standard': { version: 1, vendor, validate: (value) => ({ value }) },
+  });
+
+  /** A member, and what it has been warned of. */
+  async function alone(): Promise<[Cluster, () => Promise<string[]>]> {
+    const logger = recorder();
+    const cluster = await new Harness().member({ logger });
+    const warnings = async () => {
+      // What compares is loaded when it is first wanted.
+      await import('../../../src/cluster/messaging/two-definitions.js');
+      await settled();
+      return logger.lines.filter((line) => line.startsWith('warn'));
+    };
+    return [cluster, warnings];
+  }
+
+  const both = (how: string) =>
+    new RegExp(
+      `^warn: isogossip: message type 129 has two definitions: it is received by the one at \\S+order.test.ts:\\d+:\\d+ ` +
+        `\\(a schema of zod\\) and ${how} by the one at \\S+order.test.ts:\\d+:\\d+ \\((a schema of valibot|no schema)\\); `,
+    );
+
+  test('is told once, with both, when it is heard by two schemas', async () => {
+    const [cluster, warnings] = await alone();
+    cluster.on(defineMessage(129, schema('zod')), () => {});
+    for (let i = 0; i < 3; i++) cluster.on(defineMessage(129, schema('valibot')), () => {});
+    expect(await warnings()).toEqual([expect.stringMatching(both('received'))]);
+  });
+
+  test.each([schema('valibot'), undefined])(
+    'is told when it is heard by one and sent by the other, in any order',
+    async (other) => {
+      const heard = defineMessage(129, schema('zod'));
+      const sent = defineMessage(129, other);
+      const [first, second, third] = [await alone(), await alone(), await alone()];
+      first[0].on(heard, () => {});
+      first[0].broadcast(sent, 1);
+      second[0].broadcast(sent, 1);
+      second[0].on(heard, () => {});
+      third[0].on(heard, () => {});
+      await third[0].send(third[0].id, sent, 1).catch(() => {});
+      for (const [, warnings] of [first, second, third]) {
+        expect((await warnings())[0]).toMatch(both('sent'));
+      }
+    },
+  );
+
+  test('is told where nothing but the number says what is meant', async () => {
+    const [cluster, warnings] = await alone();
+    const [chat, cursor] = [defineMessage(129), defineMessage(129)];
+    for (const kind of [chat, cursor]) {
+      cluster.on(kind, () => {});
+      cluster.broadcast(kind, 1);
+    }
+    expect(await warnings()).toHaveLength(1);
+  });
+
+  test('is told of a request whose question has a schema at one end', async () => {
+    const [cluster, warnings] = await alone();
+    cluster.handle(defineRequest(129, { request: schema('zod') }), () => {});
+    await cluster.request(cluster.id, defineRequest(129), 1).catch(() => {});
+    expect(await warnings()).toEqual([expect.stringContaining('request type 129 has two definitions')]);
+  });
+
+  test('is no matter for a shared definition, a shared schema, the same line again, or a log', async () => {
+    const [cluster, warnings] = await alone();
+    const chat = defineMessage(129, schema('zod'));
+    cluster.on(chat, () => {});
+    cluster.broadcast(defineMessage(129, chat.schema), 1);
+    for (let i = 0; i < 3; i++) {
+      const drawn = defineMessage(130, schema('zod'));
+      cluster.on(drawn, () => {});
+      cluster.broadcast(drawn, 1);
+    }
+    cluster.on(defineMessage(132, schema('zod')), () => {});
+    cluster.on(defineMessage(132), () => {});
+    cluster.handle(defineRequest(129), () => {});
+    await cluster.request(cluster.id, defineRequest(129), 1).catch(() => {});
+    expect(await warnings()).toEqual([]);
+  });
+});

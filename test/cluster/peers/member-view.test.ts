@@ -1,0 +1,97 @@
+/** Copies of rows and the events that carry them, when a row has gone on before its events are told. */
+import { expect, test } from 'vitest';
+import { MemberView } from '../../../src/cluster/peers/member-view.js';
+import type { Member } from '../../../src/index.js';
+import { MemberRow } from '../../../src/protocol/membership/row.js';
+import { pair, settled } from '../../support/cluster-harness.js';
+import { recordOf } from '../../support/fake-context.js';
+
+const row = (state: MemberRow['state']) => new MemberRow(recordOf(1, { state }), 0);
+
+test('an event shows the state it tells of, and the row what it is now', () => {
+  const view = new MemberView();
+  const dead = row('dead');
+  const now = view.member(dead);
+  const event = view.event({ kind: 'state', row: dead, state: 'suspect', previous: 'alive' });
+  expect(event).toMatchObject({ type: 'state', previous: 'alive', member: { state: 'suspect' } });
+  expect(Object.isFrozen(event.member)).toBe(true);
+  expect(view.member(dead)).toBe(now);
+  expect(view.event({ kind: 'state', row: dead, state: 'dead', previous: 'suspect' }).member).toBe(now);
+});
+
+test.each([
+  ['alive', 'unknown', 'joined'],
+  ['suspect', 'unknown', 'joined'],
+  ['alive', 'dead', 'joined'],
+  ['suspect', 'dead', 'joined'],
+  ['alive', 'leaving', 'joined'],
+  ['suspect', 'alive', 'state'],
+  ['alive', 'suspect', 'state'],
+  ['dead', 'alive', 'state'],
+  ['dead', 'leaving', 'state'],
+  ['leaving', 'alive', 'left'],
+  ['removed', 'dead', 'removed'],
+] as const)('%s after %s is told as %s', (state, previous, type) => {
+  const changed = row(state === 'removed' ? 'dead' : state);
+  const event = new MemberView().event({ kind: 'state', row: changed, state, previous });
+  expect(event).toMatchObject({ type, previous, member: { state } });
+});
+
+test('a list keeps its identity until a member changes', () => {
+  const view = new MemberView();
+  const rows = [row('alive'), row('suspect')] as [MemberRow, MemberRow];
+  let inputs = 0;
+  const list = (state?: string) => view.list(rows, ++inputs, state);
+  const [all, alive, dead] = [list(), list('alive'), list('dead')];
+  expect([all.length, alive.length, dead.length]).toEqual([2, 1, 0]);
+  expect([list(), list('alive'), list('dead')].map((one, at) => one === [all, alive, dead][at])).toEqual([
+    true,
+    true,
+    true,
+  ]);
+  rows[1].state = 'dead';
+  expect(list('alive')).toBe(alive);
+  expect(list()).not.toBe(all);
+  expect(list('dead')).toEqual([view.member(rows[1])]);
+});
+
+test.each([
+  ['sort', (list) => list.sort((x, y) => y.address.localeCompare(x.address))],
+  ['pop', (list) => list.pop()],
+  ['push', (list) => list.push(list[0] as Member)],
+  ['fill', (list) => list.fill(list[1] as Member)],
+  ['delete', (list) => delete list[0]],
+] as [string, (list: Member[]) => unknown][])('%s on members() does not change later results', async (_, edit) => {
+  const [, a] = await pair();
+  const edited = a.members();
+  const before = [...edited];
+  edit(edited);
+  expect(edited).not.toEqual(before);
+  expect(a.members()).toEqual(before);
+  expect(a.members()).toBe(a.members());
+});
+
+test('rows are not looked at again until the core has had another input', () => {
+  const view = new MemberView();
+  const rows = [row('alive')];
+  const before = view.list(rows, 1);
+  rows.push(row('alive'));
+  expect(view.list(rows, 1)).toBe(before);
+  expect(view.list(rows, 2)).toHaveLength(2);
+});
+
+test('one change is told for all that changes together, after the events about each, and when a member closes', async () => {
+  const [h, a, b] = await pair();
+  const told: string[] = [];
+  a.on('change', () => told.push(`change: ${a.status}, ${a.members({ state: 'alive' }).length} alive`));
+  a.on('metadata', () => told.push('metadata'));
+  a.setMetadata({ one: 1 });
+  a.setMetadata({ two: 2 });
+  await settled();
+  expect(told.splice(0)).toEqual(['metadata', 'metadata', 'change: connected, 2 alive']);
+  await b.leave();
+  await h.clock.advance(1000);
+  expect(told.splice(0)).toEqual(['change: connected, 1 alive']);
+  await a.leave();
+  expect(told).toEqual(['change: closed, 0 alive']);
+});

@@ -1,0 +1,148 @@
+/** `rememberPeers` with a file: who starts again finds its cluster without being told, and no file keeps a member from starting. */
+import { existsSync } from 'node:fs';
+import { mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, assert, beforeEach, test, vi } from 'vitest';
+import type { Cluster } from '../../../src/cluster/cluster.js';
+import type { ClusterOptions } from '../../../src/cluster/options.js';
+import { peerFile } from '../../../src/cluster/peers/peer-file.node.js';
+import { createCluster } from '../../../src/index.node.js';
+import { socketTransport } from '../../../src/transport/socket/socket.node.js';
+import { Harness, recorder } from '../../support/cluster-harness.js';
+
+const open: Cluster[] = [];
+let folder: string;
+let path: string;
+
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), 'peers-'));
+  path = join(folder, 'made', 'peers.json');
+});
+
+afterEach(async () => {
+  await Promise.all(open.splice(0).map((one) => one.close()));
+  await rm(folder, { recursive: true });
+});
+
+async function start(options: Partial<ClusterOptions> = {}): Promise<Cluster> {
+  const member = await createCluster({
+    transport: socketTransport({ bind: '127.0.0.1:0' }),
+    preset: 'local',
+    ...options,
+  });
+  open.push(member);
+  return member;
+}
+
+const soon = (check: () => unknown) => vi.waitFor(async () => assert.isOk(await check()), 10_000);
+
+/** Starts with a file of that content. @returns the member and what its log was warned of. */
+async function startWith(content: string): Promise<{ member: Cluster; warnings: string[] }> {
+  path = join(folder, 'peers.json');
+  await writeFile(path, content);
+  const warnings: string[] = [];
+  const warn = (_message: string, fields?: Record<string, unknown>) => void warnings.push(String(fields?.reason));
+  const member = await start({ rememberPeers: path, logger: { debug() {}, info() {}, warn, error() {} } });
+  return { member, warnings };
+}
+
+test('a member that starts again finds those it knew, at other addresses than its seeds', async () => {
+  const [a, b] = [await start(), await start()];
+  await b.join(a.address);
+  const c = await start({ rememberPeers: path, join: a.address });
+  await soon(async () => (await readFile(path, 'utf8').catch(() => '')).includes(b.address));
+  assert.deepEqual(await readdir(join(path, '..')), ['peers.json']);
+  await c.leave();
+  await a.leave();
+  const again = await start({ rememberPeers: path });
+  await soon(() => again.member(b.id)?.state === 'alive');
+});
+
+test.each([
+  ['empty', '', /is empty/],
+  ['damaged', '{"isogossip peers":1,"addresses":["127.0.0.1:1', /is damaged/],
+])('a file that is %s is a line in the log, and is written anew', async (_what, content, reason) => {
+  const { member, warnings } = await startWith(content);
+  await soon(() => warnings.length > 0);
+  assert.match(warnings[0] as string, reason);
+  const other = await start();
+  await member.join(other.address);
+  await soon(async () => (await readFile(path, 'utf8')).includes(other.address));
+});
+
+test.each([
+  ['of somebody else', 'PASSWORD=secret\n', /is not a file of remembered peers/],
+  ['other JSON', '{"addresses":["127.0.0.1:2"]}', /is not a file of remembered peers/],
+  ['commented', '// seeds\n{"isogossip peers":1}', /is damaged .*JSON.*not be changed/s],
+  ['newer', '{"isogossip peers":2,"addresses":{"other":"form"}}', /has an unsupported version \(2, not 1\)/],
+])('a file that is %s is a line in the log, and stays as it is', async (_what, content, reason) => {
+  const { warnings } = await startWith(content);
+  await soon(() => warnings.length > 0);
+  assert.match(warnings[0] as string, reason);
+  const memory = peerFile(path);
+  await memory.load().catch(() => {});
+  await memory.save(['127.0.0.1:1']);
+  assert.equal(await readFile(path, 'utf8'), content);
+});
+
+const CONTENT = { 'isogossip peers': 1, addresses: ['10.0.0.1:8000', '10.0.0.2:8000'] };
+const INDENTED = JSON.stringify(CONTENT, undefined, 2);
+
+test.each([
+  ['indentation and CRLF', `\r\n${INDENTED.replaceAll('\n', '\r\n')}`],
+  ['a byte-order mark', `\ufeff${INDENTED}`],
+  ['UTF-16LE', Buffer.from(`\ufeff${INDENTED}`, 'utf16le')],
+  ['UTF-16BE', Buffer.from(`\ufeff${INDENTED}`, 'utf16le').swap16()],
+  ['sorted keys', JSON.stringify(CONTENT, ['addresses', 'isogossip peers'])],
+  ['addresses in one string', JSON.stringify({ ...CONTENT, addresses: ' 10.0.0.1:8000, 10.0.0.2:8000' })],
+])('reads and updates a file saved with %s', async (_what, content) => {
+  path = join(folder, 'peers.json');
+  await writeFile(path, content);
+  const memory = peerFile(path);
+  assert.deepEqual(await memory.load(), CONTENT.addresses);
+  await memory.save(['10.0.0.3:8000']);
+  assert.equal(await readFile(path, 'utf8'), '{"isogossip peers":1,"addresses":[\n "10.0.0.3:8000"\n]}\n');
+});
+
+test.runIf(existsSync('/dev/full'))(
+  'a full disk is an error with the path, and leaves nothing beside the file',
+  async () => {
+    path = join(folder, 'peers.json');
+    // What is written beside the file goes to a device that is always full.
+    await symlink('/dev/full', `${path}.${process.pid}.new`);
+    const error = await peerFile(path)
+      .save(['127.0.0.1:1'])
+      .catch((cause) => cause);
+    assert.equal(error.message, `${path} cannot be written: ENOSPC: no space left on device, write`);
+    assert.deepEqual(await readdir(folder), []);
+  },
+);
+
+test('a disk that is full for a while is one line in the log, and is tried again', async () => {
+  const h = new Harness();
+  const log = recorder();
+  let fails = 3;
+  let saved: readonly string[] = [];
+  const memory = {
+    load: async () => [],
+    save: async (addresses: readonly string[]) => {
+      if (fails-- > 0) throw new Error('the disk is full');
+      saved = addresses;
+    },
+  };
+  const [a, b] = await h.pair({ rememberPeers: memory, logger: log }, {});
+  await h.until(() => saved.length > 0, 60_000);
+  assert.deepEqual(saved, [b.address]);
+  assert.equal(log.lines.filter((line) => line.startsWith('error')).length, 1);
+  assert.deepEqual(log.fields[log.lines.indexOf('error: isogossip: could not save the remembered peers')], {
+    reason: 'the disk is full',
+  });
+  await a.leave();
+});
+
+test('a folder in place of the file, and addresses that are none, keep nobody from starting', async () => {
+  const member = await start({ rememberPeers: folder });
+  const { member: other } = await startWith('{"isogossip peers":1,"addresses":["not an address",7,"","127.0.0.1:1"]}');
+  assert.equal(await member.join(other.address), 1);
+});

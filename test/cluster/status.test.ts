@@ -1,0 +1,148 @@
+/** How a member stands to its cluster, and what it answers to those who probe it. */
+import { expect, test } from 'vitest';
+import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
+import { createGateway } from '../../src/gateway/gateway.js';
+import { healthHandler } from '../../src/health.js';
+import type { Cluster } from '../../src/index.js';
+import { alone, Harness } from '../support/cluster-harness.js';
+
+/** Every status of a member from now on. */
+function statuses(cluster: Cluster): string[] {
+  const seen: string[] = [cluster.status];
+  cluster.on('status', ({ status, previous }) => {
+    expect(previous).toBe(seen.at(-1));
+    expect(cluster.status).toBe(status);
+    seen.push(status);
+  });
+  return seen;
+}
+
+test('the first member is connected, one whose seeds do not answer is connecting and says why', async () => {
+  const [h, first] = await alone();
+  const second = await h.member();
+  const seen = statuses(second);
+  expect(first.health()).toEqual({ status: 'connected', ready: true, live: true, reasons: [] });
+  await expect(h.within(second.join('m7'), 10_000)).rejects.toThrow();
+  expect(second.health()).toMatchObject({ status: 'connecting', ready: false, live: true });
+  expect(second.health().reasons).toEqual([expect.stringMatching(/^no seed or gateway has responded yet: .*m7/)]);
+  await h.within(second.join('m0'), 5000);
+  await second.leave();
+  expect(seen).toEqual(['connected', 'connecting', 'connected', 'closed']);
+  expect(second.health()).toEqual({ status: 'closed', ready: false, live: false, reasons: ['this member is closed'] });
+});
+
+test('a silent seed is no longer a reason after joining', async () => {
+  const [h, early] = await alone({ join: 'm1' });
+  await h.clock.advance(20_000);
+  expect(early.health().reasons).toHaveLength(2);
+  await h.member();
+  await h.until(() => early.status === 'connected', 60_000);
+  expect(early.health().reasons).toEqual([]);
+});
+
+test('with the option join a member is connecting until its seeds lead to somebody, if only to itself', async () => {
+  const [h, first] = await alone({ join: 'm0' });
+  const early = await h.member({ join: 'm2' });
+  const seen = [statuses(first), statuses(early)];
+  await h.clock.advance(10_000);
+  expect([first.health().ready, early.health().ready]).toEqual([true, false]);
+  await h.member();
+  await h.clock.advance(10_000);
+  expect(seen).toEqual([['connected'], ['connecting', 'connected']]);
+});
+
+test('a member that loses all others is isolated and stays ready, one whom all have left is connected', async () => {
+  const h = new Harness();
+  const [a, b, c] = (await h.members(3)) as [Cluster, Cluster, Cluster];
+  const seen = statuses(a);
+  await b.leave();
+  await h.clock.advance(60_000);
+  expect(seen).toEqual(['connected']);
+  await c.close();
+  await h.until(() => a.status === 'isolated', 60_000);
+  expect(a.health()).toEqual({
+    status: 'isolated',
+    ready: true,
+    live: true,
+    reasons: ['no other member responds'],
+  });
+  const d = await h.member();
+  await h.within(d.join('m0'), 5000);
+  await d.leave();
+  await h.clock.advance(60_000);
+  expect(seen).toEqual(['connected', 'isolated', 'connected']);
+});
+
+test('a leaf is connecting until a gateway admits it, and isolated without one', async () => {
+  const [h, member] = await alone();
+  const gateways = new Map<string, Awaited<ReturnType<typeof createGateway>>>();
+  gateways.set('wss://a/', await createGateway(member, { url: 'wss://a/' }));
+  const leaf = await h.leaf(gateways);
+  const seen = statuses(leaf);
+  expect(leaf.self).toMatchObject({ state: 'suspect', via: undefined });
+  await h.within(leaf.join(), 5000);
+  expect(leaf.self).toMatchObject({ state: 'alive', via: member.id });
+  gateways.clear();
+  await member.close();
+  await h.until(() => leaf.status === 'isolated', 60_000);
+  expect(seen).toEqual(['connecting', 'connected', 'isolated']);
+});
+
+test('a leaf whose gateway does not answer says why, and one that may see nobody is connected', async () => {
+  const [h, member] = await alone();
+  const gateways = new Map<string, Awaited<ReturnType<typeof createGateway>>>();
+  gateways.set(
+    'wss://a/',
+    await createGateway(member, {
+      url: 'wss://a/',
+      authorize: ({ ticket }) => ticket === 'yes',
+      policy: { see: () => false },
+    }),
+  );
+  let ticket = 'no';
+  const leaf = await h.leaf(gateways, {}, async () => ticket);
+  await h.clock.advance(2000);
+  expect(leaf.health()).toMatchObject({
+    status: 'connecting',
+    ready: false,
+    reasons: expect.arrayContaining([expect.stringMatching(/^no seed or gateway has responded yet: not authorized/)]),
+  });
+  ticket = 'yes';
+  await h.until(() => leaf.status !== 'connecting', 120_000);
+  expect([leaf.health(), leaf.members()]).toMatchObject([{ status: 'connected', ready: true }, [{ id: leaf.id }]]);
+});
+
+test('health tells the warnings of the last ten minutes, since the default logger says nothing', async () => {
+  const h = new Harness();
+  const key = (byte: number) => aesGcm([new Uint8Array(32).fill(byte)]);
+  const a = await h.member({ cipher: key(1) });
+  const b = await h.member({ cipher: key(2) });
+  await expect(h.within(b.join('m0'), 10_000)).rejects.toThrow();
+  expect(a.health()).toMatchObject({ ready: true, reasons: [expect.stringMatching(/framesNotOpened/)] });
+  await b.close();
+  await h.clock.advance(601_000);
+  expect(a.health().reasons).toEqual([]);
+});
+
+test('probes are answered: 200 or 503, whether it is ready and whether it lives', async () => {
+  const [, member] = await alone();
+  const probe = healthHandler(member);
+  const ask = async (path: string) => {
+    const response = probe(new Request(`http://127.0.0.1${path}`));
+    return [response.status, ((await response.json()) as { status: string }).status];
+  };
+  expect([await ask('/ready'), await ask('/live')]).toEqual([
+    [200, 'connected'],
+    [200, 'connected'],
+  ]);
+  member.join('m9').catch(() => {});
+  expect([await ask('/healthz?verbose'), await ask('/health/live/')]).toEqual([
+    [503, 'connecting'],
+    [200, 'connecting'],
+  ]);
+  await member.close();
+  expect([await ask('/'), await ask('/live')]).toEqual([
+    [503, 'closed'],
+    [503, 'closed'],
+  ]);
+});

@@ -1,0 +1,134 @@
+/** The quick way of the msgpack codec changes no byte and no value: pages have the base codec alone. */
+import { Encoder } from '@msgpack/msgpack';
+import fc from 'fast-check';
+import { expect, test, vi } from 'vitest';
+import { GossipError } from '../../src/base/errors.js';
+import { msgpack } from '../../src/codec/msgpack.js';
+import { baseMsgpack } from '../../src/codec/msgpack-base.js';
+import { createQuickEncode } from '../../src/codec/msgpack-quick.js';
+import { tries } from '../support/effort.js';
+
+const [quick, base] = [msgpack(), baseMsgpack()];
+const outcome = (call: () => unknown) => {
+  try {
+    return { value: call() };
+  } catch (error) {
+    if (!(error instanceof GossipError)) throw error;
+    return { refused: error.message };
+  }
+};
+
+const leaf = fc.oneof(
+  fc.constantFrom(null, undefined, true, false, -0, 2 ** 53, -(2 ** 53), 2 ** 32, -(2 ** 31) - 1, 1.5, Number.NaN),
+  fc.maxSafeInteger(),
+  fc.bigInt(-(2n ** 64n), 2n ** 65n),
+  // Half a surrogate pair is a text too.
+  fc.constantFrom(
+    '',
+    'héllo ✓ 🎉',
+    '\ud83d',
+    '\ufeffx',
+    'é'.repeat(20),
+    `\ufeff${'x'.repeat(197)}`,
+    `\ufeff${'x'.repeat(198)}`,
+  ),
+  fc.string({ maxLength: 190 }),
+  fc.uint8Array({ maxLength: 40 }),
+  fc.constantFrom(new Uint8Array(255), new Uint8Array(256)),
+  fc.date({ noInvalidDate: false }),
+  fc.constantFrom(new Map(), Symbol('s'), JSON.parse('{"__proto__": 1}'), Object.create(null)),
+);
+const { value: values } = fc.letrec((tie) => ({
+  value: fc.oneof(
+    { maxDepth: 4, withCrossShrink: true },
+    leaf,
+    fc.array(tie('value'), { maxLength: 18 }),
+    fc.dictionary(fc.oneof(fc.constantFrom('a', 'id', '7'), fc.string({ maxLength: 30 })), tie('value'), {
+      maxKeys: 18,
+    }),
+  ),
+}));
+
+test('values have the same bytes, or are refused in the same words', () => {
+  fc.assert(
+    fc.property(values, (value) => {
+      // After an unusual value the quick way rests for a while.
+      const fresh = createQuickEncode(64)(value);
+      const expected = outcome(() => base.encode(value));
+      expect(outcome(() => quick.encode(value))).toEqual(expected);
+      if (fresh) expect({ value: fresh }).toEqual(expected);
+    }),
+    { numRuns: tries(5_000) },
+  );
+});
+
+test('usual messages do take the quick way', () => {
+  const message = {
+    room: 'general',
+    text: 'x'.repeat(100),
+    sentMs: 1_764_000_000_123,
+    at: new Date(1_764_000_000_123),
+    votes: [1, -2, 3.5, null, { ok: true }],
+    none: undefined,
+  };
+  const bytes = createQuickEncode(64)(message);
+  expect(bytes).toEqual(base.encode(message));
+});
+
+test('the library leaves texts to our methods', () => {
+  const [encodeInto, decode] = [
+    vi.spyOn(TextEncoder.prototype, 'encodeInto'),
+    vi.spyOn(TextDecoder.prototype, 'decode'),
+  ];
+  // By itself it would go over so short a text character by character.
+  const text = 'x'.repeat(40);
+  expect(base.decode(createQuickEncode(64)(text) as Uint8Array)).toBe(text);
+  expect([encodeInto.mock.calls.length, decode.mock.calls.length]).toEqual([1, 1]);
+  encodeInto.mockRestore();
+  decode.mockRestore();
+});
+
+test('a getter that changes its mind does not spoil the bytes', () => {
+  for (const answers of [
+    [undefined, 'now'],
+    ['before', undefined],
+  ]) {
+    let reads = 0;
+    const message = {
+      first: 1,
+      get changing() {
+        return answers[reads++ % 2];
+      },
+      last: 2,
+    };
+    expect(base.decode(msgpack().encode(message))).toMatchObject({ first: 1, last: 2 });
+  }
+});
+
+test('a large value that takes the slow way leaves no large buffer behind', () => {
+  const encode = createQuickEncode(64);
+  expect(encode([new Uint8Array(1_000_000), 1n])).toBeUndefined();
+  const encodeSharedRef = vi.spyOn(Encoder.prototype, 'encodeSharedRef');
+  for (let i = 0; i < 32; i++) encode(i);
+  const buffers = encodeSharedRef.mock.results.map(({ value }) => value.buffer.byteLength);
+  encodeSharedRef.mockRestore();
+  expect(buffers).toEqual([2048]);
+});
+
+test('an empty list is refused at the level at which a full one is', () => {
+  let value: unknown = [];
+  for (let levels = 1; levels < 64; levels++) value = [value];
+  expect(quick.decode(quick.encode(value))).toEqual(value);
+  expect(createQuickEncode(64)([value])).toBeUndefined();
+  expect(outcome(() => quick.encode([value]))).toEqual({ refused: expect.stringContaining('64 levels') });
+});
+
+test('a short text is never taken for another one that has the same place', () => {
+  const { decode } = base;
+  for (let i = 0; i < 5000; i++) {
+    const text = String.fromCodePoint(0x800 + 9 * i);
+    // Its characters are the bytes of the other text.
+    const lookalike = Buffer.from(text).toString('latin1');
+    for (const one of [lookalike, text, `k${i}`]) expect(decode(base.encode(one))).toBe(one);
+  }
+});

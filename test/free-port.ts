@@ -1,2 +1,0 @@
-/** Reserved loopback ports, shared with the runtime tools. */
-export { freePort } from '../tools/free-port.mjs';

@@ -1,0 +1,34 @@
+/** A fixed set of histories; `SEED=n` plays one, `SEEDS=n` so many, from `FROM=n` on. */
+import { expect, test } from 'vitest';
+import { tries } from '../../support/effort.js';
+import { play } from './history.js';
+
+/**
+ * Histories that have found something: a deployment that forgot all, two leases by an answer to a word of a former life, tokens that fell, and voters of which most had lost
+ * their disks.
+ */
+const TELLING = [96, 101, 189, 292, 214, 248];
+
+test('in no history are there two leaders in a term, two leases at a time, or lost commands', async () => {
+  const { SEED, SEEDS = tries(300, 50), FROM = 1 } = process.env;
+  const some = Array.from({ length: Number(SEEDS) }, (_, i) => Number(FROM) + i);
+  const seeds = SEED ? [Number(SEED)] : process.env.SEEDS ? some : [...some, ...TELLING];
+  let leaderships = 0;
+  let commands = 0;
+  let slowestMs = 0;
+  for (const seed of seeds) {
+    try {
+      const { world, healedMs } = await play(seed, SEED !== undefined);
+      leaderships += world.leaderships;
+      commands += world.appliedCommands.size;
+      slowestMs = Math.max(slowestMs, healedMs);
+    } catch (error) {
+      if (error instanceof Error)
+        error.message += `\nreplay: SEED=${seed} npx vitest run test/modules/quorum/histories`;
+      throw error;
+    }
+  }
+  if (process.env.SEEDS) console.log({ leaderships, commands, slowestMs });
+  expect(leaderships).toBeGreaterThan(seeds.length / 2);
+  // As long as somebody wishes.
+}, 1e9);

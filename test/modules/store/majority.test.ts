@@ -1,0 +1,153 @@
+/** Who counts for `acks: 'majority'`: the dead too, until they are known not to come back. */
+import { expect, test } from 'vitest';
+import { createGateway } from '../../../src/gateway/gateway.js';
+import type { Cluster } from '../../../src/index.js';
+import { Electorate } from '../../../src/modules/store/electorate.js';
+import type { Store, StoredChange } from '../../../src/modules/store/store.js';
+import { Harness } from '../../support/cluster-harness.js';
+import { closeStores, storeOn } from './open-stores.js';
+
+closeStores();
+
+/** Members that each keep a store, and have compared. */
+async function group(count: number, timing = {}) {
+  const h = new Harness();
+  const members = await h.members(count, () => ({ timing }));
+  const stores: Store[] = [];
+  for (const member of members) stores.push(await storeOn(h, member));
+  await h.clock.advance(15_000);
+  return { h, members, stores };
+}
+
+/** What comes of a write that a majority is to have. */
+async function outcome(h: Harness, store: Store | undefined): Promise<string> {
+  const written = (store as Store).set('k', 1, { acks: 'majority', timeoutMs: 3000 });
+  return h.within(
+    written.then(
+      () => 'written',
+      ({ message }) => message,
+    ),
+    4000,
+  );
+}
+
+/** Ends members as a crash does. */
+async function crash(h: Harness, members: readonly (Cluster | undefined)[]): Promise<void> {
+  for (const member of members) await member?.close();
+  await h.clock.advance(20_000);
+}
+
+test('who has left does not count, however long ago', async () => {
+  const { h, members, stores } = await group(4);
+  const [m0, ...others] = members;
+  for (const member of others) await h.within(member.leave(), 1000);
+  expect(await outcome(h, stores[0])).toBe('written');
+  await h.clock.advance(60_000);
+  // The cluster takes them for dead by now.
+  expect(m0?.members().filter(({ state }) => state === 'dead')).toHaveLength(3);
+  expect(await outcome(h, stores[0])).toBe('written');
+});
+
+test('who has crashed counts, also when the cluster has forgotten it, and for who comes later', async () => {
+  const { h, members, stores } = await group(4, { tombstoneMs: 60_000 });
+  await crash(h, members.slice(2));
+  const why =
+    /^1 of 2 members confirmed the write in time; .*; 2 dead or unreachable members count toward the majority until store\.forget\(\) removes them: /;
+  expect(await outcome(h, stores[0])).toMatch(why);
+  await h.clock.advance(120_000);
+  expect(members[0]?.members()).toHaveLength(2);
+  expect(await outcome(h, stores[0])).toMatch(why);
+  const late = await storeOn(h, await h.member({ join: ['m0'] }));
+  await h.clock.advance(15_000);
+  // Of five three are there.
+  expect(await outcome(h, late)).toBe('written');
+  await crash(h, [members[1]]);
+  expect(await outcome(h, late)).toMatch(/^1 of 2 .*; 3 dead or unreachable/);
+});
+
+test('until an operator forgets it, at one member, by the cluster or by the store', async () => {
+  const { h, members, stores } = await group(5, { tombstoneMs: 60_000 });
+  const [m0, , , m3, m4] = members as [Cluster, Cluster, Cluster, Cluster, Cluster];
+  await crash(h, members.slice(2));
+  for (const store of stores.slice(0, 2)) expect(await outcome(h, store)).toMatch(/^1 of 2 /);
+  m0.forget(m4.id);
+  await h.clock.advance(30_000);
+  // Of four two are no majority.
+  for (const store of stores.slice(0, 2)) expect(await outcome(h, store)).toMatch(/^1 of 2 /);
+  await h.clock.advance(60_000);
+  expect(m0.member(m3.id)).toBe(undefined);
+  stores[0]?.forget(m3.id);
+  await h.clock.advance(30_000);
+  for (const store of stores.slice(0, 2)) expect(await outcome(h, store)).toBe('written');
+});
+
+test('until a successor has its address', async () => {
+  const { h, members, stores } = await group(3);
+  await crash(h, members.slice(1));
+  expect(await outcome(h, stores[0])).toMatch(/^0 of 1 .*; 2 dead or unreachable/);
+  for (let times = 0; times < 3; times++) {
+    const next = await h.member({ transport: h.network.transport({ address: 'm2' }), join: ['m0'] });
+    await storeOn(h, next);
+    await h.clock.advance(15_000);
+    expect(await outcome(h, stores[0])).toBe('written');
+    await crash(h, [next]);
+  }
+});
+
+test('until a successor has its disk', async () => {
+  const { h, stores } = await group(1);
+  const kept: StoredChange[] = [];
+  const persistence = {
+    open: async () => [...kept],
+    save: async (change: StoredChange) => void kept.push(change),
+    close: async () => {},
+  };
+  for (let times = 0; times < 4; times++) {
+    const next = await h.member({ join: ['m0'] });
+    await storeOn(h, next, { persistence });
+    await h.clock.advance(15_000);
+    expect(await outcome(h, stores[0])).toBe('written');
+    await crash(h, [next]);
+  }
+});
+
+test('also when the successor is there before anybody has noticed the crash', () => {
+  const electorate = new Electorate();
+  const look = (alive: string[], all: string[]) =>
+    electorate.look({ alive, all, full: all, ended: new Map() }, () => false);
+  look(['a', 'b'], ['a', 'b']);
+  electorate.remove('b', 'c');
+  expect([...electorate.voters()]).toEqual(['a', 'b']);
+  look(['a', 'c'], ['a', 'b', 'c']);
+  expect([...electorate.voters()]).toEqual(['a', 'c']);
+  look(['a'], ['a', 'c']);
+  expect(electorate.missing()).toEqual(['c']);
+});
+
+test('who looks for others is no majority alone', async () => {
+  const h = new Harness();
+  const alone = await storeOn(h, await h.member({ join: ['nobody'] }));
+  await h.clock.advance(20_000);
+  expect(await outcome(h, alone)).toMatch(/^no other member responded in time/);
+});
+
+test('leaves do not count where members keep the store, and among themselves they do', async () => {
+  for (const keeps of [true, false]) {
+    const h = new Harness();
+    const members = await h.members(2);
+    const [first] = members as [Cluster, Cluster];
+    const gateways = new Map([['wss://a/', await createGateway(first, { url: 'wss://a/' })]]);
+    for (const member of keeps ? members : []) await storeOn(h, member);
+    const leaves: Store[] = [];
+    for (let i = 0; i < 5; i++) {
+      const leaf = await h.leaf(gateways);
+      await h.within(leaf.join(), 5000);
+      leaves.push(await storeOn(h, leaf));
+    }
+    await h.clock.advance(30_000);
+    expect(await outcome(h, leaves[0])).toBe('written');
+    for (const leaf of leaves.slice(1)) await leaf.close();
+    await h.clock.advance(1000);
+    expect(await outcome(h, leaves[0])).toMatch(keeps ? 'written' : /^0 of 3 /);
+  }
+});

@@ -1,0 +1,490 @@
+/** What becomes of removed and expired cells: who decides it, when it is forgotten, and what it costs while it is not. */
+import { describe, expect, test } from 'vitest';
+import { removedCell } from '../../../src/modules/store/cell.js';
+import { timeAt } from '../../../src/modules/store/hybrid-clock.js';
+import type { Effect, Write } from '../../../src/modules/store/machine.js';
+import { storedCell, tellCells, tellStored } from '../../../src/modules/store/messages.js';
+import { DEFAULT_STORE_LIMITS } from '../../../src/modules/store/options.js';
+import { Replica } from '../../../src/modules/store/replica.js';
+import { isMark } from '../../../src/modules/store/seen.js';
+
+const START_MS = Date.UTC(2026, 0, 1);
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+/** Replicas whose messages arrive at once, and whose clocks pass together. */
+class Group {
+  readonly all: Replica[] = [];
+  nowMs = 0;
+  /** By how much the wall's clock of each is wrong. */
+  readonly wrongMs: number[] = [];
+  /** What was sent by comparing, in characters of JSON. */
+  sent = 0;
+  /** Each hears only those of its own side. */
+  sides: number[] = [];
+  readonly warnings: string[] = [];
+  /** The outcomes of writes with acks. */
+  readonly settled: string[] = [];
+  /** Takes out of messages what released members do not know. */
+  released = new Set<number>();
+
+  constructor(...options: { tombstoneMs?: number; cellsMax?: number }[]) {
+    for (const one of options) this.add(one);
+  }
+
+  add({ tombstoneMs = DAY_MS, cellsMax = DEFAULT_STORE_LIMITS.cellsMax } = {}): number {
+    const place = this.all.length;
+    const writer = (place + 10).toString(16).repeat(16).slice(0, 16);
+    const limits = { ...DEFAULT_STORE_LIMITS, cellsMax, writesPerSecond: 1e6 };
+    const times = { syncIntervalMs: 10_000, tombstoneMs, clockDriftMaxMs: 60_000 };
+    this.all.push(new Replica({ name: 's', writer, random: () => 0.5, limits, ...times }));
+    this.wrongMs.push(0);
+    this.sides.push(0);
+    this.look();
+    return place;
+  }
+
+  unixMs(place: number): number {
+    return START_MS + this.nowMs + (this.wrongMs[place] as number);
+  }
+
+  /** All are told whom they reach; nobody else is a member. */
+  look(): void {
+    this.all.forEach((_, place) => {
+      const alive = this.all.flatMap((_, other) =>
+        other !== place && this.sides[other] === this.sides[place] ? [`${other}`] : [],
+      );
+      this.handle(place, { type: 'members', alive, all: alive });
+    });
+  }
+
+  #pass(from: number, message: object): object {
+    if (!this.released.has(from)) return message;
+    const { s, e, b, t, ...known } = message as Record<string, unknown>;
+    return known;
+  }
+
+  handle(place: number, input: Parameters<Replica['handle']>[0]): Effect[] {
+    const effects = (this.all[place] as Replica).handle(input, this.nowMs, this.unixMs(place));
+    for (const effect of effects) {
+      if (effect.type === 'warn') this.warnings.push(effect.message);
+      if (effect.type === 'settled') this.settled.push(effect.error?.code ?? 'confirmed');
+      if (effect.type === 'tell') {
+        const message = this.#pass(place, effect.message);
+        this.all.forEach((_, other) => {
+          if (other !== place && this.sides[other] === this.sides[place]) {
+            this.handle(other, { type: 'told', from: `${place}`, message });
+          }
+        });
+      }
+      if (effect.type !== 'ask') continue;
+      const { to, what, ref } = effect;
+      const message = this.#pass(place, effect.message);
+      const isThere = this.sides[+to] === this.sides[place];
+      const answers = isThere ? this.handle(+to, { type: 'asked', from: `${place}`, what, message, ref: 1 }) : [];
+      const given = answers.find(({ type }) => type === 'answer') as { message: object } | undefined;
+      const answer = given && this.#pass(+to, given.message);
+      this.sent += JSON.stringify([message, answer]).length;
+      this.handle(place, { type: 'answered', from: to, message: answer, ref });
+    }
+    return effects;
+  }
+
+  run(ms: number, stepMs = 1000): void {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+      this.nowMs += stepMs;
+      for (const place of this.all.keys()) this.handle(place, { type: 'tick' });
+    }
+  }
+
+  set(place: number, key: string, ttlMs = 0): void {
+    const write = { type: 'put', kind: 'register', key, field: '', value: key, ttlMs } as const;
+    this.handle(place, { type: 'write', write, wanted: undefined });
+  }
+
+  delete(place: number, key: string): void {
+    const write = { type: 'remove', kind: 'register', key, field: '' } as const;
+    this.handle(place, { type: 'write', write, wanted: undefined });
+  }
+
+  get(key: string): unknown[] {
+    return this.all.map(({ table }, place) => table.visible('register', key, '', this.unixMs(place)));
+  }
+}
+
+describe('a value with a time to live', () => {
+  test.each([40 * DAY_MS, -40 * DAY_MS])('outlives a clock that is wrong by %i ms for a minute, at all', (wrongMs) => {
+    const group = new Group({}, {}, {});
+    const changes: unknown[] = [];
+    group.set(0, 'k', 30 * DAY_MS);
+    group.run(2 * DAY_MS, HOUR_MS);
+    group.wrongMs[2] = wrongMs;
+    const heard = (effects: Effect[]) => {
+      for (const effect of effects) if (effect.type === 'changed') changes.push(effect.change.value);
+    };
+    heard(group.handle(2, { type: 'tick' }));
+    expect(group.get('k')).toEqual(['k', 'k', wrongMs > 0 ? undefined : 'k']);
+    group.run(60_000);
+    group.wrongMs[2] = 0;
+    heard(group.handle(2, { type: 'tick' }));
+    expect(group.get('k')).toEqual(['k', 'k', 'k']);
+    // Who watches there hears of both.
+    expect(changes).toEqual(wrongMs > 0 ? [undefined, 'k'] : []);
+    group.run(3 * DAY_MS, HOUR_MS);
+    expect(group.get('k')).toEqual(['k', 'k', 'k']);
+    group.run(26 * DAY_MS, HOUR_MS);
+    expect(group.get('k')).toEqual([undefined, undefined, undefined]);
+    group.run(2 * DAY_MS, HOUR_MS);
+    expect(group.all.map(({ table }) => table.size)).toEqual([0, 0, 0]);
+  });
+
+  test('comes to a member whose clock is ahead, and is there when the clock is right', () => {
+    const group = new Group({}, {});
+    group.wrongMs[1] = DAY_MS;
+    group.set(0, 'k', HOUR_MS);
+    group.run(1000);
+    expect(group.get('k')).toEqual(['k', undefined]);
+    group.wrongMs[1] = 0;
+    group.run(1000);
+    expect(group.get('k')).toEqual(['k', 'k']);
+  });
+
+  test('takes the room of its value only until it is over by all clocks', () => {
+    const group = new Group({}, {});
+    group.set(0, 'k'.repeat(1000), 1000);
+    group.run(100, 50);
+    const before = group.all.map(({ table }) => table.bytes);
+    group.run(60_000);
+    for (const [i, { table }] of group.all.entries()) expect(table.bytes).toBeLessThan((before[i] as number) - 900);
+  });
+});
+
+test('who was alone with a clock that was ahead for long compares with others once it is right', () => {
+  const group = new Group({}, {});
+  group.set(0, 'k');
+  group.run(60_000);
+  group.sides = [0, 1];
+  group.look();
+  group.wrongMs[1] = 40 * DAY_MS;
+  group.delete(1, 'junk');
+  group.run(5 * DAY_MS, HOUR_MS);
+  // It has forgotten a delete of a time that is still to come.
+  expect(group.all[1]?.table.floor).toBeGreaterThan(timeAt(START_MS + 30 * DAY_MS));
+  group.set(0, 'new');
+  // Only by comparing can the other one hear of it.
+  group.run(1000);
+  group.wrongMs[1] = 0;
+  group.sides = [0, 0];
+  group.look();
+  group.run(60_000);
+  expect([group.get('k'), group.get('new')]).toEqual([
+    ['k', 'k'],
+    ['new', 'new'],
+  ]);
+});
+
+describe('a store that is full of removed keys', () => {
+  test('says so', () => {
+    const group = new Group({ cellsMax: 100 }, {});
+    for (let i = 0; i < 100; i++) {
+      group.set(0, `k${i}`);
+      group.delete(0, `k${i}`);
+    }
+    expect(() => group.set(0, 'one more')).toThrow(
+      /full: 100 of limits\.cellsMax \(100\).*100 of the entries are deleted keys, .* tombstoneMs \(86400000\)/,
+    );
+  });
+
+  test('forgets the oldest when all have them, alone or with others, and no others', () => {
+    for (const group of [new Group({ cellsMax: 100 }), new Group({ cellsMax: 100 }, {})]) {
+      for (let i = 0; i < 90; i++) {
+        group.set(0, `k${i}`);
+        group.delete(0, `k${i}`);
+        group.run(1000);
+      }
+      group.set(0, 'stays');
+      group.run(120_000);
+      for (let i = 0; i < 50; i++) group.set(0, `new ${i}`);
+      group.run(60_000);
+      expect(new Set(group.get('stays'))).toEqual(new Set(['stays']));
+      expect(new Set(group.get('new 49'))).toEqual(new Set(['new 49']));
+      expect(new Set(group.get('k0'))).toEqual(new Set([undefined]));
+    }
+  });
+});
+
+test('members with another tombstoneMs compare as cheaply as others', () => {
+  const cost = (...options: { tombstoneMs: number }[]) => {
+    const group = new Group(...options);
+    for (let i = 0; i < 500; i++) {
+      group.set(0, `a key that is removed ${i}`);
+      group.delete(0, `a key that is removed ${i}`);
+    }
+    group.run(2 * HOUR_MS, 60_000);
+    group.sent = 0;
+    group.run(HOUR_MS / 6, 10_000);
+    return group.sent;
+  };
+  const alike = cost({ tombstoneMs: DAY_MS }, { tombstoneMs: DAY_MS });
+  expect(cost({ tombstoneMs: DAY_MS }, { tombstoneMs: HOUR_MS })).toBeLessThan(1.5 * alike);
+});
+
+describe('where two sides have not met for days', () => {
+  /** Two members on each side, which have forgotten the others, write and remove. */
+  function parted(group: Group): void {
+    group.set(0, 'of before');
+    group.run(2 * DAY_MS, HOUR_MS);
+    group.sides = [0, 0, 1, 1];
+    group.look();
+    group.delete(0, 'of before');
+    group.set(0, 'of one side');
+    group.set(2, 'of the other');
+    for (let day = 0; day < 5; day++) {
+      for (const place of [0, 2]) {
+        group.set(place, 'junk');
+        group.delete(place, 'junk');
+      }
+      group.run(DAY_MS, HOUR_MS);
+    }
+    group.sides = [0, 0, 0, 0];
+    group.look();
+    group.run(HOUR_MS, 10_000);
+  }
+
+  test('a value that was deleted later, by who had not seen it, is there, counted and told', () => {
+    const group = new Group({}, {});
+    group.run(60_000);
+    group.sides = [0, 1];
+    group.look();
+    group.set(0, 'k');
+    group.run(1000);
+    group.delete(1, 'k');
+    group.run(3 * DAY_MS, HOUR_MS);
+    group.sides = [0, 0];
+    group.look();
+    group.run(60_000);
+    expect(group.get('k')).toEqual(['k', 'k']);
+    expect(group.all[1]?.counters.cellsLate).toBe(1);
+    expect(group.warnings).toEqual([expect.stringMatching(/^1 keys? .*tombstoneMs/)]);
+  });
+
+  test('all go by the floor as long as one released member is there', () => {
+    const group = new Group({}, {}, {}, {});
+    group.released = new Set([3]);
+    parted(group);
+    const roots = new Set(group.all.map(({ table }) => table.root.join()));
+    expect(roots.size).toBe(1);
+    expect(group.get('of before')).toEqual(Array(4).fill(undefined));
+    expect(group.all[0]?.vectors.allSee).toBe(false);
+  });
+});
+
+describe('what is kept on a disk', () => {
+  /** All that a replica saved, as it is given back. */
+  function reopened(saved: Effect[], writer: string, isReleased = false): Replica {
+    const times = { syncIntervalMs: 10_000, tombstoneMs: DAY_MS, clockDriftMaxMs: 60_000 };
+    const one = new Replica({ name: 's', writer, random: () => 0.5, limits: DEFAULT_STORE_LIMITS, ...times });
+    for (const effect of saved) {
+      if (effect.type !== 'save') continue;
+      const put = effect.put.filter((cell) => !isReleased || !isMark(cell)).map(storedCell);
+      const drop = effect.drop.map((cell) => `r\0${cell.key}`);
+      const input = { type: 'restore', cells: tellStored(put), drop, floor: effect.floor, told: false } as const;
+      one.handle(input, 0, START_MS + 10 * DAY_MS);
+    }
+    return one;
+  }
+
+  test.each([false, true])(
+    'tells what was removed from what was never there; by a released version: %s',
+    (isReleased) => {
+      const group = new Group({}, {});
+      const saved: Effect[] = [];
+      const one = group.all[0] as Replica;
+      const handle = one.handle.bind(one);
+      one.handle = (...input) => {
+        const effects = handle(...input);
+        saved.push(...effects);
+        return effects;
+      };
+      group.set(0, 'k');
+      const old = [...one.table.all()];
+      group.run(60_000);
+      group.delete(0, 'k');
+      group.run(3 * DAY_MS, HOUR_MS);
+      expect(one.table.size).toBe(0);
+      const again = reopened(saved, 'f'.repeat(16), isReleased);
+      const told = (cells: typeof old) =>
+        again.handle({ type: 'told', from: 'x', message: tellCells('s', cells) }, 1, START_MS + 10 * DAY_MS);
+      told(old);
+      expect(again.table.size).toBe(0);
+      told(old.map((cell) => ({ ...cell, writer: 'e'.repeat(16) })));
+      expect(again.table.size).toBe(isReleased ? 0 : 1);
+    },
+  );
+});
+
+describe('a tombstone below the floor', () => {
+  const element = { kind: 'set', key: 's', field: 'sx' } as const;
+  const add: Write = { type: 'put', ...element, value: true, ttlMs: 0 };
+  const remove: Write = { type: 'remove', ...element };
+
+  test('stays while earlier writes of its writer are missing', () => {
+    const group = new Group({ tombstoneMs: 70_000 });
+    const [replica] = group.all as [Replica];
+    const version = { kind: 'register', key: 'k', field: '', writer: 'f'.repeat(16), expiresAtMs: 0 } as const;
+    const receive = (time: number, value?: number) => {
+      const message = tellCells('s', [{ ...version, time, removed: value === undefined, value }]);
+      group.handle(0, { type: 'told', from: 'gone', message });
+    };
+    receive(timeAt(START_MS));
+    group.run(300_000);
+    expect(replica.table.floor).toBeGreaterThan(timeAt(START_MS));
+    receive(timeAt(START_MS) - 1, 7);
+    expect(group.get('k')).toEqual([undefined]);
+    group.run(31 * 70_000, 10_000);
+    expect(replica.table.size).toBe(0);
+  });
+
+  /** Two members with an element that is older than `tombstoneMs`. */
+  function withOldElement(): Group {
+    const group = new Group({ tombstoneMs: 70_000 }, { tombstoneMs: 70_000 });
+    group.handle(0, { type: 'write', write: add, wanted: undefined });
+    group.run(300_000);
+    return group;
+  }
+
+  const removeWithAcks = (group: Group) =>
+    group.handle(0, { type: 'write', write: remove, wanted: { acks: 1, timeoutMs: 2000, ref: 1 } });
+
+  test('is sent again when the removal is retried', () => {
+    const group = withOldElement();
+    // Messages are lost, but no member has noticed.
+    group.sides = [0, 1];
+    removeWithAcks(group);
+    group.run(3000);
+    group.sides = [0, 0];
+    removeWithAcks(group);
+    expect(group.settled).toEqual(['ERR_TIMEOUT', 'confirmed']);
+    expect(group.all.map(({ table }) => table.visible('set', 's', 'sx', 0))).toEqual([undefined, undefined]);
+    group.run(60_000);
+    expect(group.all.map(({ table }) => table.size)).toEqual([0, 0]);
+  });
+
+  test('is confirmed by a member that has collected it', () => {
+    const group = withOldElement();
+    const message = tellCells('s', [...(group.all[0] as Replica).table.all()].map(removedCell));
+    removeWithAcks(group);
+    group.run(60_000);
+    const effects = group.handle(1, { type: 'asked', from: '0', what: 'put', message, ref: 1 });
+    expect(effects).toContainEqual({ type: 'answer', ref: 1, message: { x: 0 } });
+  });
+
+  test('is confirmed by an older version that calls it refused', () => {
+    const group = withOldElement();
+    const [replica] = group.all as [Replica];
+    const handle = (input: Parameters<Replica['handle']>[0]) => replica.handle(input, group.nowMs, group.unixMs(0));
+    replica.raiseFloor(timeAt(START_MS + 1000));
+    const asks = handle({ type: 'write', write: remove, wanted: { acks: 1, timeoutMs: 2000, ref: 1 } });
+    const { to, ref } = asks.find((one) => one.type === 'ask' && one.what === 'put') as { to: string; ref: number };
+    const effects = handle({ type: 'answered', from: to, message: { x: 1 }, ref });
+    expect(effects).toContainEqual({ type: 'settled', ref: 1, error: undefined });
+  });
+});
+
+test('taking a snapshot leaves unsaved marks to be saved', () => {
+  const { seen } = new Group({}).all[0] as Replica;
+  seen.raise(5, 'f'.repeat(16));
+  seen.marks(true);
+  expect(seen.marks()).toContainEqual(expect.objectContaining({ writer: 'f'.repeat(16), time: 5 }));
+});
+
+describe('with one clock ahead and another behind', () => {
+  const CORRECT = 0;
+  const SLOW = 1;
+  const FAST = 2;
+
+  function skewed(wrongMs: readonly number[]): Group {
+    const group = new Group(...wrongMs.map(() => ({})));
+    group.wrongMs.splice(0, wrongMs.length, ...wrongMs);
+    return group;
+  }
+
+  test.each([
+    [[0, -2000, 59_900]],
+    [[0, -59_900, 59_900]],
+    [[0, -40_000, 30_000]],
+    [[0, -2000, 90_000]],
+    [[0, -2000, 59_900, 119_000]],
+    [[0, -2000, 59_900, 200_000]],
+  ])('the correct clock is always accepted: %j', (wrongMs) => {
+    const group = skewed(wrongMs);
+    for (let second = 0; second < 200; second++) {
+      for (let fast = FAST; fast < wrongMs.length; fast++) group.set(fast, `fast ${fast} ${second}`);
+      group.run(500, 500);
+      group.set(CORRECT, `correct ${second}`);
+      group.set(SLOW, `slow ${second}`);
+      group.run(500, 500);
+      expect(group.get(`correct ${second}`)).toEqual(wrongMs.map(() => `correct ${second}`));
+      expect(group.get(`slow ${second}`)[CORRECT]).toBe(`slow ${second}`);
+    }
+  });
+
+  test('a write wins over one that its writer has seen', () => {
+    const group = skewed([0, -2000, 59_900]);
+    const valuesAfter = (write: () => void) => {
+      write();
+      group.run(10, 10);
+      return group.get('k');
+    };
+    expect(valuesAfter(() => group.set(FAST, 'k'))).toEqual(['k', undefined, 'k']);
+    expect(valuesAfter(() => group.delete(CORRECT, 'k'))).toEqual([undefined, undefined, undefined]);
+    expect(valuesAfter(() => group.set(CORRECT, 'k'))).toEqual(['k', 'k', 'k']);
+    expect(valuesAfter(() => group.delete(SLOW, 'k'))).toEqual([undefined, undefined, undefined]);
+  });
+
+  test('the slow member confirms writes and catches up', () => {
+    const group = skewed([0, -2000, 59_900]);
+    group.set(FAST, 'fast');
+    group.run(10, 10);
+    const write = { type: 'remove', kind: 'register', key: 'k', field: '' } as const;
+    group.handle(CORRECT, { type: 'write', write, wanted: { acks: 2, timeoutMs: 100, ref: 1 } });
+    expect(group.settled).toEqual(['confirmed']);
+    group.sides = [0, 0, 1];
+    group.look();
+    group.handle(SLOW, { type: 'missed' });
+    expect(group.get('fast')[SLOW]).toBe('fast');
+  });
+
+  test('the slow member can write after a restart', () => {
+    const group = skewed([0, -2000]);
+    group.wrongMs[CORRECT] = 59_900;
+    group.set(CORRECT, 'k');
+    const cells = tellStored([...(group.all[CORRECT] as Replica).table.all()].map(storedCell));
+    group.handle(SLOW, { type: 'restore', cells, drop: [], floor: 0, told: false });
+    group.delete(SLOW, 'k');
+    expect(group.get('k')[SLOW]).toBeUndefined();
+  });
+
+  test('writes of an older version arrive by comparison', () => {
+    const group = skewed([0, -2000, 59_900]);
+    group.released.add(CORRECT);
+    group.set(FAST, 'fast');
+    group.run(10, 10);
+    group.set(CORRECT, 'k');
+    group.run(30_000);
+    expect(group.get('k')).toEqual(['k', 'k', 'k']);
+  });
+});
+
+test('a tombstone collected within its own batch is not saved', () => {
+  const group = new Group({ cellsMax: 1 });
+  group.run(1000);
+  const version = { kind: 'register', field: '', writer: 'f'.repeat(16), expiresAtMs: 0 } as const;
+  const message = tellCells('s', [
+    { ...version, key: 'deleted', time: timeAt(START_MS), removed: true, value: undefined },
+    { ...version, key: 'live', time: timeAt(START_MS + 1), removed: false, value: 1 },
+  ]);
+  const effects = group.handle(0, { type: 'told', from: 'other', message });
+  const saved = effects.flatMap((effect) => (effect.type === 'save' ? effect.put : []));
+  expect(saved.filter((cell) => !isMark(cell)).map(({ key }) => key)).toEqual(['live']);
+});

@@ -1,0 +1,397 @@
+/** The shell of a store: its disk when it fails or closes, who watches, and questions to no store; in virtual time. */
+import { describe, expect, test, vi } from 'vitest';
+import type { Cluster } from '../../../src/index.js';
+import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
+import { QUESTIONS } from '../../../src/modules/store/messages.js';
+import type { Store, StoreChange, StorePersistence } from '../../../src/modules/store/store.js';
+import { alone, code, failing, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
+import { closeStores, storeOn, stores } from './open-stores.js';
+
+closeStores();
+
+describe('a disk', () => {
+  /** One whose saves end when they are told to, each as it is told. */
+  function place(kept: readonly unknown[] = []) {
+    const log: string[] = [];
+    const ends: ((works: boolean) => void)[] = [];
+    const persistence: StorePersistence = {
+      open: async () => {
+        log.push('open');
+        return kept as never;
+      },
+      save: async () => {
+        log.push('save');
+        const works = await new Promise<boolean>((resolve) => ends.push(resolve));
+        log.push(works ? 'saved' : 'failed');
+        if (!works) throw new Error('the disk is full');
+      },
+      close: async () => void log.push('close'),
+    };
+    const end = async (works: boolean) => {
+      ends.shift()?.(works);
+      await settled();
+    };
+    return { persistence, log, end };
+  }
+
+  test('whose save fails while the store closes is closed all the same, after it', async () => {
+    const { persistence, log, end } = place();
+    const { h, a } = await stores(1, { persistence });
+    a.set('k', 1);
+    const flushed = expect(a.flush()).rejects.toEqual(code('ERR_CLOSED'));
+    await settled();
+    const closed = a.close();
+    await settled();
+    expect(log).toEqual(['open', 'save']);
+    await end(false);
+    await h.within(closed, 100);
+    await h.within(flushed, 100);
+    expect(log).toEqual(['open', 'save', 'failed', 'close']);
+    expect(a.stats()).toMatchObject({ unsaved: 1, savesFailed: 1 });
+  });
+
+  test('that has failed is tried once more by the end of the store, and closed after that', async () => {
+    for (const works of [true, false]) {
+      const { persistence, log, end } = place();
+      const { h, a } = await stores(1, { persistence });
+      a.set('k', 1);
+      await settled();
+      await end(false);
+      const flushed = a.flush().then(
+        () => 'flushed',
+        ({ code }) => code,
+      );
+      const closed = a.close();
+      await settled();
+      expect(log).toEqual(['open', 'save', 'failed', 'save']);
+      // What is being saved is not safe yet.
+      expect(a.stats().unsaved).toBe(1);
+      await end(works);
+      await h.within(closed, 100);
+      expect(log.slice(3)).toEqual(['save', works ? 'saved' : 'failed', 'close']);
+      expect([await flushed, a.stats().unsaved]).toEqual(works ? ['flushed', 0] : ['ERR_CLOSED', 1]);
+    }
+  });
+
+  test('may save at once, without a promise', async () => {
+    const { persistence } = place();
+    const { h, a } = await stores(1, { persistence: { ...persistence, save: (() => {}) as never } });
+    a.set('k', 1);
+    await settled();
+    expect(a.stats()).toMatchObject({ unsaved: 0, saves: 1, savesFailed: 0 });
+    await h.within(a.close(), 100);
+  });
+
+  test('has what a handler hears that closes the store', async () => {
+    const { persistence, log, end } = place();
+    const { h, a } = await stores(1, { persistence });
+    let closed: Promise<void> | undefined;
+    a.watch('k', () => {
+      closed = a.close();
+    });
+    a.set('k', 1);
+    await settled();
+    expect(log).toEqual(['open', 'save']);
+    await end(true);
+    await h.within(closed as Promise<void>, 100);
+    expect([log, a.stats().unsaved]).toEqual([['open', 'save', 'saved', 'close'], 0]);
+  });
+
+  test('of our own has what is waited for, too, or there is no word of it in time', async () => {
+    const { persistence, end } = place();
+    const { h, a } = await stores(1, { persistence });
+    let confirmed = false;
+    const written = a.set('k', 1, { acks: 'majority' }).then(() => {
+      confirmed = true;
+    });
+    await h.clock.advance(100);
+    expect(confirmed).toBe(false);
+    await end(true);
+    await h.within(written, 100);
+    const late = a.set('k', 2, { acks: 'majority', timeoutMs: 2000 });
+    await expect(h.within(late, 3000)).rejects.toEqual(code('ERR_TIMEOUT'));
+    await end(true);
+  });
+
+  test('that does not save any more confirms nothing', async () => {
+    const [h, m0, m1] = await pair();
+    const { persistence, end } = place();
+    const a = await storeOn(h, m0);
+    const b = await storeOn(h, m1, { persistence });
+    await h.clock.advance(2000);
+    const written = a.set('k', 1, { acks: 1, timeoutMs: 3000 });
+    await h.clock.advance(100);
+    await end(false);
+    const closed = b.close();
+    await settled();
+    await end(false);
+    await h.within(closed, 100);
+    // And whose disk it is.
+    expect(b.stats().unsaved).toBe(2);
+    await expect(h.within(written, 5000)).rejects.toEqual(code('ERR_TIMEOUT'));
+  });
+
+  test('is let go when what it kept cannot be read', async () => {
+    const h = new Harness();
+    const { persistence, log } = place([{ put: new Map([['r', [99]]]), drop: [], floor: 0 }]);
+    const member = await h.member();
+    await expect(storeOn(h, member, { persistence })).rejects.toEqual(code('ERR_STORAGE'));
+    expect(log).toEqual(['open', 'close']);
+    expect((await storeOn(h, member)).keys()).toEqual([]);
+  });
+
+  test('that cannot be opened is not closed', async () => {
+    const h = new Harness();
+    const { persistence, log } = place();
+    const broken = { ...persistence, open: () => Promise.reject(new Error('not today')) };
+    await expect(storeOn(h, await h.member(), { persistence: broken })).rejects.toThrow('not today');
+    expect(log).toEqual([]);
+  });
+
+  test('in a page that gets no lock is refused', async () => {
+    const request = vi.fn(() => Promise.reject(new Error('the document is sandboxed')));
+    vi.stubGlobal('navigator', { locks: { request } });
+    const opening = indexedDbStorage({ name: 'kept' }).open(() => ({ put: new Map(), drop: [], floor: 0 }));
+    const hangs = new Promise((_, reject) => setTimeout(() => reject(new Error('it hangs')), 1000));
+    await expect(Promise.race([opening, hangs])).rejects.toEqual(code('ERR_STORAGE', /the document is sandboxed/));
+    vi.unstubAllGlobals();
+  });
+});
+
+describe('who watches', () => {
+  test('by an iterator hears all from the call on, and may go while it waits', async () => {
+    const { h, a } = await stores(1);
+    const changes = a.changes('k');
+    expect(a.stats().watchers).toBe(1);
+    a.set('k', 1);
+    a.set('other', 1);
+    const values: unknown[] = [];
+    const read = async () => values.push(((await changes.next()).value as StoreChange).value);
+    await read();
+    const reading = read();
+    a.set('k', 2);
+    await reading;
+    expect(values).toEqual([1, 2]);
+    const waiting = changes.next();
+    await h.within(changes.return?.() as Promise<unknown>, 100);
+    expect([(await waiting).done, a.stats().watchers]).toEqual([true, 0]);
+  });
+
+  test('by an iterator and is far behind loses the oldest, and it is counted', async () => {
+    const { a } = await stores(1, { limits: { writesPerSecond: 20_000 } });
+    const changes = a.changes();
+    for (let i = 0; i <= 10_000; i++) a.set('k', i);
+    expect([((await changes.next()).value as StoreChange).value, a.stats().changesDropped]).toEqual([1, 1]);
+  });
+
+  test('is let go by the signal, before it or after', async () => {
+    const { a } = await stores(1);
+    const abort = new AbortController();
+    const [before, after] = [a.changes('k', abort), a.changes('k', { signal: AbortSignal.abort() })];
+    a.watch('k', () => {}, abort);
+    expect(a.stats().watchers).toBe(2);
+    abort.abort();
+    expect([(await before.next()).done, (await after.next()).done, a.stats().watchers]).toEqual([true, true, 0]);
+  });
+
+  test('is not called any more once an earlier handler has let it go', async () => {
+    const { a } = await stores(1);
+    const heard: unknown[] = [];
+    let stop = () => {};
+    a.watch('k', () => stop());
+    stop = a.watch('k', ({ value }) => heard.push(value));
+    a.set('k', 1);
+    expect(heard).toEqual([]);
+  });
+
+  test('comes too late when the store is closed', async () => {
+    const { a } = await stores(1);
+    const early = a.changes();
+    await a.close();
+    expect([(await early.next()).done, (await a.changes().next()).done]).toEqual([true, true]);
+    expect(() => a.watch('k', () => {})).toThrow(code('ERR_CLOSED'));
+    expect(() => a.setOf('k').watch(() => {})).toThrow(code('ERR_CLOSED'));
+    expect(a.stats().watchers).toBe(0);
+  });
+});
+
+test.each(['leave', 'close'] as const)(
+  'a store ends with its cluster, by %s, and nothing of it goes on',
+  async (end) => {
+    const [h, one, other] = await pair();
+    const log: string[] = [];
+    const persistence = {
+      open: async () => [],
+      save: async () => void log.push('save'),
+      close: async () => void log.push('close'),
+    };
+    const a = await storeOn(h, one, { persistence });
+    const b = await storeOn(h, other);
+    a.set('k', 1);
+    await h.clock.advance(100);
+    expect(b.get('k')).toBe(1);
+    const left = one[end]();
+    await h.clock.advance(100);
+    await left;
+    await other.close();
+    await h.clock.advance(100);
+    expect(() => a.set('k', 2)).toThrow(code('ERR_CLOSED'));
+    expect([log.at(-1), h.clock.pending]).toEqual(['close', 0]);
+    await a.close();
+  },
+);
+
+test('a time that is none is no time to wait for acks', async () => {
+  const { a } = await stores(1);
+  for (const timeoutMs of [Number.NaN, 0, -1, '5' as never]) {
+    expect(() => a.set('k', 1, { acks: 1, timeoutMs })).toThrow(code('ERR_OPTION'));
+    expect(() => a.set('k', 1, { timeoutMs })).toThrow(code('ERR_OPTION'));
+  }
+  expect(a.get('k')).toBe(undefined);
+});
+
+test('who keeps another store says that it has none of the name, and holds nobody up', async () => {
+  const [h, m0, m1] = await pair();
+  await storeOn(h, m1, { name: 'other' });
+  const asked = m0.request(m1.id, QUESTIONS.compare, { n: 'default' });
+  expect(await h.within(asked, 1000)).toBe(null);
+  const a = await storeOn(h, m0);
+  await h.within(a.ready, 1000);
+  expect(a.stats()).not.toHaveProperty('messagesMalformed');
+});
+
+test.each([
+  {
+    how: 'the store is closed',
+    end: async (h: Harness, store: Store, member: Cluster) => {
+      await store.close();
+      await member.close();
+      await h.clock.advance(1000);
+    },
+  },
+  {
+    how: 'the member leaves with its store open',
+    end: async (h: Harness, _: Store, member: Cluster) => {
+      await h.within(member.leave(), 1000);
+      await h.clock.advance(100);
+    },
+  },
+])('what was written right before $how is told, to all or to each', async ({ end }) => {
+  for (const options of [{}, { members: () => true }]) {
+    const [h, m0, m1] = await pair();
+    const a = await storeOn(h, m0, options);
+    const b = await storeOn(h, m1, options);
+    await h.clock.advance(2000);
+    a.set('k', 1);
+    await end(h, a, m0);
+    expect(b.get('k')).toBe(1);
+  }
+});
+
+test('who looks for others is not ready before they had their time, and has what they have', async () => {
+  const { h, a } = await stores(1);
+  a.set('k', 1);
+  const b = await storeOn(h, await h.member({ join: ['m0'] }));
+  await h.within(b.ready, 2000);
+  expect(b.get('k')).toBe(1);
+  const alone = await storeOn(h, await h.member({ join: ['nobody'] }));
+  let ready = false;
+  alone.ready.then(() => {
+    ready = true;
+  });
+  await h.clock.advance(4000);
+  expect(ready).toBe(false);
+  await h.clock.advance(1500);
+  expect(ready).toBe(true);
+  const first = await storeOn(h, await h.member({ join: ['m3'] }));
+  await h.within(first.ready, 500);
+});
+
+test('who becomes alone before it has heard of anything is ready', async () => {
+  const [h, m0, m1] = await pair();
+  m0.handle(QUESTIONS.compare, () => new Promise(() => {}));
+  const b = await storeOn(h, m1);
+  let ready = false;
+  b.ready.then(() => {
+    ready = true;
+  });
+  await h.clock.advance(1000);
+  expect(ready).toBe(false);
+  await m0.close();
+  await h.clock.advance(60_000);
+  expect(m1.members().filter(({ state }) => state === 'alive')).toHaveLength(1);
+  expect(ready).toBe(true);
+});
+
+test('a name that is none is the name of no store', async () => {
+  const [h, m0, m1] = await pair();
+  await storeOn(h, m0);
+  const asked = m1.request(m0.id, QUESTIONS.compare, { n: { toString: 1 } });
+  expect(await h.within(asked, 5000)).toBe(null);
+});
+
+test('many writes that wait for acks at the same time are no leak of listeners', async () => {
+  const [h, m0, m1] = await pair();
+  const a = await storeOn(h, m0);
+  await storeOn(h, m1);
+  const warned = vi.fn();
+  process.on('warning', warned);
+  const written = Promise.all(Array.from({ length: 50 }, (_, i) => a.set(`k${i}`, i, { acks: 1 })));
+  await h.within(written, 1000);
+  await settled();
+  process.off('warning', warned);
+  expect(warned).not.toHaveBeenCalled();
+});
+
+test('what the application’s own code throws is counted and logged, and stops nothing', async () => {
+  const logger = recorder();
+  const [h, m0, m1] = await pair({ logger });
+  const fail = (text: string) => failing(text);
+  let saves = 0;
+  const persistence = {
+    open: async () => [],
+    save: async () => void (++saves < 3 && fail('the disk is full')()),
+    close: fail('the disk is gone') as never,
+  };
+  const a = await storeOn(h, m0, { persistence });
+  const b = await storeOn(h, m1, { members: fail('no such zone') });
+  const seen: unknown[] = [];
+  a.watch('k', fail('a handler'));
+  a.watch('k', ({ value }) => seen.push(value));
+  a.set('k', 1);
+  await h.clock.advance(5000);
+  expect([seen, saves, a.stats().savesFailed, a.stats().handlersFailed]).toEqual([[1], 3, 2, 1]);
+  // With acks a write can fail later; nobody waits for this one.
+  a.set('k', 2, { acks: 1, timeoutMs: 1000 });
+  await h.clock.advance(2000);
+  expect(a.stats().writesNotConfirmed).toBe(1);
+  await m0.close();
+  await h.clock.advance(100);
+  await expect(a.close()).rejects.toThrow('the disk is gone');
+  const line = 'isogossip: store "default":';
+  const lines = logger.lines.filter((one) => one.includes('store "default"'));
+  expect(new Set(lines)).toEqual(
+    new Set([
+      `error: ${line} option members failed`,
+      `error: ${line} a handler failed`,
+      'error: isogossip: store "default" could not be saved, and will try again: the disk is full',
+      `warn: ${line} a write was not confirmed`,
+      `error: ${line} closing failed`,
+    ]),
+  );
+  expect([b.keys(), (b.stats().membersFailed ?? 0) > 1]).toEqual([[], true]);
+  a.close = async () => {};
+});
+
+test('twenty stores of a member end with it, and nobody warns of a leak', async () => {
+  const warnings: string[] = [];
+  const warn = ({ name }: Error) => void warnings.push(name);
+  process.on('warning', warn);
+  const [h, member] = await alone();
+  const stores = await Promise.all(Array.from({ length: 20 }, (_, i) => storeOn(h, member, { name: `${i}` })));
+  await member.leave();
+  await settled();
+  for (const store of stores) expect(() => store.set('k', 1)).toThrow(code('ERR_CLOSED'));
+  process.off('warning', warn);
+  expect([warnings, h.clock.pending]).toEqual([[], 0]);
+});

@@ -1,0 +1,24 @@
+/** Up to which time a store may forget what was removed: each member must have received all of it. */
+import { expect, test } from 'vitest';
+import { VersionVectors } from '../../../src/modules/store/version-vectors.js';
+
+test('nothing is forgotten before each member has said what it has', () => {
+  const vectors = new VersionVectors('a1');
+  const theirs = (writer: string) => ({
+    writer,
+    has: new Map([
+      ['a1', 40],
+      ['b1', 50],
+    ]),
+    sees: true,
+    believed: 0,
+    floor: 0,
+  });
+  expect(vectors.stable(100, ['b'])).toBe(0);
+  vectors.heard('b', theirs('b1'));
+  vectors.synced(theirs('b1').has);
+  expect(vectors.stable(100, ['b'])).toBe(40);
+  expect(vectors.stable(100, ['b', 'c'])).toBe(0);
+  vectors.without('c');
+  expect(vectors.stable(100, ['b', 'c'])).toBe(40);
+});

@@ -1,0 +1,70 @@
+/** Evidence beyond silence: a process that was killed is found at once, one that starts again in between is not dead. */
+import { expect } from 'vitest';
+import type { Simulation } from '../../../src/testing/index.js';
+import { allSee, joined, until } from '../../support/sim/cluster.js';
+import { seeded } from '../../support/sim/seeded.js';
+
+const test = seeded();
+
+/** A cluster in which each of five has an open connection to the last member. */
+function cluster(seed: number, members: number): { sim: Simulation; victim: number } {
+  const sim = joined(seed, members);
+  sim.run(2000);
+  const victim = members - 1;
+  for (let i = 0; i < Math.min(5, victim); i++) sim.send(i, victim, 'hello');
+  sim.run(1000);
+  return { sim, victim };
+}
+
+test('a killed process is dead for all within a second or so', 5, (seed) => {
+  for (const members of [2, 3, 30]) {
+    const { sim, victim } = cluster(seed, members);
+    sim.crash(victim);
+    until(sim, () => allSee(sim, victim, 'dead'), 1600);
+    expect(sim.events.filter(({ about, state }) => about !== victim && state !== 'alive')).toEqual([]);
+  }
+});
+
+test('a process that starts again half a second later is not dead at all', 5, (seed) => {
+  for (const members of [2, 3, 30]) {
+    const { sim, victim } = cluster(seed, members);
+    sim.crash(victim);
+    sim.run(500);
+    sim.restart(victim);
+    sim.join(victim, 0);
+    until(sim, () => sim.converged(), 5000);
+    sim.run(20_000);
+    expect(sim.events.filter(({ state }) => state === 'dead')).toEqual([]);
+  }
+});
+
+test('nor is one whose successor knows nobody yet', 3, (seed) => {
+  const { sim, victim } = cluster(seed, 5);
+  sim.crash(victim);
+  sim.run(400);
+  sim.restart(victim);
+  until(sim, () => sim.converged(), 10_000);
+  expect(sim.events.filter(({ state }) => state === 'dead')).toEqual([]);
+});
+
+test('a new member at the address of one that was killed is not suspected', 3, (seed) => {
+  const { sim, victim } = cluster(seed, 10);
+  sim.crash(victim);
+  sim.run(400);
+  const successor = sim.addMember({ address: sim.address(victim) });
+  sim.join(successor, 0);
+  sim.run(30_000);
+  expect([allSee(sim, successor, 'alive'), allSee(sim, victim, 'dead')]).toEqual([true, true]);
+  expect(sim.events.filter(({ about, state }) => about !== victim && state !== 'alive')).toEqual([]);
+});
+
+test('connections that only break are no deaths', 3, (seed) => {
+  const { sim, victim } = cluster(seed, 10);
+  for (let i = 0; i < 20; i++) {
+    sim.carrier.broken(sim.address(victim), { ...sim.carrier, index: victim, process: 'killed' } as never);
+    for (let j = 0; j < 5; j++) sim.send(j, victim, 'hello');
+    sim.run(500);
+  }
+  expect(sim.stats(0).evidence).toBeGreaterThan(0);
+  expect(sim.events.filter(({ state }) => state === 'suspect' || state === 'dead')).toEqual([]);
+});

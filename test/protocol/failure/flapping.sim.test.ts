@@ -1,0 +1,199 @@
+/** Who comes and goes: a link that fails again and again is found out, and who has only stood still or been apart is back at once. */
+import { expect } from 'vitest';
+import type { Simulation } from '../../../src/testing/index.js';
+import { some, tries } from '../../support/effort.js';
+import { allSee, connected, joined, seen, until, upTo, world } from '../../support/sim/cluster.js';
+import { allAlive, mixed } from '../../support/sim/mixed.js';
+import { seeded } from '../../support/sim/seeded.js';
+
+const test = seeded();
+
+const cluster = (seed: number, members: number) => connected(seed, members, {}, 10_000);
+
+/** How often others have declared a member dead: the most of any of them. */
+function deaths(sim: Simulation, member: number): number {
+  const dead = sim.events.filter(({ at, about, state }) => at !== member && about === member && state === 'dead');
+  return Math.max(...sim.running().map((i) => dead.filter(({ at }) => at === i).length));
+}
+
+/** How long it takes until all are alive for all, after something has ended. */
+function backAfterMs(sim: Simulation, back = () => sim.converged()): number {
+  const fromMs = sim.nowMs;
+  return sim.runUntil(back, 300_000) ? sim.nowMs - fromMs : Number.POSITIVE_INFINITY;
+}
+
+test('whose link fails and works in turn is dead twice, then until it is well; nobody else ever is', 8, (seed) => {
+  for (const ways of ['in', 'out', 'both'] as const) {
+    for (const everyMs of some([20_000, 8000], 1)) {
+      const sim = cluster(seed, 12);
+      sim.flipFlop(5, { everyMs, ways });
+      // One seed shows that it stays so for long.
+      sim.run(seed === 1 ? tries(900_000, 300_000) : 300_000);
+      // Once more where it refuted the suspicion before it heard that it had been dead.
+      expect(deaths(sim, 5)).toBeLessThanOrEqual(3);
+      expect(allSee(sim, 5, 'dead')).toBe(true);
+      expect(sim.state(5, 5)).toBe('dead');
+      expect(sim.events.filter(({ at, about, state }) => at !== 5 && about !== 5 && state === 'dead')).toEqual([]);
+      sim.flipFlop(5, undefined);
+      expect(backAfterMs(sim)).toBeLessThan(60_000);
+      // When it is believed again depends on nothing but the time: two seeds are enough.
+      if (seed > 2) continue;
+      sim.run(400_000);
+      expect(sim.converged()).toBe(true);
+      // Long since well, it is believed at once again.
+      sim.partition([[5], sim.running().filter((i) => i !== 5)]);
+      sim.run(20_000);
+      expect(sim.state(0, 5)).toBe('dead');
+      sim.heal();
+      expect(backAfterMs(sim)).toBeLessThan(15_000);
+    }
+  }
+});
+
+/** A cluster in which a member says itself that it is dead, and whose link is well from now on. */
+function deadForItsLink(seed: number, members: number): Simulation {
+  const sim = cluster(seed, members);
+  sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
+  until(sim, () => sim.state(0, 0) === 'dead', 200_000);
+  sim.flipFlop(0, undefined);
+  return sim;
+}
+
+test('who is dead for its link while all others go is alive again, and who comes finds it', 4, (seed) => {
+  const sim = deadForItsLink(seed, 8);
+  const others = [1, 2, 3, 4, 5, 6, 7];
+  for (const gone of others) sim.crash(gone, 'silent');
+  until(sim, () => sim.state(0, 0) === 'alive', 120_000);
+  for (const back of others) {
+    sim.restart(back);
+    sim.join(back, 0);
+  }
+  expect(backAfterMs(sim)).toBeLessThan(30_000);
+});
+
+test(
+  'who joins through such a member is told that it did not answer, and has joined when the link works',
+  4,
+  (seed) => {
+    const sim = deadForItsLink(seed, 8);
+    const joined = sim.join(sim.addMember(), 0);
+    sim.runUntil(() => joined.settled, 30_000);
+    expect(joined.error).toMatchObject({ code: 'ERR_JOIN_FAILED' });
+    expect(backAfterMs(sim)).toBeLessThan(90_000);
+  },
+);
+
+test('whose link works again is back within a minute, on average, where each seventh packet is lost', 2, (seed) => {
+  const back = upTo(10).map((run) => {
+    const network = { loss: 0.073, corrupt: 0.072 };
+    const sim = connected(seed * 100 + run, 15, { network }, 3000);
+    sim.flipFlop(11, { everyMs: 5700, ways: 'in' });
+    sim.run(31_000);
+    sim.flipFlop(11, undefined);
+    return backAfterMs(sim, () => [0, 11].every((one) => sim.state(one, 11) === 'alive'));
+  });
+  expect(back.reduce((sum, ms) => sum + ms) / back.length).toBeLessThan(60_000);
+});
+
+test('members and halves that are apart again and again find each other within seconds', 4, (seed) => {
+  for (const size of [2, 4, 8]) {
+    const sim = cluster(seed, size);
+    const all = sim.running();
+    const half = Math.ceil(size / 2);
+    for (let times = 0; times < 4; times++) {
+      sim.partition([all.slice(0, half), all.slice(half)]);
+      sim.run(40_000);
+      sim.heal();
+      expect(backAfterMs(sim)).toBeLessThan(30_000);
+    }
+  }
+});
+
+test('halves that were apart for minutes or an hour agree within half a minute, and nobody dies of it', 5, (seed) => {
+  const sim = joined(seed, 20);
+  const halves = [upTo(10), upTo(20, 10)];
+  sim.partition(halves);
+  // The dead of long ago are pinged less often.
+  sim.run(seed === 1 ? tries(3_900_000, 900_000) : 300_000);
+  expect(halves.map((half) => sim.converged(half))).toEqual([true, true]);
+  expect(sim.state(0, 10)).toBe('dead');
+  sim.heal();
+  const healedMs = sim.nowMs;
+  expect(backAfterMs(sim)).toBeLessThan(30_000);
+  sim.run(60_000);
+  expect(sim.converged()).toBe(true);
+  // What one half believed of the other kills nobody on the way back.
+  expect(sim.events.filter(({ atMs, state }) => atMs >= healedMs && state === 'dead')).toEqual([]);
+});
+
+test('who stands still again and again is back within seconds of each time, and accuses nobody', 5, (seed) => {
+  const sim = cluster(seed, 8);
+  for (let times = 1; times <= 4; times++) {
+    sim.suspend(3, times === 1 ? 60_000 : 20_000);
+    sim.run(times === 1 ? 60_000 : 20_000);
+    expect(deaths(sim, 3)).toBe(times);
+    expect(backAfterMs(sim)).toBeLessThan(5000);
+    sim.run(10_000);
+  }
+  expect(sim.events.filter(({ about, state }) => about !== 3 && state !== 'alive')).toEqual([]);
+});
+
+test('all that stood still at once accuse nobody when they go on', 5, (seed) => {
+  const sim = cluster(seed, 10);
+  for (const i of upTo(10)) sim.suspend(i, 60_000 + i * 30);
+  sim.run(180_000);
+  expect(sim.converged()).toBe(true);
+  expect(sim.events.filter(({ state }) => state !== 'alive')).toEqual([]);
+});
+
+test('a suspicion from before a pause is not a verdict after it', 5, (seed) => {
+  const sim = joined(seed, 10);
+  sim.partition([[3], [0, 1, 2, 4, 5, 6, 7, 8, 9]]);
+  until(sim, () => sim.state(0, 3) === 'suspect', 10_000);
+  // 0 falls asleep with a suspicion running and hears nothing; 3 is back and well long before 0 wakes.
+  sim.suspend(0, 60_000);
+  sim.partition([[0], [1, 2, 3, 4, 5, 6, 7, 8, 9]]);
+  sim.run(60_000);
+  expect(sim.state(1, 3)).toBe('alive');
+  sim.heal();
+  expect(backAfterMs(sim)).toBeLessThan(30_000);
+  expect(deaths(sim, 3)).toBe(0);
+});
+
+test('a gateway whose link comes and goes sends its leaves to another, and nobody takes them for dead', 8, (seed) => {
+  const { sim, leaves } = world(seed, { members: 6, gateways: 2, leaves: 4 });
+  sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
+  sim.run(200_000);
+  expect(leaves.map((leaf) => sim.gatewayOf(leaf))).toEqual([1, 1, 1, 1]);
+  for (const leaf of leaves) expect(seen(sim, leaf).filter((what) => /^[1-5] dead/.test(what))).toEqual([]);
+});
+
+test('leaves of the only gateway, whose link comes and goes, wait for it', 4, (seed) => {
+  const { sim, leaves } = world(seed, { members: 8, gateways: 1, leaves: 3 });
+  sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
+  until(sim, () => sim.state(0, 0) === 'dead', 200_000);
+  sim.run(5000);
+  const fromMs = sim.nowMs;
+  sim.run(100_000);
+  // Suspect, then dead, and not alive in between.
+  for (const leaf of leaves) expect(seen(sim, leaf, fromMs).filter((what) => /^[1-7] alive/.test(what))).toEqual([]);
+  sim.flipFlop(0, undefined);
+  expect(backAfterMs(sim)).toBeLessThan(120_000);
+});
+
+test('Go peers are told of it, and that it is back', 4, (seed) => {
+  const all = mixed(seed, 6, 2);
+  const { sim, gos } = all;
+  sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
+  until(sim, () => sim.state(0, 0) === 'dead', 200_000);
+  sim.run(10_000);
+  // Now and then a Go peer takes the member for alive for a few seconds, so one sample proves little.
+  const samples = Array.from({ length: 50 }, () => {
+    sim.run(1000);
+    return gos.every((go) => go.stateOf(0) === 'dead');
+  });
+  expect(deaths(sim, 0)).toBeLessThanOrEqual(3);
+  expect(samples.filter(Boolean).length).toBeGreaterThanOrEqual(45);
+  sim.flipFlop(0, undefined);
+  expect(backAfterMs(sim, () => allAlive(all))).toBeLessThan(75_000);
+});

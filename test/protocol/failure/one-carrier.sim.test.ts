@@ -1,0 +1,205 @@
+/** Paths that carry only connections, only datagrams or only small packets: all goes on, and one warning says what is wrong. */
+import { expect } from 'vitest';
+import { createSimulation, type Firewall, type Simulation } from '../../../src/testing/index.js';
+import { connected, until } from '../../support/sim/cluster.js';
+import { seeded } from '../../support/sim/seeded.js';
+
+const test = seeded();
+
+const cluster = (seed: number, members: number) => connected(seed, members, {}, 3000);
+
+/** What members have told their loggers at a level since the start. */
+function told(sim: Simulation, level: 'info' | 'warn' = 'warn'): string[] {
+  return sim
+    .running()
+    .flatMap((member) => sim.at(member).log.filter((line) => line.level === level))
+    .map(({ message }) => message);
+}
+
+const neverDead = (sim: Simulation) => expect(sim.events.filter(({ state }) => state === 'dead')).toEqual([]);
+
+/** Everybody learns what a member says of itself, and hears it. */
+function isHeard(sim: Simulation, member: number): void {
+  const mark = sim.nowMs;
+  sim.setMetadata(member, { mark });
+  sim.broadcast(member, { mark });
+  const knows = (one: number) => sim.view(one).find(({ index }) => index === member)?.metadata?.mark === mark;
+  until(sim, () => sim.running().every(knows), 5000);
+}
+
+for (const [code, rules] of [
+  ['connections-lost', { connections: 'refuse' }],
+  ['connections-lost', { connections: 'drop' }],
+  ['datagrams-lost', { datagrams: 'drop' }],
+] satisfies [string, Firewall][]) {
+  test(
+    `a member behind a firewall, ${JSON.stringify(rules)}, lives, and is named once for each incident`,
+    3,
+    (seed) => {
+      const sim = cluster(seed, 5);
+      const victim = 4;
+      const talk = (seconds: number) => {
+        for (let s = 0; s < seconds; s++) {
+          sim.send(0, victim, 'hello');
+          sim.run(1000);
+        }
+      };
+      const open = () => sim.at(0).core.incidents.open.filter(({ member }) => member === sim.id(victim));
+      const warnings = () => sim.at(0).log.filter(({ level }) => level === 'warn');
+      for (let incident = 1; incident <= 2; incident++) {
+        sim.network.firewall(victim, rules);
+        talk(60);
+        expect(open().map((one) => one.code)).toEqual([code]);
+        expect(warnings().map(({ fields }) => fields)).toEqual(Array(incident).fill({ code, member: sim.id(victim) }));
+        if (rules.datagrams) isHeard(sim, victim);
+        if (rules.datagrams) isHeard(sim, 1);
+        sim.network.firewall(victim, undefined);
+        talk(30);
+        expect(open()).toEqual([]);
+      }
+      neverDead(sim);
+    },
+  );
+}
+
+test('where nothing passes between two members, both live, and each names the other once', 3, (seed) => {
+  const sim = cluster(seed, 5);
+  sim.cut(1, 2);
+  sim.run(60_000);
+  for (const [one, other] of [
+    [1, 2],
+    [2, 1],
+  ] as const) {
+    const fields = { code: 'path-lost', member: sim.id(other) };
+    expect(sim.at(one).log.filter(({ level }) => level === 'warn')).toMatchObject([{ fields }]);
+  }
+  expect(told(sim)).toHaveLength(2);
+  isHeard(sim, 1);
+  sim.heal();
+  sim.run(30_000);
+  expect(sim.at(1).core.incidents.open).toEqual([]);
+  neverDead(sim);
+});
+
+test('a firewall that begins to drop connections is found by members that have nothing to say', 2, (seed) => {
+  const sim = cluster(seed, 4);
+  sim.run(200_000);
+  sim.network.firewall(3, { connections: 'drop' });
+  sim.run(400_000);
+  expect(sim.at(3).core.incidents.open.map(({ code }) => code)).toContain('connections-lost');
+  neverDead(sim);
+});
+
+test('a path for small packets carries everything', 3, (seed) => {
+  const sim = cluster(seed, 10);
+  // The smallest that IPv6 allows.
+  for (const member of sim.running()) sim.network.firewall(member, { datagrams: 1280 - 20 });
+  for (const member of sim.running()) sim.setMetadata(member, { text: 'x'.repeat(400) });
+  const late = sim.addMember({ metadata: { text: 'y'.repeat(400) } });
+  sim.join(late, 0);
+  isHeard(sim, 3);
+  isHeard(sim, late);
+  for (const member of sim.running()) sim.send(member, (member + 1) % 10, 'x'.repeat(1200), { reliable: false });
+  sim.run(1000);
+  expect(sim.deliveries.filter(({ data }) => typeof data === 'string' && data.length === 1200)).toHaveLength(11);
+  expect(sim.traffic().lost).toBe(0);
+  neverDead(sim);
+});
+
+test(
+  'where large packets of connections vanish, small ones go on, and whoever sends large ones is told once',
+  3,
+  (seed) => {
+    const sim = cluster(seed, 5);
+    const victim = 4;
+    sim.network.firewall(victim, { connections: 1400 });
+    sim.run(30_000);
+    expect(told(sim)).toEqual([]);
+    sim.send(0, victim, 'x'.repeat(5000));
+    sim.run(20_000);
+    const fields = { code: 'large-packets-lost', member: sim.id(victim) };
+    expect(sim.at(0).log.filter(({ level }) => level === 'warn')).toMatchObject([{ fields }]);
+    expect(told(sim)).toHaveLength(1);
+    const before = sim.deliveries.length;
+    for (let s = 0; s < 60; s++) {
+      sim.send(0, victim, s);
+      sim.run(1000);
+    }
+    expect(sim.deliveries.length - before).toBe(60);
+    expect(told(sim)).toHaveLength(1);
+    sim.network.firewall(victim, undefined);
+    sim.run(70_000);
+    expect(sim.at(0).core.incidents.open).toEqual([]);
+    neverDead(sim);
+  },
+);
+
+test('a large broadcast shows as well where large packets of connections vanish', 3, (seed) => {
+  const sim = cluster(seed, 5);
+  sim.network.firewall(4, { connections: 1400 });
+  sim.broadcast(0, 'x'.repeat(5000));
+  sim.run(30_000);
+  const told = sim.running().flatMap((member) => sim.at(member).core.incidents.open);
+  expect(new Set(told.map(({ code }) => code))).toEqual(new Set(['large-packets-lost']));
+  neverDead(sim);
+});
+
+test('what happens every day is no warning: joining, restarts, a crash, a rolling deployment', 3, (seed) => {
+  const sim = createSimulation({ seed, members: 6, network: { loss: 0.02, jitterMs: 5 } });
+  sim.joinAll();
+  sim.run(5000);
+  const busy = () => {
+    for (const member of sim.running()) {
+      sim.broadcast(member, 'hello');
+      for (const other of sim.running()) if (other !== member) sim.request(member, other, 'hello');
+    }
+    sim.carrier.at(300, busy);
+  };
+  busy();
+  for (const pauseMs of [30, 200, 800, 3000, 20_000]) {
+    for (const how of ['leave', 'crash'] as const) {
+      for (const member of [1, 2, 3]) {
+        if (how === 'leave') sim.leave(member);
+        else sim.crash(member);
+        sim.run(pauseMs);
+        sim.restart(member);
+        sim.join(member, 0);
+        sim.run(2000);
+      }
+    }
+  }
+  sim.crash(5, 'silent');
+  sim.run(30_000);
+  expect(told(sim)).toEqual([]);
+});
+
+/** Datagrams of a second. */
+function datagrams(sim: Simulation): number {
+  const before = sim.traffic().datagrams;
+  sim.run(1000);
+  return sim.traffic().datagrams - before;
+}
+
+test('a refused connection makes no storm, whether the refusal or the ack comes first', 3, (seed) => {
+  for (const jitterMs of [0, 20]) {
+    const members = 100;
+    const sim = connected(seed, members, { record: false, network: { jitterMs } }, 5000);
+    const quiet = datagrams(sim);
+    const victim = members - 1;
+    sim.network.firewall(victim, { connections: 'refuse' });
+    sim.send(0, victim, 'hello');
+    sim.broadcast(1, 'hello');
+    for (let s = 0; s < 4; s++) expect(datagrams(sim)).toBeLessThan(quiet * 1.5);
+    expect(sim.state(0, victim)).toBe('alive');
+  }
+});
+
+test('a helper that was refused too asks nobody further', 3, (seed) => {
+  const sim = connected(seed, 30);
+  const rounds = () => sim.running().reduce((sum, member) => sum + (sim.stats(member).indirectProbes ?? 0), 0);
+  const before = rounds();
+  sim.network.firewall(29, { connections: 'refuse' });
+  sim.send(0, 29, 'hello');
+  sim.run(1000);
+  expect(rounds() - before).toBe(1);
+});

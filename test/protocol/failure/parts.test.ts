@@ -1,0 +1,279 @@
+/** The parts of failure detection, each made alone with a fake context: no cluster, and no other part than it needs. */
+import { describe, expect, test } from 'vitest';
+import { ConnectionChecks } from '../../../src/protocol/failure/connection-checks.js';
+import { DeadMembers } from '../../../src/protocol/failure/dead-members.js';
+import { LocalHealth } from '../../../src/protocol/failure/local-health.js';
+import { Paths } from '../../../src/protocol/failure/paths.js';
+import { Pings, Responder } from '../../../src/protocol/failure/pings.js';
+import { Prober } from '../../../src/protocol/failure/probe.js';
+import { ProbeOrder } from '../../../src/protocol/failure/probe-order.js';
+import { Refutation } from '../../../src/protocol/failure/refutation.js';
+import { SuspicionTable } from '../../../src/protocol/failure/suspicion.js';
+import type { MemberRow } from '../../../src/protocol/membership/row.js';
+import type { MemberState } from '../../../src/wire/packet.js';
+import { fakeContext, type Sent } from '../../support/fake-context.js';
+import { EPOCH_MS, hlcAt, idOf } from '../../support/one-core.js';
+
+/** A context with pings and local health, which most parts use; `parts`: what else a part needs. */
+function withPings<T extends object>(others: readonly number[], parts: T) {
+  const none = { news: { take: () => [] }, connections: { pinged() {}, ended() {} }, goRules: undefined };
+  const context = fakeContext(others, { ...none, refutation: { recover() {} }, ...parts });
+  const health = new LocalHealth(context);
+  const pings = new Pings(Object.assign(context, { health }));
+  return Object.assign(context, { health, pings });
+}
+
+const brief = (sent: readonly Sent[]) =>
+  sent.map(({ to, packet, reliable }) => `${packet.type} ${to}${reliable ? ' reliably' : ''}`);
+
+/** The sequence number of the first ping or ping-req. */
+function seqOf(sent: readonly Sent[]): number {
+  for (const { packet } of sent) if ('seq' in packet) return packet.seq;
+  throw new Error('nobody was pinged');
+}
+
+describe('probe', () => {
+  function prober(...others: number[]) {
+    const verdicts: unknown[] = [];
+    const context = withPings(others, {
+      paths: { doubt() {} },
+      suspicion: {
+        suspect: (row: MemberRow, helpers: readonly string[]) => verdicts.push([row.id, helpers.length]),
+        refused: (_: MemberRow, hard: boolean) => verdicts.push(hard ? 'hard' : 'soft'),
+      },
+    });
+    const nack = (seq: number, by: number, refused: boolean) =>
+      context.pings.onNack({ type: 'nack', seq, from: idOf(by), refused });
+    return Object.assign(context, { verdicts, nack, prober: new Prober(context) });
+  }
+
+  test('a silent member is pinged, then through helpers and by a connection, then suspected', () => {
+    const { nack, pass, prober: probes, row, sent, verdicts } = prober(1, 2, 3, 4);
+    probes.ask(row(1));
+    const seq = seqOf(sent);
+    expect(brief(pass(0))).toEqual(['ping m1']);
+    const asked = pass(450);
+    expect(brief(asked)).toEqual([expect.stringMatching(/^ping-req m\d,m\d,m\d$/), 'ping m1 reliably']);
+    nack(seq, 2, false);
+    expect(verdicts).toEqual([]);
+    pass(450);
+    expect(verdicts).toEqual([[idOf(1), 1]]);
+  });
+
+  test('an ack of the target or of a helper ends it, that of anybody else does not', () => {
+    for (const [from, answers] of [
+      [1, true],
+      [2, false],
+    ] as const) {
+      const { counted, pass, pings, prober: probes, row, sent, verdicts } = prober(1, 2);
+      probes.ask(row(1));
+      pings.onAck({ type: 'ack', seq: seqOf(sent), from: idOf(from), news: [] }, true);
+      expect(counted.includes('acksFromOthers')).toBe(!answers);
+      pass(1000);
+      expect(verdicts).toHaveLength(answers ? 0 : 1);
+    }
+  });
+
+  test('after a refused dial helpers dial at once; refused at three, the evidence is hard', () => {
+    for (const helpers of [[2, 3], [2]]) {
+      const { nack, pass, prober: probes, row, sent, verdicts } = prober(1, 2, 3, 4);
+      probes.ask(row(1), 'refused');
+      expect(sent[1]?.packet).toMatchObject({ type: 'ping-req', dial: true });
+      for (const by of helpers) nack(seqOf(sent), by, true);
+      pass(100);
+      expect(verdicts).toEqual(helpers.length === 2 ? [[idOf(1), 2], 'hard'] : []);
+      pass(900);
+      expect(verdicts).toEqual([[idOf(1), helpers.length], helpers.length === 2 ? 'hard' : 'soft']);
+    }
+  });
+
+  test('a closed connection is dialled once, also when it closes again after each answer', () => {
+    const { pass, pings, prober: probes, row } = prober(1, 2, 3, 4);
+    let dials = 0;
+    for (let i = 0; i < 20; i++) {
+      probes.ask(row(1), 'closed');
+      const sent = pass(2);
+      dials += sent.filter(({ reliable }) => reliable).length;
+      if (sent.length > 0) pings.onAck({ type: 'ack', seq: seqOf(sent), from: idOf(1), news: [] }, true);
+    }
+    expect(dials).toBe(1);
+  });
+
+  test('in each round of the ring every member is probed once', () => {
+    const probed: string[] = [];
+    const others = [1, 2, 3, 4, 5, 6, 7];
+    const context = withPings(others, {
+      config: { epochMs: EPOCH_MS },
+      prober: { ask: ({ id }: MemberRow) => probed.push(id) },
+      catchUp() {},
+    });
+    const order = new ProbeOrder(context);
+    for (const n of others) order.changed(idOf(n), true);
+    order.start();
+    context.pass(7 * 900);
+    expect(probed.sort()).toEqual(others.map(idOf));
+  });
+});
+
+describe('suspicion', () => {
+  function suspicions(...others: number[]) {
+    const context = withPings(others, {
+      news: { take: () => [], addState() {} },
+      prober: { ask() {} },
+    });
+    const members = Object.assign(context.members, {
+      hasAlivePeer: true,
+      mergeState(row: MemberRow, _: bigint, state: MemberState, by: string) {
+        Object.assign(row, { state });
+        table.stateChanged(row, by);
+      },
+    });
+    const table = new SuspicionTable(Object.assign(context, { members }));
+    return Object.assign(context, { table });
+  }
+
+  test('with three confirmations it has shrunk to its minimum; without any it lasts six times as long', () => {
+    for (const confirmed of [false, true]) {
+      const { pass, row, table } = suspicions(1, 2, 3, 4, 5, 6);
+      table.suspect(row(1), confirmed ? [idOf(2), idOf(3), idOf(4)] : [], false);
+      // 2 × max(1, log10 7) × 0.9 s.
+      const lastsMs = confirmed ? 1800 : 6 * 1800;
+      pass(lastsMs - 1);
+      expect(row(1).state).toBe('suspect');
+      pass(2);
+      expect(row(1).state).toBe('dead');
+    }
+  });
+
+  test('a packet from the suspect begins the suspicion anew, and it is pinged', () => {
+    const { pass, row, table } = suspicions(1, 2, 3, 4, 5, 6);
+    table.suspect(row(1), [], false);
+    pass(5000);
+    row(1).heardMs = 5000;
+    expect(brief(pass(5801))).toEqual(['ping m1 reliably', 'ping m1']);
+    pass(10_000);
+    expect(row(1).state).toBe('suspect');
+  });
+
+  test('hard evidence is a verdict when it is found twice, with a pause and no packet between', () => {
+    for (const answers of [false, true]) {
+      const { pass, row, table } = suspicions(1, 2, 3, 4);
+      table.suspect(row(1), [], true);
+      table.refused(row(1), true);
+      expect(row(1).state).toBe('suspect');
+      pass(540);
+      if (answers) row(1).heardMs = 540;
+      table.refused(row(1), true);
+      expect(row(1).state).toBe(answers ? 'suspect' : 'dead');
+    }
+  });
+
+  test('an isolated member postpones its verdict', () => {
+    const { health, pass, row, table } = suspicions(1, 2, 3, 4, 5);
+    health.heard();
+    pass(10);
+    table.suspect(row(1), [idOf(2), idOf(3), idOf(4)], false);
+    pass(3000);
+    expect(row(1).state).toBe('suspect');
+    for (let i = 0; i < 8; i++) {
+      health.heard();
+      pass(500);
+    }
+    expect(row(1).state).toBe('dead');
+  });
+
+  test('a member that is dead for others, and hears them, judges nobody', () => {
+    const { health, pass, row, self, table } = suspicions(1, 2, 3, 4, 5);
+    self.state = 'dead';
+    table.suspect(row(1), [idOf(2), idOf(3), idOf(4)], false);
+    for (let i = 0; i < 120; i++) {
+      health.heard();
+      pass(500);
+    }
+    expect(row(1).state).toBe('suspect');
+  });
+});
+
+test('an accusation is refuted by a newer incarnation, an old one is only answered', () => {
+  const told: string[] = [];
+  const context = withPings([1], {
+    hlc: { last: hlcAt(1), observe() {} },
+    leaves: { host: undefined },
+    news: { take: () => [], addState: () => told.push('news'), retract() {} },
+    suspicion: { restart() {} },
+  });
+  const members = Object.assign(context.members, { renewSelf: () => told.push('renewed'), updateSelf() {} });
+  const refutation = new Refutation(Object.assign(context, { members }));
+  refutation.answer({ incarnation: hlcAt(0), state: 'suspect' }, idOf(1));
+  expect(told.splice(0)).toEqual(['renewed', 'news']);
+  refutation.answer({ incarnation: hlcAt(0) - 1n, state: 'suspect' }, idOf(1));
+  expect(told).toEqual(['news']);
+});
+
+test('a connection without an ack is replaced, and the member is pinged by the new one', () => {
+  const effects: unknown[] = [];
+  const context = withPings([1], {
+    emit: (effect: object) => void effects.push(effect),
+    paths: { doubt() {} },
+    prober: { ask() {} },
+  });
+  const connections = new ConnectionChecks(context);
+  Object.assign(context.connections, {
+    pinged: (row: MemberRow, seq: number) => connections.pinged(row, seq),
+    ended: (seq: number) => connections.ended(seq),
+  });
+  context.pings.verify(context.row(1));
+  context.pings.onAck({ type: 'ack', seq: seqOf(context.sent), from: idOf(1), news: [] }, true);
+  context.pass(5000);
+  expect(effects).toEqual([]);
+  context.pings.verify(context.row(1));
+  expect(brief(context.pass(1801))).toEqual(['ping m1 reliably', 'ping m1 reliably']);
+  expect(effects).toEqual([{ type: 'renew', address: 'm1' }]);
+});
+
+test('datagrams to a member are lost when six get no ack and connections carry them, though it is slow now and then', () => {
+  const incidents: string[] = [];
+  const context = withPings([1], {
+    incidents: { begin: ({ code }: { code: string }) => incidents.push(code), end() {} },
+    sendAlone() {},
+  });
+  const paths = new Paths(context);
+  paths.datagramMs = 1e9;
+  paths.doubt(context.row(1), 'datagram');
+  let answers = 0;
+  for (let i = 0; i < 200 && incidents.length === 0; i++) {
+    for (const { packet, reliable } of context.pass(100)) {
+      if (reliable && 'seq' in packet && ++answers % 4 > 0)
+        context.pings.onAck({ ...packet, type: 'ack', from: idOf(1), news: [] }, true);
+    }
+  }
+  expect(incidents).toEqual(['datagrams-lost']);
+  expect(paths.losesDatagrams(context.row(1))).toBe(true);
+});
+
+test('a dead member is pinged without news, and told what is said of it when it answers', () => {
+  const context = withPings([1, 2], { contacts: { contact() {} } });
+  const rows = [1, 2].map(context.row);
+  const members = Object.assign(context.members, { gone: () => rows, atAddress: () => [] });
+  new DeadMembers(Object.assign(context, { members })).start();
+  context.row(1).state = 'dead';
+  let asked: Sent[] = [];
+  while (!asked.some(({ reliable }) => !reliable)) asked = context.pass(10);
+  expect(brief(asked)).toEqual(['ping m1']);
+  context.pings.onAck({ type: 'ack', seq: seqOf(asked), from: idOf(1), news: [] }, true);
+  expect(brief(context.pass(0))).toEqual(['ping m1', 'ping m1 reliably']);
+});
+
+test('a helper pings the target once and reports', () => {
+  const context = withPings([1, 2], {
+    contacts: { contact() {} },
+  });
+  const responder = new Responder(context);
+  const request = { type: 'ping-req', seq: 8, from: idOf(2), target: idOf(1), dial: true } as const;
+  responder.onPingReq(request, context.row(2));
+  const seq = seqOf(context.sent);
+  expect(brief(context.pass(0))).toEqual(['ping m1', 'ping m1 reliably']);
+  // Not the target's.
+  context.pings.onAck({ type: 'ack', seq, from: idOf(2), news: [] }, true);
+  expect(context.pass(1000)).toMatchObject([{ to: ['m2'], packet: { type: 'nack', seq: 8 } }]);
+});

@@ -1,0 +1,56 @@
+/** Outages: a connection that was used in one is silent for as long again, and nobody waits for it. */
+import { expect } from 'vitest';
+import type { Simulation } from '../../../src/testing/index.js';
+import { some, tries } from '../../support/effort.js';
+import { connected, until, upTo } from '../../support/sim/cluster.js';
+import { seeded } from '../../support/sim/seeded.js';
+
+const test = seeded();
+
+/** Members that use their connections all the time, as applications do. */
+function talking(seed: number, members: number): Simulation {
+  const sim = connected(seed, members, { record: false }, 3000);
+  const talk = () => {
+    for (const member of sim.running()) sim.send(member, (member + 1) % members, 'hello');
+    sim.carrier.at(500, talk);
+  };
+  talk();
+  sim.run(3000);
+  return sim;
+}
+
+test('after an outage of any length, of one member or of halves, all agree within 5 s', 3, (seed) => {
+  for (const members of some([3, 8, 100], 2)) {
+    for (const lastsMs of [10_000, 60_000, tries(600_000, 200_000)]) {
+      // These take ten seconds of a processor, and how long a connection is silent does not depend on how many there are.
+      if (members === 100 && lastsMs > 60_000) continue;
+      for (const cutOff of [1, Math.floor(members / 2)]) {
+        const sim = talking(seed, members);
+        sim.partition([upTo(cutOff), upTo(members, cutOff)]);
+        sim.run(lastsMs);
+        sim.heal();
+        until(sim, () => sim.converged(), 5000, `${cutOff} of ${members}, for ${lastsMs / 1000} s`);
+      }
+    }
+  }
+});
+
+test('as soon as halves agree again, all answer each other', 3, (seed) => {
+  const members = upTo(8);
+  for (const lastsMs of [10_000, 15_000, 20_000, 25_000, 30_000]) {
+    const sim = connected(seed * lastsMs, members.length, { record: false }, 3000);
+    const ask = () =>
+      members.flatMap((member) =>
+        members.filter((to) => to !== member).map((to) => sim.request(member, to, 'hello', { timeoutMs: 1000 })),
+      );
+    ask();
+    sim.run(3000);
+    sim.partition([members.slice(0, 4), members.slice(4)]);
+    sim.run(lastsMs);
+    sim.heal();
+    until(sim, () => sim.converged(), 5000);
+    const answers = ask();
+    sim.run(1000);
+    expect(answers.filter(({ settled, error }) => error || !settled)).toEqual([]);
+  }
+});

@@ -1,0 +1,26 @@
+/** Which leaves of a gateway hear a message: decided without a gateway. */
+import { expect, test } from 'vitest';
+import { isFor, type Listener } from '../../../src/protocol/gateway/audience.js';
+import { fakeContext } from '../../support/fake-context.js';
+import { idOf } from '../../support/one-core.js';
+
+const leaf = (change: Partial<Listener> = {}): Listener => ({
+  id: idOf(2),
+  record: { tags: ['page'] },
+  sees: undefined,
+  receives: undefined,
+  ...change,
+});
+
+test('a leaf hears what others say, by type, tag and whom it may see', () => {
+  const core = fakeContext([1, 2], {});
+  const message = { origin: idOf(1), tag: '', messageType: 200 };
+  expect(isFor(core, message)(leaf())).toBe(true);
+  expect(isFor(core, { ...message, origin: idOf(2) })(leaf())).toBe(false);
+  expect(isFor(core, { ...message, tag: 'page' })(leaf())).toBe(true);
+  expect(isFor(core, { ...message, tag: 'server' })(leaf())).toBe(false);
+  expect(isFor(core, message)(leaf({ sees: (id) => id !== idOf(1) }))).toBe(false);
+  expect(core.counted).toEqual([]);
+  expect(isFor(core, message)(leaf({ receives: new Set([201]) }))).toBe(false);
+  expect(core.counted).toEqual(['leafMessagesWithheld']);
+});

@@ -1,0 +1,79 @@
+/** The pages of the house, and the code that stands in them. */
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+
+export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+
+/** README, CONTRIBUTING, SECURITY, and every page of docs/, examples/ and bench/, but for the generated reference of the API. */
+export const pages: readonly string[] = [
+  'README.md',
+  'CONTRIBUTING.md',
+  'SECURITY.md',
+  ...['docs', 'examples', 'bench'].flatMap((folder) =>
+    readdirSync(`${ROOT}${folder}`, { recursive: true, encoding: 'utf8' })
+      .filter((path) => path.endsWith('.md') && !/^api\/|node_modules/.test(path))
+      .map((path) => `${folder}/${path}`)
+      .sort(),
+  ),
+];
+
+export const textOf = (page: string): string => readFileSync(ROOT + page, 'utf8');
+
+/** A block of code. */
+export interface Block {
+  page: string;
+  /** Title of the section in which it stands. */
+  section: string;
+  /** What follows the fence; empty for diagrams. */
+  language: string;
+  code: string;
+  /** The file as which the page has it saved. */
+  file: string | undefined;
+}
+
+/** All blocks of a page, in order. */
+export function blocksOf(page: string): Block[] {
+  let section = '';
+  let before = '';
+  const blocks: Block[] = [];
+  for (const part of textOf(page).split(/^(#+ .*|```\w*\n[\s\S]*?^```)$/m)) {
+    const [, title] = /^#+ (.*)$/.exec(part) ?? [];
+    const [, language, code] = /^```(\w*)\n([\s\S]*?)^```$/m.exec(part) ?? [];
+    if (title !== undefined) section = title;
+    else if (code !== undefined) {
+      const [, file] = /\bthis as `([\w.]+)`[^`]*\s*$/.exec(before) ?? [];
+      blocks.push({ page, section, language: language ?? '', code, file });
+    }
+    before = part;
+  }
+  return blocks;
+}
+
+/** Applies a `diff` block that only adds lines. Code without the block's context is unchanged. */
+function patched(code: string, diff: string): string {
+  const context = diff.replace(/^\+.*\n/gm, '').replace(/^ /gm, '');
+  return code.replace(context, () => diff.replace(/^[ +]/gm, ''));
+}
+
+/**
+ * Saves the files of a tutorial, and the key file that it has the reader create.
+ * @param withDiffs - also applies the tutorial's `diff` blocks.
+ * @returns the folder.
+ */
+export function saveFiles(page: string, withDiffs = false): string {
+  const folder = `${ROOT}dist.guide/`;
+  const blocks = blocksOf(page);
+  const diffs = blocks.filter(({ language }) => withDiffs && language === 'diff').map(({ code }) => code);
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(`${folder}cluster-key`, `${randomBytes(32).toString('hex')}\n`);
+  for (const { file, code } of blocks) if (file) writeFileSync(folder + file, diffs.reduce(patched, code));
+  return folder;
+}
+
+/** Every command of a page's bash blocks, without its comment. */
+export const commandsOf = (page: string): string[] =>
+  blocksOf(page)
+    .filter(({ language }) => language === 'bash')
+    .flatMap(({ code }) => code.trim().split('\n'))
+    .flatMap((line) => line.replace(/\s+#.*$/, '').split(' && '));

@@ -1,0 +1,165 @@
+/**
+ * Numbered messages to and from pages in three browsers, while their gateways are killed, fall silent or are slow, and the machine computes
+ * something else. What a page or a member says is heard once, refused to who said it, or lies in a gap that `resumed` told. `NUMBERS=10000`
+ * makes the run whose figures stand in `docs/browser.md`.
+ */
+import { fileURLToPath } from 'node:url';
+import { afterEach, expect, test } from 'vitest';
+import { createCluster, defineMessage } from '../../../src/index.js';
+import { socketTransport } from '../../../src/transport/socket/socket.node.js';
+import { endAll, Program } from '../../support/io/program.js';
+import { openWay } from './life.js';
+import type { Shown } from './numbers-page.js';
+import { openPageSite } from './site.js';
+import { type Visitor, visits } from './visitors.js';
+
+/** So many each way, between each page and the member. */
+const COUNT = Number(process.env.NUMBERS ?? 1000);
+/** Each says one so often: there is time for one cut of each kind. */
+const EVERY_MS = Math.max(10, 24_000 / COUNT);
+/** A gateway is cut off so often: after 6 s at a gateway a page has all that it missed, and the next gap begins anew. */
+const CUT_EVERY_MS = 8000;
+/** … and silent or slow for so long. */
+const CUT_MS = 2500;
+/** Each way through a slow gateway. */
+const SLOW_MS = 500;
+/** What was on its way when a page lost its gateway was said up to so much earlier, on a machine that is too busy. */
+const ON_ITS_WAY_MS = 3000;
+/** Far above what anything takes, for a busy machine. */
+const SEE_MS = 60_000;
+
+/** What happens to gateways, in turn. */
+const CUTS = ['killed', 'silent', 'slow'] as const;
+
+const NUMBER = defineMessage<number>(129);
+const PROGRAM = fileURLToPath(new URL('numbers-gateway.mjs', import.meta.url));
+const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+const cleanups: (() => unknown)[] = [endAll];
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+/** A gateway that can be killed and started again, behind a way that pages use. */
+async function openGateway(seed: string) {
+  let running: Program;
+  let id = '';
+  const start = async () => {
+    running = new Program(process.execPath, [PROGRAM, seed]);
+    const at = await running.prints(/^gateway .*$/m);
+    id = at.split(' ')[1] as string;
+    return at.split(' ')[3] as string;
+  };
+  const way = await openWay(await start());
+  cleanups.push(way.close);
+  /** What happens to it, each for a while. */
+  const cuts: Record<(typeof CUTS)[number], () => Promise<void>> = {
+    async killed() {
+      running.kill();
+      await running.ended;
+      way.lead(await start());
+    },
+    async silent() {
+      way.silence(true);
+      await pause(CUT_MS);
+      way.cut();
+      way.silence(false);
+    },
+    async slow() {
+      way.slow(SLOW_MS);
+      await pause(CUT_MS);
+      way.slow(0);
+    },
+  };
+  return { way, cuts, id: () => id };
+}
+
+interface Page {
+  name: string;
+  visitor: Visitor;
+  id: string;
+  /** What the member has heard of it, and how often. */
+  heard: number[];
+  /** What the member has said to it alone and was refused. */
+  refused: Set<number>;
+}
+
+test('of numbered messages to and from pages each is heard once, refused, or in a gap that was told', {
+  timeout: 120_000 + COUNT * EVERY_MS * 5,
+}, async () => {
+  const member = await createCluster({ transport: socketTransport({ bind: '127.0.0.1:0' }) });
+  cleanups.push(() => member.close());
+  const gateways = await Promise.all([0, 1, 2].map(() => openGateway(member.address)));
+  const site = await openPageSite(new URL('numbers-page.ts', import.meta.url), '<button id="begin">Begin</button>');
+  cleanups.push(site.close);
+
+  const pages: Page[] = [];
+  member.on(NUMBER, ({ data, from }) => {
+    const heard = pages.find(({ id }) => id === from.id)?.heard;
+    if (heard) heard[data] = (heard[data] ?? 0) + 1;
+  });
+  const query = new URLSearchParams({ count: `${COUNT}`, everyMs: `${EVERY_MS}`, to: member.id });
+  for (const { way } of gateways) query.append('gateway', way.url);
+  const read = async ({ visitor }: { visitor: Visitor }): Promise<Shown> => JSON.parse(await visitor.read('status'));
+  await Promise.all(
+    Object.entries(visits).map(async ([name, visit]) => {
+      const visitor = await visit(`${site.url}?${query}`);
+      cleanups.push(() => visitor.close());
+      await expect.poll(() => visitor.read('status'), { timeout: SEE_MS }).toMatch(/^{/);
+      const { id } = await read({ visitor });
+      pages.push({ name, visitor, id, heard: [], refused: new Set() });
+    }),
+  );
+  await expect.poll(() => pages.every(({ id }) => member.member(id)), { timeout: SEE_MS }).toBe(true);
+  for (const { visitor } of pages) await visitor.press('Begin');
+
+  new Program(process.execPath, ['-e', 'for (;;);']);
+  const startedMs = performance.now();
+  let said = 0;
+  const cutting = (async () => {
+    for (let i = 0; said < COUNT; i++) {
+      const at = gateways.map(({ id }) => pages.filter((page) => member.member(page.id)?.via === id()).length);
+      const gateway = gateways[at.indexOf(Math.max(...at))] as (typeof gateways)[number];
+      await Promise.all([gateway.cuts[CUTS[i % CUTS.length] as (typeof CUTS)[number]](), pause(CUT_EVERY_MS)]);
+    }
+  })();
+  const saidAtMs: number[] = [];
+  for (; said < COUNT; said++) {
+    await pause(startedMs + said * EVERY_MS - performance.now());
+    saidAtMs.push(Date.now());
+    const number = said;
+    const toAll = number % 2 === 0 ? member.broadcast(NUMBER, number) : undefined;
+    for (const { id, refused } of pages) {
+      (toAll ?? member.send(id, NUMBER, number)).catch(() => refused.add(number));
+    }
+  }
+  await cutting;
+
+  for (const page of pages) {
+    const { name } = page;
+    await expect.poll(async () => (await read(page)).open, { timeout: SEE_MS, message: name }).toBe(0);
+    /** What is against the rule, said by the page and to it. */
+    const wrong = async () => {
+      const { refused, gaps, twice, unheard } = await read(page);
+      const ownRefused = new Set(Object.values(refused).flat());
+      const own = Array.from({ length: COUNT }, (_, number) => number).filter(
+        (number) => page.heard[number] !== 1 && !(page.heard[number] === undefined && ownRefused.has(number)),
+      );
+      const isTold = (ms: number) => gaps.some(([fromMs, toMs]) => ms >= fromMs - ON_ITS_WAY_MS && ms <= toMs);
+      const lost = unheard
+        .map((number) => ({ number, ms: saidAtMs[number] as number }))
+        .filter(({ number, ms }) => !page.refused.has(number) && !isTold(ms))
+        .map(({ number, ms }) => `${number}, so many ms after gaps ended: ${gaps.map(([, toMs]) => ms - toMs)}`);
+      return { own, twice, lost };
+    };
+    await expect.poll(wrong, { timeout: SEE_MS, message: name }).toEqual({ own: [], twice: [], lost: [] });
+    const { refused, unheard, times } = await read(page);
+    const own = Object.entries(refused).map(([code, numbers]) => `${numbers.length} with ${code}`);
+    const inGaps = unheard.filter((number) => !page.refused.has(number)).length;
+    console.log(
+      `${name}: away ${times} times; of what it said refused ${own.join(', ') || 'none'}; of what was said to it`,
+      `refused ${unheard.length - inGaps}, in gaps ${inGaps}`,
+    );
+  }
+  console.log(`${COUNT} each way in ${((performance.now() - startedMs) / 1000).toFixed(0)} s`);
+});

@@ -1,0 +1,38 @@
+/** A page that keeps cells in IndexedDB, as a store does, for a test that drives it: it is put into the back-forward cache, and shown again. */
+import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
+import type { StoredChange } from '../../../src/modules/store/persistence.js';
+
+const storage = indexedDbStorage({ name: 'cached' });
+const there = new Set<string>();
+const told: string[] = [];
+const put = (keys: string[]): StoredChange => ({
+  put: new Map(keys.map((key) => [key, [0, key, '', '', 1, 0, 0, key]])),
+  drop: [],
+  floor: 0,
+});
+const take = (change: StoredChange) => {
+  for (const key of change.put.keys()) there.add(key);
+};
+let restored = 0;
+addEventListener('pageshow', ({ persisted }) => {
+  restored += Number(persisted);
+});
+
+Object.assign(globalThis, {
+  kept: {
+    open: async () => {
+      for (const change of await storage.open(() => put([...there]), { warn: (text) => told.push(text), found: take }))
+        take(change);
+    },
+    /** @returns how that went. */
+    save: (key: string) => {
+      there.add(key);
+      return storage.save(put([key])).then(
+        () => 'saved',
+        (error) => String(error.message),
+      );
+    },
+    close: () => storage.close(),
+    state: () => [restored, [...there].sort().join(' '), told.join()].join(';'),
+  },
+});

@@ -1,0 +1,44 @@
+/** What is loaded with a member: few files, as each takes Node up to a millisecond; and nothing of Node in other runtimes. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'vitest';
+import { sources } from '../../../tools/entries.mjs';
+
+/** What is loaded with some entries: files, and `node:` modules. */
+function loaded(...entries: string[]): string[] {
+  const found = new Set<string>();
+  const walk = (file: URL) => {
+    if (found.has(file.href)) return;
+    found.add(file.href);
+    if (file.protocol === 'node:') return;
+    for (const [, path] of readFileSync(file, 'utf8').matchAll(/^(?:import|export|\}).*"((?:\.|node:)[^"]*)";$/gm)) {
+      walk(new URL(path as string, file));
+    }
+  };
+  for (const entry of entries) walk(new URL(`../../../dist/${entry}`, import.meta.url));
+  return [...found];
+}
+
+test('a member over sockets starts from five files', () => {
+  const files = loaded('index.node.js', 'transport/socket/socket.node.js').filter((one) => !one.startsWith('node:'));
+  assert.equal(files.length, 5, files.join('\n'));
+});
+
+test('every file that an entry loads is there', () => {
+  const entries = sources.map((source: string) => source.replace(/^src\//, '').replace(/\.ts$/, '.js'));
+  assert.ok(loaded(...entries).length > entries.length);
+});
+
+test('what also runs in workers loads nothing of Node', () => {
+  const entries = [
+    'index.js',
+    'gateway/gateway.js',
+    'transport/http/http.js',
+    'transport/memory.js',
+    'transport/websocket/websocket.js',
+  ];
+  assert.deepEqual(
+    loaded(...entries).filter((one) => one.startsWith('node:')),
+    [],
+  );
+});

@@ -1,0 +1,140 @@
+/**
+ * What `docs/guide/production.md` deploys: the manifests have only fields that Kubernetes knows, their parts refer to each other, and the
+ * service runs with the environment that they give it.
+ */
+import { execFile } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { Deployment, StatefulSet } from 'kubernetes-types/apps/v1';
+import type { Service } from 'kubernetes-types/core/v1';
+import { afterEach, describe, expect, test } from 'vitest';
+import { parse, parseAllDocuments } from 'yaml';
+import { ROOT } from '../../support/io/docs.js';
+import { freePort } from '../../support/io/free-port.js';
+import { endAll, Program } from '../../support/io/program.js';
+import { ts } from '../../support/typescript.js';
+
+const run = promisify(execFile);
+const SERVICE = 'examples/docker/service.mjs';
+const textOf = (path: string) => readFileSync(ROOT + path, 'utf8');
+/** The variables that the service reads. */
+const VARIABLES = [...textOf(SERVICE).matchAll(/const \{(.*)\} = process\.env/g)].flatMap(([, names]) =>
+  names?.match(/\b[A-Z_]{3,}\b/g),
+);
+
+const manifests = ['deployment', 'statefulset'].map((name) => {
+  const documents = parseAllDocuments(textOf(`examples/kubernetes/${name}.yaml`));
+  expect(documents.flatMap(({ errors, warnings }) => [...errors, ...warnings])).toEqual([]);
+  return { name, objects: documents.map((document) => document.toJS()) };
+});
+
+test('Kubernetes knows each field of the manifests', () => {
+  const files = new Map(
+    manifests.map(({ name, objects }) => {
+      const code = objects.map((value, i) => {
+        const types = `kubernetes-types/${value.apiVersion === 'v1' ? 'core/v1' : value.apiVersion}`;
+        return `import type { ${value.kind} } from '${types}';\nexport const object${i}: ${value.kind} = ${JSON.stringify(value, null, 1)};\n`;
+      });
+      return [`${ROOT}dist.docs/${name}.ts`, code.join('')];
+    }),
+  );
+  const options = {
+    strict: true,
+    lib: ['lib.es5.d.ts'],
+    types: [],
+    module: ts.ModuleKind.ESNext,
+    moduleResolution: ts.ModuleResolutionKind.Bundler,
+  };
+  const host = ts.createCompilerHost(options);
+  const { readFile, fileExists } = host;
+  host.readFile = (path) => files.get(path) ?? readFile(path);
+  host.fileExists = (path) => files.has(path) || fileExists(path);
+  host.directoryExists = undefined as never;
+  const problems = ts.getPreEmitDiagnostics(ts.createProgram([...files.keys()], options, host));
+  expect(problems.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
+});
+
+describe.each(manifests)('the manifest of a $name', ({ objects }) => {
+  const [service, workload] = objects as [Service, Deployment | StatefulSet];
+  const pod = workload.spec?.template.spec;
+  const container = pod?.containers[0];
+
+  test('the headless service finds the pods, ready or not, by UDP and TCP', () => {
+    expect(service.spec).toMatchObject({ clusterIP: 'None', publishNotReadyAddresses: true });
+    expect(workload.spec?.template.metadata?.labels).toMatchObject(service.spec?.selector ?? {});
+    expect(workload.spec?.selector.matchLabels).toEqual(service.spec?.selector);
+    const ports = service.spec?.ports?.map(({ port, protocol }) => `${port} ${protocol}`);
+    expect(ports).toEqual(['8000 UDP', '8000 TCP']);
+    for (const port of ports ?? []) {
+      expect(container?.ports?.map(({ containerPort, protocol }) => `${containerPort} ${protocol}`)).toContain(port);
+    }
+    const seeds = container?.env?.find((one) => one.name === 'SEEDS')?.value;
+    expect(seeds).toBe(`${service.metadata?.name}:8000`);
+  });
+
+  test('the pod gives the service what it reads', () => {
+    const names = container?.env?.map((one) => one.name).filter((one) => one !== 'POD_NAME') ?? [];
+    expect(VARIABLES).toEqual(expect.arrayContaining(names));
+    const [mount] = container?.volumeMounts ?? [];
+    expect(pod?.volumes?.map((volume) => volume.name)).toEqual([mount?.name]);
+    expect(container?.env?.find((one) => one.name === 'KEY_FILE')?.value).toBe(`${mount?.mountPath}/cluster-key`);
+    expect(container?.readinessProbe?.httpGet?.path).toBe('/health/ready');
+    expect(container?.livenessProbe?.httpGet?.path).toBe('/health/live');
+    expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(
+      26 + (container?.lifecycle?.preStop?.sleep?.seconds ?? 0),
+    );
+  });
+});
+
+test('compose.yaml gives the service what it reads', () => {
+  const { services, secrets } = parse(textOf('examples/docker/compose.yaml'));
+  expect(VARIABLES).toEqual(expect.arrayContaining(Object.keys(services.shop.environment)));
+  expect(services.shop.secrets).toEqual(Object.keys(secrets));
+  expect(textOf(SERVICE)).toContain(`'/run/secrets/${services.shop.secrets[0]}'`);
+  expect(services.shop.environment.SEEDS).toBe('shop:8000');
+});
+
+const VERIFIER = '/usr/bin/systemd-analyze';
+test.runIf(existsSync(VERIFIER))('the unit of systemd has only settings that systemd knows', async () => {
+  const unit = textOf('examples/systemd/shop.service');
+  const given = [...unit.matchAll(/^Environment=(\w+)=/gm)].map(([, name]) => name);
+  expect(VARIABLES).toEqual(expect.arrayContaining(given));
+  const { stderr } = await run(VERIFIER, ['verify', `${ROOT}examples/systemd/shop.service`]);
+  // Of other units on this machine it may say something, too.
+  expect(stderr.split('\n').filter((line) => line.includes('shop.service'))).toEqual([]);
+});
+
+describe('the service', () => {
+  afterEach(endAll);
+
+  test('three replicas meet, are ready and leave', { timeout: 60_000 }, async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'isogossip-'));
+    const keyFile = join(folder, 'cluster-key');
+    await writeFile(keyFile, `${randomBytes(32).toString('hex')}\n`);
+    const binds = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await freePort()}`));
+    const list = binds.join();
+    const replicas = await Promise.all(
+      binds.map(async (bind) => {
+        const port = await freePort();
+        const env = { BIND: bind, SEEDS: list, VOTERS: list, CLUSTER_NAME: 'shop', KEY_FILE: keyFile, PORT: `${port}` };
+        return { program: new Program(process.execPath, [SERVICE], env), url: `http://127.0.0.1:${port}` };
+      }),
+    );
+    for (const { program, url } of replicas) {
+      await program.prints(/(discovered [\s\S]*){2}/);
+      expect(await (await fetch(url)).text()).toMatch(/knows 3 members/);
+      await expect.poll(async () => (await fetch(`${url}/health/ready`)).status, { timeout: 15_000 }).toBe(200);
+    }
+    // They read it again when it changes.
+    await writeFile(keyFile, 'no key\n');
+    for (const { program } of replicas) await program.prints(/the keys were not changed: key file .*hexadecimal digit/);
+    const [first] = replicas;
+    first?.program.kill('SIGTERM');
+    expect(await first?.program.ended, first?.program.printed).toBe(0);
+    await rm(folder, { recursive: true });
+  });
+});

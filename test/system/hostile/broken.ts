@@ -1,0 +1,53 @@
+/** The history with one guard of the product taken out. */
+import { readFileSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { build } from 'esbuild';
+import type { play } from './history.js';
+
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+
+/** A text of a source file, and what stands there without the guard. */
+export interface Guard {
+  file: string;
+  text: string;
+  without: string;
+}
+
+/** @throws Error: the text is not there, or more than once. */
+export async function broken({ file, text, without }: Guard): Promise<typeof play> {
+  const source = readFileSync(`${ROOT}src/${file}`, 'utf8');
+  if (source.split(text).length !== 2) throw new Error(`src/${file} does not have this once: ${text}`);
+  const folder = await mkdtemp(join(tmpdir(), 'isogossip-broken-'));
+  const outfile = join(folder, 'history.mjs');
+  try {
+    await build({
+      entryPoints: [`${ROOT}test/system/hostile/history.ts`],
+      bundle: true,
+      platform: 'node',
+      format: 'esm',
+      outfile,
+      external: ['isomorphic-ws', 'ws'],
+      banner: {
+        js: `import { createRequire } from 'node:module'; const require = createRequire('${ROOT}package.json');`,
+      },
+      plugins: [
+        {
+          name: 'without a guard',
+          setup(setup) {
+            setup.onLoad({ filter: /\.ts$/ }, ({ path }) =>
+              path === `${ROOT}src/${file}`
+                ? { contents: source.replace(text, () => without), loader: 'ts' }
+                : undefined,
+            );
+          },
+        },
+      ],
+    });
+    return (await import(/* @vite-ignore */ pathToFileURL(outfile).href)).play;
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+}

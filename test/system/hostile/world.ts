@@ -1,0 +1,315 @@
+/**
+ * A cluster in virtual time with all that can be built on one: three servers that are voters of a quorum, locks and an election and keep
+ * a store, a gateway, and a page. It remembers each frame that passed, and says what is wrong with it. Needs no test runner.
+ */
+
+import { memberIdFromBytes } from '../../../src/base/member-id.js';
+import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
+import { createLeaf } from '../../../src/cluster/create-leaf.js';
+import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
+import { type Cluster, createCluster, type Logger, type Transport } from '../../../src/index.js';
+import { createElection, type Election } from '../../../src/modules/election/index.js';
+import { createLocks, type Lock, type Locks } from '../../../src/modules/lock/index.js';
+import { createQuorum, type Quorum } from '../../../src/modules/quorum/index.js';
+import { createStore, type Store } from '../../../src/modules/store/store.js';
+import { Random } from '../../../src/protocol/random.js';
+import { createMemoryNetwork } from '../../../src/transport/memory.js';
+import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
+import { gossipV1 } from '../../../src/v1.js';
+import { PairSocket } from '../../support/socket-pair.js';
+import { VirtualClock } from '../../support/virtual-clock.js';
+
+export const KEY = new Uint8Array(32).fill(7);
+export const VOTERS = ['m0', 'm1', 'm2'];
+/** What a page needs to be let in. */
+export const TICKET = 'ticket';
+const GATEWAY = 'wss://a/';
+const LEASE_MS = 1000;
+/** What members have under way: nothing, now and then. */
+const OPEN = ['contactsPending', 'strangersWaiting', 'suspicionsRunning', 'broadcastsMissing', 'broadcastsUnsentBytes'];
+
+export interface Server {
+  cluster: Cluster;
+  store: Store;
+  locks: Locks;
+  election: Election;
+  quorum: Quorum<string, number, null, number>;
+}
+
+export class World {
+  readonly clock = new VirtualClock();
+  readonly network = createMemoryNetwork();
+  readonly random: Random;
+  readonly servers: Server[] = [];
+  page!: Cluster;
+  pageStore!: Store;
+  gateway!: Gateway;
+  /** Frames between members, as they passed in good days. */
+  readonly frames: Uint8Array[] = [];
+  /** Frames of pages to their gateway. */
+  readonly pageFrames: Uint8Array[] = [];
+  /** Errors in the log of a server. */
+  readonly errors: string[] = [];
+  /** Whom servers took for members since all was well, and what their applications were told since, by whom. */
+  readonly joined: string[] = [];
+  readonly heard: string[] = [];
+  #held: Lock | undefined;
+  #proposed = 0;
+  #isRecording = true;
+  #termsBefore = '';
+
+  constructor(seed: number) {
+    this.random = new Random(seed);
+  }
+
+  async start(): Promise<void> {
+    const { clock } = this;
+    const random = () => this.random.unit();
+    for (const address of VOTERS) {
+      const cluster = await this.member(address);
+      if (address !== 'm0') await this.within(cluster.join('m0'), 5000);
+      const common = { clock, random, voters: VOTERS, leaseMs: LEASE_MS };
+      let applied = 0;
+      const machine = {
+        apply: () => ++applied,
+        query: () => applied,
+        snapshot: () => applied,
+        restore: (value: unknown) => {
+          applied = value as number;
+        },
+      };
+      this.servers.push({
+        cluster,
+        store: await createStore(cluster, { clock, random }),
+        locks: await this.within(createLocks(cluster, { ...common, sessionTtlMs: 6 * LEASE_MS }), 5000),
+        election: await this.within(createElection(cluster, { ...common, name: 'first' }), 5000),
+        quorum: await createQuorum(cluster, { ...common, name: 'count', machine }),
+      });
+    }
+    const [first] = this.servers as [Server];
+    this.gateway = await createGateway(first.cluster, { url: GATEWAY, authorize: ({ ticket }) => ticket === TICKET });
+    this.page = await this.leaf();
+    this.pageStore = await createStore(this.page, { clock, random });
+    // All that servers and pages say to each other in good days.
+    this.#held = await this.within(first.locks.acquire('held'), 20_000);
+    for (const [i, { cluster, store, locks, quorum }] of this.servers.entries()) {
+      store.set(`key ${i}`, i);
+      store.setOf<string>('names').add(cluster.address);
+      store.counter('visits').increment();
+      cluster.setMetadata({ i });
+      await this.within(quorum.propose(`word ${i}`), 20_000);
+      this.#proposed++;
+      await this.within((await this.within(locks.acquire('each'), 20_000)).release(), 5000);
+      cluster.handle({ type: 200, schema: undefined, answerSchema: undefined }, ({ data }) => data);
+      cluster.broadcast({ type: 129, schema: undefined }, { hello: i });
+      await this.within(
+        cluster.request(this.page.id, { type: 200, schema: undefined, answerSchema: undefined }, i).catch(() => {}),
+        5000,
+      );
+      await this.within(
+        this.page.request(cluster.id, { type: 200, schema: undefined, answerSchema: undefined }, i),
+        5000,
+      );
+    }
+    this.pageStore.set('key of a page', true);
+    await clock.advance(5000);
+    this.#isRecording = false;
+    this.#termsBefore = this.#terms();
+    for (const { cluster } of this.servers) {
+      cluster.on('joined', ({ member }) =>
+        this.joined.push(`${member.address} ${member.via ? 'by a gateway' : member.protocol}`),
+      );
+      cluster.on('message', ({ type, from }) => type > 127 && this.heard.push(`${type} of ${from.address}`));
+    }
+  }
+
+  /** The number of the session that holds a lock. */
+  get session(): number {
+    return (this.#held as Lock).token - 1;
+  }
+
+  /** An id of the seed's, so that all comes out the same again. */
+  newId(): string {
+    return memberIdFromBytes(Uint8Array.from({ length: 16 }, () => this.random.below(256)));
+  }
+
+  /** Of each voter's quorums: they grow when somebody else is to lead. */
+  #terms(): string {
+    const terms = this.servers.flatMap((one) => [one.quorum, one.locks, one.election].map((of) => of.stats().term));
+    return terms.join();
+  }
+
+  /** A member on the network, sealed, that Go peers may join. */
+  member(address: string, transport = this.network.transport({ address })): Promise<Cluster> {
+    const { clock, errors } = this;
+    const logger: Logger = {
+      debug() {},
+      info() {},
+      warn() {},
+      error: (line, fields) => errors.push(`${address}: ${line} ${JSON.stringify(fields)}`),
+    };
+    const options = {
+      preset: 'local',
+      clock,
+      seed: this.random.uint32(),
+      id: this.newId(),
+      cipher: aesGcm([KEY]),
+      v1: gossipV1(),
+      logger,
+    } as const;
+    return createCluster({ ...options, transport: this.#tapped(transport) });
+  }
+
+  #tapped(transport: Transport): Transport {
+    const { frames } = this;
+    const tap = { send: transport.send.bind(transport), request: transport.request.bind(transport) };
+    return Object.assign(Object.create(transport) as Transport, {
+      send: (...given: Parameters<Transport['send']>) => {
+        if (this.#isRecording) frames.push(given[1]);
+        return tap.send(...given);
+      },
+      request: (...given: Parameters<Transport['request']>) => {
+        if (this.#isRecording) frames.push(given[1]);
+        return tap.request(...given);
+      },
+    });
+  }
+
+  /** A page that has been let in. */
+  async leaf(): Promise<Cluster> {
+    const world = this;
+    class Dial extends PairSocket {
+      constructor() {
+        super();
+        queueMicrotask(() => world.dial(this));
+      }
+      override send(data: string | Uint8Array<ArrayBuffer>): void {
+        if (typeof data !== 'string' && world.#isRecording) world.pageFrames.push(data);
+        super.send(data);
+      }
+    }
+    const transport = webSocketTransport({ gateways: [GATEWAY], WebSocket: Dial, ticket: () => TICKET });
+    const own = { id: this.newId(), seed: this.random.uint32() };
+    const leaf = await createLeaf({ transport, preset: 'local', clock: this.clock, ...own });
+    await this.within(leaf.join(), 5000);
+    return leaf;
+  }
+
+  /** Connects a socket to the gateway. */
+  dial(socket: PairSocket): void {
+    const theirs = new PairSocket();
+    [socket.peer, theirs.peer] = [theirs, socket];
+    for (const one of [theirs, socket]) one.opened('');
+    this.gateway.accept(theirs, { url: GATEWAY, headers: new Headers() });
+  }
+
+  /** Lets time pass until a promise has settled, at most so much. */
+  async within<T>(promise: Promise<T>, ms: number): Promise<T> {
+    let done = false;
+    const finished = promise.finally(() => {
+      done = true;
+    });
+    finished.catch(() => {});
+    for (let passed = 0; passed < ms && !done; passed += 50) await this.clock.advance(50);
+    if (!done) throw new Error(`not within ${ms} ms`);
+    return finished;
+  }
+
+  /**
+   * @param maySay - whether somebody may have had a leader replaced.
+   * @param mayWrite - whether somebody may have written to the store, and had commands applied.
+   * @returns what is wrong, when nobody has said anything odd for a while; nothing: all is as it was.
+   */
+  async troubles({ maySay = true, mayWrite = true } = {}): Promise<string[]> {
+    const troubles = [...this.errors];
+    for (const { cluster } of this.servers) {
+      const { hlc, nowMs } = cluster.shell.core;
+      const aheadMs = hlc.aheadMs(hlc.last, nowMs);
+      if (aheadMs > 61_000) troubles.push(`the clock of ${cluster.address} is ${aheadMs} ms ahead`);
+    }
+    const terms = this.#terms();
+    if (!maySay && terms !== this.#termsBefore) troubles.push(`terms were ${this.#termsBefore}, and are ${terms}`);
+    if (!mayWrite) {
+      const values = this.servers.map(({ store }) => [0, 1, 2].map((i) => store.get(`key ${i}`)).join());
+      if (values.some((one) => one !== '0,1,2')) troubles.push(`the store has ${values}`);
+      const [{ quorum }] = this.servers as [Server];
+      const applied = await this.within(quorum.query(null), 10_000);
+      if (applied !== this.#proposed) troubles.push(`${this.#proposed} commands were applied ${applied} times`);
+    }
+    const check = async (what: string, work: () => unknown, ms = 30_000) => {
+      for (let passed = 0; ; passed += 250) {
+        const left = await work();
+        if (left === undefined || left === true) return;
+        if (passed >= ms) {
+          troubles.push(`${what}: ${JSON.stringify(left)}`);
+          return;
+        }
+        await this.clock.advance(250);
+      }
+    };
+    const tries = async (what: string, work: () => Promise<unknown>) => {
+      await this.within(work(), 30_000).catch((error) => troubles.push(`${what}: ${error}`));
+    };
+    const clusters = [...this.servers.map(({ cluster }) => cluster), this.page];
+    const ids = clusters.map(({ id }) => id).sort();
+    for (const one of clusters) {
+      await check(
+        `${one.address || 'the page'} does not see these alone alive`,
+        () => {
+          const alive = one.members().filter(({ state }) => state === 'alive');
+          const others = alive
+            .filter(({ id }) => !ids.includes(id))
+            .map(({ address, via }) => `${address} ${via ?? ''}`);
+          const missing = clusters
+            .filter(({ id }) => !alive.some((other) => other.id === id))
+            .map(({ address }) => address);
+          return (others.length === 0 && missing.length === 0) || { others, missing };
+        },
+        120_000,
+      );
+      const { packetsFailed, handlersFailed } = one.stats();
+      if (packetsFailed + handlersFailed > 0)
+        troubles.push(`${one.address}: ${packetsFailed} packets and ${handlersFailed} handlers failed`);
+    }
+    for (const { cluster, quorum, locks, store } of this.servers) {
+      await tries(`${cluster.address} proposes`, () => quorum.propose('after', { timeoutMs: 20_000 }));
+      await tries(`${cluster.address} locks`, async () =>
+        (await locks.acquire('after', { timeoutMs: 20_000 })).release(),
+      );
+      // Over whatever stands there now.
+      store.set(`key ${VOTERS.indexOf(cluster.address)}`, 'after');
+      store.counter('visits').increment();
+    }
+    const same = (what: string, of: (server: Server) => unknown) =>
+      check(what, () => {
+        const all = this.servers.map(of);
+        return (new Set(all.map((one) => JSON.stringify(one))).size === 1 && all[0] !== undefined) || all;
+      });
+    await same('all voters have the same log', ({ quorum }) => quorum.stats().committed);
+    await same('all name one leader', ({ election }) => election.leader?.token);
+    await check('visits are counted', () => {
+      const { value } = (this.servers[0] as Server).store.counter('visits');
+      return Number.isInteger(value) || value;
+    });
+    await same('all have the same store', ({ store }) => [[...store.keys()].sort(), store.counter('visits').value]);
+    await check('the page has the store', () => VOTERS.every((_, i) => this.pageStore.get(`key ${i}`) === 'after'));
+    for (const { cluster } of this.servers) {
+      await check(`${cluster.address} is done with all`, () => {
+        const stats = cluster.stats();
+        const left = OPEN.filter((name) => stats[name] !== 0).map((name) => `${name} ${stats[name]}`);
+        return left.length === 0 || left;
+      });
+    }
+    const held = this.#held as Lock;
+    if (held.signal.aborted) troubles.push('a lock was lost');
+    const [, other] = this.servers as [Server, Server];
+    const stolen = await this.within(other.locks.tryAcquire('held'), 10_000);
+    if (stolen) troubles.push('a lock was given away that is held');
+    return troubles;
+  }
+
+  async close(): Promise<void> {
+    for (const { cluster } of this.servers) await cluster.close();
+    await this.page?.close();
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * What the compiler says of the package as it is built: the promises of `test/system/types/` hold, and code of the README and the other pages
+ * compiles. In one program, because what costs is reading the libraries.
+ */
+import { readdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { CompilerOptions, SourceFile } from 'typescript';
+import { expect, test } from 'vitest';
+import { blocksOf, pages, ROOT } from '../../support/io/docs.js';
+import { ts } from '../../support/typescript.js';
+import { documented } from '../docs/doc-examples.js';
+
+/** What the reader of the pages has already. */
+const GIVEN = `
+  import type { Server } from 'node:http';
+  import type { Cluster } from 'isogossip';
+  import type * as gateways from 'isogossip/gateway';
+  import type * as listeners from 'isogossip/transport/websocket-listener';
+  import type { Locks } from 'isogossip/lock';
+  import type { QuorumStorage } from 'isogossip/quorum';
+  import type { Simulation } from 'isogossip/testing';
+  import type { HibernationContext } from 'isogossip/transport/websocket-hibernation';
+  import type { Transport } from 'isogossip';
+  declare global {
+    var cluster: Cluster;
+    var context: HibernationContext;
+    var locks: Locks;
+    var sim: Simulation;
+    var storage: QuorumStorage;
+    var transport: Transport;
+    var server: Server;
+    var sessions: { find(cookie: string | undefined): Promise<{ id: string; tenant: string } | undefined> };
+    var access: Pick<gateways.GatewayOptions, 'authorize' | 'limits' | 'policy'>;
+    var createGateway: typeof gateways.createGateway;
+    var webSocketListener: typeof listeners.webSocketListener;
+    var Bun: { serve(options: object): unknown };
+    var Deno: {
+      serve(options: object, handler: (request: Request) => Response): unknown;
+      upgradeWebSocket(request: Request, options?: { protocol?: string }): { socket: WebSocket; response: Response };
+    };
+  }`;
+
+/** The React hooks that the pages import. React itself is not a dependency. */
+const REACT = `
+  declare module 'react' {
+    export function useCallback<T extends Function>(callback: T, deps: readonly unknown[]): T;
+    export function useEffect(effect: () => void | (() => void), deps?: readonly unknown[]): void;
+    export function useState<S>(): [S | undefined, (value: S | undefined) => void];
+    export function useSyncExternalStore<T>(
+      subscribe: (notify: () => void) => () => void,
+      getSnapshot: () => T,
+      getServerSnapshot: () => T,
+    ): T;
+  }`;
+
+/** A file for each block that is saved as one; the others of a section belong together. */
+function programs(): Map<string, { code: string; title: string }> {
+  const files = new Map<string, { code: string; title: string }>();
+  for (const { page, section, language, code, file } of pages.flatMap(blocksOf)) {
+    if (language !== 'ts' && language !== 'js') continue;
+    const title = `${page}: ${section}`;
+    const slug = title.replace(/\W+/g, '-');
+    const name = file ? `${dirname(page).replaceAll('/', '-')}/${file}` : `${slug}.${language === 'ts' ? 'ts' : 'mjs'}`;
+    const path = `${ROOT}dist.docs/${name}`;
+    files.set(path, { title, code: (files.get(path)?.code ?? '') + code });
+  }
+  for (const { name, example } of documented()) {
+    const title = `the docstring of ${name}`;
+    if (example) files.set(`${ROOT}dist.docs/examples/${name}.ts`, { title, code: `${example}export {};\n` });
+  }
+  return files;
+}
+
+const files = programs();
+const given = new Map([
+  [`${ROOT}dist.docs/given.d.ts`, GIVEN],
+  [`${ROOT}dist.docs/react.d.ts`, REACT],
+]);
+const ours = readdirSync(`${ROOT}test/system/types`)
+  .filter((name) => name.endsWith('.test-d.ts'))
+  .map((name) => `${ROOT}test/system/types/${name}`);
+
+const { config } = ts.readConfigFile(`${ROOT}tsconfig.json`, ts.sys.readFile);
+const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], files: [] }, ts.sys, ROOT);
+const read = new Map<string, SourceFile | undefined>();
+const host = ts.createCompilerHost(options);
+const { fileExists, readFile, getSourceFile } = host;
+const written = (path: string) => given.get(path) ?? files.get(path)?.code;
+host.fileExists = (path) => written(path) !== undefined || fileExists(path);
+host.readFile = (path) => written(path) ?? readFile(path);
+host.directoryExists = undefined as never;
+// All programs read the same libraries.
+host.getSourceFile = (path, ...more) => {
+  if (!read.has(path)) read.set(path, getSourceFile(path, ...more));
+  return read.get(path);
+};
+
+/** Compiles files together. @returns what the compiler objects to in each. */
+function compiler(paths: readonly string[], more: CompilerOptions = {}): (path: string) => string[] {
+  const program = ts.createProgram([...paths, ...given.keys()], { ...options, ...more }, host);
+  return (path) =>
+    ts.getPreEmitDiagnostics(program, program.getSourceFile(path)).map(({ messageText, file, start = 0 }) => {
+      const line = (file?.getLineAndCharacterOfPosition(start).line ?? 0) + 1;
+      return `${files.get(path)?.title ?? path}, line ${line}: ${ts.flattenDiagnosticMessageText(messageText, '\n')}`;
+    });
+}
+
+const extension = (which: string) => [...files.keys()].filter((path) => path.endsWith(which));
+const compiled = compiler([...ours, ...extension('.ts')]);
+
+test.each(ours.map((path) => path.slice(ROOT.length)))('%s', { timeout: 60_000 }, (path) => {
+  expect(compiled(ROOT + path)).toEqual([]);
+});
+
+test('TypeScript and JavaScript of the pages compile against the package', { timeout: 60_000 }, () => {
+  const titles = [...files.values()].map(({ title }) => title);
+  for (const page of [
+    'docs/browser.md',
+    'docs/runtimes.md',
+    'docs/guide/start.md',
+    'docs/guide/groups.md',
+    'docs/guide/election.md',
+    'docs/guide/locks.md',
+    'docs/guide/store.md',
+  ]) {
+    expect(titles.filter((title) => title.startsWith(page)).length, page).toBeGreaterThan(1);
+  }
+  // Who writes JavaScript leaves types out: what a message holds has none.
+  const inJavaScript = compiler(extension('.mjs'), { checkJs: true, strict: false });
+  const problems = [
+    ...extension('.ts').flatMap(compiled),
+    ...extension('.mjs')
+      .flatMap(inJavaScript)
+      .filter((text) => !text.endsWith("on type 'unknown'.")),
+  ];
+  expect(problems).toEqual([]);
+});

@@ -1,0 +1,76 @@
+/** Members and leaves of each release beside those of today while one of them leaves. Skipped as `members.io.test.ts` is. */
+import { afterEach, expect, test } from 'vitest';
+import { type Cluster, type ClusterOptions, defineRequest } from '../../../src/index.js';
+import { untilEvent } from '../../support/contract/until.js';
+import { describeReleases, today, type Version } from './versions.js';
+
+const open: Cluster[] = [];
+afterEach(async () => {
+  await Promise.all(open.splice(0).map((cluster) => cluster.close()));
+});
+
+const work = defineRequest<number, number>(130);
+
+async function start(version: Version, options: Partial<ClusterOptions> = {}): Promise<Cluster> {
+  const transport = version['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
+  const cluster = await version['.'].createCluster({ transport, preset: 'local', ...options });
+  open.push(cluster);
+  return cluster;
+}
+
+await describeReleases('who leaves', (released) => {
+  const pairs = [
+    ['released', 'today'],
+    ['today', 'released'],
+  ] as const;
+  const versionOf = (name: Version['name']) => (name === 'today' ? today : released);
+
+  test.each(pairs)('a %s member that is asked by one of %s: nobody waits in vain', async (leaver, asker) => {
+    const [a, b] = [await start(versionOf(asker)), await start(versionOf(leaver))];
+    await b.join(a.address);
+    await untilEvent([a, b], 'both see both', () => a.members().length === 2 && b.members().length === 2);
+    let finish = () => {};
+    const asked = new Promise<void>((resolve) => {
+      b.handle(work, ({ data }) => {
+        resolve();
+        return new Promise((answer) => {
+          finish = () => answer(data);
+        });
+      });
+    });
+    const first = a.request(b.id, work, 1, { timeoutMs: 9000 }).catch((error) => error.code);
+    await asked;
+    const leaving = b.leave();
+    const atMs = performance.now();
+    const second = a.request(b.id, work, 2, { timeoutMs: 9000 }).catch((error) => error.code);
+    expect(await second).toBe('ERR_UNREACHABLE');
+    finish();
+    // A member of 6565b9f sends no more responses once it starts to leave.
+    expect(await first).toBe(versionOf(leaver).commit === '6565b9f' ? 'ERR_UNREACHABLE' : 1);
+    expect(performance.now() - atMs).toBeLessThan(3000);
+    await leaving;
+  });
+
+  test.each(pairs)('a %s gateway with a leaf of %s: it goes to the other one', async (gateways, leaves) => {
+    const version = versionOf(gateways);
+    const members = [await start(version), await start(version)] as const;
+    await members[1].join(members[0].address);
+    const urls: string[] = [];
+    for (const member of members) {
+      const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
+      urls.push((await version['./gateway'].createGateway(member, { listen })).url);
+    }
+    const transport = versionOf(leaves)['./transport/websocket'].webSocketTransport({ gateways: urls });
+    const leaf = await versionOf(leaves)['.'].createCluster({ transport, preset: 'local' });
+    open.push(leaf);
+    leaf.handle(work, ({ data }) => data);
+    await leaf.join();
+    expect(leaf.self.via).toBe(members[0].id);
+    const atMs = performance.now();
+    await members[0].leave();
+    const isThere = () => leaf.self.via === members[1].id && members[1].member(leaf.id)?.state === 'alive';
+    await untilEvent([leaf, members[1]], 'the leaf is at the other gateway', isThere);
+    expect(performance.now() - atMs).toBeLessThan(5000);
+    expect(await members[1].request(leaf.id, work, 7)).toBe(7);
+  });
+});

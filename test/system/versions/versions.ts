@@ -1,0 +1,104 @@
+/** Several versions of the package in one process: today's, and each release, built from git history. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import process from 'node:process';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { describe, test } from 'vitest';
+import * as gateway from '../../../src/gateway/gateway.js';
+import * as main from '../../../src/index.js';
+import * as election from '../../../src/modules/election/index.js';
+import * as group from '../../../src/modules/group/index.js';
+import * as lock from '../../../src/modules/lock/index.js';
+import * as file from '../../../src/modules/store/file.node.js';
+import * as store from '../../../src/modules/store/store.js';
+import * as socket from '../../../src/transport/socket/socket.node.js';
+import * as listener from '../../../src/transport/websocket/listener.node.js';
+import * as websocket from '../../../src/transport/websocket/websocket.js';
+import { exclusively } from '../../../tools/exclusively.mjs';
+
+/** The commits whose programs, members and stored files must keep working with today's. */
+const RELEASES = ['6565b9f', '5be66b6'] as const;
+type Commit = (typeof RELEASES)[number];
+
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+/** Kept between runs, where `npm ci` removes it: a build takes seconds. */
+const keptAt = (commit: Commit) => join(ROOT, 'node_modules', '.cache', `isogossip-${commit}`);
+
+/** The entries that the tests use, by their names in the `exports` of `package.json`. */
+const TODAY = {
+  '.': main,
+  './election': election,
+  './gateway': gateway,
+  './group': group,
+  './lock': lock,
+  './store': store,
+  './store/file': file,
+  './transport/socket': socket,
+  './transport/websocket': websocket,
+  './transport/websocket-listener': listener,
+};
+
+/** What one version offers. */
+export type Version = typeof TODAY & { readonly name: 'today' | 'released'; readonly commit?: Commit };
+
+/** The version of this work tree. */
+export const today: Version = { ...TODAY, name: 'today' };
+
+const run = promisify(execFile);
+
+/** Builds a release with its own script. */
+async function build(commit: Commit): Promise<void> {
+  const scratch = await mkdtemp(join(tmpdir(), 'isogossip-'));
+  try {
+    const archive = join(scratch, 'released.tar');
+    await run('git', ['archive', `--output=${archive}`, commit], { cwd: ROOT });
+    // A relative path, because GNU tar takes a Windows drive letter for a host name.
+    await run('tar', ['-xf', 'released.tar'], { cwd: scratch });
+    await symlink(join(ROOT, 'node_modules'), join(scratch, 'node_modules'), 'junction');
+    await run(process.execPath, ['build.mjs'], { cwd: scratch });
+    const copy = `${keptAt(commit)}.${process.pid}`;
+    await mkdir(copy, { recursive: true });
+    await cp(join(scratch, 'dist'), join(copy, 'dist'), { recursive: true });
+    await cp(join(scratch, 'package.json'), join(copy, 'package.json'));
+    await rename(copy, keptAt(commit));
+  } finally {
+    await rm(scratch, { recursive: true, force: true });
+  }
+}
+
+/** @returns a release, or undefined if its commit is missing, as in a shallow clone. */
+async function load(commit: Commit): Promise<Version | undefined> {
+  if (!existsSync(keptAt(commit))) {
+    try {
+      await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT });
+    } catch {
+      return undefined;
+    }
+    await mkdir(dirname(keptAt(commit)), { recursive: true });
+    await exclusively(`${keptAt(commit)}.lock`, async () => {
+      if (!existsSync(keptAt(commit))) await build(commit);
+    });
+  }
+  const { exports } = JSON.parse(await readFile(join(keptAt(commit), 'package.json'), 'utf8'));
+  const entries = Object.keys(TODAY).map(async (name) => {
+    const path = join(keptAt(commit), exports[name].node ?? exports[name].default);
+    return [name, await import(/* @vite-ignore */ pathToFileURL(path).href)] as const;
+  });
+  return { ...Object.fromEntries(await Promise.all(entries)), name: 'released', commit } as Version;
+}
+
+/** Declares the same tests once for each release. A release that git does not have is skipped, with the reason. */
+export async function describeReleases(title: string, declare: (released: Version) => void): Promise<void> {
+  for (const commit of RELEASES) {
+    const released = await load(commit);
+    if (!released) console.log(`skipped: the history of this repository does not have commit ${commit}`);
+    describe(`${title} (${commit})`, () => {
+      if (released) declare(released);
+      else test('needs the git history', ({ skip }) => skip());
+    });
+  }
+}

@@ -1,0 +1,51 @@
+/** Packets share memory, which must not be seen: what was handed over never changes, and nothing short keeps something long. */
+import assert from 'node:assert/strict';
+import { test } from 'vitest';
+import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
+import { uuidV7 } from '../../../src/cluster/uuid.js';
+import { msgpack } from '../../../src/codec/msgpack.js';
+import type { NativeEnv } from '../../../src/wire/env.js';
+import { decodeNativeFrame, encodeNativeFrame } from '../../../src/wire/native/frame.js';
+import { MEMBER_PACKETS } from '../../../src/wire/native/member-packets.js';
+import type { NativePacket } from '../../../src/wire/packet.js';
+
+const origin = uuidV7();
+const newEnv = (): NativeEnv => ({
+  codec: msgpack(),
+  compressBytesMin: 256,
+  limits: DEFAULT_LIMITS,
+  packets: MEMBER_PACKETS,
+});
+const gossip = (payload: Uint8Array): NativePacket => ({
+  type: 'gossip',
+  from: origin,
+  messages: [{ origin, messageId: 1n, messageType: 129, hops: 1, reliable: true, tag: '', payload }],
+});
+const payloadOf = (frame: Uint8Array, env: NativeEnv) => {
+  const packet = decodeNativeFrame(frame, env) as Extract<NativePacket, { type: 'gossip' }>;
+  return packet.messages[0]?.payload as Uint8Array;
+};
+
+test('frames and payloads stay as they were, whatever is encoded and decoded after them', () => {
+  const env = newEnv();
+  const kept: { is: Uint8Array; was: Uint8Array }[] = [];
+  const keep = (is: Uint8Array) => kept.push({ is, was: is.slice() });
+  for (let i = 0; i < 600; i++) {
+    const frame = encodeNativeFrame(gossip(new Uint8Array((i * 37) % (i % 50 === 0 ? 20_000 : 1500)).fill(i)), env);
+    keep(frame as Uint8Array);
+    const copy = (frame as Uint8Array).slice();
+    keep(payloadOf(copy, env));
+    // A carrier may use its memory again.
+    copy.fill(0xff);
+  }
+  for (const { is, was } of kept) assert.deepEqual(is, was);
+});
+
+test('nothing short keeps the memory of something long', () => {
+  const env = newEnv();
+  const long = encodeNativeFrame(gossip(new Uint8Array(1_000_000)), env) as Uint8Array;
+  const short = encodeNativeFrame(gossip(new Uint8Array(10)), env) as Uint8Array;
+  assert.ok(short.buffer.byteLength <= 8192);
+  payloadOf(long, env);
+  assert.ok(payloadOf(short, env).buffer.byteLength <= 8192);
+});
