@@ -25,14 +25,14 @@ function counted(folder: string): string[] {
     }
     ts.forEachChild(node, visit);
   };
-  for (const path of ts.sys.readDirectory(folder, ['.ts'])) {
+  for (const path of ts.sys.readDirectory(folder, ['.ts'], ['**/metrics.ts'])) {
     visit(ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.ES2022, true));
   }
   // `members.count('alive')` asks how many there are.
   return names.filter((name) => !/^(alive|suspect|leaving|dead)$/.test(name));
 }
 
-test('each name that the source counts is in src/metrics.ts, with its unit and help', () => {
+test('each name that the source counts is in src/cluster/metrics.ts, with its unit and help', () => {
   const own = ['src/protocol', 'src/cluster', 'src/gateway'].flatMap(counted);
   const carriers = counted('src/transport').map((name) => `transport.${name}`);
   expect(own.length).toBeGreaterThan(80);

@@ -1,4 +1,4 @@
-/** `node tools/metrics.mjs` writes `docs/metrics.md` from the table in `src/metrics.ts`. A test compares both. */
+/** `node tools/metrics.mjs` writes `docs/metrics.md` from the table in `src/cluster/metrics.ts`. A test compares both. */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';

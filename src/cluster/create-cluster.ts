@@ -2,7 +2,6 @@
 
 import { errorMessage, GossipError } from '../base/errors.js';
 import { msgpack } from '../codec/msgpack.js';
-import { metrics } from '../metrics.js';
 import { Core } from '../protocol/member.js';
 import { MEMBER_PACKETS } from '../wire/native/member-packets.js';
 import { Wire } from '../wire/wire.js';
@@ -12,6 +11,7 @@ import { watchKey } from './link/key-use.js';
 import { Link } from './link/link.js';
 import { networkOf } from './link/network-effects.js';
 import { RelayPressure } from './messaging/relay-pressure.js';
+import { metrics } from './metrics.js';
 import type { ClusterOptions, ResolvedClusterOptions } from './options.js';
 import { checkPeers } from './peers/check-peers.js';
 import type { MemoryOf } from './peers/peer-memory.js';

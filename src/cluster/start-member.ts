@@ -28,7 +28,7 @@ export interface Parts {
   /** Default: the clock of a page. */
   clock?: Clock | undefined;
   /** Creates the default codec. Browsers use msgpack without its fast path, which is larger. */
-  codec?(options: CodecOptions): Codec;
+  codec?: (options?: CodecOptions) => Codec;
   /** Performs the effects that only this kind of member has. */
   extension?(shell: Shell): Extension;
   /** Only members that relay broadcasts have this. */

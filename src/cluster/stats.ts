@@ -1,5 +1,5 @@
 /** The result of `cluster.stats()`. `metrics.ts` explains each name, so that a page need not load the explanations. */
-import type { metrics } from '../metrics.js';
+import type { metrics } from './metrics.js';
 
 /**
  * The current value of every name in `isogossip/metrics`. In a browser, only the counters that have

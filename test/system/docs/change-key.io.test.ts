@@ -85,10 +85,11 @@ test('a key is changed while members run, and no message is lost', { timeout: 60
   run(begin);
   const first = new Member('a');
   const members = [first, new Member('b', await first.address), new Member('c', await first.address)];
-  const all = async (holds: (stats: Record<string, number>) => boolean) => {
-    for (const member of members) await vi.waitFor(async () => expect(holds(await member.stats())).toBe(true), 10_000);
+  const all = async (expected: Record<string, number>) => {
+    for (const member of members)
+      await vi.waitFor(async () => expect(await member.stats()).toMatchObject(expected), 10_000);
   };
-  await all(({ membersAlive }) => membersAlive === 3);
+  await all({ membersAlive: 3 });
   const talk = setInterval(() => {
     for (const member of members) member.say();
   }, 20);
@@ -116,5 +117,5 @@ test('a key is changed while members run, and no message is lost', { timeout: 60
     const others = members.filter((other) => other !== member).flatMap(({ said }) => said);
     await vi.waitFor(() => expect(member.heard.sort()).toEqual(others.sort()), 10_000);
   }
-  await all(({ keys, framesNotOpened, membersAlive }) => keys === 1 && framesNotOpened === 0 && membersAlive === 3);
+  await all({ keys: 1, framesNotOpened: 0, membersAlive: 3 });
 });

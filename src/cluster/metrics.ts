@@ -1,0 +1,206 @@
+/**
+ * The table of the numbers in `cluster.stats()`. `docs/metrics.md` is generated from it. It is not
+ * in the entry `metrics.ts`, because the build may evaluate an entry after the modules that import
+ * it.
+ */
+import { count, gauge, type Metric, prefixed } from '../base/metric.js';
+import { MODULE_METRICS } from '../modules/metrics.js';
+
+/**
+ * Counted by every transport as `transport.NAME`, and by a gateway for its leaf connections as
+ * `leaf.NAME`.
+ */
+const connections = {
+  badFrames: count('frame', 'Frames with an invalid length, and HTTP bodies without frames'),
+  badHellos: count('connection', 'WebSockets closed because the peer sent no valid handshake'),
+  badWindows: count('connection', 'WebSockets closed because the peer acknowledged bytes that were not sent'),
+  brokenConnections: count('connection', 'WebSockets that ended with an error'),
+  brokenRequests: count('request', 'Requests that were not valid HTTP'),
+  busy: count('frame', 'Frames refused because too many were being processed'),
+  busyDatagrams: count('datagram', 'Datagrams dropped because too many were being processed'),
+  connectionsFull: count('connection', 'Outgoing connections not opened because the connection limit was reached'),
+  foreignOrigins: count('connection', 'WebSockets and requests refused because they came from a page of another site'),
+  oversizedDatagrams: count('datagram', 'Datagrams above the size limit'),
+  oversizedFrames: count('frame', 'Frames above limits.frameBytesMax'),
+  refusedConnections: count(
+    'connection',
+    'Incoming connections above the limit; each was refused, or replaced an unauthenticated one',
+  ),
+  sendQueueFull: count('frame', 'Frames not sent because the send queue for the peer was full'),
+  silentConnections: count(
+    'connection',
+    'Connections closed because they went silent in an outage; data sent on them may be lost',
+  ),
+  slowConnections: count('connection', 'Connections closed because a frame or handshake took too long to arrive'),
+  socketErrors: count('error', 'Errors of listening sockets'),
+  stalledConnections: count('connection', 'Connections closed because the peer did not read'),
+  textMessages: count('connection', 'WebSockets closed because of a text message'),
+  unauthorized: count('request', 'HTTP requests without the bearer token'),
+  wrongPaths: count('connection', 'WebSockets refused because they requested an unknown path'),
+  wrongMethod: count('request', 'HTTP requests with a method other than POST'),
+} as const satisfies Record<string, Metric>;
+
+const own = {
+  members: gauge('member', 'Known members, including this one and dead ones'),
+  membersAlive: gauge('member', 'Live members, including this one'),
+  membersSuspect: gauge('member', 'Members suspected to be dead'),
+  membersLeaving: gauge('member', 'Members that announced that they are leaving'),
+  membersDead: gauge('member', 'Dead members that have not been removed yet'),
+  localHealth: gauge('step', 'Lifeguard health score; 0 is healthy, and higher values lengthen probe timeouts'),
+  neighbours: gauge('member', 'Neighbors in the broadcast tree'),
+  broadcastsHeld: gauge('message', 'Broadcasts cached for members that missed them'),
+  broadcastsHeldBytes: gauge('By', 'Bytes of cached broadcasts'),
+  broadcastsMissing: gauge('message', 'Broadcasts announced to this member that have not arrived'),
+  broadcastsUnsentBytes: gauge('By', 'Bytes of broadcasts that the transport has not accepted yet'),
+  contactsPending: gauge('member', 'Incoming and outgoing joins in progress'),
+  seedAddresses: gauge('address', 'Seed addresses, including those resolved from DNS names'),
+  historySize: gauge('message', 'Message ids remembered to detect duplicates'),
+  newsWaiting: gauge('piece', 'Membership updates queued for gossip'),
+  probesOpen: gauge('probe', 'Probes that wait for an ack'),
+  requestsIncoming: gauge('request', 'Incoming requests being handled'),
+  requestsPending: gauge('request', 'Outgoing requests that wait for a response'),
+  strangersWaiting: gauge('message', 'Messages held until their sender is known'),
+  suspicionsRunning: gauge('member', 'Running suspicion timers'),
+  attachedNow: gauge('gateway', 'At a leaf: 1 while it is connected to a gateway'),
+  current: gauge('gateway', 'At a leaf: 1 while its member list is current'),
+  keys: gauge('key', 'Keys that this member can decrypt with; 0 without a cipher'),
+  waiting: gauge('call', 'At a leaf: calls that wait for a gateway or for its confirmation'),
+
+  broadcastsSent: count('message', 'Broadcasts sent by this member'),
+  broadcastsDelivered: count('message', 'Broadcasts of other members delivered to the application'),
+  broadcastsReceived: count('message', 'Broadcasts received, including duplicates'),
+  broadcastsRelayed: count('message', 'Broadcasts relayed to neighbors'),
+  broadcastsRefused: count('message', 'Calls of broadcast() that rejected'),
+  broadcastsMissed: count('message', 'Announced broadcasts that no member could resend'),
+  duplicates: count('message', 'Broadcasts that arrived more than once'),
+  messagesSent: count('message', 'Direct messages sent'),
+  messagesNotSent: count(
+    'message',
+    'Calls of send() that rejected, and responses of a leaf above the payload limit of its gateway',
+  ),
+  messagesDelivered: count('message', 'Direct messages delivered to the application'),
+  requestsSent: count('request', 'Requests sent'),
+  requestsReceived: count('request', 'Requests received'),
+  requestsWithoutHandler: count('request', 'Requests refused because their type has no handler'),
+  requestsInvalid: count('request', 'Requests whose data did not match their schema'),
+  requestsOverLimit: count('request', 'Outgoing requests refused because too many were waiting for a response'),
+  incomingRequestsOverLimit: count('request', 'Incoming requests dropped because too many were being handled'),
+  handlersFailed: count('error', 'Handlers of the application that threw or rejected'),
+  effectsFailed: count('error', 'Internal operations that failed unexpectedly; the log has the error'),
+  eventsDropped: count('event', 'Events lost because events() was read too slowly'),
+
+  framesSent: count('frame', 'Frames passed to the transport'),
+  framesReceived: count('frame', 'Frames received'),
+  packetsSealed: count(
+    'packet',
+    'Packets that this process encrypted with its current key; resets when the key changes',
+  ),
+  packetsReceived: count('packet', 'Packets processed'),
+  sendsFailed: count('frame', 'Frames that the transport could not send'),
+
+  probes: count('probe', 'Members probed'),
+  indirectProbes: count('probe', 'Probes repeated through other members'),
+  probesFailed: count('probe', 'Probes that got no ack'),
+  lateAcks: count('packet', 'Probe acks that arrived too late'),
+  evidence: count('probe', 'Probes started because a connection failed'),
+  connectionsRenewed: count('connection', 'Connections replaced because a ping on them got no ack'),
+  deathsDeclared: count('member', 'Members that this member declared dead'),
+  refutations: count('claim', 'Times this member refuted a claim that it is suspect or dead'),
+  accusersIgnored: count('claim', 'Suspicions ignored because their sender is itself suspect or dead'),
+  pauses: count('pause', 'Times this process was paused for longer than a probe interval'),
+
+  digestsSent: count('packet', 'Member table syncs started'),
+  digestsDiffered: count('packet', 'Member table syncs that found a difference'),
+  pullsSent: count('packet', 'Requests for the records of individual members'),
+  grafts: count('packet', 'Grafts sent, each requesting a missed broadcast or a link of the broadcast tree'),
+  ihavesSent: count('packet', 'Announcements of broadcasts sent'),
+  prunes: count('packet', 'Redundant links removed from the broadcast tree'),
+  shortened: count('link', 'Links of the broadcast tree replaced by a shorter path'),
+  joinsAccepted: count('member', 'Join requests accepted'),
+  joinsRepeated: count('packet', 'Join requests repeated while the first was in progress'),
+  seedRetries: count('address', 'Retries of seed addresses'),
+  seedAddressesOverLimit: count('address', 'Seed addresses ignored because limits.seedAddressesMax was reached'),
+
+  joinsRejected: count('member', 'Join requests refused'),
+  joinersUnreachable: count('member', 'Joining members that did not respond at their advertised address'),
+  contactsOverLimit: count('member', 'Join requests refused because too many were in progress'),
+  membersOverLimit: count('member', 'Members ignored because the member table was full'),
+  framesMalformed: count('frame', 'Frames that are malformed or have an unknown version'),
+  framesNotOpened: count('frame', 'Frames that could not be decrypted: wrong key, altered, or not encrypted'),
+  framesNotDecompressed: count('frame', 'Frames that could not be decompressed'),
+  framesTooLarge: count('frame', 'Frames above a size limit'),
+  framesOverLimit: count('frame', 'Frames dropped because too many were being decrypted'),
+  packetsMalformed: count('packet', 'Packets of an unknown type, or with wrong or missing fields'),
+  packetsNotDecoded: count('packet', 'Packets that the codec could not decode'),
+  packetsNotEncoded: count('packet', 'Outgoing packets that could not be encoded'),
+  packetsFailed: count('packet', 'Packets whose processing failed'),
+  payloadsNotDecoded: count('message', 'Messages whose data the codec could not decode'),
+  messagesOverLimit: count('message', 'Messages dropped because too many were waiting for validation'),
+  messagesInvalid: count('message', 'Messages whose data did not match their schema'),
+  messagesTooOld: count('message', 'Messages dropped because they are too old to check for duplicates'),
+  replays: count('message', 'Duplicate direct messages and requests'),
+  clockDrift: count('packet', 'Packets refused because their timestamp is too far in the future'),
+  unknownSenders: count('packet', 'Packets from unknown members; a few are normal while members join'),
+  pingsFromStrangers: count('packet', 'Pings from unknown members'),
+  ownPackets: count('packet', 'Received packets that name this member as their sender'),
+  packetsForOthers: count('packet', 'Packets addressed to another member'),
+  packetsMisplaced: count('packet', 'Packets that the sender may not send in its current state'),
+  idConflicts: count('packet', 'Packets that show another process with the id of this member'),
+  repliesNobodyAskedFor: count('packet', 'Responses that match no open request'),
+  acksFromOthers: count('packet', 'Probe acks from a member that was not probed'),
+  digestsMalformed: count('packet', 'Member table sync packets that are invalid'),
+  neighboursOverLimit: count('member', 'Neighbor requests refused because this member had enough neighbors'),
+  missingOverLimit: count('message', 'Announcements ignored because too many broadcasts were missing'),
+  waitingOverLimit: count('call', 'Calls refused because too many were waiting'),
+
+  leavesAttached: count('leaf', 'At a gateway: leaves admitted'),
+  leavesRefused: count('leaf', 'At a gateway: leaves not admitted'),
+  leavesExpelled: count('leaf', 'At a gateway: leaves disconnected because they exceeded a limit'),
+  leavesOverLimit: count('leaf', 'At a gateway: leaves refused because leavesMax was reached'),
+  foreignOrigins: count('connection', 'At a gateway: connections refused because a page of another site opened them'),
+  leafFramesMalformed: count('frame', 'At a gateway: malformed frames from leaves'),
+  leafPacketsEarly: count('packet', 'At a gateway: packets from leaves that were not admitted yet'),
+  leafPacketsRefused: count('packet', 'At a gateway: packets that leaves may not send'),
+  leafOverRate: count('message', 'At a gateway: messages from leaves above their rate limit'),
+  leafOverSize: count('message', 'At a gateway: messages and responses from leaves above their size limit'),
+  leafMessagesWithheld: count('message', 'At a gateway: messages not sent to a leaf because of their type'),
+  leafMessagesRepeated: count(
+    'message',
+    'At a gateway: messages sent to leaves after a reconnect, including duplicates',
+  ),
+  leafMessagesLost: count('message', 'At a gateway: direct messages dropped because the queue for the leaf was full'),
+  leafIdsTaken: count('leaf', 'At a gateway: leaves that replaced another leaf because authorize gave them its id'),
+  leafNotAllowed: count('message', 'At a gateway: messages from leaves that the policy does not allow'),
+  policiesFailed: count('error', 'At a gateway: policy functions that threw or returned an unrecognized result'),
+  authorizeFailed: count('error', 'At a gateway: calls of authorize that failed or returned an unrecognized result'),
+  attachAttempts: count('attempt', 'At a leaf: attempts to connect to a gateway'),
+  attached: count('attempt', 'At a leaf: successful connections to a gateway'),
+
+  v1BroadcastsSent: count('message', 'Broadcasts sent to Go peers'),
+  v1BroadcastsTooOld: count(
+    'message',
+    'Broadcasts from Go peers dropped because they are too old to check for duplicates',
+  ),
+  v1FramesRefused: count(
+    'frame',
+    'Frames from Go peers refused: the `v1` option is missing, they came over WebSocket, or over HTTP without a `bearerToken` in an encrypted cluster',
+  ),
+  v1LeafJoinsRejected: count('leaf', 'Leaves that a Go peer refused as members'),
+  v1LeafJoinsSent: count('leaf', 'Leaves introduced to Go peers'),
+  v1PacketsReceived: count('packet', 'Packets from Go peers processed'),
+  v1PingsReceived: count('packet', 'Pings from Go peers'),
+  v1PingsSent: count('packet', 'Pings sent to Go peers'),
+} as const satisfies Record<string, Metric>;
+
+/**
+ * The kind, unit and description of every name in `cluster.stats()`.
+ *
+ * @example
+ * ```ts
+ * for (const [name, { kind, unit, help }] of Object.entries(metrics)) console.log(name, kind, unit, help);
+ * ```
+ */
+export const metrics = {
+  ...own,
+  ...prefixed({ transport: connections, leaf: connections, ...MODULE_METRICS }),
+} as const;
