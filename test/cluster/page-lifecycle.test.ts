@@ -14,7 +14,7 @@ afterEach(() => {
 function play(visibilityState: 'visible' | 'hidden' = 'visible', more = {}, end = new AbortController()) {
   const told: string[] = [];
   const cluster = {
-    input: ({ type: _, ...input }: { type: string }) => told.push(JSON.stringify(input)),
+    shell: { input: ({ type: _, ...input }: { type: string }) => told.push(JSON.stringify(input)) },
     leave: async () => told.push('leave'),
     ...more,
   };

@@ -4,8 +4,10 @@
  * once. The cluster is only played, by the hundred thousand (`SEEDS=200` makes so many: with `--testTimeout=3600000`, 80 s of a
  * processor); `test/modules/group/group.test.ts` has groups of whole clusters.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'vitest';
+import { plainClock } from '../../../src/base/clock.js';
 import type { Cluster, ClusterEvent, Member } from '../../../src/index.js';
 import { createDataGroup, type GroupCriteria } from '../../../src/modules/group/index.js';
 import { Random } from '../../../src/protocol/random.js';
@@ -78,6 +80,8 @@ function watch(cluster: Cluster, [criteria, fits]: (typeof CRITERIA)[number]) {
 /** A cluster that is only played: its view changes by chance, several members at a time, before any event of it is told. */
 class Played {
   readonly closed = new AbortController().signal;
+  /** The parts that a module host uses. */
+  readonly shell = { options: { clock: plainClock() }, closed: this.closed, extend: () => {} };
   readonly #rows = new Map<string, Member>();
   readonly #handlers = new Map<string, Set<(event: ClusterEvent) => unknown>>();
   readonly #random: Random;

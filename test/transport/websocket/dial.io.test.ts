@@ -259,16 +259,17 @@ for (const [name, client] of [
   ['a client that does not tell what it has queued', { WebSocket: StrictWebSocket }],
 ] as const) {
   test(`what a peer does not take is bounded, and a peer that takes nothing is given up, by ${name}`, async () => {
-    const a = await member({ timeoutMs: 1500, ...client }, { sendQueueBytesMax: 6_000_000 });
+    // More than the kernel's buffers hold, so that some accepted frames cannot leave.
+    const a = await member({ timeoutMs: 1500, ...client }, { sendQueueBytesMax: 20_000_000 });
     const { url } = await rawServer((socket) => {
       hello(socket);
       socket.pause();
     });
     const frame = new Uint8Array(1_000_000);
-    const sends = Array.from({ length: 20 }, () => outcome(a.transport.send(url, frame, SEND)));
+    const sends = Array.from({ length: 34 }, () => outcome(a.transport.send(url, frame, SEND)));
     const outcomes = await Promise.all(sends);
     const overloaded = outcomes.filter((code) => code === 'ERR_OVERLOADED').length;
-    assert.ok(overloaded >= 10 && overloaded <= 17, `${overloaded} of 20 were refused`);
+    assert.ok(overloaded >= 10 && overloaded <= 17, `${overloaded} of 34 were refused`);
     assert.ok(outcomes.includes('ERR_UNREACHABLE'), `${outcomes}`);
     assert.ok((a.host.counts.get('sendQueueFull') ?? 0) >= overloaded);
     assert.equal(a.host.counts.get('stalledConnections'), 1);
