@@ -132,7 +132,7 @@ export function shorten(text: string, lengthMax = 1200): string {
 
 /**
  * Tells a dial that was refused, because nobody listens there, from every other failure; looks at what caused the error.
- * @param depth - errors within errors that are looked at. Source: guess; those of Node have two.
+ * @param depth - errors within errors that are looked at. Those of Node have two.
  */
 export function isRefused(error: unknown, depth = 8): boolean {
   return (

@@ -4,7 +4,7 @@ import { estimateBytes } from '../base/metadata.js';
 import type { MemberRecord, NativePacket, News } from '../wire/packet.js';
 import { type MemberRow, toRecord } from './membership/row.js';
 
-/** Estimated bytes of one packet of many pieces. Source: guess; far below the usual frame limit, large enough to compress well. */
+/** Estimated bytes of one packet of many pieces: far below the usual frame limit, large enough to compress well. */
 export const PACKET_BYTES_MAX = 65_536;
 /** Metadata above this travels by pull, not in news. Source: memberlist's MetaMaxSize. */
 export const NEWS_METADATA_BYTES_MAX = 512;

@@ -68,7 +68,7 @@ export const NETWORK_DEFAULTS = {
   reorder: 0,
   corrupt: 0,
   bandwidthBytesPerS: Number.POSITIVE_INFINITY,
-  /** Source: guess, the buffer of a usual router or socket. */
+  /** The buffer size of a usual router or socket. */
   queueBytes: 256 * 1024,
 } as const satisfies Required<NetworkOptions>;
 

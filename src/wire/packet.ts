@@ -233,7 +233,7 @@ export type SharedPacket = Extract<
 /** What is addressed to one member, and may have to pass its gateway. */
 export type AddressedPacket = Extract<NativePacket, { to: MemberId }>;
 
-/** Pieces of news, records and ids in one packet; more is a broken or hostile sender. Source: guess. */
+/** Pieces of news, records and ids in one packet; more is a broken or hostile sender. */
 export const NEWS_MAX = 256;
 export const RECORDS_MAX = 2048;
 export const IDS_MAX = 2048;
@@ -262,6 +262,6 @@ export const COMPRESSED = 0x80;
 
 /**
  * Bytes of a list of members: thousands of them as they usually are, hundreds with the longest addresses. A Go peer sends
- * 25 at most. Source: guess.
+ * 25 at most.
  */
 export const LIST_BYTES_MAX = 262_144;

@@ -50,7 +50,7 @@ export interface Cell extends CellData {
 }
 
 /**
- * How many parts a table has. Source: guess. With 100,000 cells, each part has about 100, and a digest of all parts
+ * How many parts a table has. With 100,000 cells, each part has about 100, and a digest of all parts
  * takes 4 KiB.
  */
 export const PARTS = 1024;

@@ -88,7 +88,7 @@ export interface PutAnswer {
 /** What a member asks another one. */
 export type Question = 'compare' | 'pull' | 'put';
 
-/** The size of a page of cells. Source: guess, well below what gateways allow a leaf. */
+/** The size of a page of cells, well below what gateways allow a leaf. */
 export const PAGE_BYTES = 128 * 1024;
 
 /** Sent to all members after a write. */

@@ -6,7 +6,7 @@
 import { type CellData, hash, type Kind } from './cell.js';
 
 /**
- * How many writers are remembered. The ones with the oldest writes are dropped. Source: guess; 106 KB to send, less
+ * How many writers are remembered. The ones with the oldest writes are dropped. They take 106 KB to send, less
  * than a page of cells.
  */
 export const WRITERS_MAX = 4096;

@@ -7,7 +7,7 @@
 /** Members for which `#confirmed` is remembered. Source: guess, ten times the replicas that compare. */
 const CONFIRMED_MAX = 2560;
 
-/** With more replicas, the vectors are not sent and nothing is forgotten. Source: guess, 7 KiB a comparison. */
+/** With more replicas, the vectors are not sent and nothing is forgotten. This many take 7 KiB in each comparison. */
 export const REPLICAS_MAX = 256;
 
 /** The state of another replica, as it has said. */

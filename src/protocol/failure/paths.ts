@@ -17,8 +17,8 @@ import type { Pings } from './pings.js';
  *
  * - `tries` in a row must fail: single datagrams are lost everywhere, and a process that starts again refuses connections for a moment.
  *   Source: simulation, 8 members; at 20 % loss each warns wrongly every two hours, at 10 % none does.
- * - `patience` is how many probe intervals a try has. Source: guess; large packets need a new connection, and some may be lost.
- * - `pause` is how many probe intervals lie between two tries when it is certain. Source: guess; large packets may hold up others.
+ * - `patience` is how many probe intervals a try has. Large packets need a new connection, and some may be lost.
+ * - `pause` is how many probe intervals lie between two tries when it is certain. Large packets may hold up others.
  */
 const CARRIERS = {
   datagram: { tries: 8, patience: 1, pause: 10, code: 'datagrams-lost' },

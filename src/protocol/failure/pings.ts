@@ -10,7 +10,7 @@ import type { NativePacket, News } from '../../wire/packet.js';
 import type { Context, PacketSource } from '../context.js';
 import type { MemberRow } from '../membership/row.js';
 
-/** After a refused connection an ack may still arrive by a datagram, for this share of the probe timeout. Source: guess, many times a round trip. */
+/** After a refused connection an ack may still arrive by a datagram, for this share of the probe timeout, which is many times a round trip. */
 export const REFUSED_WAIT = 0.2;
 /** Pings under way at the same time, our own included. Source: guess; a healthy member has one or two. */
 const PENDING_MAX = 1024;

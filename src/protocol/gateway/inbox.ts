@@ -10,7 +10,7 @@ import type { Context } from '../context.js';
 const COUNT_MAX = 1024;
 const BYTES_MAX = 1024 * 1024;
 const ALL_BYTES_MAX = 64 * BYTES_MAX;
-/** What a packet is taken to need beside its payload. Source: guess. */
+/** What a packet is taken to need beside its payload (an estimate). */
 export const HEAD_BYTES = 256;
 /** The memory of an entry beside its payload. It counts against the limit for all leaves. Source: measured in Node 20. */
 const ENTRY_BYTES = 768;

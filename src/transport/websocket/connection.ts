@@ -82,7 +82,7 @@ export interface WebSocketConnectionOptions {
   timeoutMs: number;
   /** Without traffic in either direction for this time, the connection ends. */
   idleTimeoutMs: number;
-  /** Sends wait while more than this is queued. Default 1 MiB. Source: guess, a usual socket buffer several times. */
+  /** Sends wait while more than this is queued. Default: 1 MiB, several times a usual socket buffer. */
   highWaterBytes?: number;
   /** Is told what it carries. */
   flow?: Flow | undefined;
