@@ -37,6 +37,16 @@ const MEMBERS_MS = 20;
 /** How long after `beforeunload` writes are sent without delay. The user may cancel the navigation. */
 const UNLOADING_MS = 1000;
 
+/**
+ * The response of a store that is still loading, ignores the sender, cannot read the request, or
+ * could not save a write in time.
+ */
+const NO_ANSWER = {};
+
+function isNoAnswer(response: unknown): boolean {
+  return response?.constructor === Object && Object.keys(response).length === 0;
+}
+
 export class Shell implements Backing {
   /**
    * Resolves when this replica has everything that another one had. When there is no other member, it resolves as soon
@@ -118,11 +128,10 @@ export class Shell implements Backing {
       if (this.#started && this.#belongs(from)) this.#driver.tell({ type: 'told', from: from.id, message });
     });
     for (const what of ['compare', 'pull', 'put'] as const) {
-      // An empty object is no answer: the store could not read the request, or ignores the member.
       host.onRequest(
         QUESTIONS[what],
         2 * ANSWER_MS,
-        async (data, from) => (await this.#answer(from, what, data)) ?? {},
+        async (data, from) => (await this.#answer(from, what, data)) ?? NO_ANSWER,
       );
     }
     try {
@@ -392,7 +401,7 @@ export class Shell implements Backing {
         const request = async () =>
           this.#mayReceive(to) ? this.#cluster.request(to, QUESTIONS[what], message, how) : undefined;
         request().then(
-          (answer: unknown) => answered(answer),
+          (answer: unknown) => answered(isNoAnswer(answer) ? undefined : answer),
           (error: unknown) => answered((error as GossipError).code === 'ERR_NO_HANDLER' ? null : undefined),
         );
         return;

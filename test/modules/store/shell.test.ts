@@ -395,3 +395,17 @@ test('twenty stores of a member end with it, and nobody warns of a leak', async 
   process.off('warning', warn);
   expect([warnings, h.clock.pending]).toEqual([[], 0]);
 });
+
+test('a peer that is still loading its store is not counted as malformed', async () => {
+  const [h, m0, m1] = await pair();
+  let loaded = () => {};
+  const open = () => new Promise<[]>((resolve) => (loaded = () => resolve([])));
+  const loading = storeOn(h, m1, { persistence: { open, save: async () => {}, close: async () => {} } });
+  const a = await storeOn(h, m0, { random: () => 0.25 });
+  await h.clock.advance(1000);
+  expect(a.stats().comparisonsFailed).toBe(1);
+  expect(a.stats()).not.toHaveProperty('messagesMalformed');
+  loaded();
+  await loading;
+  await h.within(a.ready, 15_000);
+});
