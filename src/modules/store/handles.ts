@@ -14,7 +14,9 @@ export interface WriteOptions {
    * with persistence, including this one, save the write first. Default 0: resolves immediately.
    *
    * `'majority'` waits for more than half of the full members that replicate the store. This member
-   * counts, and dead members count until they are replaced or forgotten.
+   * counts, and dead members count until they are replaced or forgotten. The list of members
+   * is not saved: replicas that restart and reach no replica that kept running count only each
+   * other, so a single one can be a majority. Pass a number if the number of replicas is fixed.
    */
   acks?: number | 'majority';
   /** How long to wait for `acks`, in milliseconds. Default 10,000. */

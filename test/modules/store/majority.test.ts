@@ -20,8 +20,8 @@ async function group(count: number, timing = {}) {
 }
 
 /** What comes of a write that a majority is to have. */
-async function outcome(h: Harness, store: Store | undefined): Promise<string> {
-  const written = (store as Store).set('k', 1, { acks: 'majority', timeoutMs: 3000 });
+async function outcome(h: Harness, store: Store | undefined, acks: number | 'majority' = 'majority'): Promise<string> {
+  const written = (store as Store).set('k', 1, { acks, timeoutMs: 3000 });
   return h.within(
     written.then(
       () => 'written',
@@ -150,4 +150,30 @@ test('leaves do not count where members keep the store, and among themselves the
     await h.clock.advance(1000);
     expect(await outcome(h, leaves[0])).toMatch(keeps ? 'written' : /^0 of 3 /);
   }
+});
+
+test.each([
+  { join: ['m0', 'm1', 'm2'], majority: /^written$/ },
+  { join: ['m0', 'm2'], majority: /^no other member responded in time/ },
+])('a replica that restarts alone with seeds $join cannot meet acks: 1', async ({ join, majority }) => {
+  const h = new Harness();
+  const kept: StoredChange[] = [];
+  const persistence = {
+    open: async () => [...kept],
+    save: async (change: StoredChange) => void kept.push(change),
+    close: async () => {},
+  };
+  const members = await h.members(3);
+  for (const [i, member] of members.entries()) await storeOn(h, member, i === 1 ? { persistence } : {});
+  await h.clock.advance(15_000);
+  await crash(h, members);
+  const restart = (address: string) => h.member({ transport: h.network.transport({ address }), join });
+  const store = await storeOn(h, await restart('m1'), { persistence });
+  await h.clock.advance(20_000);
+  // The documented limit: with itself as a seed, it is the first member of a new cluster.
+  expect(await outcome(h, store)).toMatch(majority);
+  expect(await outcome(h, store, 1)).toMatch(/^0 of 1 /);
+  await storeOn(h, await restart('m2'));
+  await h.clock.advance(60_000);
+  expect([await outcome(h, store), await outcome(h, store, 1)]).toEqual(['written', 'written']);
 });
