@@ -75,7 +75,8 @@ describe('a mistake names the option and the way out', () => {
     ['option prefix is undefined; it must be a string', () => store.watch(any({}), () => {})],
     ['option schema is an object (Object); it must be a Standard Schema', () => defineMessage(129, any({ a: 1 }))],
     // Without the error questions would not be checked.
-    ['option ~standard is unknown; valid names: request, response', () => defineRequest(130, any({ '~standard': {} }))],
+    ['pass { request: schema }', () => defineRequest(130, any({ def: {}, '~standard': {} }))],
+    ['pass { request: schema }', () => defineRequest(130, any(Object.assign(() => {}, { '~standard': {} })))],
     ['option reqest is unknown; did you mean request?', () => defineRequest(130, any({ reqest: {} }))],
     ['option response is an object (Object); it must be', () => defineRequest(130, any({ response: {} }))],
     [notASignal, () => store.changes('k', { signal: any(stop) })],

@@ -120,6 +120,9 @@ export function defineRequest<Q = unknown, A = unknown, QInput = unknown, AInput
   schemas: { request?: Schema<Q, QInput>; response?: Schema<A, AInput> } = {},
 ): RequestType<Q, A, Sent<Q, QInput>, Sent<A, AInput>> {
   checkType(type);
+  if ('~standard' in Object(schemas)) {
+    throw new GossipError('ERR_OPTION', 'defineRequest takes an object of schemas; pass { request: schema }');
+  }
   const kinds = { request: 'schema', response: 'schema' } as const;
   const { request, response } = readOptions<{ request?: Schema<Q>; response?: Schema<A> }>(schemas, kinds);
   return placed({ type, schema: request, answerSchema: response });
