@@ -74,7 +74,9 @@ export class Paths {
   #trySoon(row: MemberRow, carrier: Carrier): void {
     const isCertain = (this.#failed[carrier].get(row.id) ?? 0) >= CARRIERS[carrier].tries;
     this.context.schedule(this.context.timing.probeIntervalMs * (isCertain ? CARRIERS[carrier].pause : PAUSE), () => {
-      if (this.context.members.get(row.id) !== row || !isActive(row)) this.#trust(row, carrier);
+      // A TCP-only member has no UDP socket to test. Its ack was only late.
+      const isUnused = carrier === 'datagram' && row.tcpOnly;
+      if (isUnused || this.context.members.get(row.id) !== row || !isActive(row)) this.#trust(row, carrier);
       else
         this.#ping(row, carrier, (passes) => {
           if (passes) this.#trust(row, carrier);

@@ -251,6 +251,25 @@ test('datagrams to a member are lost when six get no ack and connections carry t
   expect(paths.losesDatagrams(context.row(1))).toBe(true);
 });
 
+test('a late ack of a TCP-only member starts no UDP test', () => {
+  const incidents: string[] = [];
+  const context = withPings([1], {
+    incidents: { begin: ({ code }: { code: string }) => incidents.push(code), end() {} },
+    sendAlone() {},
+  });
+  const row = context.row(1);
+  row.traits = { ...row.traits, tcpOnly: true };
+  new Paths(context).doubt(row, 'datagram');
+  let datagrams = 0;
+  for (let i = 0; i < 300; i++) {
+    for (const { packet, reliable } of context.pass(100)) {
+      if (!reliable) datagrams++;
+      else if ('seq' in packet) context.pings.onAck({ ...packet, type: 'ack', from: row.id, news: [] }, true);
+    }
+  }
+  expect({ incidents, datagrams }).toEqual({ incidents: [], datagrams: 0 });
+});
+
 test('a dead member is pinged without news, and told what is said of it when it answers', () => {
   const context = withPings([1, 2], { contacts: { contact() {} } });
   const rows = [1, 2].map(context.row);
