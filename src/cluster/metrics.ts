@@ -71,7 +71,10 @@ const own = {
   broadcastsReceived: count('message', 'Broadcasts received, including duplicates'),
   broadcastsRelayed: count('message', 'Broadcasts relayed to neighbors'),
   broadcastsRefused: count('message', 'Calls of broadcast() that rejected'),
-  broadcastsMissed: count('message', 'Announced broadcasts that no member could resend'),
+  broadcastsMissed: count(
+    'message',
+    'Possibly lost broadcasts: announced, but not resent in time. A large or delayed one can still arrive',
+  ),
   duplicates: count('message', 'Broadcasts that arrived more than once'),
   messagesSent: count('message', 'Direct messages sent'),
   messagesNotSent: count(
@@ -168,7 +171,10 @@ const own = {
     'message',
     'At a gateway: messages sent to leaves after a reconnect, including duplicates',
   ),
-  leafMessagesLost: count('message', 'At a gateway: direct messages dropped because the queue for the leaf was full'),
+  leafMessagesLost: count(
+    'message',
+    'At a gateway: possibly lost direct messages, removed from the full resend buffer of a leaf. They still arrive unless the connection fails',
+  ),
   leafIdsTaken: count('leaf', 'At a gateway: leaves that replaced another leaf because authorize gave them its id'),
   leafNotAllowed: count('message', 'At a gateway: messages from leaves that the policy does not allow'),
   policiesFailed: count('error', 'At a gateway: policy functions that threw or returned an unrecognized result'),
