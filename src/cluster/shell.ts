@@ -361,6 +361,9 @@ export class Shell {
         else this.#calls.settle(ref, payload ?? joined, error && (readFailure(payload, this.options) ?? error));
         return;
       }
+      case 'rejected':
+        this.status.rejected(effect.reason);
+        return;
       case 'log':
         if (effect.level === 'warn') this.status.warned(effect.message, effect.fields);
         this.logger[effect.level](effect.message, effect.fields);

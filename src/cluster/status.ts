@@ -8,7 +8,7 @@ import type { Machine } from '../protocol/machine.js';
  * The connection status of a member.
  *
  * - `connecting`: it has seeds or gateways, and none has responded yet. If the only seed that
- *   responds is the member itself, it counts as the first member.
+ *   responds is the member itself, it counts as the first member, unless another seed has rejected it.
  * - `connected`: it knows other live members, or it is the first member, or all others have left
  *   gracefully.
  * - `isolated`: it considers all other members dead, or its own network connection has failed.
@@ -53,6 +53,9 @@ export class Status {
   #leaving = false;
   /** Why the last attempt to join failed. */
   #why = '';
+  /** Why a seed rejects this member. It counts only until this member has known another. */
+  #rejection: string | undefined;
+  #hasMet = false;
   #last: ClusterStatus;
   /** The latest warnings, and when each was logged. */
   readonly #warnings = new Map<string, { atMs: number; isOfSeed: boolean }>();
@@ -78,7 +81,7 @@ export class Status {
     if (this.#others.size > 0) return 'connected';
     // A leaf with a gateway is connected, also when it knows no other member.
     if (this.#lost && !via) return 'isolated';
-    return this.seeking ? 'connecting' : 'connected';
+    return this.seeking || this.#rejection ? 'connecting' : 'connected';
   }
 
   /** @param waiting - why modules that are built on this member are not ready. */
@@ -89,7 +92,7 @@ export class Status {
       if (this.core.nowMs - atMs > WARNING_MS || (isOfSeed && this.#others.size > 0)) this.#warnings.delete(text);
     }
     const why: Record<ClusterStatus, string[]> = {
-      connecting: [`no seed or gateway has responded yet${this.#why && `: ${this.#why}`}`],
+      connecting: [this.#rejection ?? `no seed or gateway has responded yet${this.#why && `: ${this.#why}`}`],
       connected: [],
       isolated: ['no other member responds'],
       leaving: ['this member is leaving'],
@@ -125,12 +128,20 @@ export class Status {
     this.#compare();
   }
 
+  rejected(reason: string | undefined): void {
+    if (!this.#hasMet) this.#rejection = reason;
+    this.#compare();
+  }
+
   changed({ kind, row, ...change }: MembershipChange): void {
     if (kind !== 'state') return;
     const { state, previous } = change as Extract<MembershipChange, { kind: 'state' }>;
     if (row !== this.core.self) {
-      if ((state === 'alive' || state === 'suspect') && !row.via) this.#others.add(row.id);
-      else if (this.#others.delete(row.id)) this.#lost = state === 'dead' && previous !== 'leaving';
+      if ((state === 'alive' || state === 'suspect') && !row.via) {
+        this.#others.add(row.id);
+        this.#hasMet = true;
+        this.#rejection = undefined;
+      } else if (this.#others.delete(row.id)) this.#lost = state === 'dead' && previous !== 'leaving';
     }
     this.#compare();
   }

@@ -35,6 +35,8 @@ export type Effect =
   | ({ type: 'incoming-request'; exchange: number; from: MemberId } & Outgoing)
   /** A `join` or `request` of the application is over. */
   | { type: 'settled'; ref: number; payload?: Uint8Array; joined?: number; error?: GossipError }
+  /** A seed rejects this member, which therefore is not the first member. `undefined`: none does any more. */
+  | { type: 'rejected'; reason: string | undefined }
   | LeafEffect;
 
 /** Effects of gateways and leaves only. */

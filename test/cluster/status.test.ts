@@ -1,9 +1,10 @@
 /** How a member stands to its cluster, and what it answers to those who probe it. */
 import { expect, test } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
+import { json } from '../../src/codec/json.js';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { healthHandler } from '../../src/health.js';
-import type { Cluster } from '../../src/index.js';
+import type { Cluster, ClusterOptions } from '../../src/index.js';
 import { alone, Harness } from '../support/cluster-harness.js';
 
 /** Every status of a member from now on. */
@@ -49,6 +50,81 @@ test('with the option join a member is connecting until its seeds lead to somebo
   await h.member();
   await h.clock.advance(10_000);
   expect(seen).toEqual([['connected'], ['connecting', 'connected']]);
+});
+
+const mismatches: [string, Partial<ClusterOptions>, RegExp][] = [
+  ['codec', { codec: json() }, /codec/],
+  ['cluster name', { clusterName: 'other' }, /clusterName/],
+  ['version', { applicationVersion: 'bad' }, /version/],
+];
+
+test.each(mismatches)('a member rejected for its %s is not ready', async (_, wrong, reason) => {
+  const h = new Harness();
+  await h.members(2, () => ({ acceptVersion: (version) => version !== 'bad' }));
+  const rejected = await h.member({ ...wrong, join: ['m2', 'm0', 'm1', 'm9'] });
+  await h.clock.advance(1000);
+  const seen = statuses(rejected);
+  // Long enough for the seeds to be tried again.
+  await h.clock.advance(320_000);
+  expect(seen).toEqual(['connecting']);
+  expect(rejected.health()).toMatchObject({ ready: false, live: true });
+  expect(rejected.health().reasons[0]).toMatch(/^the seed m[01] rejected this member: /);
+  expect(rejected.health().reasons[0]).toMatch(reason);
+});
+
+test.each([
+  ['first', ['m1', 'm0']],
+  ['last', ['m0', 'm1']],
+])('join() leaves a rejected member unready, its own address %s', async (_, seeds) => {
+  const [h] = await alone();
+  const rejected = await h.member({ clusterName: 'other' });
+  expect(await h.within(rejected.join(seeds), 10_000)).toBe(0);
+  expect(rejected.health()).toMatchObject({ status: 'connecting', ready: false });
+});
+
+test('a rejection counts behind a name with several addresses', async () => {
+  const [h] = await alone();
+  let found = ['m0', 'm1'];
+  const transport = { ...h.network.transport({ address: 'm1' }), lookup: async () => found };
+  const rejected = await h.member({ transport, clusterName: 'other', join: 'all' });
+  await h.clock.advance(20_000);
+  expect(rejected.health().ready).toBe(false);
+  found = ['m1'];
+  await h.until(() => rejected.health().ready, 20_000);
+});
+
+test('a rejected member becomes ready when another joins it', async () => {
+  const [h] = await alone({ clusterName: 'other' });
+  const rejected = await h.member({ join: ['m0', 'm1'] });
+  await h.clock.advance(1000);
+  const seen = statuses(rejected);
+  const other = await h.member({ join: 'm1' });
+  await h.clock.advance(5000);
+  await other.leave();
+  await h.clock.advance(320_000);
+  expect(seen).toEqual(['connecting', 'connected']);
+});
+
+test('a rejected member becomes ready when that seed is gone', async () => {
+  const [h, seed] = await alone({ clusterName: 'other' });
+  const rejected = await h.member({ join: ['m0', 'm1'] });
+  await h.clock.advance(1000);
+  expect(rejected.health().ready).toBe(false);
+  await seed.close();
+  await h.until(() => rejected.health().ready, 320_000);
+});
+
+test.each([1, 2])('the last of %i correct members stays ready beside a wrong one', async (count) => {
+  const h = new Harness();
+  const join = ['m0', 'm1', 'm2'];
+  const [last, other] = (await h.members(count, () => ({ join }))) as [Cluster, Cluster?];
+  await h.clock.advance(10_000);
+  const seen = statuses(last);
+  await other?.leave();
+  const wrong = await h.member({ clusterName: 'other', join });
+  await h.clock.advance(60_000);
+  expect(wrong.stats().joinsRejected).toBeGreaterThan(0);
+  expect([seen, last.health().ready, wrong.health().ready]).toEqual([['connected'], true, false]);
 });
 
 test('a member that loses all others is isolated and stays ready, one whom all have left is connected', async () => {

@@ -15,6 +15,7 @@ interface SeedContext extends Context {
     effect:
       | PartEffect
       | { type: 'lookup'; address: string }
+      | { type: 'rejected'; reason: string | undefined }
       | { type: 'settled'; ref: number; joined?: number; error?: GossipError },
   ): void;
 }
@@ -22,6 +23,8 @@ interface SeedContext extends Context {
 interface Seed {
   /** The addresses that the latest lookup has found, and whether anybody answered there when we last tried. */
   places: Map<string, boolean>;
+  /** Why these addresses rejected the latest join. */
+  readonly rejections: Map<string, string>;
   /** We have warned that nobody is there. */
   warned: boolean;
   /** Once we know another member it is forgotten after this time; what the application named never is. */
@@ -36,6 +39,10 @@ export class Seeds {
   /** Lookups under way, and the callers that wait. */
   readonly #lookups = new Map<string, ((found: readonly string[], error?: GossipError) => void)[]>();
   #armed = false;
+  /** The seeds led only to this member, and none rejected it. Misconfigured members that start later do not change that. */
+  #isFirst = false;
+  /** The reason in the latest `rejected` effect. */
+  #rejection: string | undefined;
   /** The table's latest epoch, and until when we look often because it changed. */
   #epoch = 0;
   #calmMs = Number.NEGATIVE_INFINITY;
@@ -58,14 +65,14 @@ export class Seeds {
       this.context.emit({ type: 'settled', ref, ...(error ? { error } : { joined: outcome === 'met' ? 1 : 0 }) });
     });
     for (const name of names) {
-      const { places = new Map() } = this.#seeds.get(name) ?? {};
-      this.#seeds.set(name, { places, warned: false, untilMs: Number.POSITIVE_INFINITY });
+      const { places = new Map(), rejections = new Map() } = this.#seeds.get(name) ?? {};
+      this.#seeds.set(name, { places, rejections, warned: false, untilMs: Number.POSITIVE_INFINITY });
       this.#meet(name, false, (outcome) => {
         if (outcome instanceof GossipError) failed.set(name, outcome);
         met ||= outcome === 'met';
         // No caller is told of these. With `ref` 0 none waits.
         if (met || ref === 0) for (const [which, error] of failed) this.#warn(which, error);
-        if (outcome === 'ourselves' && ref === 0) this.#beFirst();
+        if (outcome === 'ourselves') this.#beFirst(ref === 0);
         ended(outcome);
       });
     }
@@ -78,7 +85,7 @@ export class Seeds {
     const untilMs = this.context.nowMs + FORGET_MS;
     for (const address of addresses) {
       if (this.#seeds.has(address) || this.#seeds.size >= this.context.limits.seedAddressesMax) continue;
-      this.#seeds.set(address, { places: new Map(), warned: true, untilMs });
+      this.#seeds.set(address, { places: new Map(), rejections: new Map(), warned: true, untilMs });
       this.#meet(address, false, () => {});
     }
     this.#arm();
@@ -93,6 +100,8 @@ export class Seeds {
   /** Looks a seed up and joins every member behind it; `again`: every one that we do not know. `done` is called once, as in `#joinAll`. */
   #meet(name: string, again: boolean, done: (outcome: Outcome) => void): void {
     const { context } = this;
+    // Read before the lookup, so that the order of the responses does not matter.
+    const wasFirst = this.#isFirst;
     const take = (found: readonly string[], failure?: GossipError) => {
       const seed = this.#seeds.get(name);
       if (!seed) return;
@@ -110,6 +119,7 @@ export class Seeds {
           seed.places.set(address, before.get(address) ?? false);
         else context.drop('seedAddressesOverLimit', address);
       }
+      for (const address of seed.rejections.keys()) if (!seed.places.has(address)) this.#setRejection(seed, address);
       // The lookup of a URL also returns the URL itself. It is dialled only when none of the other addresses answers.
       const others = [...seed.places.keys()].filter((address) => address !== name || found.length === 1);
       const open = again ? this.#open(seed, others) : others;
@@ -120,8 +130,9 @@ export class Seeds {
             : joinFailure(`${name} has no addresses, or there are too many seed addresses (limits.seedAddressesMax)`),
         );
       } else {
-        this.#joinAll(seed, open, (outcome) => {
-          if (outcome instanceof GossipError && others.length < seed.places.size) this.#joinAll(seed, [name], done);
+        this.#joinAll(seed, open, wasFirst, (outcome) => {
+          if (outcome instanceof GossipError && others.length < seed.places.size)
+            this.#joinAll(seed, [name], wasFirst, done);
           else done(outcome);
         });
       }
@@ -149,7 +160,7 @@ export class Seeds {
   }
 
   /** Joins addresses of a seed. `done` is called once, as soon as another member has answered. */
-  #joinAll({ places }: Seed, addresses: readonly string[], done: (outcome: Outcome) => void): void {
+  #joinAll(seed: Seed, addresses: readonly string[], wasFirst: boolean, done: (outcome: Outcome) => void): void {
     // The others are joined one by one: by then we know most of them. Source: simulation; 60 that join a name of all send 22 KB each, not 193.
     const AT_ONCE = 8;
     const STEP_MS = 20;
@@ -157,7 +168,10 @@ export class Seeds {
     const ended = firstOf(addresses.length, done);
     const join = (address: string) => {
       const answered: Done = (error, who) => {
-        places.set(address, !error);
+        seed.places.set(address, !error);
+        // A remembered address may belong to another cluster by now.
+        const counts = !wasFirst && seed.untilMs === Number.POSITIVE_INFINITY;
+        this.#setRejection(seed, address, counts && error?.code === 'ERR_JOIN_REJECTED' ? error.message : undefined);
         ended(error ?? (who === context.self.id ? 'ourselves' : 'met'));
       };
       context.contacts.contact(address, answered, true);
@@ -171,6 +185,16 @@ export class Seeds {
         });
       }
     }
+  }
+
+  /** Records why an address rejected this member. Without a reason it no longer does. */
+  #setRejection({ rejections }: Seed, address: string, why?: string): void {
+    if (why !== undefined) {
+      rejections.set(address, `the seed ${address} rejected this member: ${why}`);
+      this.#isFirst = false;
+    } else if (!rejections.delete(address)) return;
+    [this.#rejection] = [...this.#seeds.values()].flatMap((seed) => [...seed.rejections.values()]);
+    this.context.emit({ type: 'rejected', reason: this.#rejection });
   }
 
   /** Warns that nobody answers behind a seed, once until a lookup succeeds. */
@@ -228,9 +252,13 @@ export class Seeds {
     }
   }
 
-  /** Seeds lead to ourselves: we are the first member. Callers that wait for a cluster need not wait longer. */
-  #beFirst(): void {
-    this.context.emit({ type: 'settled', ref: 0, joined: 0 });
+  /**
+   * Seeds lead to ourselves: we are the first member, unless one rejects us.
+   * @param settles - callers that wait for a cluster need not wait longer.
+   */
+  #beFirst(settles = true): void {
+    this.#isFirst = this.#rejection === undefined;
+    if (settles) this.context.emit({ type: 'settled', ref: 0, joined: 0 });
   }
 }
 
