@@ -113,6 +113,8 @@ export class Replica {
         const all = this.electorate.look({ alive, all: input.all, full, ended }, (one) => this.vectors.isWithout(one));
         this.isSeeking = isSeeking;
         if (!isSeeking && input.all.length === 0) this.electorate.knows = true;
+        // A member that seemed to be the first may call `join` later, or be rejected by a seed.
+        if (isSeeking && !this.#isNamed) this.electorate.knows = false;
         this.isLeaf = isLeaf;
         const before = new Set(this.alive);
         const fresh = alive.filter((one) => !before.has(one));

@@ -177,3 +177,27 @@ test.each([
   await h.clock.advance(60_000);
   expect([await outcome(h, store), await outcome(h, store, 1)]).toEqual(['written', 'written']);
 });
+
+test('a first member that starts connecting again is no majority alone', async () => {
+  const h = new Harness();
+  const member = await h.member();
+  const store = await storeOn(h, member);
+  expect(await outcome(h, store)).toBe('written');
+  await expect(h.within(member.join('m1'), 20_000)).rejects.toThrow();
+  expect(member.status).toBe('connecting');
+  expect(await outcome(h, store)).toMatch(/^no other member responded in time/);
+  await storeOn(h, await h.member());
+  await h.clock.advance(60_000);
+  expect(await outcome(h, store)).toBe('written');
+});
+
+test('a restarted replica that its seeds reject is no majority alone', async () => {
+  const { h, members } = await group(3);
+  await crash(h, [members[1]]);
+  const transport = h.network.transport({ address: 'm1' });
+  const member = await h.member({ transport, clusterName: 'other' });
+  const store = await storeOn(h, member);
+  await h.within(member.join(['m1', 'm0', 'm2']), 10_000);
+  await h.clock.advance(1000);
+  expect(await outcome(h, store)).toMatch(/^no other member responded in time/);
+});
