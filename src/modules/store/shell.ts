@@ -41,7 +41,7 @@ const UNLOADING_MS = 1000;
  * The response of a store that is still loading, ignores the sender, cannot read the request, or
  * could not save a write in time.
  */
-const NO_ANSWER = {};
+const NO_ANSWER = Object.freeze({});
 
 function isNoAnswer(response: unknown): boolean {
   return response?.constructor === Object && Object.keys(response).length === 0;
