@@ -73,8 +73,9 @@ async function measure({ name, files, isomorphic, forbidden }) {
   };
 }
 
+/** Of the modules, the core has only the table of their metrics, because `stats()` lists every name. */
 const FORBIDDEN_IN_CORE =
-  /\/(v1|go)\/|^src\/((v1|cluster\/link\/go-exchanges)\.ts|compressor\/.|transport\/(?!transport|address)|cipher\/secretbox|(testing|cli|modules)\/)/;
+  /\/(v1|go)\/|^src\/((v1|cluster\/link\/go-exchanges)\.ts|compressor\/.|transport\/(?!transport|address)|cipher\/secretbox|(testing|cli)\/|modules\/(?!metrics\.ts$))/;
 /** Full members, gateways, and what a page need not load because the browser has it. */
 const FORBIDDEN_IN_LEAF =
   /\/(v1|go)\/|^src\/(v1|cluster\/(link\/go-exchanges|create-cluster)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync)|transport\/(deadline|retry-kept)|wire\/native\/(frame|member-packets))\.ts|^src\/(gateway|protocol\/gateway|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|isomorphic-ws/;
