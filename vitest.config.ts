@@ -43,7 +43,7 @@ const pure: Options = { ...seeded, isolate: false, testTimeout: 180_000 };
 const main: Options[] = [
   { ...pure, name: 'unit', include: ['test/**/*.test.ts'], exclude: [...IO, ...SIM] },
   { ...pure, name: 'sim', include: SIM },
-  { ...seeded, name: 'io', include: IO, testTimeout: 20_000 },
+  { ...seeded, name: 'io', include: IO, testTimeout: 20_000, hookTimeout: 60_000 },
 ];
 
 const go: Options = { globalSetup: ['test/system/interop/build-go-peer.ts'], testTimeout: 60_000, hookTimeout: 30_000 };
