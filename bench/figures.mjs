@@ -42,5 +42,7 @@ export function older(rows, taken) {
   for (const row of rows) {
     if (row.taken !== taken) others.set(row.taken, (others.get(row.taken) ?? new Set()).add(row.kind ?? 'all rows'));
   }
-  return [...others].map(([when, kinds]) => `Measured earlier: ${[...kinds].join(', ')} (${when}).`).join(' ');
+  return [...others]
+    .map(([when, kinds]) => `The results for ${[...kinds].join(', ')} come from an earlier run (${when}).`)
+    .join(' ');
 }

@@ -119,7 +119,7 @@ function broadcasts() {
     kind === own ? '' : times(best(own), flood.perSecond),
   ]);
   return paragraphs(
-    'One member sends 20 broadcasts of 100 bytes per second, and the table shows their delivery latency. Clusters of 3 members are also measured at 400 broadcasts per second, sent in pairs every 5 ms. All rows of one library reuse the same processes, so later rows benefit from JIT warm-up. Clusters of 30 members warm up with 3,600 broadcasts, and "cold p50" is their median latency in the first 15 s.',
+    'The latency benchmark sends 20 broadcasts of 100 bytes per second from one member. The "400/s" columns show latency at 400 broadcasts per second, sent in pairs every 5 ms. All rows of one library reuse the same processes, so later rows benefit from JIT warm-up. Clusters of 30 members warm up with 3,600 broadcasts, and "cold p50" is their median latency in the first 15 s.',
     table(
       [
         'library',
@@ -134,7 +134,7 @@ function broadcasts() {
       ],
       quiet,
     ),
-    'For maximum throughput, one of 3 members broadcasts as fast as its library accepts messages. A throughput ratio above 1 means that isogossip is faster.',
+    'In the throughput benchmark, one of 3 members broadcasts as fast as its library accepts messages. A throughput ratio above 1 means that isogossip is faster.',
     plot,
     table(['library', 'messages/s at the slowest receiver', 'delivered', 'p99', `best ${RATIO}`], loud),
     older(broadcast, taken),
@@ -253,7 +253,7 @@ function frames() {
     'Go: encode/s, decode/s',
   ];
   const method =
-    'The benchmark encodes and decodes a chat message with six fields, including its packet header, on one core. The `v1` rows use the wire format of the Go library, and the `native` rows use the format of isogossip. The `library msgpack` row is an upper bound: `@msgpack/msgpack` alone, without headers or validation. A ratio above 1 means that isogossip is faster than Go.';
+    'The encoding benchmark encodes and decodes a six-field chat message, including its packet header, on one core. The `v1` rows use the wire format of the Go library, and the `native` rows use the format of isogossip. The `library msgpack` row is an upper bound: `@msgpack/msgpack` alone, without headers or validation. A ratio above 1 means that isogossip is faster than Go.';
   return paragraphs(method, table(head, rows), older(codec, taken));
 }
 
@@ -265,7 +265,7 @@ function toldInOneTurn() {
     `${number(cpuMs, 1)} ms`,
     `${significant(ratio)} ×`,
   ]);
-  const about = `The table shows the CPU time that a server needs to send a batch of messages to ${number(fanOut[0].receivers)} WebSocket clients. The baseline is a plain \`ws\` server in the same process. A ratio above 1 means that the isogossip gateway uses less CPU than the baseline.`;
+  const about = `The fan-out benchmark measures a server's CPU time for sending a batch of messages to ${number(fanOut[0].receivers)} WebSocket clients. The baseline is a plain \`ws\` server in the same process. A ratio above 1 means that the isogossip gateway uses less CPU than the baseline.`;
   const head = ['server', 'messages per batch', 'CPU', 'ws ÷ server'];
   return paragraphs('## Gateway fan-out', about, table(head, rows), older(fanOut, taken));
 }
@@ -274,7 +274,7 @@ function started() {
   if (start.length === 0) return '';
   const rows = start.map(({ kind, cpuMs, ms }) => [kind, `${number(cpuMs, 1)} ms`, `${number(ms, 1)} ms`]);
   const about =
-    'Startup time runs from the first import in a new process until the member listens on UDP and TCP. The other rows are baselines: importing an empty module, importing five empty files and opening two sockets, and importing only the msgpack library.';
+    'Startup time runs from the first import in a new process until the member listens on UDP and TCP. Three baseline programs import an empty module, import five empty files and open two sockets, or import only the msgpack library.';
   return paragraphs('## Startup time', about, table(['program', 'CPU', 'elapsed'], rows), older(start, taken));
 }
 
@@ -319,7 +319,7 @@ function grown() {
     ['broadcasts delivered', ...each((one) => one.delivered, percent)],
     ['time to recover after the partition', ...each((one) => one.wholeMs, s)],
   );
-  const about = `The simulator runs the same four phases on clusters of each size. ${growth[0].schedule} Bytes, packets and CPU time are per member and per second. CPU time includes the simulated network, and heap includes memory that the simulated members share.`;
+  const about = `The scale benchmark simulates four phases: \`rest\`, \`churn\`, \`partition\` and \`reunion\`. ${growth[0].schedule} Bytes, packets and CPU time are per member and per second. CPU time includes the simulated network, and heap includes memory that the simulated members share.`;
   const head = ['members', ...growth.map(({ members }) => number(members))];
   return paragraphs(about, table(head, rows), older(growth, taken));
 }
@@ -336,7 +336,7 @@ function larger() {
     `${significant(ratio)} ×`,
   ]);
   const about =
-    'The next table shows how CPU time and heap grow when a data structure becomes ten times larger. For an operation on all entries, a growth of 10 × is linear. For an operation on one entry, a growth of 1 × is constant.';
+    'The next table shows how CPU time and heap grow when a data structure becomes ten times larger. A "growth" of 10 × means that the cost is linear in the number of entries, and 1 × that it is constant.';
   return paragraphs(
     about,
     table(['measurement', 'entries', 'cost', 'entries × 10', 'cost', 'growth'], rows),
@@ -348,17 +348,17 @@ const versions = kinds.map(({ name, version }) => `${name} ${version}`).join(', 
 const load = Object.entries(loads).map(([part, value]) => `${part} ${value.toFixed(1)}`);
 const page = `# Performance
 
-\`npm run bench\` measures these figures, and \`node bench/page.mjs\` generates this page. [bench/README.md](../bench/README.md) describes each benchmark.
+\`npm run bench\` runs the benchmarks, and \`node bench/page.mjs\` generates this page. [bench/README.md](../bench/README.md) describes each benchmark.
 
 - Date and host: ${taken}.
 - Versions: ${versions}. "gossip" is the Go library github.com/paularlott/gossip.
-- Load average at the end of each benchmark: ${load.join(', ')}. ${process.env.PAGE_NOTE ?? 'Other programs shared the host, which made the results worse.'}
+- Load average at the end of each benchmark: ${load.join(', ')}. ${process.env.PAGE_NOTE ?? 'Other programs shared the benchmark host, which made the results worse.'}
 
-Every library runs with its default options, with one process per member. For times and costs, an "${RATIO}" ratio below 1 means that isogossip needs less.
+The benchmarks run every library with its default options and one process per member. For time, traffic and memory, an "${RATIO}" ratio below 1 means that isogossip needs less than the other library.
 
 ## Failure detection
 
-One member is killed with SIGKILL (\`crash\`) or paused with SIGSTOP (\`freeze\`). The detection times are medians of ${detect[0]?.rounds} rounds. A false positive is a healthy member that was declared dead.
+The benchmark kills one member with SIGKILL (\`crash\`) or pauses it with SIGSTOP (\`freeze\`). The detection times are medians of ${detect[0]?.rounds} rounds. A false positive is a healthy member that was declared dead.
 
 ${detection()}
 
@@ -368,8 +368,8 @@ ${broadcasts()}
 
 ## Requests
 
-One process sends requests with three short fields to another process, first sequentially and then 64 at a time. The \`net\` baseline uses only \`node:net\` and msgpack.
-The "library ÷ net" column compares concurrent throughput within the same round, so higher is better. CPU per request covers both processes in the concurrent run.
+The benchmark sends requests with three short fields between two processes, one at a time (sequential) or 64 at a time (concurrent). The \`net\` baseline uses only \`node:net\` and msgpack.
+The "library ÷ net" column divides a library's concurrent throughput by that of the \`net\` baseline in the same round. "CPU per request" covers both the sender and the receiver of concurrent requests.
 
 ${asked()}
 
@@ -381,8 +381,8 @@ ${idleCost()}
 
 ## Memory per known member
 
-One real member joins a cluster of healthy members and stays idle, without event listeners. Memory is measured after garbage collection.
-Each "per member" column is the extra memory per additional member, compared with the previous row. The smaller clusters include one-time costs such as compiled code.
+The benchmark measures the memory of one idle member without event listeners in a healthy cluster, after garbage collection.
+Each "per member" column is the extra memory per additional member, compared with the previous row. The figures for small clusters include one-time costs such as compiled code.
 
 ${knownMembers()}
 

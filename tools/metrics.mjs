@@ -5,16 +5,16 @@ import { buildSync } from 'esbuild';
 
 const INTRO = `# Metrics
 
-\`cluster.stats()\` returns the numbers on this page. A counter is 0 when the member starts, and only increases. A gauge is a current value. A *leaf* is a member
-that connects through a gateway, such as a browser tab.
+\`cluster.stats()\` returns the numbers on this page. Counters start at 0 and only increase, while gauges are current values. A *leaf* is a member
+that connects through a gateway, such as a browser tab. A *Go member* runs the Go gossip library.
 
-Each kind of invalid input has a counter: the member drops the input, counts it, and logs the first occurrence. Transports count under \`transport.NAME\`. A
-gateway counts the same events on its leaf connections under \`leaf.NAME\`.
+Each kind of invalid input has a counter: the member drops the input, counts it, and logs the first occurrence. Transport counters are named \`transport.NAME\`,
+and a gateway has the same counters for its connections to leaf members, named \`leaf.NAME\`.
 
-Names that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are sums over all instances of that module at this member. Elections and
-locks are built on quorums, so they also count under \`quorum.\`. The \`stats()\` of one instance returns its own numbers, without the prefix.
+Metrics that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are sums over all instances of that module at this member. Elections and
+locks are built on quorums, so they also count under \`quorum.\`. Each store, quorum or other module instance has a \`stats()\` method that returns its own numbers, without the prefix.
 
-\`isogossip/metrics\` exports this table for metrics systems. With \`prom-client\`:
+\`isogossip/metrics\` exports the kind, unit and description of every metric. This example registers all metrics with \`prom-client\`:
 
 \`\`\`js
 import client from 'prom-client';
