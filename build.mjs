@@ -46,7 +46,12 @@ const common = {
  * marked as pure.
  */
 const TOGETHER = [
-  // All that runs without `node:` modules, as workers load it too.
+  // The code of leaves. Bundlers for pages must not see the rest: they keep its tables and dynamic imports.
+  [
+    ['src/index.node.ts', 'src/transport/socket/socket.node.ts'],
+    ['src/index.browser.ts', 'src/transport/websocket/websocket.browser.ts'],
+  ],
+  // All else that runs without `node:` modules, as workers load it too.
   [
     ['src/index.node.ts', 'src/transport/socket/socket.node.ts'],
     ['src/index.ts', 'src/transport/http/http.ts', 'src/transport/websocket/websocket.ts'],

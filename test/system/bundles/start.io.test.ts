@@ -19,9 +19,9 @@ function loaded(...entries: string[]): string[] {
   return [...found];
 }
 
-test('a member over sockets starts from five files', () => {
+test('a member over sockets starts from six files', () => {
   const files = loaded('index.node.js', 'transport/socket/socket.node.js').filter((one) => !one.startsWith('node:'));
-  assert.equal(files.length, 5, files.join('\n'));
+  assert.equal(files.length, 6, files.join('\n'));
 });
 
 test('every file that an entry loads is there', () => {
