@@ -2,6 +2,7 @@
  * Chooses the WebSocket client: `ws` on Node.js and Deno, and the global one elsewhere. This is the
  * only file that names isomorphic-ws, which a browser bundle resolves to the global client.
  */
+import type { ClientOptions } from 'isomorphic-ws';
 import type { WebSocketLike } from './connection.js';
 import { PacedSocket } from './paced.js';
 
@@ -44,7 +45,16 @@ async function loadWs(frameBytesMax: number): Promise<WebSocketConstructor> {
   if ((Client as unknown) === globalThis.WebSocket) return globalThis.WebSocket;
   return class extends PacedSocket {
     constructor(url: string, protocols: string[] = []) {
-      super(new Client(url, protocols, { maxPayload: frameBytesMax, perMessageDeflate: false }));
+      const options: ClientOptions = {
+        maxPayload: frameBytesMax,
+        perMessageDeflate: false,
+        finishRequest(request) {
+          // `ws` omits the space after each comma, and Deno's server then finds none of the subprotocols.
+          if (protocols.length > 1) request.setHeader('Sec-WebSocket-Protocol', protocols.join(', '));
+          request.end();
+        },
+      };
+      super(new Client(url, protocols, options));
     }
   };
 }
