@@ -118,11 +118,12 @@ test('light and dark, on a phone and a desktop: nothing is cut off or refused, a
     { timeout: SEE_MS },
   );
   const ticket = new URL(page.url).hash.slice(1);
-  // Members to be shown, without pages of their own.
+  // Members to be shown, without pages of their own. Their names differ from those of the browsers
+  // above, which a new tab may still list as dead.
   const shown = names.map((name) =>
     createCluster({
       transport: webSocketTransport({ gateways, ticket }),
-      metadata: { name: `Sir ${name}`, mood: 'splendid', colour: 'rose' },
+      metadata: { name: `Dame ${name}`, mood: 'splendid', colour: 'rose' },
     }),
   );
   const browser = await browsers.chromium();
@@ -138,7 +139,7 @@ test('light and dark, on a phone and a desktop: nothing is cut off or refused, a
         const list = tab.getByRole('region', { name: 'Members' });
         // On a busy machine a first attempt to attach may be given up, and its member is seen for some seconds.
         for (const name of names)
-          await vi.waitUntil(async () => (await list.getByText(`Sir ${name}`).count()) === 1, SEE_MS);
+          await vi.waitUntil(async () => (await list.getByText(`Dame ${name}`).count()) === 1, SEE_MS);
         expect(refused).toEqual([]);
         const wide = await tab.evaluate(() => document.documentElement.scrollWidth);
         expect(wide, `${colorScheme}, ${width}`).toBeLessThanOrEqual(width);
