@@ -17,6 +17,8 @@ export default {
   disableSources: true,
   // The two halves of the v1 plug-in are opaque to users; packets are described in docs/protocol.md.
   intentionallyNotExported: [
+    'Issue',
+    'Sent',
     'V1Wire',
     'GoRulesFactory',
     'NativePacket',

@@ -96,7 +96,7 @@ export interface QuorumStorage {
 }
 
 /** @throws GossipError `ERR_OPTION` */
-export function bad(option: string, text: string): never {
+function bad(option: string, text: string): never {
   throw new GossipError('ERR_OPTION', `option ${option} ${text}`);
 }
 
