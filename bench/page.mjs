@@ -274,7 +274,7 @@ function started() {
   if (start.length === 0) return '';
   const rows = start.map(({ kind, cpuMs, ms }) => [kind, `${number(cpuMs, 1)} ms`, `${number(ms, 1)} ms`]);
   const about =
-    'Startup time runs from the first import in a new process until the member listens on UDP and TCP. Three baseline programs import an empty module, import five empty files and open two sockets, or import only the msgpack library.';
+    'Startup time runs from the first import in a new process until the member listens on UDP and TCP. The first baseline program imports an empty module, the second imports five empty files and opens two sockets, and the third imports only the msgpack library.';
   return paragraphs('## Startup time', about, table(['program', 'CPU', 'elapsed'], rows), older(start, taken));
 }
 

@@ -8,7 +8,7 @@ const INTRO = `# Metrics
 \`cluster.stats()\` returns the numbers on this page. Counters start at 0 and only increase, while gauges are current values. A *leaf* is a member
 that connects through a gateway, such as a browser tab. A *Go member* runs the Go gossip library.
 
-Each kind of invalid input has a counter: the member drops the input, counts it, and logs the first occurrence. Transport counters are named \`transport.NAME\`,
+A member drops invalid input, counts each kind separately, and logs the first occurrence of each kind. Transport counters are named \`transport.NAME\`,
 and a gateway has the same counters for its connections to leaf members, named \`leaf.NAME\`.
 
 Metrics that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are sums over all instances of that module at this member. Elections and
