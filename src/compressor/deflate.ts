@@ -1,5 +1,6 @@
 /** Raw deflate, using fflate. Each block starts with its original length: `[u32 LE][deflate]`. */
-import { deflateSync, Inflate } from 'fflate';
+// The build for Node adds only worker threads, and its `createRequire` clashes with the banner of many server bundles.
+import { deflateSync, Inflate } from 'fflate/browser';
 import { errorMessage, GossipError } from '../base/errors.js';
 import { readOptions } from '../base/read-options.js';
 import type { Compressor } from './compressor.js';

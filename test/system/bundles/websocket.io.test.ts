@@ -52,3 +52,9 @@ test('a bundle for Node contains ws, so that the test above can fail', async () 
   const { files } = await bundled('src/transport/websocket/websocket.ts', { platform: 'node' });
   expect(libraries(files)).toContain('node_modules/ws/lib/websocket.js');
 });
+
+test("a server bundle leaves createRequire to the application's banner", async () => {
+  const { files, imports } = await bundled('src/index.node.ts', { platform: 'node' });
+  expect(files.filter((file) => file.includes('fflate'))).toHaveLength(1);
+  expect(imports.filter((path) => /^(node:)?module$/.test(path))).toEqual([]);
+});
