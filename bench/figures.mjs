@@ -40,9 +40,11 @@ export function renew(figures, report) {
 export function older(rows, taken) {
   const others = new Map();
   for (const row of rows) {
-    if (row.taken !== taken) others.set(row.taken, (others.get(row.taken) ?? new Set()).add(row.kind ?? 'all rows'));
+    if (row.taken !== taken) others.set(row.taken, (others.get(row.taken) ?? new Set()).add(row.kind));
   }
+  const list = (kinds) =>
+    new Intl.ListFormat('en-GB').format([...kinds].map((kind) => (kind ? `"${kind}"` : 'all rows')));
   return [...others]
-    .map(([when, kinds]) => `The results for ${[...kinds].join(', ')} come from an earlier run (${when}).`)
+    .map(([when, kinds]) => `The results for ${list(kinds)} come from an earlier run (${when}).`)
     .join(' ');
 }

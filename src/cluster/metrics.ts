@@ -64,7 +64,7 @@ const own = {
   attachedNow: gauge('gateway', '1 while this leaf member is connected to a gateway'),
   current: gauge('gateway', '1 while this leaf member has an up-to-date member list'),
   keys: gauge('key', 'Keys that this member can decrypt with; 0 without a cipher'),
-  waiting: gauge('call', 'Calls on this leaf member waiting for a gateway to connect or to confirm them'),
+  waiting: gauge('call', 'Outgoing messages and requests of this leaf member that are queued or not yet confirmed'),
 
   broadcastsSent: count('message', 'Broadcasts sent by this member'),
   broadcastsDelivered: count('message', 'Broadcasts of other members delivered to the application'),
@@ -195,9 +195,9 @@ const own = {
   ),
   v1FramesRefused: count(
     'frame',
-    'Frames refused from Go members. Causes: the `v1` option is not set; the frame came over WebSocket; or it came over HTTP to an encrypted cluster without a `bearerToken`',
+    'Frames from Go members refused because the `v1` option is not set, they came over WebSocket, or they came over HTTP to an encrypted cluster without a `bearerToken`',
   ),
-  v1LeafJoinsRejected: count('leaf', 'Leaf members that a Go member refused'),
+  v1LeafJoinsRejected: count('leaf', 'Join requests sent on behalf of leaf members that a Go member rejected'),
   v1LeafJoinsSent: count('leaf', 'Leaf members introduced to Go members'),
   v1PacketsReceived: count('packet', 'Packets processed from Go members'),
   v1PingsReceived: count('packet', 'Pings from Go members'),

@@ -41,7 +41,7 @@ test('rows of a library that was not measured stay, and say of when they are', (
   expect(after.kinds.map(({ version }: { version: string }) => version)).toEqual(['2', '1', '1']);
   expect(after.codec).toEqual(before.codec);
   expect(older(after.idle, after.taken)).toBe(
-    'The results for gossip come from an earlier run (2026-01-01, 2 cores (a processor), linux x64, Node v20).',
+    'The results for "gossip" come from an earlier run (2026-01-01, 2 cores (a processor), linux x64, Node v20).',
   );
   expect(older(before.idle, before.taken)).toBe('');
 });
