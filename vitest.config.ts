@@ -11,6 +11,9 @@ const IO = ['test/**/*.io.test.ts'];
 /** Tests that only compute, but for long: simulations, fuzzing and large properties. */
 const SIM = ['test/**/*.sim.test.ts'];
 
+/** Tests that measure retained memory. Their garbage collections would add a minute to `npm test`. */
+const MEMORY = ['test/**/*.memory.test.ts'];
+
 /** Go tests that watch an idle cluster for a minute. A busy host would cause false suspicions. */
 const WATCHED = ['test/system/interop/stability.live.ts', 'test/system/interop/leaf-idle.live.ts'];
 
@@ -41,15 +44,16 @@ const pure: Options = { ...seeded, isolate: false, testTimeout: 180_000 };
 
 /** The projects of `npm test`. They run at the same time. */
 const main: Options[] = [
-  { ...pure, name: 'unit', include: ['test/**/*.test.ts'], exclude: [...IO, ...SIM] },
+  { ...pure, name: 'unit', include: ['test/**/*.test.ts'], exclude: [...IO, ...SIM, ...MEMORY] },
   { ...pure, name: 'sim', include: SIM },
-  { ...seeded, name: 'io', include: IO, testTimeout: 20_000, hookTimeout: 60_000 },
+  { ...seeded, name: 'io', include: IO, testTimeout: 20_000 },
 ];
 
 const go: Options = { globalSetup: ['test/system/interop/build-go-peer.ts'], testTimeout: 60_000, hookTimeout: 30_000 };
 
-/** Suites that need more than the root's `npm ci`. They run one after the other, two files at a time. */
+/** The other suites, most of which need more than the root's `npm ci`. They run one after the other, two files at a time. */
 const system: Options[] = [
+  { ...seeded, name: 'memory', include: MEMORY, testTimeout: 180_000, hookTimeout: 60_000 },
   // These install with npm and bundle, in CI at a low priority.
   { name: 'bundles', include: ['test/system/bundles/*.bundle.ts'], testTimeout: 600_000, hookTimeout: 600_000 },
   { name: 'runtime', include: ['test/system/runtime/**/*.runtime.ts'], testTimeout: 30_000, hookTimeout: 30_000 },
