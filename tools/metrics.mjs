@@ -12,7 +12,7 @@ A member drops invalid input, counts each kind separately, and logs the first oc
 and a gateway has the same counters for its connections to leaf members, named \`leaf.NAME\`.
 
 Metrics that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are sums over all instances of that module at this member. Elections and
-locks are built on quorums, so they also count under \`quorum.\`. Each store, quorum or other module instance has a \`stats()\` method that returns its own numbers, without the prefix.
+locks are built on quorums, so the \`quorum.*\` metrics include their activity. Each store, quorum or other module instance has a \`stats()\` method that returns its own numbers, without the prefix.
 
 \`isogossip/metrics\` exports the kind, unit and description of every metric. This example registers all metrics with \`prom-client\`:
 

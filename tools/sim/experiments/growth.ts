@@ -29,7 +29,7 @@ const AWAY_S = 5;
 const CUT_OFF = 10;
 
 const SCHEDULE = [
-  `In \`rest\`, the cluster is idle for ${lasts('rest')}.`,
+  `In the \`rest\` phase, the cluster is idle for ${lasts('rest')}.`,
   `In \`churn\` (${lasts('churn')}), a member broadcasts 100 bytes every ${BROADCAST_EVERY_S} s, and one member fails every ${CHURN_EVERY_S} s.`,
   `The simulated failures rotate between an unresponsive host, a killed process, and a member that leaves for ${AWAY_S} s.`,
   `In \`partition\`, ${CUT_OFF} members are cut off for ${lasts('partition')}.`,
