@@ -308,6 +308,7 @@ export class LeafSession {
         via,
         tags,
         cluster,
+        revision2: record.revision2,
         protocolVersion,
         applicationVersion,
         metadata,

@@ -57,6 +57,7 @@ export function ownRecord(config: MachineConfig, start: bigint): MemberRecord {
     cluster: name ? { name, acceptUnnamed } : undefined,
     compressor: config.compressor?.name,
     tcpOnly: config.tcpOnly || undefined,
+    revision2: true,
     protocolVersion: PROTOCOL_VERSION,
     applicationVersion,
     metadata,

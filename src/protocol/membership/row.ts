@@ -37,14 +37,27 @@ export type MemberTraits = Readonly<
     | 'cluster'
     | 'compressor'
     | 'tcpOnly'
+    | 'revision2'
     | 'protocolVersion'
     | 'applicationVersion'
   >
 >;
 
 function traitsOf(record: Readonly<MemberRecord>): MemberTraits {
-  const { dialect, bilingual, via, tags, cluster, compressor, tcpOnly, protocolVersion, applicationVersion } = record;
-  return { dialect, bilingual, via, tags, cluster, compressor, tcpOnly, protocolVersion, applicationVersion };
+  const { dialect, bilingual, via, tags, cluster, compressor, tcpOnly, revision2 } = record;
+  const { protocolVersion, applicationVersion } = record;
+  return {
+    dialect,
+    bilingual,
+    via,
+    tags,
+    cluster,
+    compressor,
+    tcpOnly,
+    revision2,
+    protocolVersion,
+    applicationVersion,
+  };
 }
 
 /** One member. All fields are set from the start: V8 needs three times the memory for an object that gets more later. */
@@ -109,6 +122,10 @@ export class MemberRow {
     return this.traits.tcpOnly;
   }
 
+  get revision2(): boolean | undefined {
+    return this.traits.revision2;
+  }
+
   get protocolVersion(): number {
     return this.traits.protocolVersion;
   }
@@ -139,6 +156,7 @@ export function toRecord(row: MemberRow, withMetadata: boolean): MemberRecord {
     cluster: row.cluster,
     compressor: row.compressor,
     tcpOnly: row.tcpOnly,
+    revision2: row.revision2,
     protocolVersion: row.protocolVersion,
     applicationVersion: row.applicationVersion,
     metadata: withMetadata ? row.metadata : undefined,

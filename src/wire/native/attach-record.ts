@@ -1,6 +1,7 @@
 /**
  * The record in a leaf's attach packet. Released gateways reject extensions there, and ignore the
  * leaf's address. So the address field carries the fingerprint and the name of the leaf's codec.
+ * It also marks the leaf as one of revision 2: a released gateway would show that tag to `authorize`.
  */
 import { codecFingerprint, isOwnFingerprint } from '../codec-identity.js';
 import type { MemberRecord } from '../packet.js';
@@ -14,7 +15,7 @@ const NAME_MAX = 32;
 export const attachRecord: Field<MemberRecord> = {
   write(w, value, env) {
     const address = `codec ${codecFingerprint(env)} ${env.codec.name.slice(0, NAME_MAX)}`;
-    ownRecord.write(w, { ...value, address }, env);
+    ownRecord.write(w, { ...value, address, revision2: undefined }, env);
   },
   read(r, env) {
     const namedCodec = ({ address }: MemberRecord): string | undefined => {
@@ -26,6 +27,7 @@ export const attachRecord: Field<MemberRecord> = {
       if ((namedCodec(unread) ?? unread.otherCodec) === undefined) throw error;
     });
     const otherCodec = namedCodec(record) ?? record.otherCodec;
-    return { ...record, address: '', ...(otherCodec !== undefined && { otherCodec }) };
+    const revision2 = record.address.startsWith('codec ') || undefined;
+    return { ...record, address: '', revision2, ...(otherCodec !== undefined && { otherCodec }) };
   },
 };

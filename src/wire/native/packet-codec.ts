@@ -61,6 +61,7 @@ type RecordBody = Omit<
   | 'cluster'
   | 'compressor'
   | 'tcpOnly'
+  | 'revision2'
   | 'otherCodec'
   | 'metadata'
   | 'metadataBytes'
@@ -74,6 +75,7 @@ const blank: Omit<MemberRecord, keyof RecordBody> = {
   cluster: undefined,
   compressor: undefined,
   tcpOnly: undefined,
+  revision2: undefined,
   metadata: undefined,
   metadataBytes: 0,
 };

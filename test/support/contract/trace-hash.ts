@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = '01c4ab49e8d11048';
+export const TRACE_HASH = 'bd01ccccdbb580e4';
