@@ -18,6 +18,7 @@ export {
   type Schema,
   type SchemaResult,
 } from './cluster/messaging/message.js';
+export { RequestError } from './cluster/messaging/request-error.js';
 export { type ClusterOptions, PRESETS, type Preset, type V1Plugin } from './cluster/options.js';
 export type { PeerMemory } from './cluster/peers/peer-memory.js';
 export type { Stats } from './cluster/stats.js';

@@ -118,7 +118,7 @@ export interface MemberArgs {
   applicationVersion?: string;
   acceptRange?: string;
   preset?: Preset;
-  echoTypes: number[];
+  echoTypes: (number | string)[];
   json: boolean;
 }
 
@@ -168,7 +168,7 @@ export function readArgs(
     keys,
     tags: values.tag ?? [],
     metadata: Object.fromEntries((values.meta ?? []).map(metadataEntry)),
-    echoTypes: (values.echo ?? []).map((text) => integer('echo', text) as number),
+    echoTypes: (values.echo ?? []).map((text) => (/^\s*[a-z]/i.test(text) ? text : (integer('echo', text) as number))),
     json: values.json ?? false,
     ...(values.advertise !== undefined && { advertise: values.advertise }),
     ...(defaultPort !== undefined && { defaultPort }),

@@ -13,7 +13,7 @@ export interface Front {
    */
   attach(cluster: Cluster, stop: () => void, gateway?: string): void;
   /** Shows an application message, or a request that the command echoes. */
-  message(message: Pick<Message<unknown>, 'type' | 'data' | 'from' | 'tag'>): void;
+  message(message: Pick<Message<unknown>, 'type' | 'name' | 'data' | 'from' | 'tag'>): void;
   /** The join from the command line has failed. The seeds are still tried. */
   joinFailed(error: GossipError): void;
   /** The member has left. Resolves when all output is written. */

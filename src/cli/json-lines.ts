@@ -123,9 +123,15 @@ export function createJsonFront(streams: Streams): Front {
       // The reader has gone, so the member leaves.
       void output.broken.then(stop);
     },
-    message({ type, from, data, tag }) {
+    message({ type, name, from, data, tag }) {
       output.write(() =>
-        lineOf({ event: 'message', type, from: from.id, data: toJson(data ?? null), ...(tag !== '' && { tag }) }),
+        lineOf({
+          event: 'message',
+          type: name ?? type,
+          from: from.id,
+          data: toJson(data ?? null),
+          ...(tag !== '' && { tag }),
+        }),
       );
     },
     joinFailed({ code, message }) {
@@ -153,13 +159,13 @@ async function run(command: Command, cluster: Cluster, stop: () => void, dropped
     case 'broadcast': {
       const tag = optional(command, 'tag', 'string');
       const reliable = optional(command, 'reliable', 'boolean') ?? false;
-      const message = defineMessage(numberOf(command, 'type'));
+      const message = defineMessage(typeOf(command));
       await cluster.broadcast(message, fromJson(command.data), { reliable, ...(tag !== undefined && { tag }) });
       return { event: 'ok' };
     }
     case 'send': {
       const reliable = optional(command, 'reliable', 'boolean') ?? false;
-      await cluster.send(idOf(command), defineMessage(numberOf(command, 'type')), fromJson(command.data), { reliable });
+      await cluster.send(idOf(command), defineMessage(typeOf(command)), fromJson(command.data), { reliable });
       return { event: 'ok' };
     }
     case 'request': {
@@ -168,7 +174,7 @@ async function run(command: Command, cluster: Cluster, stop: () => void, dropped
       if (timeoutMs !== undefined && !(timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX)) {
         throw bad(`timeoutMs must be greater than 0 and at most ${TIMEOUT_MS_MAX}`);
       }
-      const request = defineRequest(numberOf(command, 'type'));
+      const request = defineRequest(typeOf(command));
       const options = timeoutMs === undefined ? {} : { timeoutMs };
       const data = await cluster.request(to, request, fromJson(command.data), options);
       return { event: 'response', from: to, data: toJson(data ?? null) };
@@ -276,10 +282,10 @@ function optional<K extends keyof Kinds>(command: Command, key: string, kind: K)
   return value as Kinds[K];
 }
 
-function numberOf(command: Command, key: string): number {
-  const value = optional(command, key, 'number');
-  if (value === undefined) throw bad(`${String(command.cmd)} requires "${key}"`);
-  return value;
+function typeOf({ cmd, type }: Command): number | string {
+  if (type == null) throw bad(`${String(cmd)} requires "type"`);
+  if (typeof type !== 'number' && typeof type !== 'string') throw bad('type must be a number or a name');
+  return type;
 }
 
 function idOf(command: Command): string {

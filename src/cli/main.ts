@@ -59,7 +59,7 @@ async function member(args: MemberArgs): Promise<void> {
   cluster.on('message', (message) => front.message(message));
   for (const echo of echoes) {
     cluster.handle(echo, ({ data, from }) => {
-      front.message({ type: echo.type, data, from, tag: '' });
+      front.message({ ...echo, data, from, tag: '' });
       return data;
     });
   }

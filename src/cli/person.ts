@@ -71,10 +71,10 @@ export function createPersonFront(stream: WriteStream, errorStream: Writable): F
       if (live) stream.on('resize', redraw);
       void output.broken.then(stop);
     },
-    message({ type, from, data, tag }) {
+    message({ type, name, from, data, tag }) {
       const text = JSON.stringify(toJson(data ?? null));
       const short = text.length > 200 ? `${text.slice(0, 200)}… (${text.length} characters)` : text;
-      print(printable(`message   ${from.id} type ${type}${tag && ` #${tag}`}: ${short}`));
+      print(printable(`message   ${from.id} type ${name ?? type}${tag && ` #${tag}`}: ${short}`));
     },
     joinFailed({ code, message }) {
       const next = code === 'ERR_JOIN_REJECTED' ? '' : '; retrying in the background';

@@ -146,7 +146,7 @@ export class Cluster implements AsyncDisposable {
    * @returns a function that removes the handler.
    * @example
    * ```ts
-   * const chat = defineMessage<{ text: string }>(1000);
+   * const chat = defineMessage<{ text: string }>('chat');
    * const stop = cluster.on(chat, ({ data, from }) => console.log(from.address, data.text));
    * cluster.on('joined', ({ member }) => console.log(`${member.address} joined`));
    * ```
@@ -163,13 +163,14 @@ export class Cluster implements AsyncDisposable {
   }
 
   /**
-   * Sets the handler for requests of one type. Its return value is the response. If it throws, the
-   * error is logged here and the caller gets `ERR_HANDLER`.
+   * Sets the handler for requests of one type. Its return value is the response. If it throws a
+   * `RequestError`, the caller gets its code and message. Any other exception is logged here, and
+   * the caller gets `ERR_HANDLER`.
    * @returns a function that removes the handler.
    * @throws GossipError `ERR_OPTION`: the type already has a handler.
    * @example
    * ```ts
-   * const add = defineRequest<number[], number>(1001);
+   * const add = defineRequest<number[], number>('add');
    * cluster.handle(add, ({ data }) => data.reduce((sum, one) => sum + one, 0));
    * ```
    */
@@ -198,7 +199,7 @@ export class Cluster implements AsyncDisposable {
    * @throws GossipError synchronously: `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_CLOSED`. Nothing was sent.
    * @example
    * ```ts
-   * const chat = defineMessage<{ text: string }>(1000);
+   * const chat = defineMessage<{ text: string }>('chat');
    * await cluster.broadcast(chat, { text: 'hello' });
    * ```
    */
@@ -214,7 +215,7 @@ export class Cluster implements AsyncDisposable {
     return shell.broadcast({
       type: 'broadcast',
       messageType: message.type,
-      payload: shell.encode(data),
+      payload: shell.encode(data, message.name),
       tag,
       reliable,
     });
@@ -228,7 +229,7 @@ export class Cluster implements AsyncDisposable {
    * @throws GossipError `ERR_UNKNOWN_MEMBER`, `ERR_UNREACHABLE`, `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_CLOSED`.
    * @example
    * ```ts
-   * const chat = defineMessage<{ text: string }>(1000);
+   * const chat = defineMessage<{ text: string }>('chat');
    * const [other] = cluster.members({ state: 'alive' }).filter(({ id }) => id !== cluster.id);
    * if (other) await cluster.send(other, chat, { text: 'hello' });
    * ```
@@ -251,7 +252,8 @@ export class Cluster implements AsyncDisposable {
     const shell = this.#shell;
     const id = idOf(to);
     shell.inbox.definitions.use(message, 1);
-    const payload = shell.encode(data);
+    checkKnowsNames(shell, id, message);
+    const payload = shell.encode(data, message.name);
     const { reliable = false } = readOptions(options, { reliable: 'flag' });
     await shell.call((ref) => ({ type: 'send', to: id, messageType: message.type, payload, reliable, ref }));
   }
@@ -265,7 +267,7 @@ export class Cluster implements AsyncDisposable {
    *   {@link send}.
    * @example
    * ```ts
-   * const add = defineRequest<number[], number>(1001);
+   * const add = defineRequest<number[], number>('add');
    * const [other] = cluster.members({ state: 'alive' }).filter(({ id }) => id !== cluster.id);
    * if (other) console.log(await cluster.request(other, add, [1, 2]));
    * ```
@@ -289,7 +291,8 @@ export class Cluster implements AsyncDisposable {
   ): Promise<Uint8Array> {
     const shell = this.#shell;
     shell.answers.definitions.use(request, 1);
-    const payload = shell.encode(data);
+    checkKnowsNames(shell, to, request);
+    const payload = shell.encode(data, request.name);
     const kinds = { timeoutMs: 'positive', signal: 'signal' } as const;
     const { timeoutMs = shell.options.requestTimeoutMs, signal } = readOptions(options, kinds);
     const messageType = request.type;
@@ -389,6 +392,14 @@ export class Cluster implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     return this.leave();
   }
+}
+
+/** A Go peer or an older member would drop a message by name without an error. */
+function checkKnowsNames({ core }: Shell, id: MemberId, { name }: MessageType<unknown>): void {
+  const row = name === undefined ? undefined : core.members.get(id);
+  if (!row || row.revision2 || row === core.self || row.state === 'dead') return;
+  const what = row.dialect === 'v1' ? 'is a Go peer' : 'or its gateway runs an older version';
+  throw new GossipError('ERR_NO_HANDLER', `${id} ${what} and cannot receive "${name}"; define the type by a number`);
 }
 
 function idOf(member: Member | MemberId): MemberId {

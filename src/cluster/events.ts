@@ -57,7 +57,10 @@ export type ClusterEvent =
 
 /** A received application message. */
 export interface Message<T> {
+  /** The number of its type. All types by name have 120. */
   readonly type: number;
+  /** The name of its type, if it has one. */
+  readonly name?: string;
   readonly data: T;
   /** The original sender, not a member that relayed the message. */
   readonly from: Member;
@@ -68,8 +71,8 @@ export interface Message<T> {
 }
 
 /**
- * The events of `cluster.on(name, handler)`. `message` receives every application message, of any
- * type from 128 on.
+ * The events of `cluster.on(name, handler)`. `message` receives every application message, by name or
+ * with a number from 128 on.
  */
 export type EventMap = {
   [E in ClusterEvent as E['type']]: E;

@@ -12,14 +12,16 @@ import { AsyncQueue, Subscribers } from '../base/subscribers.js';
 import type { Effect, LeafEffect, MembershipChange, NetworkEffect } from '../protocol/effect.js';
 import type { Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
+import { withName } from '../protocol/message-types.js';
 import { encodeValue } from '../wire/env.js';
 import type { MemberState } from '../wire/packet.js';
 import type { ClusterEvent, Member } from './events.js';
 import type { OpenLink } from './link/open-link.js';
-import { Answers, readFailure } from './messaging/answers.js';
+import { Answers } from './messaging/answers.js';
 import { Inbox } from './messaging/inbox.js';
 import { PendingCalls } from './messaging/pending-calls.js';
 import type { RelayPressure } from './messaging/relay-pressure.js';
+import { readFailure } from './messaging/request-error.js';
 import type { ResolvedClusterOptions } from './options.js';
 import { MemberView } from './peers/member-view.js';
 import { noStats, type Stats } from './stats.js';
@@ -226,10 +228,11 @@ export class Shell {
     return sent;
   }
 
-  encode(data: unknown): Uint8Array {
+  /** @param name - the name of the message type, if it has one. */
+  encode(data: unknown, name?: string): Uint8Array {
     /** The most that a frame needs beside its payload, for header, ids, tag and cipher. */
     const OVERHEAD_BYTES = 2048;
-    const payload = encodeValue(data ?? null, this.options);
+    const payload = withName(name, encodeValue(data ?? null, this.options));
     const { frameBytesMax, decompressedBytesMax } = this.options.limits;
     const bytesMax = Math.min(frameBytesMax, decompressedBytesMax) - OVERHEAD_BYTES;
     checkBytes('data', payload.length, bytesMax, 'frameBytesMax or decompressedBytesMax');

@@ -1,12 +1,61 @@
-/** Message types: below 64 they belong to the protocol, up to 127 to modules, from 128 on to the application. */
+/**
+ * Message types. Below 64 they belong to the protocol, up to 127 to modules, and from 128 on to the
+ * application. The application's types by name share one number, and have the name in the payload.
+ */
 
 /** The first type of applications. Source: `UserMsg` of the Go library. */
 export const APPLICATION_TYPE_MIN = 128;
 
+/** The number of all messages and requests by name. */
+export const NAMED = 120;
+
 /**
- * Whether a type has another meaning for Go peers: our own modules have 96 to 111, those of newer Go versions 94 to 103, and both grow. A
- * message of such a type never passes between our kind and Go peers.
+ * The first byte of a payload with a name. It is invalid in msgpack and in JSON, so a member that
+ * does not know names cannot pass such a payload to its application.
  */
-export function isModuleType(type: number): boolean {
+const NAME_MARK = 0xc1;
+
+const ENCODER = /* @__PURE__ */ new TextEncoder();
+const DECODER = /* @__PURE__ */ new TextDecoder('utf-8', { ignoreBOM: true });
+
+/** The identity of a message or request type: its name, or else its number. */
+export type TypeKey = number | string;
+
+export function keyOf({ type, name }: { readonly type: number; readonly name?: string | undefined }): TypeKey {
+  return name ?? type;
+}
+
+/**
+ * Whether a type never passes between native members and Go peers. Newer Go versions use 94 to 103
+ * for modules of their own, and that range grows.
+ */
+export function isNativeOnly(type: number): boolean {
   return type >= 94 && type < APPLICATION_TYPE_MIN;
+}
+
+/** Whether a type belongs to a module, such as the store. */
+export function isModuleType(type: number): boolean {
+  return isNativeOnly(type) && type !== NAMED;
+}
+
+/** Puts a name of at most 255 bytes before encoded data. */
+export function withName(name: string | undefined, data: Uint8Array): Uint8Array {
+  if (name === undefined) return data;
+  const bytes = ENCODER.encode(name);
+  const payload = new Uint8Array(2 + bytes.length + data.length);
+  payload[0] = NAME_MARK;
+  payload[1] = bytes.length;
+  payload.set(bytes, 2);
+  payload.set(data, 2 + bytes.length);
+  return payload;
+}
+
+/** Splits a payload into its type and its encoded data. @returns `undefined` if the name is malformed. */
+export function readNamed(type: number, payload: Uint8Array): { key: TypeKey; data: Uint8Array } | undefined {
+  if (type !== NAMED) return { key: type, data: payload };
+  const end = 2 + (payload[1] ?? 0);
+  if (payload[0] !== NAME_MARK || end === 2 || end > payload.length) return undefined;
+  const key = DECODER.decode(payload.subarray(2, end));
+  // Invalid UTF-8 decodes to this character, so no name may contain it.
+  return key.includes('\ufffd') ? undefined : { key, data: payload.subarray(end) };
 }

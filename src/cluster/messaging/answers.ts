@@ -8,14 +8,15 @@ import type { Logger } from '../../base/logger.js';
 import { checkKind } from '../../base/read-options.js';
 import type { Effect } from '../../protocol/effect.js';
 import type { Input } from '../../protocol/input.js';
-import { isModuleType } from '../../protocol/message-types.js';
-import { decodeValue, type WireEnv } from '../../wire/env.js';
+import { isModuleType, isNativeOnly, keyOf, readNamed, type TypeKey } from '../../protocol/message-types.js';
+import { decodeValue } from '../../wire/env.js';
 import type { ReplyStatus } from '../../wire/packet.js';
 import type { Member } from '../events.js';
 import type { ResolvedClusterOptions } from '../options.js';
 import { Definitions } from './definitions.js';
 import { type IncomingRequest, LazyRequest } from './incoming-request.js';
 import { checkType, type RequestType, type Schema, validate } from './message.js';
+import { encodeFailure, RequestError } from './request-error.js';
 
 /**
  * Handles one request and returns the response. `signal` aborts when the response would be too late:
@@ -28,7 +29,7 @@ interface AnswersOwner {
   readonly logger: Logger;
   input(input: Input): void;
   encode(data: unknown): Uint8Array;
-  failed(error: unknown, type: number): void;
+  failed(error: unknown, type: TypeKey): void;
   drop(name: string, detail: string): void;
 }
 
@@ -40,12 +41,10 @@ interface Entry {
 }
 
 const EMPTY = new Uint8Array();
-/** The longest reason that is read from a failed response. */
-const REASON_BYTES_MAX = 8192;
 
 export class Answers {
   readonly definitions: Definitions;
-  readonly #handlers = new Map<number, Entry>();
+  readonly #handlers = new Map<TypeKey, Entry>();
   /** Stops a running handler, by the exchange that waits for its response. */
   #working = new Map<number, (why: GossipError) => void>();
   /** How many of those belong to the application and not to modules. */
@@ -66,8 +65,9 @@ export class Answers {
     handler: RequestHandler<never, unknown>,
     timeoutMs?: Entry['timeoutMs'],
   ): () => void {
-    const { type, schema } = request;
-    checkType(type, 0);
+    const { schema } = request;
+    const type = keyOf(request);
+    checkType(request.type, 0);
     checkKind('handler', handler, 'function');
     if (this.#handlers.has(type)) {
       throw new GossipError('ERR_OPTION', `request type ${type} already has a handler`);
@@ -110,17 +110,19 @@ export class Answers {
 
   /** Runs the handler of a request and sends its response. */
   answer(effect: Extract<Effect, { type: 'incoming-request' }>, from: Member | undefined): void {
-    const { exchange, messageType: type } = effect;
+    const { exchange, messageType } = effect;
+    // No handler has the bare number of a malformed name.
+    const { key: type, data } = readNamed(messageType, effect.payload) ?? { key: messageType, data: EMPTY };
     const entry = this.#handlers.get(type);
-    if (this.#onIdle && !isModuleType(type)) this.#reply(exchange, 'unreachable');
+    if (this.#onIdle && !isModuleType(messageType)) this.#reply(exchange, 'unreachable');
     // Go peers use the numbers of our modules for requests of their own.
-    else if (from?.protocol === 'v1' && isModuleType(type)) this.#reply(exchange, 'no-handler');
+    else if (from?.protocol === 'v1' && isNativeOnly(messageType)) this.#reply(exchange, 'no-handler');
     else if (!entry || !from) {
       this.owner.drop('requestsWithoutHandler', `type ${type} from ${effect.from}`);
       this.#reply(exchange, 'no-handler');
     } else {
       try {
-        void this.#run(exchange, type, entry, decodeValue(effect.payload, this.options), from);
+        void this.#run(exchange, type, entry, decodeValue(data, this.options), from);
       } catch (error) {
         this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${errorMessage(error)}`);
         this.#reply(exchange, 'failed');
@@ -129,9 +131,9 @@ export class Answers {
   }
 
   /** Never rejects. */
-  async #run(exchange: number, type: number, entry: Entry, value: unknown, from: Member): Promise<void> {
+  async #run(exchange: number, type: TypeKey, entry: Entry, value: unknown, from: Member): Promise<void> {
     const { owner, options } = this;
-    const ofApplication = isModuleType(type) ? 0 : 1;
+    const ofApplication = typeof type === 'number' && isModuleType(type) ? 0 : 1;
     const deadline = new AbortController();
     let status: ReplyStatus = 'ok';
     let payload: Uint8Array | undefined;
@@ -166,8 +168,10 @@ export class Answers {
       if (error === this.#closed) return;
       status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
       if (refused) owner.drop(refused, `type ${type} from ${from.id}: ${errorMessage(error)}`);
+      else if (error instanceof RequestError) payload = encodeFailure(error, options);
       else owner.failed(error, type);
-      if (refused === 'requestsInvalid') payload = this.#encodeFailure(error as GossipError);
+      // An exception of the schema (`cause`) stays private.
+      if (refused === 'requestsInvalid' && isSchemaIssue(error)) payload = encodeFailure(error, options);
     } finally {
       this.#applicationRequests -= ofApplication;
       this.#working.delete(exchange);
@@ -178,27 +182,8 @@ export class Answers {
     if (this.#working.size === 0) this.#working = new Map();
     if (this.#applicationRequests === 0) this.#onIdle?.();
   }
-
-  /** The payload that tells a caller why its request is invalid. An exception of the schema (`cause`) stays private. */
-  #encodeFailure({ code, message, cause }: GossipError): Uint8Array | undefined {
-    if (code !== 'ERR_INVALID_DATA' || cause !== undefined) return undefined;
-    try {
-      return this.owner.encode({ code, message });
-    } catch {
-      // The caller gets ERR_HANDLER, and the reason is in this member's log.
-      return undefined;
-    }
-  }
 }
 
-/** Reads the payload of a failed response. @returns `undefined` if it has no reason, as from older members. */
-export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
-  if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
-  try {
-    const { code, message } = decodeValue(payload, env) as { code?: unknown; message?: unknown };
-    if (code !== 'ERR_INVALID_DATA' || typeof message !== 'string') return undefined;
-    return new GossipError(code, `the request does not match the receiver's schema: ${message}`);
-  } catch {
-    return undefined;
-  }
+function isSchemaIssue(error: unknown): error is GossipError {
+  return error instanceof GossipError && error.code === 'ERR_INVALID_DATA' && error.cause === undefined;
 }

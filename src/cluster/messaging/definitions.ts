@@ -1,12 +1,13 @@
 /**
- * Remembers which definition a member uses for each message type, and warns when two definitions have the same number.
+ * Remembers which definition a member uses for each message type, and warns when two definitions have the same name or number.
  */
 import type { Logger } from '../../base/logger.js';
+import { keyOf, type TypeKey } from '../../protocol/message-types.js';
 import { checkType } from './message.js';
 import type { Definition, Uses } from './two-definitions.js';
 
 export class Definitions {
-  readonly #uses = new Map<number, Uses>();
+  readonly #uses = new Map<TypeKey, Uses>();
 
   /** @param kind - `message` or `request`, for the warning. */
   constructor(
@@ -18,13 +19,13 @@ export class Definitions {
    * Notes that the member receives (0) or sends (1) by a definition. @throws GossipError `ERR_OPTION`: it has no type.
    */
   use(definition: Definition, how: 0 | 1): void {
-    const { type } = definition;
-    const before = this.#uses.get(type) ?? [];
+    const key = keyOf(definition);
+    const before = this.#uses.get(key) ?? [];
     if (before[how] === definition) return;
-    checkType(type, 0);
+    checkType(definition.type, 0);
     const now = [...before];
     now[how] = definition;
-    this.#uses.set(type, now as unknown as Uses);
+    this.#uses.set(key, now as unknown as Uses);
     // Loaded on demand, because hardly any program defines a number twice.
     if (before.some((one) => one && one !== definition))
       import('./two-definitions.js').then(

@@ -6,7 +6,14 @@ import { errorMessage } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { Subscribers } from '../../base/subscribers.js';
 import type { Effect } from '../../protocol/effect.js';
-import { APPLICATION_TYPE_MIN, isModuleType } from '../../protocol/message-types.js';
+import {
+  APPLICATION_TYPE_MIN,
+  isNativeOnly,
+  keyOf,
+  NAMED,
+  readNamed,
+  type TypeKey,
+} from '../../protocol/message-types.js';
 import { decodeValue } from '../../wire/env.js';
 import type { Member, Message } from '../events.js';
 import type { ResolvedClusterOptions } from '../options.js';
@@ -30,7 +37,10 @@ const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Inbox {
   readonly definitions: Definitions;
+  /** By name or number. */
   readonly #subscribers: Subscribers;
+  /** The handlers of the event `message`, which is also a valid name. */
+  readonly #ofAll: Subscribers;
 
   /** @param closing - fires when the member closes: messages whose schema is still at work are then dropped. */
   constructor(
@@ -40,20 +50,20 @@ export class Inbox {
   ) {
     this.definitions = new Definitions('message', owner);
     this.#subscribers = new Subscribers(owner);
+    this.#ofAll = new Subscribers(owner);
   }
 
   /** @returns a function that removes the handler. */
   on(what: MessageType<unknown> | 'message', handler: (message: never) => unknown): () => void {
     const hear = handler as (message: Message<unknown>) => unknown;
-    if (what !== 'message') {
-      this.definitions.use(what, 0);
-      if (what.schema) return this.#onChecked(what.type, what.schema, hear);
-    }
-    return this.#subscribers.add(what === 'message' ? what : what.type, ({ read }: Arrival) => hear(read()));
+    const receive = ({ read }: Arrival) => hear(read());
+    if (what === 'message') return this.#ofAll.add(what, receive);
+    this.definitions.use(what, 0);
+    return what.schema ? this.#onChecked(keyOf(what), what.schema, hear) : this.#subscribers.add(keyOf(what), receive);
   }
 
   /** Checks messages in parallel and delivers them in the order in which they arrived. */
-  #onChecked(type: number, schema: Schema, handler: (message: Message<unknown>) => unknown): () => void {
+  #onChecked(type: TypeKey, schema: Schema, handler: (message: Message<unknown>) => unknown): () => void {
     const { clock, limits, requestTimeoutMs } = this.options;
     let last: Promise<void> | undefined;
     let waiting = 0;
@@ -93,23 +103,31 @@ export class Inbox {
   /** Calls all handlers of a message. */
   deliver({ messageType: type, payload, tag, direct }: Extract<Effect, { type: 'message' }>, from: Member): void {
     // Go peers use the numbers of our modules for messages of their own.
-    if (from.protocol === 'v1' && isModuleType(type)) return;
+    if (from.protocol === 'v1' && isNativeOnly(type)) return;
+    const named = readNamed(type, payload);
+    if (!named) {
+      this.owner.drop('payloadsNotDecoded', `a malformed message name from ${from.id}`);
+      return;
+    }
+    const { key, data: encoded } = named;
     let first: unknown;
     let isUnheard = true;
     try {
-      first = decodeValue(payload, this.options);
+      first = decodeValue(encoded, this.options);
     } catch (error) {
       const why = `${errorMessage(error)}; is the option codec the same at all members?`;
-      this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${why}`);
+      this.owner.drop('payloadsNotDecoded', `type ${key} from ${from.id}: ${why}`);
       return;
     }
     const read = () => {
-      const data = isUnheard ? first : decodeValue(payload, this.options);
+      const data = isUnheard ? first : decodeValue(encoded, this.options);
       isUnheard = false;
-      return { type, data, from, tag, direct };
+      return type === NAMED
+        ? { type, name: key as string, data, from, tag, direct }
+        : { type, data, from, tag, direct };
     };
     const arrival: Arrival = { bytes: payload.length, read };
-    this.#subscribers.call(type, arrival);
-    if (type >= APPLICATION_TYPE_MIN) this.#subscribers.call('message', arrival);
+    this.#subscribers.call(key, arrival);
+    if (type >= APPLICATION_TYPE_MIN || type === NAMED) this.#ofAll.call('message', arrival);
   }
 }

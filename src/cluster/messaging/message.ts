@@ -1,9 +1,10 @@
 /**
- * Typed messages and requests: a number on the wire, a type in the program, and an optional schema
+ * Typed messages and requests: a name or a number on the wire, a type in the program, and an optional schema
  * that validates received data. Any Standard Schema works (zod, valibot, arktype and others).
  */
 import { errorMessage, GossipError, shorten } from '../../base/errors.js';
 import { checkKind, readOptions } from '../../base/read-options.js';
+import { NAMED } from '../../protocol/message-types.js';
 
 /**
  * The part of the Standard Schema interface (standardschema.dev, version 1) that this library uses.
@@ -47,7 +48,10 @@ declare const ANSWER: unique symbol;
 
 /** A message type, created by {@link defineMessage}. Handlers receive `T`, and senders pass `_Input`. */
 export interface MessageType<T, _Input = T> {
+  /** The number on the wire. All types by name have 120. */
   readonly type: number;
+  /** The name, if the type was defined by name. */
+  readonly name?: string | undefined;
   readonly schema: Schema<T> | undefined;
   readonly [DATA]?: T;
 }
@@ -57,7 +61,10 @@ export interface MessageType<T, _Input = T> {
  * `A`. The caller passes `_QInput` and the handler returns `_AInput`.
  */
 export interface RequestType<Q, A, _QInput = Q, _AInput = A> {
+  /** The number on the wire. All types by name have 120. */
   readonly type: number;
+  /** The name, if the type was defined by name. */
+  readonly name?: string | undefined;
   readonly schema: Schema<Q> | undefined;
   readonly answerSchema: Schema<A> | undefined;
   readonly [DATA]?: Q;
@@ -74,8 +81,8 @@ function placed<T extends object>(definition: T): T {
 }
 
 /**
- * Defines a message type. Define each number once and share the definition. A member logs a warning
- * if it uses two conflicting definitions of one number.
+ * Defines a message type. Define each type once and share the definition. A member logs a warning
+ * if it uses two conflicting definitions of one name or number.
  *
  * A schema validates the data after the codec has decoded it. Senders pass the schema's input type,
  * and handlers receive its output type. Encoding changes some values:
@@ -85,23 +92,25 @@ function placed<T extends object>(definition: T): T {
  * - A bigint arrives as a number if it is a safe integer. Use a coercing schema for bigints.
  * - Class instances arrive as plain objects. The JSON codec delivers dates and bytes as strings.
  *
- * @param type - 128 to 65,535, the same at all members.
+ * @param type - a name of up to 255 bytes, or a number from 128 to 65,535. Go peers and older
+ *   members know only numbers: a direct message by name to one of them fails with `ERR_NO_HANDLER`,
+ *   and they do not receive broadcasts by name.
  * @param schema - validates received data. An invalid message is dropped, counted (`messagesInvalid`) and logged.
  * @throws GossipError `ERR_OPTION`
  * @example
  * ```ts
- * const chat = defineMessage<{ text: string }>(1000);
+ * const chat = defineMessage<{ text: string }>('chat');
  * cluster.on(chat, ({ data, from }) => console.log(from.address, data.text));
  * await cluster.broadcast(chat, { text: 'hello' });
  * ```
  */
 export function defineMessage<T = unknown, Input = unknown>(
-  type: number,
+  type: number | string,
   schema?: Schema<T, Input>,
 ): MessageType<T, Sent<T, Input>> {
-  checkType(type);
+  const identity = identityOf(type);
   if (schema) checkKind('schema', schema, 'schema');
-  return placed({ type, schema });
+  return placed({ ...identity, schema });
 }
 
 /**
@@ -111,21 +120,33 @@ export function defineMessage<T = unknown, Input = unknown>(
  * @throws GossipError `ERR_OPTION`
  * @example
  * ```ts
- * const add = defineRequest<number[], number>(1001);
+ * const add = defineRequest<number[], number>('add');
  * cluster.handle(add, ({ data }) => data.reduce((sum, one) => sum + one, 0));
  * ```
  */
 export function defineRequest<Q = unknown, A = unknown, QInput = unknown, AInput = unknown>(
-  type: number,
+  type: number | string,
   schemas: { request?: Schema<Q, QInput>; response?: Schema<A, AInput> } = {},
 ): RequestType<Q, A, Sent<Q, QInput>, Sent<A, AInput>> {
-  checkType(type);
+  const identity = identityOf(type);
   if ('~standard' in Object(schemas)) {
     throw new GossipError('ERR_OPTION', 'defineRequest takes an object of schemas; pass { request: schema }');
   }
   const kinds = { request: 'schema', response: 'schema' } as const;
   const { request, response } = readOptions<{ request?: Schema<Q>; response?: Schema<A> }>(schemas, kinds);
-  return placed({ type, schema: request, answerSchema: response });
+  return placed({ ...identity, schema: request, answerSchema: response });
+}
+
+function identityOf(type: number | string): { type: number; name?: string } {
+  // A number in a string, as from an environment variable, would silently be another type.
+  if (typeof type !== 'string' || /^\s*\d+\s*$/.test(type)) {
+    checkType(type as number);
+    return { type: type as number };
+  }
+  if (!type || /[\p{Surrogate}\ufffd]/u.test(type) || new TextEncoder().encode(type).length > 255) {
+    throw new GossipError('ERR_OPTION', `message name "${shorten(type, 40)}" must be 1 to 255 bytes of valid Unicode`);
+  }
+  return { type: NAMED, name: type };
 }
 
 /**

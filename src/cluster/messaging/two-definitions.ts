@@ -3,11 +3,13 @@
  * time, so that nothing else finds the mistake.
  */
 import type { Logger } from '../../base/logger.js';
+import { keyOf, type TypeKey } from '../../protocol/message-types.js';
 import { PLACES, type Schema } from './message.js';
 
 /** The parts of a definition that are compared. */
 export interface Definition {
   readonly type: number;
+  readonly name?: string | undefined;
   readonly schema: Schema | undefined;
 }
 
@@ -15,7 +17,7 @@ export interface Definition {
 export type Uses = readonly [heard?: Definition | undefined, sent?: Definition | undefined];
 
 /** Numbers of each member for which no warning is needed any more. */
-const SETTLED = new WeakMap<object, Set<number>>();
+const SETTLED = new WeakMap<object, Set<TypeKey>>();
 
 /**
  * Compares a definition with the earlier ones of the same number.
@@ -30,8 +32,9 @@ export function warnOfTwo(
   definition: Definition,
   how: 0 | 1,
 ): void {
-  const { type, schema } = definition;
-  const settled = SETTLED.get(member) ?? new Set<number>();
+  const { schema } = definition;
+  const type = keyOf(definition);
+  const settled = SETTLED.get(member) ?? new Set<TypeKey>();
   SETTLED.set(member, settled);
   const compare = (by: Definition | undefined, other: Definition | undefined, verb: string) => {
     if (!by || !other || by === other || settled.has(type)) return;
@@ -44,7 +47,7 @@ export function warnOfTwo(
     if (one === two || !one || !two) return;
     logger.warn(
       `${kind} type ${type} has two definitions: it is received by the one at ${one} (${schemaOf(by)}) and ${verb} by the one at ${two} ` +
-        `(${schemaOf(other)}); share one, or give one of them another number`,
+        `(${schemaOf(other)}); share one, or give one of them another ${definition.name ? 'name' : 'number'}`,
     );
   };
   if (how === 1) compare(heard, definition, 'sent');

@@ -1,6 +1,7 @@
 /** Requests to members of a group: to all of them, or to one after the other until one answers. */
 import { whenAborted } from '../../base/drive.js';
 import { GossipError, type GossipErrorCode } from '../../base/errors.js';
+import { RequestError } from '../../cluster/messaging/request-error.js';
 import type { Cluster, Member, MemberId, RequestType } from '../../index.js';
 
 /** Options for a request to a group; see `Cluster.request`. */
@@ -18,9 +19,9 @@ export type GroupAnswer<A> =
 /** Failures of the asked member. Another one may answer. */
 const ITS_OWN = ['ERR_UNREACHABLE', 'ERR_UNKNOWN_MEMBER', 'ERR_TIMEOUT', 'ERR_NO_HANDLER', 'ERR_REFUSED'] as const;
 
-/** Whether something thrown is an error with one of these codes. */
+/** Whether something thrown is an error with one of these codes. A handler's own codes do not count. */
 export function isOf(error: unknown, ...codes: readonly GossipErrorCode[]): error is GossipError {
-  return error instanceof GossipError && codes.includes(error.code);
+  return error instanceof GossipError && !(error instanceof RequestError) && codes.includes(error.code);
 }
 
 /**
@@ -68,7 +69,8 @@ export class Asking {
       try {
         answers[index] = { member, answer: await this.cluster.request(member, request, data, options) };
       } catch (error) {
-        if (!isOf(error, ...ITS_OWN, 'ERR_HANDLER', 'ERR_INVALID_DATA', 'ERR_OVERLOADED')) throw error;
+        const isOfMember = isOf(error, ...ITS_OWN, 'ERR_HANDLER', 'ERR_INVALID_DATA', 'ERR_OVERLOADED');
+        if (!(isOfMember || error instanceof RequestError)) throw error;
         answers[index] = { member, error };
       }
     });

@@ -3,7 +3,7 @@
 import type { MemberId } from '../../base/member-id.js';
 import type { BroadcastMessage } from '../../wire/packet.js';
 import type { Context } from '../context.js';
-import { APPLICATION_TYPE_MIN, isModuleType } from '../message-types.js';
+import { APPLICATION_TYPE_MIN, isNativeOnly } from '../message-types.js';
 import type { Leaf } from './gateway-context.js';
 
 type AudienceContext = Pick<Context, 'count' | 'members'>;
@@ -14,7 +14,7 @@ export type Listener = Pick<Leaf, 'id' | 'record' | 'sees' | 'receives'>;
 export function receives(core: AudienceContext, from: MemberId, messageType: number): (leaf: Listener) => boolean {
   const ofGo = messageType < APPLICATION_TYPE_MIN && core.members.get(from)?.dialect === 'v1';
   return ({ receives: types }) => {
-    const does = types ? types.has(messageType) && !(ofGo && isModuleType(messageType)) : !ofGo;
+    const does = types ? types.has(messageType) && !(ofGo && isNativeOnly(messageType)) : !ofGo;
     if (!does) core.count('leafMessagesWithheld');
     return does;
   };

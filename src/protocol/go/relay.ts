@@ -1,7 +1,7 @@
 /** Passes broadcasts on to Go peers. Each peer gets each broadcast from one of us: its designated forwarder, or a leaf's gateway. */
 import type { BroadcastMessage } from '../../wire/packet.js';
 import type { MemberRow } from '../membership/row.js';
-import { isModuleType } from '../message-types.js';
+import { isNativeOnly } from '../message-types.js';
 import { type GoContext, type Rules, v1Packet } from './packets.js';
 
 /**
@@ -28,7 +28,7 @@ export class Relay {
     }
     const origin = context.members.get(message.origin);
     // To Go peers the types of our own modules mean something else.
-    if (origin?.dialect !== 'v1' && isModuleType(messageType)) return;
+    if (origin?.dialect !== 'v1' && isNativeOnly(messageType)) return;
     // Only a leaf's gateway knows which peers know the leaf: they drop what comes from strangers.
     const isOurs = ({ id }: MemberRow) => (origin?.via ? origin.via === context.self.id : peers.forwardsTo(id));
     const lacksIt = ({ id, address }: MemberRow) => id !== message.origin && address !== from;

@@ -1,0 +1,70 @@
+/** The reasons for a failed request that its caller may know. All other exceptions stay private. */
+import { GossipError, shorten } from '../../base/errors.js';
+import { decodeValue, encodeValue, type WireEnv } from '../../wire/env.js';
+
+const CODE_LENGTH_MAX = 64;
+/** The longest reason that is read from a failed response. */
+const REASON_BYTES_MAX = 8192;
+
+/**
+ * An error for the caller of a request. If a handler throws it, the caller's promise rejects with a
+ * `RequestError` of the same `code` and `message`, and nothing is logged. The caller may be a
+ * browser, so put no secrets in it. Its `cause` and stack are not sent.
+ *
+ * @example
+ * ```ts
+ * import { RequestError } from 'isogossip';
+ *
+ * const prices = new Map([['tea', 3]]);
+ * cluster.handle(defineRequest<string, number>('prices.get'), ({ data }) => {
+ *   const price = prices.get(data);
+ *   if (price === undefined) throw new RequestError('NOT_FOUND', 'no such product');
+ *   return price;
+ * });
+ * ```
+ */
+export class RequestError extends GossipError {
+  /** The string that the handler chose. */
+  // biome-ignore lint/suspicious/noExplicitAny: a subclass cannot widen the type to `string`
+  declare readonly code: any;
+
+  /**
+   * @param code - 1 to 64 characters, for programs to branch on.
+   * @param message - is cut to 1,200 characters when it is sent.
+   * @throws GossipError `ERR_OPTION`
+   */
+  constructor(code: string, message: string = code, options?: { cause?: unknown }) {
+    if (typeof code !== 'string' || !code || code.length > CODE_LENGTH_MAX) {
+      throw new GossipError('ERR_OPTION', `the code of a RequestError must have 1 to ${CODE_LENGTH_MAX} characters`);
+    }
+    super(code as never, message, options);
+    Object.assign(this, { name: 'RequestError' });
+  }
+}
+
+/**
+ * Encodes the reason of a failed response.
+ * @param error - a {@link RequestError}, or the `ERR_INVALID_DATA` of the request's schema.
+ * @returns `undefined` if the codec fails. The caller then gets `ERR_HANDLER`.
+ */
+export function encodeFailure(error: GossipError, env: WireEnv): Uint8Array | undefined {
+  try {
+    const field = error instanceof RequestError ? 'error' : 'code';
+    return encodeValue({ [field]: error.code, message: shorten(error.message) }, env);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Reads the payload of a failed response. @returns `undefined` if it has no reason, as from older members. */
+export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
+  if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
+  try {
+    const { code, error, message } = decodeValue(payload, env) as Record<string, unknown>;
+    if (typeof message !== 'string') return undefined;
+    if (code !== 'ERR_INVALID_DATA') return new RequestError(error as string, message);
+    return new GossipError(code, `the request does not match the receiver's schema: ${message}`);
+  } catch {
+    return undefined;
+  }
+}
