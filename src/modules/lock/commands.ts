@@ -54,8 +54,27 @@ export type Call =
       readonly operations: readonly Operation[];
     };
 
-/** A command in the log: a client's call, or a verdict of the leader. */
+/** Takes the firing of a schedule that is planned for `atMs`. `key` identifies the client. */
+export interface FireCommand {
+  readonly type: 'fire';
+  readonly schedule: string;
+  readonly atMs: number;
+  readonly key: string;
+}
+
+export interface FireAnswer {
+  readonly type: 'fired';
+  readonly outcome: 'yours' | 'taken' | 'skipped';
+}
+
+/** A query: the held locks, or one of them; or the latest firing of a schedule. */
+export type Question =
+  | { readonly type: 'locks'; readonly name?: string }
+  | { readonly type: 'firing'; readonly name: string };
+
+/** A command in the log: a client's call, a firing, or a verdict of the leader. */
 export type Command =
+  | FireCommand
   /** `member`: the client's member id. */
   | (Call & { readonly member: string })
   /**
@@ -72,6 +91,7 @@ export type OperationAnswer = number | 'waiting' | 'held' | 'limit' | 'done' | '
 type Grant = readonly [claim: number, token: number];
 
 export type Answer =
+  | FireAnswer
   | { readonly type: 'opened'; readonly session: number }
   /** `answers` are those to the operations of `turn`. `grants` are all those that the client has not confirmed yet. */
   | {
@@ -103,8 +123,16 @@ export interface SessionState {
   ended: boolean;
 }
 
+/** The firings as a plain value. */
+export interface FiringsState {
+  readonly unknownUntilMs: number;
+  readonly latest: readonly Omit<FireCommand, 'type'>[];
+}
+
 /** The table as a plain value. */
 export interface TableState {
+  /** Released versions leave this out. */
+  readonly firings?: FiringsState | undefined;
   readonly last: number;
   readonly sessions: readonly SessionState[];
   readonly locks: readonly {
@@ -123,6 +151,7 @@ export function isCommand(value: unknown): value is Command {
   const { type, session, beats } = value;
   if (type === 'open') return isOpen(value);
   if (type === 'turn') return isTurn(value);
+  if (type === 'fire') return has(value, ['type', 'schedule', 'atMs', 'key']) && isFiring(value);
   const isVerdict = type === 'end' || type === 'expire';
   return isVerdict && has(value, ['type', 'session', 'beats']) && isCount(session) && isCount(beats);
 }
@@ -146,6 +175,16 @@ function isTurn(value: Fields): boolean {
   if (!has(value, ['type', 'session', 'member', 'turn', 'seen', 'operations']) || !isText(member, 64)) return false;
   if (!isCount(session) || !isCount(turn) || !isCount(seen) || !Array.isArray(operations)) return false;
   return operations.length <= LOCK_LIMITS.operationsMax && operations.every(isOperation);
+}
+
+function isFiring(value: unknown): value is FiringsState['latest'][number] {
+  return (
+    isFields(value) && isText(value.schedule, LOCK_LIMITS.nameLengthMax) && isCount(value.atMs) && isText(value.key, 64)
+  );
+}
+
+function isFirings(value: unknown): value is FiringsState {
+  return isFields(value) && isCount(value.unknownUntilMs) && areAll(value.latest, isFiring);
 }
 
 function isOperation(value: unknown): boolean {
@@ -176,7 +215,8 @@ export function isAnswer(value: unknown): value is Answer {
  */
 export function readState(value: unknown): TableState {
   if (!isFields(value) || !isCount(value.last)) throw notState();
-  const { last, sessions, locks } = value;
+  const { last, sessions, locks, firings } = value;
+  if (firings !== undefined && !isFirings(firings)) throw notState();
   if (!areAll(sessions, isSession) || !areAll(locks, isLock)) throw notState();
   const numbers = new Set(sessions.map(({ number }) => number));
   const claims = locks.flatMap(({ holder, queue }) => [holder, ...queue]);
@@ -184,7 +224,7 @@ export function readState(value: unknown): TableState {
   // Each claim belongs to an existing session. No claim and no lock comes twice.
   const fits = names.size === claims.length && new Set(locks.map(({ name }) => name)).size === locks.length;
   if (!fits || numbers.size < sessions.length || !claims.every(({ session }) => numbers.has(session))) throw notState();
-  return { last, sessions, locks };
+  return { last, sessions, locks, firings };
 }
 
 function notState(): GossipError {

@@ -7,7 +7,7 @@ import type { Clock, Cluster } from '../../index.js';
 import { platformClock } from '../quorum/clock.js';
 import type { QuorumStorage } from '../quorum/index.js';
 import { startQuorum } from '../quorum/quorum.js';
-import { type Answer, type Command, isCommand, LOCK_LIMITS } from './commands.js';
+import { type Answer, type Command, isCommand, LOCK_LIMITS, type Question } from './commands.js';
 import { Locks, type LocksHost } from './locks.js';
 import { LockVoter } from './voter.js';
 
@@ -90,16 +90,21 @@ export async function createLocks(cluster: Cluster, given: LocksOptions): Promis
     count: (what) => host?.count(what),
   });
   const { voters, storage, leaseMs, random } = options;
-  const quorum = await startQuorum<Command, Answer>(cluster, {
+  const quorum = await startQuorum<Command, Answer, Question, unknown>(cluster, {
     name: `lock/${name}`,
     voters,
     machine: voter.machine,
-    // A member may only send calls of its own. Verdicts come from voters.
-    accepts: (command, from) =>
-      isCommand(command) &&
-      (command.type === 'open' || command.type === 'turn'
-        ? command.member === from.id
-        : (locks?.isVoter(from) ?? false)),
+    accepts: {
+      command: (command, from) => {
+        if (!isCommand(command)) return false;
+        // A firing far in the future would stop its schedule, so leaves take none.
+        if (command.type === 'fire') return !from.via;
+        // A member may only send calls of its own. Verdicts come from voters.
+        return 'member' in command ? command.member === from.id : (locks?.isVoter(from) ?? false);
+      },
+      // A leaf may ask about a name that it knows, but gets no list of names.
+      question: (question, from) => !from.via || typeof question?.name === 'string',
+    },
     watches: false,
     clock,
     ...(storage && { storage }),

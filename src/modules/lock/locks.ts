@@ -2,7 +2,6 @@
  * The API of locks. It connects the client's machine to the clock and the quorum, and settles promises by its effects.
  */
 
-import { isWhole } from '../../base/carried.js';
 import { Driver, End, whenAborted } from '../../base/drive.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
@@ -10,12 +9,12 @@ import type { ModuleHost } from '../../cluster/module-host.js';
 import type { Cluster, Member, MemberId } from '../../index.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
 import type { LeaseClock } from '../quorum/clock.js';
-import type { Quorum } from '../quorum/index.js';
 import { absentVoters, isNamed } from '../quorum/names.js';
 import { moduleMessage } from '../wire-types.js';
 import { type ClientEffect, type ClientInput, LockClient, type RefusalCode } from './client.js';
-import { type Answer, type Call, type Command, hasControl, isAnswer, LOCK_LIMITS } from './commands.js';
+import { type Answer, type Call, type Command, isAnswer } from './commands.js';
 import { Lock } from './lock.js';
+import { checkName, type Firing, type HeldLock, type LockQuorum, TableClient } from './table-client.js';
 import type { LockVoter } from './voter.js';
 
 /** Options for acquiring a lock. */
@@ -59,9 +58,10 @@ export class Locks implements AsyncDisposable {
   readonly #cluster: Cluster;
   readonly #clock: LeaseClock;
   readonly #name: string;
-  readonly #quorum: Quorum<Command, Answer>;
+  readonly #quorum: LockQuorum;
   readonly #voter: LockVoter;
   readonly #client: LockClient;
+  readonly #table: TableClient;
   readonly #driver: Driver<ClientInput, ClientEffect>;
   readonly #host: LocksHost;
   readonly #waiting = new Map<number, Waiting>();
@@ -77,7 +77,7 @@ export class Locks implements AsyncDisposable {
   #onClosed = () => {};
 
   /** @internal Use `createLocks`. */
-  constructor(host: LocksHost, quorum: Quorum<Command, Answer>, voter: LockVoter, options: ResolvedOptions) {
+  constructor(host: LocksHost, quorum: LockQuorum, voter: LockVoter, options: ResolvedOptions) {
     const { name, clock, sessionTtlMs: ttlMs, signal } = options;
     this.#host = host;
     this.#cluster = host.cluster;
@@ -87,6 +87,8 @@ export class Locks implements AsyncDisposable {
     this.#clock = clock;
     const client = new LockClient({ ttlMs, newKey });
     this.#client = client;
+    const tryAcquire = (lock: string, timeoutMs: number) => this.tryAcquire(lock, { timeoutMs });
+    this.#table = new TableClient({ quorum, clock, key: newKey(), tryAcquire });
     this.#driver = new Driver<ClientInput, ClientEffect>(
       {
         handle: (input) => client.handle(input, clock.now(), clock.aheadMs?.()),
@@ -184,6 +186,75 @@ export class Locks implements AsyncDisposable {
     }
   }
 
+  /**
+   * Asks the voters who holds a lock. The lock may change hands right afterwards, so use the result
+   * for display and not to decide who may act.
+   * @param options - `timeoutMs` defaults to 10,000.
+   * @returns `undefined` if the lock is free.
+   * @throws GossipError `ERR_NO_QUORUM` if a majority of the voters did not respond in time.
+   *   `ERR_REFUSED` if the leading voter runs a version without this method. Also
+   *   `ERR_ABORTED`, `ERR_OPTION` and `ERR_CLOSED`.
+   * @example
+   * ```ts
+   * const held = await locks.holder('invoices');
+   * console.log(held ? `held by ${held.holder}` : 'free');
+   * ```
+   */
+  async holder(name: string, options: AcquireOptions = {}): Promise<HeldLock | undefined> {
+    checkName(name);
+    return (await this.#table.held(name, options))[0];
+  }
+
+  /**
+   * Asks the voters for all held locks, sorted by name.
+   * @throws GossipError the same errors as {@link holder}, and `ERR_REFUSED` on a leaf.
+   * @example
+   * ```ts
+   * console.table(await locks.list());
+   * ```
+   */
+  list(options: AcquireOptions = {}): Promise<HeldLock[]> {
+    return this.#table.held(undefined, options);
+  }
+
+  /** The names of the current voters, as known to this member. */
+  get voters(): readonly string[] {
+    return this.#quorum.voters;
+  }
+
+  /**
+   * @internal Takes the firing of a schedule that is planned for `atMs`, and a lock for its run. At
+   * most one call in the cluster is granted each firing, and none an earlier firing afterwards.
+   */
+  claimFiring(schedule: string, atMs: number, options: { lock?: string; timeoutMs?: number } = {}): Promise<Firing> {
+    return this.#table.claimFiring(schedule, atMs, options);
+  }
+
+  /** @internal The planned time of the latest firing that was taken. */
+  lastFiring(schedule: string): Promise<number | undefined> {
+    return this.#table.lastFiring(schedule);
+  }
+
+  /** @internal */
+  get cluster(): Cluster {
+    return this.#cluster;
+  }
+
+  /** @internal */
+  get clock(): LeaseClock {
+    return this.#clock;
+  }
+
+  /** @internal */
+  get name(): string {
+    return this.#name;
+  }
+
+  /** @internal */
+  get isClosed(): boolean {
+    return this.#end.begun;
+  }
+
   /** Stops the `withLock` functions while their locks are still held, and then closes. */
   async #leave(): Promise<void> {
     const { shell } = this.#cluster;
@@ -255,12 +326,7 @@ export class Locks implements AsyncDisposable {
   async #ask(name: string, isTry: boolean, options: AcquireOptions): Promise<Lock | undefined> {
     const kinds = { timeoutMs: 'positive', signal: 'signal' } as const;
     const { timeoutMs = Number.POSITIVE_INFINITY, signal } = readOptions(options, kinds);
-    const { nameLengthMax } = LOCK_LIMITS;
-    if (typeof name !== 'string' || name.length < 1 || name.length > nameLengthMax) {
-      throw new GossipError('ERR_OPTION', `a lock name must be 1 to ${nameLengthMax} characters`);
-    }
-    if (hasControl(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain control characters');
-    if (!isWhole(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain an unpaired surrogate');
+    checkName(name);
     if (this.#end.begun || this.#leaving.signal.aborted) throw closed();
     const aborted = () => new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signal?.reason });
     if (signal?.aborted) throw aborted();

@@ -4,6 +4,7 @@
  * so by a command. One counter, `#last`, makes the numbers of sessions and the fencing tokens, so that no number is used
  * twice.
  */
+import { SKEW_MS, TERMS_PER_MS } from '../quorum/clock.js';
 import {
   type Answer,
   type Command,
@@ -15,6 +16,10 @@ import {
   type SessionState,
   type TableState,
 } from './commands.js';
+import { Firings } from './firings.js';
+
+/** A term this far above all tokens was made from the time of day. Elections raise it by one. */
+const TERM_JUMP = 10 * TERMS_PER_MS;
 
 /** A claim to a lock: the number of the session, and of the claim within it. */
 interface Claim {
@@ -43,6 +48,7 @@ export interface Applied {
 }
 
 export class LockTable {
+  readonly firings = new Firings();
   /** The latest number of a session or token. */
   #last = 0;
   readonly #sessions = new Map<number, Session>();
@@ -58,6 +64,8 @@ export class LockTable {
    */
   apply(value: unknown, term: number): Applied {
     this.#granted = [];
+    // The quorum was founded or recovered at that time, and may not know all earlier firings.
+    if (term > this.#last + TERM_JUMP) this.firings.skipUntil(term / TERMS_PER_MS);
     this.#last = Math.max(this.#last, term);
     const answer = isCommand(value) ? this.#apply(value) : ({ type: 'refused', why: 'malformed' } as const);
     // A session may be granted a lock and end within the same command.
@@ -70,6 +78,8 @@ export class LockTable {
         return this.#open(command);
       case 'turn':
         return this.#turn(command);
+      case 'fire':
+        return this.firings.fire(command);
       case 'end': {
         const session = this.#untouched(command);
         if (session) this.#withdraw(session);
@@ -228,6 +238,15 @@ export class LockTable {
     return { session, claim, token: row.token, member: this.#sessions.get(session)?.member as string };
   }
 
+  /** The held locks in the order of their names, or only the one with a name. */
+  held(only?: string): { name: string; holder: string; token: number; waiting: number }[] {
+    return (only === undefined ? [...this.#locks.keys()].sort() : [only]).flatMap((name) => {
+      const held = this.holder(name);
+      const waiting = this.#locks.get(name)?.queue.size ?? 0;
+      return held ? { name, holder: held.member, token: held.token, waiting } : [];
+    });
+  }
+
   stats(): { sessions: number; locksHeld: number; locksWaiting: number } {
     const locksHeld = this.#locks.size;
     return { sessions: this.#sessions.size, locksHeld, locksWaiting: this.#claims - locksHeld };
@@ -242,15 +261,18 @@ export class LockTable {
       holder,
       queue: [...queue.values()],
     }));
-    return { last: this.#last, sessions, locks };
+    return { last: this.#last, sessions, locks, firings: this.firings.snapshot() };
   }
 
   /**
    * Replaces the table by a snapshot.
+   * @param wallMs - the time of day. A released version's snapshot lacks the firings until then.
    * @throws GossipError `ERR_PACKET`: this is no snapshot. Nothing was changed.
    */
-  restore(value: unknown): void {
-    const { last, sessions, locks } = readState(value);
+  restore(value: unknown, wallMs = 0): void {
+    const { last, sessions, locks, firings } = readState(value);
+    if (firings) this.firings.restore(firings);
+    else this.firings.skipUntil(wallMs + SKEW_MS);
     this.#last = last;
     this.#sessions.clear();
     this.#byKey.clear();

@@ -6,10 +6,12 @@
 import { Driver } from '../../base/drive.js';
 import type { Clock, Cluster, MemberId } from '../../index.js';
 import type { GaugeOf } from '../metrics.js';
-import type { Quorum, ReplicatedMachine } from '../quorum/index.js';
-import type { Answer, Command } from './commands.js';
+import { wallMsOf } from '../quorum/clock.js';
+import type { ReplicatedMachine } from '../quorum/index.js';
+import type { Answer, Command, Question } from './commands.js';
 import { SessionExpiry } from './session-expiry.js';
 import { LockTable } from './table.js';
+import type { LockQuorum } from './table-client.js';
 
 interface VoterOwner {
   readonly clock: Clock;
@@ -23,7 +25,7 @@ export class LockVoter {
   readonly table = new LockTable();
   readonly #expiry = new SessionExpiry(this.table);
   readonly #owner: VoterOwner;
-  #quorum: Quorum<Command, Answer> | undefined;
+  #quorum: LockQuorum | undefined;
   /** Sessions with new grants that their members have not been told about. */
   readonly #granted = new Set<number>();
   readonly #driver: Driver<never, Command>;
@@ -44,17 +46,22 @@ export class LockVoter {
     );
   }
 
-  readonly machine: ReplicatedMachine<Command, Answer> = {
+  readonly machine: ReplicatedMachine<Command, Answer, Question, unknown> = {
     apply: (command, { term }) => {
       const { answer, granted } = this.table.apply(command, term);
       for (const session of granted) this.#granted.add(session);
       return answer;
     },
+    query: (question) => {
+      const name = typeof question?.name === 'string' ? question.name : undefined;
+      if (question?.type === 'firing') return { atMs: this.table.firings.latest(name ?? '') ?? null };
+      return question?.type === 'locks' ? { locks: this.table.held(name) } : null;
+    },
     snapshot: () => this.table.snapshot(),
-    restore: (snapshot) => this.table.restore(snapshot),
+    restore: (snapshot) => this.table.restore(snapshot, wallMsOf(this.#owner.clock)),
   };
 
-  start(quorum: Quorum<Command, Answer>): void {
+  start(quorum: LockQuorum): void {
     this.#quorum = quorum;
     const { cluster } = this.#owner;
     const judge = () => void this.#driver.tell({ type: 'tick' });
@@ -79,7 +86,7 @@ export class LockVoter {
   #applied(command: Command, answer: Answer): void {
     const granted = [...this.#granted];
     this.#granted.clear();
-    const number = answer.type === 'opened' ? answer.session : command.type === 'open' ? 0 : command.session;
+    const number = answer.type === 'opened' ? answer.session : 'session' in command ? command.session : 0;
     if (!this.#quorum?.leadership?.mine) return;
     this.#expiry.heard(number, this.#owner.clock.now());
     for (const session of granted) {

@@ -7,6 +7,7 @@
  *   4.2.3, 6.4, 9.6
  */
 import type { CounterOf } from '../metrics.js';
+import { termAt } from './clock.js';
 import type { Refusal, ReplicaEffect, ReplicaInput, ReplicaOptions } from './input.js';
 import { Leader } from './leader.js';
 import { type Configuration, type Entry, isQuorum, Log, nameOf, votersOf } from './log.js';
@@ -18,13 +19,6 @@ import type { QuorumMessage, SavedState, Unsigned } from './messages.js';
  * speed by 10 %: 1.1 / 0.9, rounded up.
  */
 const ELECTION_PER_LEASE = 1.25;
-/**
- * Terms per millisecond of the wall clock, for the first term of a new quorum. Later terms count up from there. With
- * more than a million terms a second they would overtake the clock. Source: measured, 10,000 locks a second. With this
- * factor, terms are safe integers in every codec until the year 2112.
- */
-const TERMS_PER_MS = 1000;
-const CLOCK_TERM_MAX = 2 ** 52;
 /** The time in a reply that must not extend a lease: before all clocks, and valid for every version. */
 const NEVER_MS = -1e100;
 /** The log is replaced by a snapshot after so many applied entries. Source: guess; a message with them is small. */
@@ -287,11 +281,6 @@ export class Replica {
     }
   }
 
-  /** The first term of a quorum that starts at a time. */
-  #termAt(wallMs: number): number {
-    return Math.min(Math.floor(wallMs * TERMS_PER_MS), CLOCK_TERM_MAX);
-  }
-
   /** Stands for election. @param anewMs - the median of the voters' wall clocks, to start a new quorum. */
   #stand({ pre = false, forced = false, anewMs = Number.NaN }): void {
     const { names } = this.options;
@@ -303,7 +292,7 @@ export class Replica {
     let term = this.term + 1;
     if (!pre) {
       // Higher than all tokens of a quorum whose state was lost.
-      if (anew) term = Math.max(term, this.#termAt(anewMs));
+      if (anew) term = Math.max(term, termAt(anewMs));
       this.term = term;
       this.votedFor = this.id;
       this.#dirty = true;
@@ -353,7 +342,7 @@ export class Replica {
     }
     // A candidate of a released version would make a term in milliseconds. A refusal with a higher term makes it count
     // up from that instead.
-    const clockTerm = this.#termAt(wallMs);
+    const clockTerm = termAt(wallMs);
     const makes = message.wallMs === undefined && (lastIndex === 0 || lastTerm > clockTerm / 2);
     if (makes && this.fresh && !this.#isRaised) {
       this.#isRaised = true;

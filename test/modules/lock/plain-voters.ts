@@ -76,7 +76,14 @@ export class PlainVoters implements Voters {
       const { command, answer: expected } = this.#log[voter.applied] as { command: Command; answer: Answer };
       const { answer } = voter.table.apply(command, 1);
       if (voter.isRestored && !isSame(answer, expected)) this.#stage.broken('a voter answers otherwise');
-      const session = command.type === 'open' ? (answer.type === 'opened' ? answer.session : 0) : command.session;
+      const session =
+        command.type === 'open'
+          ? answer.type === 'opened'
+            ? answer.session
+            : 0
+          : 'session' in command
+            ? command.session
+            : 0;
       voter.keeper.heard(session, voter.clock.at(this.#stage.nowMs));
     }
     for (const session of granted) {

@@ -293,7 +293,7 @@ test('what is no snapshot is refused and changes nothing', () => {
         code = error instanceof GossipError && error.code;
       }
       expect(code).toBe('ERR_PACKET');
-      expect(table.snapshot()).toEqual({ last: 0, sessions: [], locks: [] });
+      expect(table.snapshot()).toEqual(new LockTable().snapshot());
     }),
     { numRuns: tries(500) },
   );

@@ -1,0 +1,54 @@
+/**
+ * The latest firing of each schedule, replicated beside the lock table.
+ *
+ * Voters of released versions ignore these commands. So the commands never change sessions, locks
+ * or tokens, which must stay equal on all voters.
+ */
+import type { FireAnswer, FireCommand, FiringsState } from './commands.js';
+
+/** The schedules that are remembered. A snapshot of that many takes at most 0.5 MB. */
+const SCHEDULES_MAX = 1000;
+
+export class Firings {
+  /** By schedule: its latest firing, and the client that took it. */
+  readonly #latest = new Map<string, { atMs: number; key: string }>();
+  /** Firings up to this time may have run without a record here. */
+  #unknownUntilMs = 0;
+
+  /** Gives a firing to the first client that asks. That client may repeat the command. */
+  fire({ schedule, atMs, key }: FireCommand): FireAnswer {
+    const latest = this.#latest.get(schedule);
+    if (latest && atMs <= latest.atMs && (atMs < latest.atMs || key !== latest.key))
+      return { type: 'fired', outcome: 'taken' };
+    if (atMs <= this.#unknownUntilMs) return { type: 'fired', outcome: 'skipped' };
+    this.#latest.set(schedule, { atMs, key });
+    if (this.#latest.size > SCHEDULES_MAX) this.#dropOldest();
+    return { type: 'fired', outcome: 'yours' };
+  }
+
+  #dropOldest(): void {
+    const [schedule, { atMs }] = [...this.#latest].reduce((a, b) => (b[1].atMs < a[1].atMs ? b : a));
+    this.#latest.delete(schedule);
+    this.skipUntil(atMs);
+  }
+
+  /** Refuses all firings up to a time, because records of them may be lost. */
+  skipUntil(atMs: number): void {
+    this.#unknownUntilMs = Math.max(this.#unknownUntilMs, Math.floor(atMs));
+  }
+
+  latest(schedule: string): number | undefined {
+    return this.#latest.get(schedule)?.atMs;
+  }
+
+  snapshot(): FiringsState {
+    const latest = Array.from(this.#latest, ([schedule, firing]) => ({ schedule, ...firing }));
+    return { unknownUntilMs: this.#unknownUntilMs, latest };
+  }
+
+  restore({ unknownUntilMs, latest }: FiringsState): void {
+    this.#unknownUntilMs = unknownUntilMs;
+    this.#latest.clear();
+    for (const { schedule, atMs, key } of latest) this.#latest.set(schedule, { atMs, key });
+  }
+}

@@ -1,0 +1,147 @@
+/** Calls to the lock table that need no session: taking a firing, and reading who holds a lock. */
+import { isWhole } from '../../base/carried.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
+import { readOptions } from '../../base/read-options.js';
+import type { Clock, MemberId } from '../../index.js';
+import type { Quorum } from '../quorum/index.js';
+import { type Answer, type Command, type FireAnswer, hasControl, LOCK_LIMITS, type Question } from './commands.js';
+import type { Lock } from './lock.js';
+
+/** A lock that is held, as the voters know it. */
+export interface HeldLock {
+  readonly name: string;
+  /** The id of the member that holds it. */
+  readonly holder: MemberId;
+  /** The holder's fencing token. */
+  readonly token: number;
+  /** How many acquisitions are waiting for it. */
+  readonly waiting: number;
+}
+
+/** @internal The result of `Locks.claimFiring`. */
+export type Firing =
+  | { readonly outcome: 'granted'; readonly lock: Lock }
+  /**
+   * `taken`: another call got this firing or a later one. `overlap`: this call got it, but the lock
+   * is held. `skipped`: it was planned before the quorum was founded or recovered.
+   */
+  | { readonly outcome: 'taken' | 'overlap' | 'skipped' };
+
+/** @internal */
+export type LockQuorum = Quorum<Command, Answer, Question, unknown>;
+
+/** @throws GossipError `ERR_OPTION` */
+export function checkName(name: string): void {
+  const { nameLengthMax } = LOCK_LIMITS;
+  if (typeof name !== 'string' || name.length < 1 || name.length > nameLengthMax) {
+    throw new GossipError('ERR_OPTION', `a lock name must be 1 to ${nameLengthMax} characters`);
+  }
+  if (hasControl(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain control characters');
+  if (!isWhole(name)) throw new GossipError('ERR_OPTION', 'a lock name must not contain an unpaired surrogate');
+}
+
+interface TableClientOptions {
+  readonly quorum: LockQuorum;
+  readonly clock: Clock;
+  /** Identifies this client to the voters. */
+  readonly key: string;
+  tryAcquire(name: string, timeoutMs: number): Promise<Lock | undefined>;
+}
+
+export class TableClient {
+  /** By schedule: the latest firing that a call here is taking or has taken. */
+  readonly #claimed = new Map<string, number>();
+
+  constructor(private readonly options: TableClientOptions) {}
+
+  /** Takes a firing and then its lock, so that members which lose the firing never block the lock. */
+  async claimFiring(schedule: string, atMs: number, { lock = schedule, timeoutMs = 10_000 }): Promise<Firing> {
+    checkName(schedule);
+    checkName(lock);
+    if (!Number.isSafeInteger(atMs) || atMs < 0)
+      throw new GossipError('ERR_OPTION', `the time of a firing is ${atMs}; it must be whole milliseconds since 1970`);
+    const claimed = this.#claimed;
+    // The voters cannot tell two calls of this client apart.
+    if (atMs <= (claimed.get(schedule) ?? -1)) return { outcome: 'taken' };
+    const before = claimed.get(schedule);
+    claimed.delete(schedule);
+    claimed.set(schedule, atMs);
+    if (claimed.size > LOCK_LIMITS.claimsMax) claimed.delete(claimed.keys().next().value as string);
+    try {
+      return await this.#take(schedule, atMs, lock, this.options.clock.now() + timeoutMs);
+    } catch (error) {
+      if (claimed.get(schedule) === atMs) claimed.set(schedule, before ?? -1);
+      throw error;
+    }
+  }
+
+  async #take(schedule: string, atMs: number, name: string, untilMs: number): Promise<Firing> {
+    const { quorum, clock, key, tryAcquire } = this.options;
+    const leftMs = () => Math.max(1, untilMs - clock.now());
+    const fire = async () => {
+      const asked = quorum.propose({ type: 'fire', schedule, atMs, key }, { timeoutMs: leftMs(), idempotent: true });
+      const { outcome } = ((await explained(asked, `schedule ${schedule}`)) ?? {}) as Partial<FireAnswer>;
+      return outcome === 'yours' || outcome === 'taken' ? outcome : 'skipped';
+    };
+    const first = await fire();
+    if (first !== 'yours') return { outcome: first };
+    const lock = await tryAcquire(name, leftMs());
+    if (!lock) return { outcome: 'overlap' };
+    try {
+      // A later firing may have run meanwhile. This one would then follow it with a higher token.
+      const second = await fire();
+      if (second === 'yours') return { outcome: 'granted', lock };
+      void lock.release();
+      return { outcome: second };
+    } catch (error) {
+      void lock.release();
+      throw error;
+    }
+  }
+
+  async lastFiring(schedule: string): Promise<number | undefined> {
+    checkName(schedule);
+    const { atMs } = await this.#query({ type: 'firing', name: schedule }, {});
+    return typeof atMs === 'number' ? atMs : undefined;
+  }
+
+  /** @param name - `undefined`: all locks. */
+  async held(name: string | undefined, options: object): Promise<HeldLock[]> {
+    const { locks } = await this.#query(name === undefined ? { type: 'locks' } : { type: 'locks', name }, options);
+    if (Array.isArray(locks) && locks.every(isHeldLock)) return locks;
+    throw new GossipError('ERR_PACKET', 'the leading voter sent an invalid list of locks');
+  }
+
+  async #query(question: Question, given: object): Promise<Record<string, unknown>> {
+    const options = readOptions(given, { timeoutMs: 'positive', signal: 'signal' } as never);
+    const answer = await explained(this.options.quorum.query(question, options), 'reading the locks');
+    // A released voter has no queries, and responds with nothing.
+    if (typeof answer !== 'object' || answer === null) throw refused('reading the locks');
+    return answer as Record<string, unknown>;
+  }
+}
+
+function isHeldLock(value: unknown): value is HeldLock {
+  const { name, holder, token, waiting } = (value ?? {}) as Partial<HeldLock>;
+  return typeof name === 'string' && typeof holder === 'string' && [token, waiting].every(Number.isSafeInteger);
+}
+
+function refused(what: string, cause?: unknown): GossipError {
+  const why = 'a voter runs an older version of isogossip, or this member is a leaf';
+  return new GossipError('ERR_REFUSED', `${what} was refused: ${why}. Upgrade all voters, and use a full member`, {
+    cause,
+  });
+}
+
+/** Turns the quorum's errors into those of locks. */
+async function explained<T>(asked: Promise<T>, what: string): Promise<T> {
+  try {
+    return await asked;
+  } catch (cause) {
+    const { code } = cause as GossipError;
+    if (code === 'ERR_REFUSED') throw refused(what, cause);
+    if (code !== 'ERR_TIMEOUT' && code !== 'ERR_UNREACHABLE') throw cause;
+    const text = `${what}: a majority of the voters did not respond in time: ${errorMessage(cause)}`;
+    throw new GossipError('ERR_NO_QUORUM', text, { cause });
+  }
+}
