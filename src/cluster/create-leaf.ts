@@ -1,10 +1,11 @@
 /** `createCluster` for leaves: members that cannot be dialled, such as pages. It loads no code of full members. */
 
-import { GossipError, toGossipError } from '../base/errors.js';
+import { GossipError } from '../base/errors.js';
 import type { Limits } from '../base/limits.js';
 import { LeafCore } from '../protocol/leaf/leaf-core.js';
-import { LEAF_PACKETS, TICKET_BYTES_MAX } from '../wire/native/leaf-packets.js';
+import { LEAF_PACKETS } from '../wire/native/leaf-packets.js';
 import { openWire } from '../wire/native/open-frame.js';
+import { getTicket } from '../wire/native/ticket.js';
 import type { Cluster } from './cluster.js';
 import { OpenLink } from './link/open-link.js';
 import type { ClusterOptions } from './options.js';
@@ -51,13 +52,7 @@ export async function createLeaf(
   const { link, options: own } = cluster.shell;
   /** The application may take its time for a ticket. The attempt to attach waits for it. */
   const askForTicket = async (attempt: number) => {
-    let ticket: string | GossipError;
-    try {
-      ticket = checkTicket((await gateways.ticket?.()) ?? '');
-    } catch (cause) {
-      ticket = toGossipError(cause, 'ERR_UNREACHABLE', 'the ticket function failed: ');
-    }
-    cluster.shell.input({ type: 'ticket', attempt, ticket });
+    cluster.shell.input({ type: 'ticket', attempt, ticket: await getTicket(() => gateways.ticket?.()) });
   };
   cluster.shell.extend({
     perform(effect) {
@@ -69,12 +64,6 @@ export async function createLeaf(
   });
   watchPage(cluster, cluster.shell.closed);
   return cluster;
-}
-
-/** @throws Error for a ticket that no gateway can read. */
-function checkTicket(ticket: unknown): string {
-  if (typeof ticket === 'string' && new TextEncoder().encode(ticket).length <= TICKET_BYTES_MAX) return ticket;
-  throw new Error(`it must return a string of at most ${TICKET_BYTES_MAX} bytes`);
 }
 
 /**

@@ -1,9 +1,18 @@
 /**
- * Tells a leaf about the lifecycle of its page. Browsers slow down hidden pages and stop frozen ones. A page in the
+ * Tells a leaf or client about the lifecycle of its page. Browsers slow down hidden pages and stop frozen ones. A page in the
  * back-forward cache must have no connection. A page that closes says goodbye.
  */
 import { errorMessage } from '../base/errors.js';
 import type { Cluster } from './cluster.js';
+
+/** Receives the events of a page. */
+interface PageListener {
+  /** `look`: the connection may have broken unnoticed. `asleep`: the page enters the back-forward cache. */
+  changed(state: { hidden: boolean; look: boolean; asleep: boolean }): unknown;
+  /** Called every second. */
+  tick?(): unknown;
+  unloaded(): unknown;
+}
 
 /**
  * How often the leaf looks at the clock. Only the clock tells that the machine has slept. Source: guess, half of the
@@ -12,25 +21,35 @@ import type { Cluster } from './cluster.js';
 const CLOCK_MS = 1000;
 
 /** Follows the page until the signal fires. Does nothing where there is no page, as in workers and servers. */
-export function watchPage(cluster: Cluster, signal: AbortSignal): void {
+export function followPage(listener: PageListener, signal: AbortSignal): void {
   const { document, addEventListener } = globalThis as Partial<typeof globalThis>;
   if (!document || !addEventListener || signal.aborted) return;
   const isHidden = () => document.visibilityState === 'hidden';
-  const tell = (look: boolean, hidden = isHidden(), asleep = false) =>
-    cluster.shell.input({ type: 'page', hidden, look, asleep });
+  const tell = (look: boolean, hidden = isHidden(), asleep = false) => listener.changed({ hidden, look, asleep });
   const look = () => tell(true);
-  const leave = () =>
-    cluster.leave({ timeoutMs: 0 }).catch((error) => {
-      cluster.logger.error('failed to leave the cluster', { error: errorMessage(error) });
-    });
   const options = { signal };
   document.addEventListener('visibilitychange', () => tell(false), options);
   document.addEventListener('freeze', () => tell(false, true), options);
   document.addEventListener('resume', look, options);
   addEventListener('online', look, options);
   addEventListener('pageshow', ({ persisted }) => persisted && look(), options);
-  addEventListener('pagehide', ({ persisted }) => (persisted ? tell(false, true, true) : leave()), options);
-  const timer = setInterval(() => cluster.shell.input({ type: 'tick' }), CLOCK_MS);
+  addEventListener('pagehide', ({ persisted }) => (persisted ? tell(false, true, true) : listener.unloaded()), options);
+  const timer = setInterval(() => listener.tick?.(), CLOCK_MS);
   signal.addEventListener('abort', () => clearInterval(timer));
   if (isHidden()) tell(false);
+}
+
+/** Passes the events of the page to a leaf. */
+export function watchPage(cluster: Cluster, signal: AbortSignal): void {
+  followPage(
+    {
+      changed: (state) => cluster.shell.input({ type: 'page', ...state }),
+      tick: () => cluster.shell.input({ type: 'tick' }),
+      unloaded: () =>
+        cluster.leave({ timeoutMs: 0 }).catch((error) => {
+          cluster.logger.error('failed to leave the cluster', { error: errorMessage(error) });
+        }),
+    },
+    signal,
+  );
 }

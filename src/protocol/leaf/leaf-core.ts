@@ -15,20 +15,14 @@ import type { Timer } from '../timers.js';
 import { Absence } from './absence.js';
 import { LeafTable } from './leaf-table.js';
 import { Outbox } from './outbox.js';
+import { Reconnect, TICKET_TIMEOUT_MS } from './reconnect.js';
 
-/** The pause before an attempt is a random part of this (full jitter). It doubles with each failed attempt, up to the most. */
-const RETRY_MS = 500;
-const RETRY_MAX_MS = 15_000;
-/** The most when all gateways have failed and the last one refused: a later ticket may be a better one. Source: guess. */
-const REFUSED_RETRY_MS = 60_000;
 /**
  * The most while another leaf has the id, which is free within about 9 s if that leaf has crashed.
  * Gateways of all versions have the phrase in their reason.
  */
 const IN_USE_RETRY_MS = 3000;
 const IN_USE = 'id is in use';
-/** The application is asked for another ticket after this time. Source: guess, above the time that a busy login server takes. */
-const TICKET_TIMEOUT_MS = 60_000;
 /** The leaf looks at its connection this often. Source: guess, so that a leaf is current 2 s after a pause. */
 const LOOK_MS = 400;
 /** The least time to answer a ping, in round trips. With 0, no leaf can stay at a gateway whose round trip takes 3 s. */
@@ -57,11 +51,7 @@ export class LeafCore extends Machine {
   readonly requests = new Requests(this);
   readonly members: LeafTable;
   readonly random: Generator;
-  readonly #gateways: string[];
-  /** The place of the next gateway to try. */
-  #next = 0;
-  /** Attempts that have failed since a gateway last admitted the leaf. */
-  #failures = 0;
+  readonly #reconnect: Reconnect;
   /** The gateway that the leaf uses or tries. */
   #url: string | undefined;
   /** `ticket`: waits for the application's ticket. `attached`: a gateway has admitted the leaf. `current`: the leaf knows the members, too. */
@@ -95,7 +85,7 @@ export class LeafCore extends Machine {
   constructor(config: LeafConfig, nowMs: number) {
     super(config, nowMs);
     this.random = new Generator(config.seed);
-    this.#gateways = [...config.gateways];
+    this.#reconnect = new Reconnect([...config.gateways]);
     // Gateways mint the incarnations of leaves.
     this.members = new LeafTable(this, { ...ownRecord(config, 0n), state: 'suspect' });
     this.schedule(0, () => this.#try());
@@ -176,7 +166,7 @@ export class LeafCore extends Machine {
         this.#former = this.#url;
       }
       // Another connection has the leaf's id now. To come back soon would only end that one.
-      if (why === 'moved') this.#failures = this.#gateways.length;
+      if (why === 'moved') this.#reconnect.failures = this.#reconnect.gateways.length;
       this.#lost(reason, why === 'refused' || why === 'abusive' || why === 'moved');
     },
     ping: ({ seq }) => {
@@ -243,11 +233,12 @@ export class LeafCore extends Machine {
   }
 
   override contactPoints(): readonly string[] {
-    return this.#gateways;
+    return this.#reconnect.gateways;
   }
 
   #addGateways(addresses: readonly string[]): void {
-    for (const address of addresses) if (!this.#gateways.includes(address)) this.#gateways.push(address);
+    const { gateways } = this.#reconnect;
+    for (const address of addresses) if (!gateways.includes(address)) gateways.push(address);
   }
 
   /** Ends the calls of `join`, and the search that the leaf began by itself (0). */
@@ -261,7 +252,7 @@ export class LeafCore extends Machine {
   }
 
   #try(): void {
-    const gateway = this.#gateways[this.#next % this.#gateways.length];
+    const gateway = this.#reconnect.gateway;
     if (this.#url !== undefined || gateway === undefined) return;
     // Behind a load balancer the next gateway has the same URL. The second connection needs another name.
     this.#url = gateway === this.#former ? `${gateway}#2` : gateway;
@@ -296,31 +287,28 @@ export class LeafCore extends Machine {
         ticket,
       },
     });
-    // Each further attempt has twice the time: at 3 s of round trip TCP, TLS, the WebSocket and the answer take 12 s. A leaf that has just lost its
-    // gateway begins with half: if this one hangs as well, there is time for a third one before the leaf is declared dead.
-    const timeoutMs = this.config.timing.joinTimeoutMs * Math.min(4, 2 ** (this.#failures - Number(this.#isAway)));
+    const timeoutMs = this.#reconnect.timeoutMs(this.config.timing.joinTimeoutMs, this.#isAway);
     this.#later(timeoutMs, () => this.#lost(`no response within ${timeoutMs} ms`));
   }
 
   /** Gives up the gateway or the attempt. The next gateway is tried after a pause. */
   #lost(why: string, refused = false): void {
     const url = this.#url;
-    this.#next++;
-    if (refused || !this.#isAttached) this.#failures++;
+    const reconnect = this.#reconnect;
+    reconnect.advance(refused || !this.#isAttached);
     this.#disconnect();
-    const triedAll = this.#failures >= this.#gateways.length;
+    const triedAll = reconnect.hasTriedAll;
     const refusedByAll = refused && triedAll;
     const isInUse = refused && why.includes(IN_USE);
-    const warns = refusedByAll && !(isInUse && this.#failures > this.#gateways.length);
+    const warns = refusedByAll && !(isInUse && reconnect.failures > reconnect.gateways.length);
     this.emit({ type: 'log', level: warns ? 'warn' : 'info', message: `gateway ${url}: ${why}` });
     if (triedAll) {
       this.#settleJoins({ error: joinFailure(refused ? why : `no gateway could be reached: ${why}`, refused) });
       this.#leaveFormer();
     }
-    const backoffMs = Math.min(isInUse ? IN_USE_RETRY_MS : RETRY_MAX_MS, RETRY_MS * 2 ** this.#failures);
-    const mostMs = refusedByAll && !isInUse ? REFUSED_RETRY_MS : backoffMs;
+    const mostMs = isInUse ? Math.min(IN_USE_RETRY_MS, reconnect.pauseMaxMs(false)) : reconnect.pauseMaxMs(refused);
     // The timers of a hidden page may be late by a minute.
-    this.#later(this.#hidden && this.#failures === 0 ? 0 : this.random.unit() * mostMs, () => this.#try());
+    this.#later(this.#hidden && reconnect.failures === 0 ? 0 : this.random.unit() * mostMs, () => this.#try());
   }
 
   #closed(address: string, why: string): void {
@@ -355,7 +343,7 @@ export class LeafCore extends Machine {
   /** The leaf may have stood still, or the network may be back: the gateway must answer now. Without a gateway the leaf tries one at once. */
   #check(): void {
     if (this.#url === undefined) {
-      this.#failures = 0;
+      this.#reconnect.failures = 0;
       this.#try();
     } else if (this.#isAttached) this.#ping();
   }
@@ -426,7 +414,7 @@ export class LeafCore extends Machine {
     this.#pingedMs = this.nowMs;
     this.#tripMs = this.nowMs - this.#askedMs;
     this.#absence.attached(this.nowMs, this.#tripMs, !this.self.via);
-    this.#failures = 0;
+    this.#reconnect.failures = 0;
     this.#pingIntervalMs = pingIntervalMs;
     this.#outbox.begin(extensions?.terms);
     this.members.view.clear();

@@ -6,6 +6,7 @@ import { GossipError, type GossipErrorCode } from '../../base/errors.js';
 import type { LeafTerms } from '../../wire/packet.js';
 import type { Input, Packet } from '../input.js';
 import { FAILURES, type RequestContext, type Requests } from '../requests/requests.js';
+import { SendWindow } from './send-window.js';
 
 interface OutboxContext extends RequestContext {
   readonly requests: Requests;
@@ -20,8 +21,6 @@ interface Item {
   readonly sinceMs: number;
   /** Made when a gateway first has room: ids are times of the cluster, which only a gateway shows. */
   packet?: Packet | undefined;
-  /** The packet's number on the present connection; `undefined` before it is sent there. */
-  place?: number | undefined;
   /** Ends the call when it takes too long. */
   timer?: object;
 }
@@ -32,14 +31,9 @@ const WAITING_MAX = 256;
 const WAITING_QUEUES = 4;
 /** Members refuse ids older than 120 s. So a packet must be confirmed within this time. Source: that, and time to travel. */
 const CONFIRMED_MS = 90_000;
-/** The size of a packet beside its payload, rounded up. */
-const HEAD_BYTES = 100;
 
 export class Outbox {
-  /** In the order of the calls. The first ones were sent to the present gateway. */
-  #items: Item[] = [];
-  /** How many packets were sent on the present connection. */
-  #sent = 0;
+  readonly #window = new SendWindow<Item>(({ call }) => call.payload.length);
   /** What the present gateway allows. Absent: it is of the released version, which confirms nothing. */
   terms: LeafTerms | undefined;
   /** The packet that was made of the latest call. */
@@ -52,28 +46,26 @@ export class Outbox {
   ) {}
 
   get size(): number {
-    return this.#items.length;
+    return this.#window.sent.size + this.#window.waiting.size;
   }
 
   /** Whether the gateway has something to confirm. */
   get isOpen(): boolean {
-    return this.#items[0]?.place !== undefined;
+    return this.#window.sent.size > 0;
   }
 
   /** Sends a call, or lets it wait for the gateway. A request waits until its deadline at most. */
   add(call: Call): void {
     const { core } = this;
     const item: Item = { call, sinceMs: core.nowMs };
-    const waiting = this.#items.filter(({ place }) => !place);
-    const bytes = waiting.reduce((sum, one) => sum + one.call.payload.length, call.payload.length);
     // The number of responses is bounded by `limits.incomingRequestsMax`.
-    const isTooMany = waiting.length >= WAITING_MAX && call.type !== 'reply';
-    if (isTooMany || (waiting.length > 0 && bytes > WAITING_QUEUES * core.limits.sendQueueBytesMax)) {
+    const callsMax = call.type === 'reply' ? Number.POSITIVE_INFINITY : WAITING_MAX;
+    if (this.#window.overflows(item, callsMax, WAITING_QUEUES * core.limits.sendQueueBytesMax)) {
       core.drop('waitingOverLimit', call.type);
       const why = 'too many messages or bytes are queued for the gateway; await each call before sending more';
       if (!this.#reject(item, 'ERR_OVERLOADED', why)) return;
     }
-    this.#items.push(item);
+    this.#window.add(item);
     if (call.type === 'request') {
       this.#endAfter(item, call.timeoutMs, `the request could not be sent to a gateway within ${call.timeoutMs} ms`);
     }
@@ -98,30 +90,30 @@ export class Outbox {
 
   /** The application cancels a call. What was sent cannot be taken back. */
   cancel(ref: number): void {
-    for (const item of this.#items) if (refOf(item) === ref && !item.packet) this.#remove(item);
+    for (const item of this.#window.calls) if (refOf(item) === ref && !item.packet) this.#remove(item);
   }
 
   /** Another gateway has admitted the leaf. It gets all packets again, except requests that have ended meanwhile. */
   begin(terms: LeafTerms | undefined): void {
     this.terms = terms;
-    this.#sent = 0;
-    this.#items = this.#items.filter(({ packet }) => packet?.type !== 'request' || this.core.requests.isOpen(packet));
-    for (const item of this.#items) item.place = undefined;
+    const { requests } = this.core;
+    this.#window.restart(
+      this.#window.calls.filter(({ packet }) => packet?.type !== 'request' || requests.isOpen(packet)),
+    );
   }
 
   /** The leaf leaves: everything is sent at once, and no call waits for a confirmation. */
   flush(): void {
     this.terms = undefined;
     this.flow();
-    this.taken(this.#sent);
+    this.taken(this.#window.count);
   }
 
   /** Sends as much as the gateway has room for. */
   flow(): void {
     const { core, terms } = this;
     while (core.isCurrent) {
-      const sent = this.#items.filter(({ place }) => place);
-      const item = this.#items[sent.length];
+      const item = this.#window.next;
       if (!item) return;
       const { payload } = item.call;
       if (terms && payload.length > terms.payloadBytesMax) {
@@ -129,14 +121,13 @@ export class Outbox {
         if (this.#reject(item, 'ERR_TOO_LARGE', why)) core.drop('messagesNotSent', why);
         continue;
       }
-      const bytes = [...sent, item].reduce((sum, { call }) => sum + call.payload.length + HEAD_BYTES, 0);
-      if (terms && sent.length > 0 && (sent.length >= terms.messages || bytes > terms.bytes)) return;
+      if (terms && !this.#window.hasRoom(item, terms)) return;
       if (!item.packet) {
         item.packet = this.#packetOf(item);
         this.#endAfter(item, CONFIRMED_MS, `no member confirmed the message within ${CONFIRMED_MS} ms`);
       }
       if (item.packet) {
-        item.place = ++this.#sent;
+        this.#window.send(item);
         this.say(item.packet, terms ? undefined : refOf(item));
       }
       // The call has failed, or nobody will confirm it.
@@ -162,7 +153,8 @@ export class Outbox {
 
   /** Other members have the first packets of this connection. */
   taken(count: number): void {
-    for (let [item] = this.#items; item?.place && item.place <= count; [item] = this.#items) {
+    for (const [item, { place }] of this.#window.sent) {
+      if (place > count) break;
       this.#end(item);
     }
     this.flow();
@@ -170,7 +162,9 @@ export class Outbox {
 
   /** A reply may be the gateway's: it has refused a message, or could not deliver it. @returns false when it is the reply to a request. */
   failed({ messageId, status }: Extract<Packet, { type: 'reply' }>): boolean {
-    const item = this.#items.find(({ packet }) => packet && 'messageId' in packet && packet.messageId === messageId);
+    const item = this.#window.calls.find(
+      ({ packet }) => packet && 'messageId' in packet && packet.messageId === messageId,
+    );
     if (status === 'ok' || !item || refOf(item) === undefined) return false;
     const [code, why] = FAILURES[status];
     const refused = 'the gateway rejected the message because of its policy or limits';
@@ -193,7 +187,7 @@ export class Outbox {
 
   #remove(item: Item): void {
     this.core.timers.cancel(item.timer);
-    this.#items = this.#items.filter((one) => one !== item);
+    this.#window.remove(item);
   }
 }
 

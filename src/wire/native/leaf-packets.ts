@@ -21,13 +21,11 @@ import {
   varint,
 } from './fields.js';
 import { extensionsOf, ids, ownRecord, sharedPackets } from './packet-codec.js';
+import { ticket } from './ticket.js';
 
 const WHY: readonly ByeWhy[] = ['refused', 'moved', 'closing', 'slow', 'abusive', 'left'];
 /** A secret of 16 bytes, or none. */
 const proof: Field<Uint8Array> = { write: (w, value) => w.bytes(value), read: (r) => r.bytes(16, 'slice') };
-/** Room for a signed token. Cookies have 4 KiB. */
-export const TICKET_BYTES_MAX = 8192;
-const ticket: Field<string> = { write: string.write, read: (r) => r.string(TICKET_BYTES_MAX) };
 
 const extensions = extensionsOf({
   terms: struct<LeafTerms>({ messages: varint, bytes: varint, payloadBytesMax: varint, metadataBytesMax: varint }),

@@ -1,0 +1,45 @@
+/** Decides which gateway a leaf or client tries next, and after what pause. */
+
+/** The longest pause before the first attempt. It doubles with each failed attempt. */
+const RETRY_MS = 500;
+const RETRY_MAX_MS = 15_000;
+/** The longest pause after all gateways have refused: a later ticket may be accepted. */
+const REFUSED_RETRY_MS = 60_000;
+/** The application is asked for another ticket after this time, which a busy login server may need. */
+export const TICKET_TIMEOUT_MS = 60_000;
+
+export class Reconnect {
+  /** Attempts that have failed since a gateway last admitted us. */
+  failures = 0;
+  #next = 0;
+
+  constructor(readonly gateways: string[]) {}
+
+  get gateway(): string | undefined {
+    return this.gateways[this.#next % this.gateways.length];
+  }
+
+  get hasTriedAll(): boolean {
+    return this.failures >= this.gateways.length;
+  }
+
+  /** Moves on to the next gateway. @param failed - this one refused, or never admitted us. */
+  advance(failed: boolean): void {
+    this.#next++;
+    if (failed) this.failures++;
+  }
+
+  /** The longest pause before the next attempt. Callers wait a random part of it (full jitter). */
+  pauseMaxMs(refused: boolean): number {
+    return refused && this.hasTriedAll ? REFUSED_RETRY_MS : Math.min(RETRY_MAX_MS, RETRY_MS * 2 ** this.failures);
+  }
+
+  /**
+   * The time for one attempt. It doubles with each failure: at a round trip of 3 s, TCP, TLS, the
+   * upgrade and the response take 12 s. After a lost connection it starts at half, which leaves
+   * time for a third gateway if the second one hangs too.
+   */
+  timeoutMs(baseMs: number, wasConnected: boolean): number {
+    return baseMs * Math.min(4, 2 ** (this.failures - Number(wasConnected)));
+  }
+}
