@@ -40,3 +40,18 @@ export function plainClock(now = () => performance.now(), epochMs = () => Date.n
     },
   };
 }
+
+/** The clock of a browser tab. Its `afterTurn` uses no timer, which a hidden tab may delay by a minute. */
+export function pageClock(): Clock {
+  const clock = plainClock();
+  if (typeof MessageChannel !== 'function') return clock;
+  clock.afterTurn = (run) => {
+    const { port1, port2 } = new MessageChannel();
+    port1.onmessage = () => {
+      port1.close();
+      run();
+    };
+    port2.postMessage(0);
+  };
+  return clock;
+}

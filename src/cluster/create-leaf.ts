@@ -1,5 +1,6 @@
 /** `createCluster` for leaves: members that cannot be dialled, such as pages. It loads no code of full members. */
 
+import { pageClock } from '../base/clock.js';
 import { GossipError } from '../base/errors.js';
 import type { Limits } from '../base/limits.js';
 import { LeafCore } from '../protocol/leaf/leaf-core.js';
@@ -41,6 +42,7 @@ export async function createLeaf(
   const cluster = await startMember(
     { ...options, id },
     {
+      clock: pageClock(),
       ...outside,
       link: (own) =>
         new OpenLink(openWire({ ...own, limits: forGateways(own.limits), packets: LEAF_PACKETS }), own.transport),
@@ -59,7 +61,9 @@ export async function createLeaf(
       if (effect.type === 'ticket') void askForTicket(effect.attempt);
       else if (effect.type === 'attach') link.send([effect.to], effect.packet, true);
       else if (effect.type === 'disconnect') own.transport.disconnect?.(effect.address);
-      else if (effect.type === 'resumed') cluster.shell.emit({ ...effect, member: cluster.self });
+      else if (effect.type === 'resumed') {
+        cluster.shell.backlog.add(0, () => cluster.shell.emit({ ...effect, member: cluster.self }));
+      }
     },
   });
   watchPage(cluster, cluster.shell.closed);

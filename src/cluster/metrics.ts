@@ -51,6 +51,7 @@ const own = {
   broadcastsHeld: gauge('message', 'Broadcasts cached for members that missed them'),
   broadcastsHeldBytes: gauge('By', 'Bytes of cached broadcasts'),
   broadcastsMissing: gauge('message', 'Broadcasts announced to this member that have not arrived'),
+  backlogBytes: gauge('By', "Memory of received messages and requests that wait for the application's handlers"),
   broadcastsUnsentBytes: gauge('By', 'Bytes of broadcasts that the transport has not accepted yet'),
   contactsPending: gauge('member', 'Incoming and outgoing joins in progress'),
   seedAddresses: gauge('address', 'Seed addresses, including those resolved from DNS names'),

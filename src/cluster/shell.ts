@@ -12,12 +12,13 @@ import { AsyncQueue, Subscribers } from '../base/subscribers.js';
 import type { Effect, LeafEffect, MembershipChange, NetworkEffect } from '../protocol/effect.js';
 import type { Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
-import { withName } from '../protocol/message-types.js';
+import { isForApplication, withName } from '../protocol/message-types.js';
 import { encodeValue } from '../wire/env.js';
 import type { MemberState } from '../wire/packet.js';
 import type { ClusterEvent, Member } from './events.js';
 import type { OpenLink } from './link/open-link.js';
 import { Answers } from './messaging/answers.js';
+import { Backlog } from './messaging/backlog.js';
 import { Inbox } from './messaging/inbox.js';
 import { PendingCalls } from './messaging/pending-calls.js';
 import type { RelayPressure } from './messaging/relay-pressure.js';
@@ -62,6 +63,14 @@ const FINISH_MS = 3000;
 /** How long a leaving member waits for the transport to accept its leave message. */
 const FLUSH_MS = 1000;
 
+/**
+ * With this many bytes in the backlog, connections that can wait are not read. With twice as many,
+ * handlers run without yielding. Source: guess, 25,000 small messages.
+ */
+const BACKLOG_BYTES = 16 * 1024 * 1024;
+
+type Delivery = Extract<Effect, { type: 'message' | 'incoming-request' }>;
+
 export class Shell {
   readonly options: ResolvedClusterOptions;
   readonly link: OpenLink;
@@ -71,6 +80,7 @@ export class Shell {
   readonly subscribers = new Subscribers(this);
   readonly inbox: Inbox;
   readonly answers: Answers;
+  readonly backlog: Backlog;
   readonly #pressure: RelayPressure | undefined;
   readonly #counterNames: readonly string[];
   readonly #extensions = new Set<Extension>();
@@ -98,6 +108,7 @@ export class Shell {
     this.#counterNames = counterNames;
     this.inbox = new Inbox(this, options, this.closed);
     this.answers = new Answers(this, options);
+    this.backlog = new Backlog(options.clock, 2 * BACKLOG_BYTES);
     const isSeeking = options.transport.gateways !== undefined || options.join.length > 0;
     this.status = new Status(core, isSeeking, (status, previous) =>
       isolate(() => {
@@ -167,7 +178,12 @@ export class Shell {
 
   stats(): Stats {
     const { size: keys = 0, sealed: packetsSealed = 0 } = this.options.cipher?.keyring ?? {};
-    const own = { broadcastsUnsentBytes: this.#pressure?.bytes ?? 0, keys, packetsSealed };
+    const own = {
+      backlogBytes: this.backlog.bytes,
+      broadcastsUnsentBytes: this.#pressure?.bytes ?? 0,
+      keys,
+      packetsSealed,
+    };
     const added = Array.from(this.#extensions, (one) => one.stats?.());
     return Object.assign(noStats(this.#counterNames), this.core.stats(), own, ...added);
   }
@@ -194,7 +210,9 @@ export class Shell {
   input(input: Input): Promise<undefined> | undefined {
     // The link counts a packet that fails, and releases the sender that waits for its response.
     const taken = input.type === 'packet' ? this.#driver.ask(input) : this.#driver.tell(input);
-    return taken ? this.#pressure?.after(input) : undefined;
+    if (!taken) return undefined;
+    const mayWait = input.type === 'packet' && input.source.mayWait;
+    return (mayWait && this.backlog.below(BACKLOG_BYTES)) || this.#pressure?.after(input);
   }
 
   /** Passes an input of the application to the core. @throws GossipError `ERR_CLOSED`, and the core's errors. */
@@ -281,7 +299,11 @@ export class Shell {
       const finishing = Array.from(this.#extensions, (one) => one.finish?.());
       return wait(finishing, Math.max(untilMs - clock.now(), Math.min(timeoutMs, FINISH_MS)));
     };
-    const draining = [this.answers.finish(), ...Array.from(this.#extensions, (one) => one.drain?.())];
+    const draining = [
+      this.answers.finish(),
+      this.backlog.done(),
+      ...Array.from(this.#extensions, (one) => one.drain?.()),
+    ];
     return wait(draining, timeoutMs)?.then(finish) ?? finish();
   }
 
@@ -293,6 +315,8 @@ export class Shell {
       this.#closed.abort(closed());
       this.#refusesCalls = true;
       this.status.close();
+      const calls = this.backlog.clear();
+      if (calls > 0) this.logger.warn('closed before all received messages were handled', { messages: calls });
       this.answers.close(closed(), graceful);
       if (graceful) this.#driver.tell({ type: 'leave' });
       // A broadcast that was accepted in this turn still waits for the others of the turn.
@@ -347,18 +371,19 @@ export class Shell {
         return;
       }
       case 'change':
+        this.backlog.hurry();
         this.#changed(effect.change);
         return;
-      case 'message': {
+      case 'message':
+      case 'incoming-request': {
         const from = this.member(effect.from);
-        if (from) this.inbox.deliver(effect, from);
+        if (!isForApplication(effect.messageType)) this.#deliver(effect, from);
+        else this.backlog.add(effect.payload.length, () => this.#deliver(effect, from));
         return;
       }
-      case 'incoming-request':
-        this.answers.answer(effect, this.member(effect.from));
-        return;
       case 'settled': {
         const { ref, payload, joined, error } = effect;
+        if (payload) this.backlog.hurry();
         // `ref` 0 is the option `join`, which no call waits for.
         if (ref === 0) this.status.joining(error ?? 'answered');
         else this.#calls.settle(ref, payload ?? joined, error && (readFailure(payload, this.options) ?? error));
@@ -373,6 +398,16 @@ export class Shell {
         return;
       default:
         for (const extension of this.#extensions) extension.perform?.(effect);
+    }
+  }
+
+  /** Calls the handlers of a message or request. Never throws. */
+  #deliver(effect: Delivery, from: Member | undefined): void {
+    try {
+      if (effect.type === 'incoming-request') this.answers.answer(effect, from);
+      else if (from) void this.inbox.deliver(effect, from);
+    } catch (error) {
+      this.#effectFailed(error, effect);
     }
   }
 

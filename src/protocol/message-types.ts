@@ -38,6 +38,11 @@ export function isModuleType(type: number): boolean {
   return isNativeOnly(type) && type !== NAMED;
 }
 
+/** Whether the application's handlers receive a type: its own types, and those of channels. */
+export function isForApplication(type: number): boolean {
+  return !isModuleType(type) || type === 121 || type === 122;
+}
+
 /** Puts a name of at most 255 bytes before encoded data. */
 export function withName(name: string | undefined, data: Uint8Array): Uint8Array {
   if (name === undefined) return data;

@@ -29,6 +29,10 @@ interface InboxOwner {
 /** A received message. Each call of `read` decodes a new copy of the data. */
 interface Arrival {
   readonly bytes: number;
+  /** The sender's credit limits how many such messages can wait. */
+  readonly hasCredit: boolean;
+  /** Resolves when the handlers with a schema have been called. */
+  checked?: Promise<unknown>;
   read(): Message<unknown>;
 }
 
@@ -69,8 +73,9 @@ export class Inbox {
     let waiting = 0;
     let waitingBytes = 0;
     let isStopped = false;
-    const remove = this.#subscribers.add(type, ({ read, bytes }: Arrival) => {
-      if (waiting >= limits.incomingRequestsMax || waitingBytes >= WAITING_BYTES_MAX) {
+    const remove = this.#subscribers.add(type, (arrival: Arrival) => {
+      const { read, bytes, hasCredit } = arrival;
+      if (!hasCredit && (waiting >= limits.incomingRequestsMax || waitingBytes >= WAITING_BYTES_MAX)) {
         this.owner.drop('messagesOverLimit', `too many messages of type ${type} are waiting for validation`);
         return;
       }
@@ -93,6 +98,7 @@ export class Inbox {
           hear().catch((error) => this.owner.failed(error, type));
         }
       });
+      arrival.checked = arrival.checked ? Promise.all([arrival.checked, last]) : last;
     });
     return () => {
       isStopped = true;
@@ -100,8 +106,12 @@ export class Inbox {
     };
   }
 
-  /** Calls all handlers of a message. */
-  deliver({ messageType: type, payload, tag, direct }: Extract<Effect, { type: 'message' }>, from: Member): void {
+  /**
+   * Calls all handlers of a message.
+   * @returns resolves when those with a schema have been called too; `undefined` if there are none.
+   */
+  deliver(effect: Extract<Effect, { type: 'message' }>, from: Member): Promise<unknown> | undefined {
+    const { messageType: type, payload, tag, direct } = effect;
     // Go peers use the numbers of our modules for messages of their own.
     if (from.protocol === 'v1' && isNativeOnly(type)) return;
     const named = readNamed(type, payload);
@@ -126,8 +136,13 @@ export class Inbox {
         ? { type, name: key as string, data, from, tag, direct }
         : { type, data, from, tag, direct };
     };
-    const arrival: Arrival = { bytes: payload.length, read };
+    const arrival: Arrival = {
+      bytes: payload.length,
+      hasCredit: 'credit' in effect && effect.credit !== undefined,
+      read,
+    };
     this.#subscribers.call(key, arrival);
     if (type >= APPLICATION_TYPE_MIN || type === NAMED) this.#ofAll.call('message', arrival);
+    return arrival.checked;
   }
 }

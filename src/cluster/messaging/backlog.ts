@@ -1,0 +1,133 @@
+/**
+ * Calls the application's handlers in order, and yields to the event loop when they have worked for
+ * a while. So a member with many messages to handle still reads its sockets and answers probes.
+ */
+import { isolate } from '../../base/async-context.js';
+import type { Clock } from '../../base/clock.js';
+
+/** Handlers work for this long between two turns of the event loop. Source: less than a display frame. */
+const SLICE_MS = 10;
+/** Handlers of requests and of types with a schema run in microtasks, and are timed in batches of this size. */
+const BATCH_CALLS = 16;
+/** Microtasks from the delivery of a message until its handler has run. Each further one takes two more. */
+const FIRST_MICROTASKS = 6;
+/** The memory of a waiting call beside its payload. Source: estimate, four small objects. */
+const CALL_BYTES = 512;
+
+interface Call {
+  readonly bytes: number;
+  run(): void;
+  next?: Call;
+}
+
+export class Backlog {
+  /** The memory of the waiting calls. */
+  bytes = 0;
+  #first: Call | undefined;
+  #last: Call | undefined;
+  /** Time that handlers have taken since the last yield, without the present batch. */
+  #spentMs = 0;
+  #batchCalls = 0;
+  #batchStartMs = 0;
+  #isPaused = false;
+  #isRunning = false;
+  /** Callers that wait until the backlog has at most so many bytes. */
+  readonly #waiters = new Map<(value: undefined) => void, number>();
+
+  /** @param bytesMax - above this, the oldest calls run without yielding. None is dropped. */
+  constructor(
+    private readonly clock: Clock,
+    private readonly bytesMax: number,
+  ) {}
+
+  /** Calls `run` after all earlier calls: at once, unless handlers are busy. `run` must not throw. */
+  add(payloadBytes: number, run: () => void): void {
+    const call: Call = { bytes: payloadBytes + CALL_BYTES, run };
+    if (this.#last) this.#last.next = call;
+    else this.#first = call;
+    this.#last = call;
+    this.bytes += call.bytes;
+    this.#work(BATCH_CALLS);
+  }
+
+  /** Runs the calls that wait only for their batch, so that another event does not overtake them. */
+  hurry(): void {
+    this.#work(Number.POSITIVE_INFINITY);
+  }
+
+  /** @returns resolves when at most `bytes` are waiting; `undefined`: now. */
+  below(bytes: number): Promise<undefined> | undefined {
+    return this.bytes > bytes ? new Promise((resolve) => this.#waiters.set(resolve, bytes)) : undefined;
+  }
+
+  /** @returns resolves when the calls that wait now have run; `undefined` if there are none. */
+  done(): Promise<void> | undefined {
+    return this.#first && new Promise((resolve) => this.add(0, resolve));
+  }
+
+  /** Drops the waiting calls. @returns their number. */
+  clear(): number {
+    let calls = 0;
+    for (let call = this.#first; call; call = call.next) calls++;
+    this.#first = this.#last = undefined;
+    this.bytes = 0;
+    this.#release();
+    return calls;
+  }
+
+  #work(callsMax: number): void {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    try {
+      for (let call = this.#first; call; call = this.#first) {
+        if (!this.#mayCall(callsMax) && this.bytes <= this.bytesMax) break;
+        this.#first = call.next;
+        if (!call.next) this.#last = undefined;
+        this.bytes -= call.bytes;
+        call.run();
+      }
+    } finally {
+      this.#isRunning = false;
+    }
+    if (this.#waiters.size > 0) this.#release();
+  }
+
+  #mayCall(callsMax: number): boolean {
+    if (this.#isPaused || this.#batchCalls >= callsMax) return false;
+    const nowMs = this.clock.now();
+    if (this.#batchCalls++ === 0) {
+      this.#batchStartMs = nowMs;
+      void this.#endBatch();
+    }
+    return this.#spentMs + nowMs - this.#batchStartMs < SLICE_MS;
+  }
+
+  async #endBatch(): Promise<void> {
+    const { clock } = this;
+    for (let i = 0; i < FIRST_MICROTASKS + 2 * this.#batchCalls; i++) await undefined;
+    this.#spentMs += clock.now() - this.#batchStartMs;
+    this.#batchCalls = 0;
+    this.#isPaused = this.#spentMs >= SLICE_MS;
+    if (!this.#isPaused) {
+      this.#resume();
+      return;
+    }
+    const nextTurn = () => {
+      this.#isPaused = false;
+      this.#spentMs = 0;
+      this.#resume();
+    };
+    if (clock.afterTurn) clock.afterTurn(nextTurn);
+    else clock.schedule(0, nextTurn);
+  }
+
+  #resume(): void {
+    if (this.#first) isolate(() => this.#work(BATCH_CALLS));
+  }
+
+  #release(): void {
+    for (const [resolve, bytes] of this.#waiters) {
+      if (this.bytes <= bytes && this.#waiters.delete(resolve)) resolve(undefined);
+    }
+  }
+}
