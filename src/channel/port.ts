@@ -1,0 +1,110 @@
+/**
+ * The interface between a hub (a server that has channels) and its subscribers, and the limits that
+ * servers and browsers both check. A gateway attaches one subscriber for each browser subscription.
+ */
+import { isWhole, utf8Bytes } from '../base/carried.js';
+import { GossipError } from '../base/errors.js';
+import { checkKind } from '../base/read-options.js';
+
+/** The longest channel name, in UTF-8. Source: the limit of tags. */
+export const NAME_BYTES_MAX = 255;
+/** The largest encoded presence state. Source: guess; a name, an avatar URL and a cursor. */
+export const PRESENCE_BYTES_MAX = 1024;
+/** How long presence outlives a broken connection. Source: guess; several reconnect attempts. */
+export const LINGER_MS = 10_000;
+
+/** A point to resume from: every message up to `time` was delivered, or a gap was reported. */
+export interface Position {
+  /** A random number for the set of hubs that the statement covers. 0 is never valid. */
+  readonly epoch: number;
+  /** Microseconds on the clock that the hubs share. */
+  readonly time: number;
+}
+
+/** An encoded message. All subscribers at one hub receive the same object. */
+export interface ChannelMessage {
+  readonly channel: string;
+  readonly type: string | number;
+  readonly payload: Uint8Array;
+  /** An opaque id of the subscription that published it. */
+  readonly sender: string;
+  /** Counts the messages of the sender from 1. A repeated message has the same number. */
+  readonly seq: number;
+  /** `undefined` if a server published it. */
+  readonly user: string | undefined;
+}
+
+/** The presence of one subscription. */
+export interface PresenceChange {
+  readonly key: string;
+  readonly user: string;
+  /** Encoded; `undefined` if the subscription has left. */
+  readonly state: Uint8Array | undefined;
+}
+
+/** One subscription at a hub. Its callbacks must not throw, and may only call `detach`. */
+export interface Subscriber {
+  readonly channel: string;
+  /** The same at every hub. It is also the key of the subscription's presence. */
+  readonly sender: string;
+  readonly user: string | undefined;
+  /** Whether it receives messages and gaps. */
+  readonly reads: boolean;
+  /** Whether it receives presence. */
+  readonly watches: boolean;
+  /** Called once, before all other callbacks except `ended`. */
+  ready(position: Position, presence: readonly PresenceChange[]): void;
+  message(message: ChannelMessage): void;
+  presence(changes: readonly PresenceChange[]): void;
+  gap(): void;
+  /** The hub has detached it: `ERR_REFUSED` if access was revoked, or `ERR_CLOSED`. */
+  ended(error: GossipError): void;
+}
+
+/** How a subscriber starts. */
+export interface AttachOptions {
+  /** Resumes an earlier subscription. */
+  readonly position?: Position | undefined;
+  readonly presence?: Uint8Array | undefined;
+}
+
+/** A hub, as a gateway uses it. */
+export interface ChannelPort {
+  isServerOnly(name: string): boolean;
+  /** @throws GossipError `ERR_REFUSED` (server-only), `ERR_CLOSED`, and the errors of `setPresence`. */
+  attach(subscriber: Subscriber, options?: AttachOptions): void;
+  /** @param linger - the subscriber may come back at any hub, so its presence stays for a while. */
+  detach(subscriber: Subscriber, linger: boolean): void;
+  /** @throws GossipError `ERR_TOO_LARGE`, `ERR_OVERLOADED` */
+  setPresence(subscriber: Subscriber, state: Uint8Array | undefined): void;
+  /**
+   * Publishes for a subscriber that is ready.
+   * @param confirmed - called when every hub that wants the channel has the message or is gone.
+   *   Until then the sender must repeat the message, and all later ones, when it moves.
+   * @throws GossipError `ERR_OVERLOADED`, `ERR_TOO_LARGE`, `ERR_CLOSED`
+   */
+  publish(subscriber: Subscriber, seq: number, type: string | number, payload: Uint8Array, confirmed: () => void): void;
+  /** The position of all subscribers that are ready. */
+  position(): Position;
+  /** @returns a function that removes the listener. */
+  onRevoke(listener: (user: string, channel: string) => void): () => void;
+}
+
+/** @throws GossipError `ERR_OPTION`, `ERR_TOO_LARGE` */
+export function checkChannelName(name: string, what = 'channel name'): void {
+  checkKind(what, name, 'text');
+  if (name === '' || !isWhole(name)) throw new GossipError('ERR_OPTION', `${what} must be non-empty, valid Unicode`);
+  if (utf8Bytes(name) > NAME_BYTES_MAX) {
+    throw new GossipError(
+      'ERR_TOO_LARGE',
+      `${what} of ${utf8Bytes(name)} bytes exceeds the limit of ${NAME_BYTES_MAX}`,
+    );
+  }
+}
+
+/** Compares two presence entries. */
+export function isSamePresence(a: PresenceChange | undefined, b: PresenceChange | undefined): boolean {
+  const [first, second] = [a?.state, b?.state];
+  if (!first || !second) return first === second;
+  return a?.user === b?.user && first.length === second.length && first.every((byte, at) => byte === second[at]);
+}

@@ -1,0 +1,266 @@
+/**
+ * A subscription as the application sees it, the same at servers, leaves and clients. It drops repeated
+ * messages, validates data in order, keeps the presence list, and remembers where to resume.
+ */
+import type { Clock } from '../base/clock.js';
+import { GossipError } from '../base/errors.js';
+import { checkKind, checkKnown } from '../base/read-options.js';
+import { Subscribers } from '../base/subscribers.js';
+import { checkType, type MessageType, type Schema, validate } from '../cluster/messaging/message.js';
+import { keyOf } from '../protocol/message-types.js';
+import { type ChannelMessage, isSamePresence, LINGER_MS, type Position, type PresenceChange } from './port.js';
+import { Senders } from './senders.js';
+
+/** A message received in a channel. */
+export interface Publication<T> {
+  readonly channel: string;
+  /** Unique, and the same for every subscriber and for the gateway's `onPublish`. */
+  readonly id: string;
+  readonly data: T;
+  /** `id` is an opaque id of the publisher in this channel. `user` is absent for a server's message. */
+  readonly from: { readonly id: string; readonly user: string | undefined };
+}
+
+/** The events of a subscription. */
+export interface SubscriptionEvents {
+  /** Messages may be missing. Reload the state that they change. */
+  gap: undefined;
+  /** `users()` has changed. */
+  presence: undefined;
+  /** The subscription has ended: with `ERR_REFUSED` if access was revoked, `undefined` after `unsubscribe()`. */
+  closed: GossipError | undefined;
+}
+
+/**
+ * A subscription to one channel. Add handlers right after `await subscribe()`, before any other `await`.
+ *
+ * @example
+ * ```ts
+ * const chat = defineMessage<{ text: string }>('chat');
+ * const room = await channels.subscribe('room:42');
+ * room.on(chat, ({ data, from }) => console.log(from.user, data.text));
+ * room.on('gap', () => console.log('messages may be missing'));
+ * ```
+ */
+export interface Subscription<State = unknown> {
+  readonly name: string;
+  /** Adds a handler for a message type or an event. @returns a function that removes it. */
+  on<T>(message: MessageType<T>, handler: (message: Publication<T>) => unknown): () => void;
+  on<K extends keyof SubscriptionEvents>(event: K, handler: (value: SubscriptionEvents[K]) => unknown): () => void;
+  /** The users who are present, each with the states of their tabs. The same map until presence changes. */
+  users(): ReadonlyMap<string, readonly State[]>;
+  /** Sends a message to every subscription of the channel except this one. */
+  publish<T, Input = T>(message: MessageType<T, Input>, data: Input): Promise<void>;
+  /** Replaces the presence state of this subscription. `undefined` removes it from `users()`. */
+  setPresence(state: State | undefined): void;
+  unsubscribe(): Promise<void>;
+}
+
+/** The hub or connection behind a subscription. */
+export interface SubscriptionOwner {
+  readonly clock: Pick<Clock, 'now' | 'schedule'>;
+  decode(bytes: Uint8Array): unknown;
+  /** A handler has thrown, or received data is invalid. */
+  failed(error: unknown, what: string): void;
+  publish(type: string | number, data: unknown): Promise<void>;
+  setPresence(state: unknown): void;
+  unsubscribe(): Promise<void>;
+}
+
+type Received = Omit<ChannelMessage, 'channel'>;
+type Queued = Received | { readonly event: keyof SubscriptionEvents; readonly value?: unknown };
+
+interface Listener {
+  readonly schema: Schema | undefined;
+  readonly handler: (message: never) => unknown;
+}
+
+/** Memory of the messages that wait for handlers; beyond it there is a gap. Source: as for `cluster.on`. */
+const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
+/** Memory of a queued message beside its payload. Source: estimate. */
+const ENTRY_BYTES = 256;
+/** An asynchronous schema holds up later messages for this long at most. Source: guess. */
+const SCHEMA_MS = 10_000;
+
+export class SubscriptionState {
+  readonly subscription: Subscription;
+  /** Where to resume; `undefined` until the subscription is ready for the first time. */
+  position: Position | undefined;
+  readonly #owner: SubscriptionOwner;
+  readonly #events: Subscribers;
+  readonly #listeners = new Map<string | number, Set<Listener>>();
+  readonly #senders = new Senders();
+  readonly #present = new Map<string, PresenceChange & { readonly value: unknown }>();
+  #users: Map<string, unknown[]> | undefined;
+  /** Keys that were missing from the list after a reconnect. Their owners may be reconnecting too. */
+  #unconfirmed = new Set<string>();
+  #cancelLinger = () => {};
+  #queue: Queued[] = [];
+  #queuedBytes = 0;
+  /** True at first, so that nothing is emitted before the application has added its handlers. */
+  #isDraining = true;
+  #isEnded = false;
+  #isMuted = false;
+
+  constructor(name: string, owner: SubscriptionOwner) {
+    this.#owner = owner;
+    this.#events = new Subscribers({ failed: (error, key) => owner.failed(error, `a handler of ${key}`) });
+    const closed = () => new GossipError('ERR_CLOSED', `the subscription to "${name}" has ended`);
+    this.subscription = {
+      name,
+      on: (what: MessageType<unknown> | string, handler: Listener['handler']) => this.#on(what, handler),
+      users: () => this.#listUsers(),
+      publish: (message, data) => {
+        checkType(message?.type, 0);
+        if (this.#isEnded) {
+          const refused = Promise.reject(closed());
+          refused.catch((error) => owner.failed(error, 'publish()'));
+          return refused;
+        }
+        return owner.publish(keyOf(message), data);
+      },
+      setPresence: (state) => {
+        if (!this.#isEnded) owner.setPresence(state);
+      },
+      unsubscribe: async () => {
+        this.#isMuted = true;
+        if (this.#isEnded) return;
+        this.ended();
+        await owner.unsubscribe();
+      },
+    };
+  }
+
+  /** A hub has accepted the subscription, for the first time or after a reconnect. */
+  ready(position: Position, presence: readonly PresenceChange[]): void {
+    const { clock } = this.#owner;
+    if (!this.position) clock.schedule(0, () => this.#drain());
+    this.position = position;
+    this.#cancelLinger();
+    this.#unconfirmed = new Set(this.#present.keys());
+    this.presence(presence);
+    if (this.#unconfirmed.size === 0) return;
+    this.#cancelLinger = clock.schedule(LINGER_MS, () =>
+      this.presence(Array.from(this.#unconfirmed, (key) => ({ key, user: '', state: undefined }))),
+    );
+  }
+
+  /** Takes a position of the hub at which the subscription is ready. */
+  advance({ epoch, time }: Position): void {
+    if (this.position) this.position = { epoch, time: Math.max(time, this.position.time) };
+  }
+
+  message(message: Received): void {
+    const verdict = this.#senders.accept(message.sender, message.seq, this.#owner.clock.now());
+    if (verdict === 'repeated') return;
+    if (verdict === 'late' || this.#queuedBytes > QUEUE_BYTES_MAX) this.gap();
+    else {
+      this.#queuedBytes += message.payload.length + ENTRY_BYTES;
+      this.#push(message);
+    }
+  }
+
+  presence(changes: readonly PresenceChange[]): void {
+    let isChanged = false;
+    for (const change of changes) {
+      const { key, user, state } = change;
+      this.#unconfirmed.delete(key);
+      if (isSamePresence(this.#present.get(key), change)) continue;
+      isChanged = true;
+      this.#users = undefined;
+      try {
+        if (state) this.#present.set(key, { key, user, state, value: this.#owner.decode(state) });
+        else this.#present.delete(key);
+      } catch (error) {
+        this.#owner.failed(error, 'decoding a presence state');
+      }
+    }
+    if (isChanged) this.#emit('presence');
+  }
+
+  gap(): void {
+    this.#emit('gap');
+  }
+
+  ended(error?: GossipError): void {
+    this.#cancelLinger();
+    this.#emit('closed', error);
+    this.#isEnded = true;
+  }
+
+  #on(what: MessageType<unknown> | string, handler: Listener['handler']): () => void {
+    checkKind('handler', handler, 'function');
+    if (typeof what === 'string') {
+      checkKnown(`event ${what}`, what, { gap: 1, presence: 1, closed: 1 });
+      return this.#events.add(what, handler);
+    }
+    checkType(what?.type, 0);
+    const listener = { schema: what.schema, handler };
+    const listeners = this.#listeners.get(keyOf(what)) ?? new Set();
+    this.#listeners.set(keyOf(what), listeners.add(listener));
+    return () => void listeners.delete(listener);
+  }
+
+  #listUsers(): Map<string, unknown[]> {
+    if (this.#users) return this.#users;
+    const users = new Map<string, unknown[]>();
+    for (const { user, value } of this.#present.values()) users.set(user, [...(users.get(user) ?? []), value]);
+    this.#users = users;
+    return users;
+  }
+
+  #emit(event: keyof SubscriptionEvents, value?: unknown): void {
+    const last = this.#queue.at(-1);
+    if (!last || !('event' in last) || last.event !== event) this.#push({ event, value });
+  }
+
+  #push(item: Queued): void {
+    if (this.#isEnded) return;
+    this.#queue.push(item);
+    if (this.#isDraining) return;
+    this.#isDraining = true;
+    // Later, so that no handler runs inside a state machine.
+    void Promise.resolve().then(() => this.#drain());
+  }
+
+  async #drain(): Promise<void> {
+    while (this.#queue.length > 0) {
+      const batch = this.#queue;
+      this.#queue = [];
+      for (const item of batch) {
+        if ('event' in item) {
+          if (!this.#isMuted || item.event === 'closed') this.#events.call(item.event, item.value);
+          continue;
+        }
+        const { type, payload, sender, seq, user } = item;
+        this.#queuedBytes -= payload.length + ENTRY_BYTES;
+        const listeners = this.#listeners.get(type) ?? new Set();
+        for (const listener of [...listeners]) {
+          try {
+            const decoded = this.#owner.decode(payload);
+            const data = listener.schema ? await this.#validate(listener.schema, decoded) : decoded;
+            const message = {
+              channel: this.subscription.name,
+              id: `${sender}:${seq}`,
+              data,
+              from: { id: sender, user },
+            };
+            if (!this.#isMuted && listeners.has(listener)) this.#events.run(type, listener.handler, message);
+          } catch (error) {
+            this.#owner.failed(error, `reading a message of type ${type}`);
+          }
+        }
+      }
+    }
+    this.#isDraining = false;
+  }
+
+  #validate(schema: Schema, data: unknown): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const cancel = this.#owner.clock.schedule(SCHEMA_MS, () =>
+        reject(new GossipError('ERR_TIMEOUT', `its schema took longer than ${SCHEMA_MS} ms`)),
+      );
+      validate(schema, data).then(resolve, reject).finally(cancel);
+    });
+  }
+}
