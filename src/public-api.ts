@@ -23,6 +23,7 @@ export { type ClusterOptions, PRESETS, type Preset, type V1Plugin } from './clus
 export type { PeerMemory } from './cluster/peers/peer-memory.js';
 export type { Stats } from './cluster/stats.js';
 export type { ClusterStatus, Health, StatusEvent } from './cluster/status.js';
+export type { WaitForOptions } from './cluster/wait-for.js';
 export type { Codec } from './codec/codec.js';
 export type { Compressor } from './compressor/compressor.js';
 export type { Timing } from './protocol/config.js';

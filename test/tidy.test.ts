@@ -86,7 +86,8 @@ describe('who may import whom', () => {
 
   test('base/ imports only errors and async-context', () => {
     const allowed = ({ target }: Import, from: Source) =>
-      isBase(target, isBase(from.path, 'carried', 'failures', 'read-options') ? 'errors' : 'async-context');
+      isBase(target, isBase(from.path, 'carried', 'failures', 'read-options') ? 'errors' : 'async-context') ||
+      (isBase(from.path, 'line-logger') && isBase(target, 'logger'));
     expect(refused(/^src\/base\//, allowed)).toEqual([]);
     expect(refused(/^src\/base\//, (_, from) => !isBase(from.path, ...PROTOCOL_BASE))).toEqual([]);
   });
@@ -148,9 +149,9 @@ describe('who may import whom', () => {
     expect(refused(/^src\/(?!cli\/|.*\.node\.ts$)/, allowed)).toEqual([]);
   });
 
-  test('only transport/ and cli/ import the Node parts of transports', () => {
+  test('only transport/, server/ and cli/ import the Node parts of transports', () => {
     const allowed = ({ target }: Import) => !/^src\/transport\/.*\.node\.ts$/.test(target);
-    expect(refused(/^src\/(?!transport\/|cli\/)/, allowed)).toEqual([]);
+    expect(refused(/^src\/(?!transport\/|server\/|cli\/)/, allowed)).toEqual([]);
   });
 
   test('only src/v1.ts joins the house and v1; the seam may name its types', () => {
@@ -167,12 +168,13 @@ describe('who may import whom', () => {
       importable.includes(target) ||
       isBase(target, 'carried', 'clock', 'drive', 'errors', 'failures') ||
       isBase(target, 'read-only', 'read-options', 'subscribers', 'uptime') ||
-      target === 'src/cluster/module-host.ts' ||
+      ['src/cluster/module-host.ts', 'src/cluster/messaging/request-error.ts'].includes(target) ||
       dirname(target) === 'src/modules' ||
       // Elections and locks are built on the quorum.
       (/^src\/modules\/(election|lock)\//.test(from.path) && target.startsWith('src/modules/quorum/'));
     expect(refused(IN_MODULE, allowed)).toEqual([]);
-    expect(refused(/^src\/cli\//, allowed)).toEqual([]);
+    const shared = ['src/server/environment.node.ts', 'src/base/line-logger.ts'];
+    expect(refused(/^src\/cli\//, (one, from) => allowed(one, from) || shared.includes(one.target))).toEqual([]);
   });
 
   test('only modules import a module', () => {

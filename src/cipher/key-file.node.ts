@@ -2,7 +2,7 @@
  * Reads cluster keys from a file, in the format of the CLI's `--key-file`: one hexadecimal key per
  * line. The first key encrypts, and all keys decrypt. Error messages never contain a key.
  */
-import { readFileSync, unwatchFile, watchFile } from 'node:fs';
+import { readFileSync, statSync, unwatchFile, watchFile } from 'node:fs';
 import process from 'node:process';
 import { errorMessage, GossipError } from '../base/errors.js';
 import { checkKind, checkPath, type Kinds, readOptions } from '../base/read-options.js';
@@ -122,9 +122,11 @@ export function watchKeyFile(
   let retry: NodeJS.Timeout | undefined;
   let reported: string | undefined;
   let stopped = false;
+  let hasLoaded = false;
   const load = async () => {
     clearTimeout(retry);
     if (stopped) return;
+    hasLoaded = true;
     try {
       await onKeys(readKeyFile(path, rest));
       reported = undefined;
@@ -138,11 +140,24 @@ export function watchKeyFile(
   };
   const reload = () => void load().catch(print);
   watchFile(path, { interval: POLL_MS, persistent: false }, reload);
+  // `watchFile` takes its first sample asynchronously, and misses a change before that.
+  const first = versionOf(path);
+  const check = setTimeout(() => !hasLoaded && versionOf(path) !== first && reload(), 2 * POLL_MS).unref();
   return () => {
     stopped = true;
+    clearTimeout(check);
     clearTimeout(retry);
     unwatchFile(path, reload);
   };
+}
+
+function versionOf(path: string): string {
+  try {
+    const { ino, size, mtimeMs } = statSync(path);
+    return `${ino} ${size} ${mtimeMs}`;
+  } catch {
+    return '';
+  }
 }
 
 function print(error: unknown): void {

@@ -5,7 +5,8 @@
 import { type ParseArgsConfig, parseArgs } from 'node:util';
 import { readAddresses } from '../base/read-options.js';
 import { GossipError, type Preset } from '../index.js';
-import { KEY_VARIABLE, readKeys } from './keys.js';
+import { type Environment, readVariable, VARIABLES } from '../server/environment.node.js';
+import { readKeys } from './keys.js';
 import { fromJson, parseJson } from './values.js';
 import { versionRange } from './version-range.js';
 
@@ -58,7 +59,7 @@ const OPTIONS = {
   'key-file': {
     type: 'string',
     value: 'FILE',
-    help: `file with one key per line, reloaded on change; or set ${KEY_VARIABLE}`,
+    help: 'file with one key per line, reloaded on change',
   },
   compressor: { type: 'string', value: 'NAME', help: 'snappy or deflate (default: no compression)' },
   'compress-min': {
@@ -124,14 +125,11 @@ export interface MemberArgs {
 
 /**
  * Reads the command line.
- * @param environment - the value of `ISOGOSSIP_KEY`, which is used when no option has a key.
+ * @param environment - the `ISOGOSSIP_*` variables, which options override.
  * @returns the options of a member, or a text to print.
  * @throws GossipError `ERR_OPTION` or `ERR_KEY`, with a message of one line.
  */
-export function readArgs(
-  argv: readonly string[],
-  environment: Readonly<Record<string, string | undefined>> = {},
-): MemberArgs | 'help' | 'version' {
+export function readArgs(argv: readonly string[], environment: Environment = {}): MemberArgs | 'help' | 'version' {
   const { values, positionals } = parse(argv);
   if (values.help) return 'help';
   if (values.version) return 'version';
@@ -146,10 +144,12 @@ export function readArgs(
   const transport = oneOf('transport', values.transport, ['socket', 'http', 'ws'] as const) ?? 'socket';
   const cipher = oneOf('cipher', values.cipher, ['aes-gcm', 'secretbox'] as const);
   const compressor = oneOf('compressor', values.compressor, ['snappy', 'deflate'] as const);
-  const keys = readKeys(cipher ?? 'aes-gcm', { ...values, environment: environment[KEY_VARIABLE] });
-  if (cipher && keys.length === 0) throw bad(`--cipher needs --key HEX, --key-file FILE or ${KEY_VARIABLE}`);
+  const { keys, file: keyFile } = readKeys(cipher ?? 'aes-gcm', values, environment);
+  const advertise = values.advertise ?? readVariable(environment, 'advertise');
+  const clusterName = values['cluster-name'] ?? readVariable(environment, 'clusterName');
+  if (cipher && keys.length === 0) throw bad(`--cipher needs --key HEX, --key-file FILE or ${VARIABLES.key}`);
   if (!compressor && values['compress-min'] !== undefined) throw bad('--compress-min needs --compressor');
-  if (values['accept-unnamed'] && !values['cluster-name']) throw bad('--accept-unnamed needs --cluster-name');
+  if (values['accept-unnamed'] && !clusterName) throw bad('--accept-unnamed needs --cluster-name');
   if (transport !== 'http' && values.bearer !== undefined) throw bad('--bearer needs --transport http');
   if (transport === 'socket' && values.path !== undefined) throw bad('--path needs --transport http or ws');
   for (const name of ['tcp-only', 'default-port'] as const) {
@@ -160,8 +160,8 @@ export function readArgs(
   const preset = oneOf('preset', values.preset, ['local', 'lan', 'wan'] as const);
   const compressBytesMin = integer('compress-min', values['compress-min']);
   return {
-    bind: values.bind ?? '127.0.0.1:0',
-    join: readAddresses(values.join ?? []),
+    bind: values.bind ?? readVariable(environment, 'bind') ?? '127.0.0.1:0',
+    join: readAddresses(values.join ?? readVariable(environment, 'join')),
     transport,
     path: values.path ?? '/gossip',
     codec: oneOf('codec', values.codec, ['msgpack', 'msgpack-raw', 'json'] as const) ?? 'msgpack',
@@ -170,15 +170,15 @@ export function readArgs(
     metadata: Object.fromEntries((values.meta ?? []).map(metadataEntry)),
     echoTypes: (values.echo ?? []).map((text) => (/^\s*[a-z]/i.test(text) ? text : (integer('echo', text) as number))),
     json: values.json ?? false,
-    ...(values.advertise !== undefined && { advertise: values.advertise }),
+    ...(advertise !== undefined && { advertise }),
     ...(defaultPort !== undefined && { defaultPort }),
     ...(values['tcp-only'] && { tcpOnly: true }),
     ...(values.id !== undefined && { id: values.id }),
-    ...(values['cluster-name'] !== undefined && { clusterName: values['cluster-name'] }),
+    ...(clusterName !== undefined && { clusterName }),
     ...(values['accept-unnamed'] && { acceptUnnamed: true }),
     ...(values.gateway !== undefined && { gateway: values.gateway }),
     ...(keys.length > 0 && { cipher: cipher ?? 'aes-gcm' }),
-    ...(values['key-file'] !== undefined && { keyFile: values['key-file'] }),
+    ...(keyFile !== undefined && { keyFile }),
     ...(compressor && { compressor }),
     ...(compressBytesMin !== undefined && { compressBytesMin }),
     ...(values.bearer !== undefined && { bearerToken: values.bearer }),
@@ -199,6 +199,9 @@ export function helpText(): string {
     'isogossip member [options]     run one cluster member',
     '',
     ...rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`),
+    '',
+    'Options override the environment variables ISOGOSSIP_JOIN, ISOGOSSIP_BIND, ISOGOSSIP_ADVERTISE,',
+    'ISOGOSSIP_CLUSTER_NAME, ISOGOSSIP_KEY and ISOGOSSIP_KEY_FILE.',
     '',
     'With --json, stdin takes one command per line, for example:',
     '  {"cmd":"broadcast","type":129,"data":"hello"}',

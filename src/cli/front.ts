@@ -31,23 +31,3 @@ export function onMemberChange(cluster: Cluster, handler: (member: Member, previ
 export function errorOutput(errors: Writable): Output {
   return new Output(errors, (count) => `warn: ${count} log lines were dropped because they were read too slowly\n`);
 }
-
-/** A logger for warnings and errors. */
-export function createStderrLogger(write: (line: string) => void): Logger {
-  const line = (level: string) => (message: string, fields?: Record<string, unknown>) =>
-    write(`${level}: ${message}${fields ? ` ${fieldsText(fields)}` : ''}`);
-  return { debug: () => {}, info: () => {}, warn: line('warn'), error: line('error') };
-}
-
-function fieldsText(fields: Record<string, unknown>): string {
-  try {
-    return JSON.stringify(fields, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value));
-  } catch {
-    return '';
-  }
-}
-
-/** Replaces control characters, so that text from the network cannot control the terminal. */
-export function printable(text: string): string {
-  return text.replace(/[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069]/gu, '\ufffd');
-}

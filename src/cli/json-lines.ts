@@ -4,9 +4,10 @@
  */
 
 import type { Readable, Writable } from 'node:stream';
+import { createLineLogger } from '../base/line-logger.js';
 import { checkKnown } from '../base/read-options.js';
 import { type Cluster, defineMessage, defineRequest, GossipError, type Member } from '../index.js';
-import { createStderrLogger, errorOutput, type Front, onMemberChange } from './front.js';
+import { errorOutput, type Front, onMemberChange } from './front.js';
 import { type InputLine, LINE_BYTES_MAX, readLines } from './input-lines.js';
 import { BACKLOG_BYTES_MAX, Output } from './output.js';
 import { fromJson, parsedBytes, parseJson, toJson } from './values.js';
@@ -101,7 +102,7 @@ export function createJsonFront(streams: Streams): Front {
     }
   };
 
-  const logger = createStderrLogger((line) => errors.write(() => `${line.replaceAll('\n', ' ')}\n`));
+  const logger = createLineLogger((line) => errors.write(() => `${line}\n`));
   return {
     logger,
     attach(cluster, stop, gateway) {

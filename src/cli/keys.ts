@@ -1,9 +1,7 @@
 /** Reads the CLI's keys from options, a file or the environment, and follows the file. */
 import { type KeyFileOptions, parseKeys, readKeyFile, watchKeyFile } from '../cipher/key-file.node.js';
 import type { Keyring, Logger } from '../index.js';
-
-/** The environment variable that is read when no option has a key. */
-export const KEY_VARIABLE = 'ISOGOSSIP_KEY';
+import { type Environment, type Keys, readKeyVariables } from '../server/environment.node.js';
 
 type CipherName = KeyFileOptions['cipher'];
 
@@ -11,8 +9,6 @@ type CipherName = KeyFileOptions['cipher'];
 interface KeySources {
   key?: readonly string[] | undefined;
   'key-file'?: string | undefined;
-  /** The value of {@link KEY_VARIABLE}. */
-  environment: string | undefined;
 }
 
 /**
@@ -20,11 +16,14 @@ interface KeySources {
  * @returns all keys. The first one encrypts.
  * @throws GossipError `ERR_KEY`
  */
-export function readKeys(cipher: CipherName, { key = [], 'key-file': file, environment }: KeySources): Uint8Array[] {
+export function readKeys(
+  cipher: CipherName,
+  { key = [], 'key-file': file }: KeySources,
+  environment: Environment,
+): Keys {
   const keys = key.flatMap((text) => parseKeys(text, { cipher, source: '--key' }));
-  if (file !== undefined) return [...keys, ...readKeyFile(file, { cipher, source: '--key-file' })];
-  if (keys.length === 0 && environment !== undefined) return parseKeys(environment, { cipher, source: KEY_VARIABLE });
-  return keys;
+  if (file !== undefined) return { keys: [...keys, ...readKeyFile(file, { cipher, source: '--key-file' })], file };
+  return keys.length > 0 ? { keys } : readKeyVariables(environment, cipher);
 }
 
 /**

@@ -5,11 +5,11 @@
  */
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
+import { printable } from '../base/line-logger.js';
 import { createGateway } from '../gateway/gateway.js';
 import { createCluster, defineRequest, GossipError } from '../index.js';
 import { forShell, helpText, type MemberArgs, readArgs } from './args.js';
 import { clusterOptions, gatewayOptions } from './cluster-options.js';
-import { printable } from './front.js';
 import { createJsonFront } from './json-lines.js';
 import { followKeys } from './keys.js';
 import { createPersonFront } from './person.js';

@@ -2,10 +2,12 @@
  * The interface for people: one line for each event. On a terminal, a table of the members stands below the lines and
  * is redrawn in place.
  */
+
 import type { Writable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
+import { createLineLogger, printable } from '../base/line-logger.js';
 import type { Cluster } from '../index.js';
-import { createStderrLogger, errorOutput, type Front, onMemberChange, printable } from './front.js';
+import { errorOutput, type Front, onMemberChange } from './front.js';
 import { BACKLOG_BYTES_MAX, Output } from './output.js';
 import { aboutText, renderTable, stateText } from './table.js';
 import { toJson } from './values.js';
@@ -49,9 +51,9 @@ export function createPersonFront(stream: WriteStream, errorStream: Writable): F
   const print = (text: string) => output.write(() => render(text));
 
   return {
-    logger: createStderrLogger((line) => {
-      if (live) print(printable(line));
-      else errors.write(() => `${printable(line)}\n`);
+    logger: createLineLogger((line) => {
+      if (live) print(line);
+      else errors.write(() => `${line}\n`);
     }),
     attach(running, stop, gateway) {
       cluster = running;

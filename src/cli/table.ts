@@ -1,6 +1,6 @@
 /** Formats the members as a table of text. It needs no terminal, so tests can check it. */
+import { printable } from '../base/line-logger.js';
 import type { Member } from '../index.js';
-import { printable } from './front.js';
 import { toJson } from './values.js';
 
 /** By state: a sign that needs no colour, and one of the sixteen basic colours. */

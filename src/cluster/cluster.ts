@@ -16,6 +16,7 @@ import { checkShortString, resolveMetadata } from './options.js';
 import { LEAVE_MS, type Shell } from './shell.js';
 import type { Stats } from './stats.js';
 import type { ClusterStatus, Health } from './status.js';
+import { type WaitForOptions, waitFor } from './wait-for.js';
 
 /** The local member of a cluster, and the main object of the API. Created by {@link createCluster}. */
 export class Cluster implements AsyncDisposable {
@@ -106,6 +107,19 @@ export class Cluster implements AsyncDisposable {
   /** Returns the member with this id, or `undefined` if it is not known. */
   member(id: MemberId): Member | undefined {
     return this.#shell.member(id);
+  }
+
+  /**
+   * Waits until at least `members` members are alive, including this one.
+   * @returns the members that were counted.
+   * @throws GossipError `ERR_TIMEOUT`, with the count and the reasons of `health()`; `ERR_ABORTED`; `ERR_CLOSED`.
+   * @example
+   * ```ts
+   * await cluster.waitFor({ members: 1, timeoutMs: 10_000 });
+   * ```
+   */
+  waitFor(options: WaitForOptions): Promise<Member[]> {
+    return waitFor(this.#shell, options);
   }
 
   /**

@@ -119,7 +119,8 @@ export interface ResolvedClusterOptions
   limits: Limits;
 }
 
-const KINDS: Kinds<ClusterOptions> = {
+/** The kind of each option. */
+export const CLUSTER_OPTION_KINDS: Kinds<ClusterOptions> = {
   transport: 'object',
   codec: 'object',
   cipher: 'object',
@@ -226,7 +227,7 @@ export function resolveOptions(
   defaultCodec = baseMsgpack,
 ): ResolvedClusterOptions {
   if (!options?.transport) bad('transport', 'is missing: pass socketTransport({ bind })');
-  const given = readOptions(options, KINDS);
+  const given = readOptions(options, CLUSTER_OPTION_KINDS);
   const { preset = 'lan', logger } = given;
   checkKnown(`option preset ${preset}`, preset, PRESETS);
   const limits = over<Limits>('limits.', DEFAULT_LIMITS, given.limits);

@@ -114,6 +114,11 @@ export function isWildcard(host: string): boolean {
   return host === '' || host === '0.0.0.0' || (isIpv6(host) && /^[0:.]+$/.test(host));
 }
 
+/** Tells whether only this host can connect to a socket that is bound to `host`. */
+export function isLoopback(host: string): boolean {
+  return isIp(host) ? /^((::ffff:)?127\.|[0:]+:0*1$)/i.test(host) : host.toLowerCase() === 'localhost';
+}
+
 /** Tells whether a host is a literal IPv4 or IPv6 address (without brackets). */
 export function isIp(host: string): boolean {
   return IPV4.test(host) || isIpv6(host);

@@ -86,7 +86,7 @@ describe('options', () => {
     ['member --bearer x', /--transport http/],
     ['member --path /x', /--transport http or ws/],
     ['member --transport http --path x', /path/],
-    ['member --echo five', /five/],
+    ['member --echo 5.5', /5\.5/],
     ['member --meta name', /KEY=VALUE/],
     ['member --meta a={"$int":"x"}', /\$int/],
     ['member --accept-app-version =>1', /range/],

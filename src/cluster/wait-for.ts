@@ -1,0 +1,47 @@
+/** Implements `cluster.waitFor`: waits until enough members are alive. */
+import { GossipError } from '../base/errors.js';
+import { readOptions } from '../base/read-options.js';
+import type { Member } from './events.js';
+import type { Shell } from './shell.js';
+
+/** The options of `cluster.waitFor`. */
+export interface WaitForOptions {
+  /** The minimum number of alive members, including this one and leaves. */
+  members: number;
+  /** Counts only members with this tag. */
+  tag?: string;
+  /** Default: 30,000. `Infinity` waits without a limit. */
+  timeoutMs?: number;
+  /** Stops waiting when it aborts. */
+  signal?: AbortSignal;
+}
+
+export async function waitFor(shell: Shell, options: WaitForOptions): Promise<Member[]> {
+  const kinds = { members: 'positive', tag: 'text', timeoutMs: 'positive', signal: 'signal' } as const;
+  const { members, tag, timeoutMs = 30_000, signal } = readOptions(options, kinds);
+  if (!Number.isInteger(members)) throw new GossipError('ERR_OPTION', 'option members must be a whole number');
+  const { closing, subscribers } = shell;
+  const { clock } = shell.options;
+  const untilMs = clock.now() + timeoutMs;
+  for (;;) {
+    if (closing.aborted) throw closing.reason;
+    if (signal?.aborted) throw new GossipError('ERR_ABORTED', 'waitFor was aborted', { cause: signal.reason });
+    const alive = shell.members('alive').filter(({ tags }) => tag === undefined || tags.includes(tag));
+    if (alive.length >= members) return alive;
+    if (clock.now() >= untilMs) {
+      const count = `only ${alive.length} of ${members} members are alive after ${timeoutMs} ms`;
+      throw new GossipError('ERR_TIMEOUT', [count, ...shell.health().reasons].join('; '));
+    }
+    await new Promise<void>((resolve) => {
+      const wake = () => {
+        cancel();
+        remove();
+        for (const one of [closing, signal]) one?.removeEventListener('abort', wake);
+        resolve();
+      };
+      const cancel = clock.schedule(untilMs - clock.now(), wake);
+      const remove = subscribers.add('change', wake);
+      for (const one of [closing, signal]) one?.addEventListener('abort', wake);
+    });
+  }
+}

@@ -1,0 +1,44 @@
+/** Reads the `ISOGOSSIP_*` environment variables, for `startCluster` and the CLI. */
+import { GossipError } from '../base/errors.js';
+import { type KeyFileOptions, parseKeys, readKeyFile } from '../cipher/key-file.node.js';
+
+/** Environment variables by name, such as `process.env`. */
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** The variable of each setting. */
+export const VARIABLES = {
+  join: 'ISOGOSSIP_JOIN',
+  bind: 'ISOGOSSIP_BIND',
+  advertise: 'ISOGOSSIP_ADVERTISE',
+  clusterName: 'ISOGOSSIP_CLUSTER_NAME',
+  key: 'ISOGOSSIP_KEY',
+  keyFile: 'ISOGOSSIP_KEY_FILE',
+} as const;
+
+/** The value of a variable, or `undefined` if it is unset or empty. */
+export function readVariable(environment: Environment, setting: keyof typeof VARIABLES): string | undefined {
+  const value = environment[VARIABLES[setting]]?.trim();
+  // `docker run --env-file` and `set` on Windows keep the quotes.
+  return value?.replace(/^(["'])(.*)\1$/s, '$2').trim() || undefined;
+}
+
+/** Keys, and the file to watch for changes if they came from one. */
+export interface Keys {
+  readonly keys: Uint8Array[];
+  readonly file?: string;
+}
+
+/**
+ * Reads the keys of `ISOGOSSIP_KEY` or `ISOGOSSIP_KEY_FILE`. There are none if neither is set.
+ * @throws GossipError `ERR_KEY`
+ */
+export function readKeyVariables(environment: Environment, cipher: KeyFileOptions['cipher'] = 'aes-gcm'): Keys {
+  const key = readVariable(environment, 'key');
+  const file = readVariable(environment, 'keyFile');
+  if (key && file)
+    throw new GossipError('ERR_KEY', `${VARIABLES.key} and ${VARIABLES.keyFile} are both set; unset one`);
+  if (file) return { keys: readKeyFile(file, { cipher, source: VARIABLES.keyFile }), file };
+  if (!key && environment[VARIABLES.key] === undefined) return { keys: [] };
+  // An empty key is an error: a missing secret must not turn encryption off.
+  return { keys: parseKeys(key ?? '', { cipher, source: VARIABLES.key }) };
+}
