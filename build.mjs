@@ -1,17 +1,17 @@
 /**
- * Builds `dist/`: one ES module per entry of package.json with what they share in chunks, so that no module exists
- * twice, one file for pages without a bundler, and declarations beside them. It is made in a folder of its own and moved into place when whole, so that a
- * failed build leaves the last good one. Types are checked by `npm run typecheck` and `npm run lint`, not here: a build that tests
- * wait for takes a third of the time.
+ * Builds `dist/`: one ES module per entry of package.json with shared code in chunks, so that no module
+ * exists twice; one file for pages without a bundler; and CommonJS and the declarations in `dist/cjs/`.
+ * It builds into a staging folder, so that a failed build leaves the last good one. Types are checked by
+ * `npm run typecheck` and `npm run lint`, not here, which makes the build three times as fast.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { dirname, join, relative, sep } from 'node:path';
+import { dirname, join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { commands, singleFile, sources } from './tools/entries.mjs';
+import { commands, entries, singleFile, sources } from './tools/entries.mjs';
 
 const startedMs = performance.now();
 const root = fileURLToPath(new URL('.', import.meta.url));
@@ -19,12 +19,26 @@ const staging = `dist.${process.pid}`;
 
 async function declarations() {
   const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc');
-  const child = spawn(process.execPath, [tsc, '-p', 'tsconfig.build.json', '--noCheck', '--outDir', staging], {
+  const child = spawn(process.execPath, [tsc, '-p', 'tsconfig.build.json', '--noCheck', '--outDir', `${staging}/cjs`], {
     cwd: root,
     stdio: 'inherit',
   });
   const [code] = await once(child, 'exit');
   if (code !== 0) throw new Error('tsc failed');
+  // `import` and `require` share one set of declarations, because two copies of a class are incompatible.
+  for (const { subpath, types } of entries) {
+    await reExport(types, `cjs/${types}`);
+    // For `"module": "commonjs"`, where TypeScript reads `typesVersions` and not `exports`.
+    await reExport(`cjs/subpaths/${subpath === '.' ? 'index' : subpath}.d.ts`, `cjs/${types}`);
+  }
+}
+
+/** Writes a declaration file that exports everything from another one. Both paths are relative to `dist/`. */
+async function reExport(file, target) {
+  const from = posix.relative(posix.dirname(file), target).replace(/\.d\.ts$/, '.js');
+  const path = join(root, staging, file);
+  await mkdir(dirname(path), { recursive: true });
+  await writeFile(path, `export * from '${from.startsWith('.') ? from : `./${from}`}';\n`);
 }
 
 const common = {
@@ -129,7 +143,7 @@ function together({ inputs }) {
     return found;
   };
   const later = Object.values(inputs).flatMap(({ imports }) => imports.filter(({ kind }) => kind === 'dynamic-import'));
-  const entries = new Set([...several.entryPoints, ...later.map(({ path }) => path)]);
+  const starts = new Set([...several.entryPoints, ...later.map(({ path }) => path)]);
 
   const placed = new Set();
   const chunks = TOGETHER.map((line) => {
@@ -144,7 +158,7 @@ function together({ inputs }) {
       onLoad({ filter: /\.ts$/ }, async ({ path }) => {
         // The metafile's paths have forward slashes on Windows too.
         const entry = relative(root, path).replaceAll(sep, '/');
-        if (!entries.has(entry)) return undefined;
+        if (!starts.has(entry)) return undefined;
         const all = reach(entry);
         // From the last, as a chunk needs those above it.
         for (const chunk of chunks.toReversed()) {
@@ -160,10 +174,27 @@ function together({ inputs }) {
   };
 }
 
+/** For Jest, and for versions of Node that cannot `require` ES modules. Each source file becomes one file. */
+async function commonJs() {
+  const files = await readdir(`${root}src`, { recursive: true });
+  await build({
+    ...common,
+    entryPoints: files.filter((file) => /^(?!cli\b).*\.ts$/.test(file)).map((file) => join('src', file)),
+    outdir: `${staging}/cjs`,
+    bundle: false,
+    format: 'cjs',
+    // With this platform, esbuild lists the exports in a form that `import` in Node can read.
+    platform: 'node',
+    sourcemap: false,
+    supported: { 'dynamic-import': false },
+  });
+  await writeFile(`${root}${staging}/cjs/package.json`, '{ "type": "commonjs" }\n');
+}
+
 const single = () => build({ ...common, entryPoints: [singleFile], platform: 'browser', minify: true });
 
 try {
-  const results = await Promise.allSettled([modules(), msgpackAlone(), single(), declarations()]);
+  const results = await Promise.allSettled([modules(), msgpackAlone(), single(), commonJs(), declarations()]);
   const failed = results.find((result) => result.status === 'rejected');
   if (failed) throw failed.reason;
   for (const command of commands) {

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 const manifest = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8'));
 
 /** `./dist/a/b.js` is built from `src/a/b.ts`, always. */
-const sourceOf = (output) => output.replace(/^(\.\/)?dist\//, 'src/').replace(/\.js$/, '.ts');
+const sourceOf = (output) => (output.default ?? output).replace(/^(\.\/)?dist\//, 'src/').replace(/\.js$/, '.ts');
 
 /**
  * Each subpath with its source file.
@@ -15,6 +15,7 @@ const sourceOf = (output) => output.replace(/^(\.\/)?dist\//, 'src/').replace(/\
  * - `subpath`: what follows the package's name in an import, such as `./codec/json`
  * - `source`: the file for every runtime, or the only one
  * - `nodeSource`, `browserSource`: the file chosen by the `node` or `browser` condition, where there is one
+ * - `types`: the declaration file, relative to `dist/`
  * - `isomorphic`: runs in browsers too, so it may not reach a `node:` module
  */
 export const entries = Object.entries(manifest.exports)
@@ -24,6 +25,7 @@ export const entries = Object.entries(manifest.exports)
     source: sourceOf(target.default),
     nodeSource: target.node && sourceOf(target.node),
     browserSource: target.browser && sourceOf(target.browser),
+    types: (target.types.default ?? target.types).replace('./dist/', ''),
     isomorphic: !target.default.endsWith('.node.js'),
   }));
 

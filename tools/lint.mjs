@@ -43,7 +43,7 @@ try {
   if (built && (await check('npm pack', 'npm', 'pack', '--ignore-scripts', '--pack-destination', packed))) {
     const tarball = join(packed, (await readdir(packed))[0]);
     await check('publint (package)', 'publint', 'run', tarball, '--strict');
-    await check('attw (types as resolved)', 'attw', tarball, '--profile', 'esm-only', '--no-emoji');
+    await check('attw (types as resolved)', 'attw', tarball, '--no-emoji');
   }
 } finally {
   await rm(packed, { recursive: true, force: true });

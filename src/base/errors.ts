@@ -73,6 +73,9 @@ export type GossipErrorCode =
   | 'ERR_CLOCK'
   | 'ERR_INVALID_DATA';
 
+/** @internal Identifies an error class in every copy of this package, such as its ESM and CommonJS builds. */
+export const BRAND: unique symbol = /* @__PURE__ */ Symbol.for('isogossip.error');
+
 /** The error that isogossip throws or rejects with. `cause` holds the underlying error, if there is one. */
 export class GossipError extends Error {
   override readonly name = 'GossipError';
@@ -81,6 +84,19 @@ export class GossipError extends Error {
   constructor(code: GossipErrorCode, message: string, options?: { cause?: unknown }) {
     super(message, options);
     this.code = code;
+  }
+
+  /** @internal A subclass may extend this string. */
+  get [BRAND](): string {
+    return 'gossip';
+  }
+
+  /** @internal */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: `this` may be a subclass
+    const { prototype } = this;
+    if (!Object.hasOwn(prototype, BRAND)) return Object.prototype.isPrototypeOf.call(prototype, value as object);
+    return (value as Partial<GossipError> | undefined)?.[BRAND]?.startsWith(prototype[BRAND]) ?? false;
   }
 }
 

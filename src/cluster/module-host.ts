@@ -149,7 +149,16 @@ function add(sums: Record<string, number>, kind: string, numbers: Numbers): void
     sums[`${kind}.${name}`] = (sums[`${kind}.${name}`] ?? 0) + value;
 }
 
-const REGISTRIES = new WeakMap<Shell, Registry>();
+/**
+ * Returns the member's one object of this name, and creates it on first use. It is stored on the member,
+ * so that the ESM and CommonJS copies of this package share it.
+ */
+export function perMember<T>(cluster: Cluster, name: string, create: () => T): T {
+  const slots = cluster.shell as unknown as Record<symbol, T>;
+  const key = Symbol.for(`isogossip.${name}`);
+  slots[key] ??= create();
+  return slots[key] as T;
+}
 
 /** Connects one module instance to its cluster. `Counter` and `Gauge` are the names in `modules/metrics.ts`. */
 export class ModuleHost<Counter extends string = never, Gauge extends string = never> {
@@ -172,8 +181,7 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
     readonly cluster: Cluster,
     { kind, name, clock = cluster.shell.options.clock }: ModuleOptions,
   ) {
-    const registry = REGISTRIES.get(cluster.shell) ?? new Registry(cluster.shell);
-    REGISTRIES.set(cluster.shell, registry);
+    const registry = perMember(cluster, 'modules', () => new Registry(cluster.shell));
     const label = name === undefined ? kind : `${kind} "${name}"`;
     if (name !== undefined) {
       if (registry.labels.has(label))

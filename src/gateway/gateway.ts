@@ -8,7 +8,7 @@ import { type Kinds, readOptions } from '../base/read-options.js';
 import type { Cluster } from '../cluster/cluster.js';
 import { GatewayRules } from '../protocol/gateway/gateway-rules.js';
 import type { Machine } from '../protocol/machine.js';
-import { Core } from '../protocol/member.js';
+import type { Core } from '../protocol/member.js';
 import { warnOfBlockedPort } from '../transport/blocked-ports.js';
 import { advertisedAt } from '../transport/url-address.js';
 import type { WebSocketLike } from '../transport/websocket/connection.js';
@@ -238,7 +238,8 @@ function run(
 
 /** @throws GossipError when a member cannot become a gateway. */
 function checkMember(core: Machine, closed: AbortSignal): asserts core is Core {
-  if (!(core instanceof Core)) throw new GossipError('ERR_OPTION', 'a leaf cannot be a gateway');
-  if (core.leaves.host) throw new GossipError('ERR_OPTION', 'the member is a gateway already');
+  // Not `instanceof`: the member may come from another copy of this package.
+  if (!('leaves' in core)) throw new GossipError('ERR_OPTION', 'a leaf cannot be a gateway');
+  if ((core as Core).leaves.host) throw new GossipError('ERR_OPTION', 'the member is a gateway already');
   if (closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
 }

@@ -1,5 +1,5 @@
 /** The reasons for a failed request that its caller may know. All other exceptions stay private. */
-import { GossipError, shorten } from '../../base/errors.js';
+import { BRAND, GossipError, shorten } from '../../base/errors.js';
 import { decodeValue, encodeValue, type WireEnv } from '../../wire/env.js';
 
 const CODE_LENGTH_MAX = 64;
@@ -39,6 +39,11 @@ export class RequestError extends GossipError {
     }
     super(code as never, message, options);
     Object.assign(this, { name: 'RequestError' });
+  }
+
+  /** @internal */
+  override get [BRAND](): string {
+    return 'gossip.request';
   }
 }
 

@@ -1,0 +1,48 @@
+/** A process that both imports and requires the package. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+import { ROOT } from '../../support/io/docs.js';
+
+const PROGRAM = `
+import { createRequire } from 'node:module';
+import * as imported from 'isogossip';
+import { startCluster } from 'isogossip/server';
+import { createStore } from 'isogossip/store';
+
+const require = createRequire(process.cwd() + '/');
+const required = require('isogossip');
+const first = await startCluster();
+const second = await require('isogossip/server').startCluster({ join: first.address });
+await second.waitFor({ members: 2 });
+
+const ask = required.defineRequest('ask');
+first.handle(ask, () => { throw new required.RequestError('NO', 'refused'); });
+const error = await second.request(first.id, ask, null).catch((thrown) => thrown);
+
+const gateway = await require('isogossip/gateway').createGateway(first, { url: 'ws://localhost/' });
+await createStore(first, { name: 'imported' });
+const store = await require('isogossip/store').createStore(first, { name: 'required' });
+await store.set('key', 1);
+
+console.log(JSON.stringify({
+  copies: imported.Cluster === required.Cluster ? 1 : 2,
+  shared: first === await require('isogossip/server').startCluster(),
+  code: error.code,
+  classes: [imported.RequestError, imported.GossipError, required.GossipError].map((one) => error instanceof one),
+  plain: new imported.GossipError('ERR_CLOSED', '') instanceof required.RequestError,
+  leaves: gateway.leaves,
+}));
+await Promise.all([first.leave(), second.leave()]);
+`;
+
+test.each([
+  { copies: 1, flags: [] },
+  // As in Jest, and in Node before 20.19.
+  { copies: 2, flags: ['--no-experimental-require-module'] },
+])('works with $copies loaded copies of the package', async ({ copies, flags }) => {
+  const args = [...flags, '--input-type=module', '-e', PROGRAM];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT });
+  const classes = [true, true, true];
+  expect(JSON.parse(stdout)).toEqual({ copies, shared: true, code: 'NO', classes, plain: false, leaves: 0 });
+});
