@@ -15,6 +15,9 @@ const TYPES = {
   storePut: [107, 'n'],
 } as const;
 
+/** The requests between rings, which have a binary header in place of a name field. */
+export const RING_TYPE = 124;
+
 /** Defines one of these types as a message. */
 export function moduleMessage<T>(name: keyof typeof TYPES): Routed<MessageType<T>> {
   const [type, nameField] = TYPES[name];

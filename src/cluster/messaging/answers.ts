@@ -40,11 +40,15 @@ interface Entry {
   readonly timeoutMs: ((data: unknown) => number) | undefined;
 }
 
+type Incoming = Extract<Effect, { type: 'incoming-request' }>;
+
 const EMPTY = new Uint8Array();
 
 export class Answers {
   readonly definitions: Definitions;
   readonly #handlers = new Map<TypeKey, Entry>();
+  /** Modules that receive the requests of a type still encoded, and send the reply themselves. */
+  readonly interceptors = new Map<number, (effect: Incoming, from: Member) => void>();
   /** Stops a running handler, by the exchange that waits for its response. */
   #working = new Map<number, (why: GossipError) => void>();
   /** How many of those belong to the application and not to modules. */
@@ -104,19 +108,26 @@ export class Answers {
     }
   }
 
+  /** Decodes and validates the response to a request of this member. */
+  readResponse<A>({ answerSchema }: RequestType<unknown, A>, response: Uint8Array): Promise<A> {
+    return validate(answerSchema, decodeValue(response, this.options));
+  }
+
   #reply(exchange: number, status: ReplyStatus, payload: Uint8Array = EMPTY): void {
     this.owner.input({ type: 'reply', exchange, status, payload });
   }
 
   /** Runs the handler of a request and sends its response. */
-  answer(effect: Extract<Effect, { type: 'incoming-request' }>, from: Member | undefined): void {
+  answer(effect: Incoming, from: Member | undefined): void {
     const { exchange, messageType } = effect;
+    const intercept = this.interceptors.get(messageType);
     // No handler has the bare number of a malformed name.
     const { key: type, data } = readNamed(messageType, effect.payload) ?? { key: messageType, data: EMPTY };
     const entry = this.#handlers.get(type);
     if (this.#onIdle && !isModuleType(messageType)) this.#reply(exchange, 'unreachable');
     // Go peers use the numbers of our modules for requests of their own.
     else if (from?.protocol === 'v1' && isNativeOnly(messageType)) this.#reply(exchange, 'no-handler');
+    else if (intercept && from) intercept(effect, from);
     else if (!entry || !from) {
       this.owner.drop('requestsWithoutHandler', `type ${type} from ${effect.from}`);
       this.#reply(exchange, 'no-handler');

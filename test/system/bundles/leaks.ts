@@ -9,6 +9,8 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/full': /check that it can reach this member at/,
   'isogossip/gateway': /the member is a gateway already/,
   'isogossip/group': /no other member is in the group/,
+  'isogossip/ring': /the key has no owner/,
+  'isogossip/schedule': /matches no future date/,
   'isogossip/health': /no-store/,
   'isogossip/metrics': /Known members, including/,
   'isogossip/v1': /v1: message type/,

@@ -1,0 +1,115 @@
+/** Sends a request to the owner of a slot, and again to the current owner for as long as it certainly has not run. */
+import { whenAborted } from '../../base/drive.js';
+import { GossipError } from '../../base/errors.js';
+import type { ModuleHost } from '../../cluster/module-host.js';
+import { RequestError } from '../../index.js';
+import type { CounterOf, GaugeOf } from '../metrics.js';
+import type { Owners } from './owners.js';
+import type { Peers } from './peers.js';
+import type { Encoded, RingWire } from './wire.js';
+
+/** The pause between attempts doubles within these bounds. A change of the owners ends it early. */
+const PAUSE_MS_MIN = 10;
+const PAUSE_MS_MAX = 250;
+
+export type RingHost = ModuleHost<CounterOf<'ring'>, GaugeOf<'ring'>>;
+
+export class Router {
+  /** The number of requests that have not ended. */
+  pending = 0;
+  readonly #sleepers = new Set<() => void>();
+  #isClosed = false;
+
+  constructor(
+    private readonly host: RingHost,
+    private readonly tag: string,
+    private readonly owners: Owners,
+    private readonly peers: Peers,
+    private readonly wire: RingWire,
+  ) {}
+
+  /** @returns the encoded response. */
+  async request(slot: number, request: Encoded, timeoutMs: number, signal?: AbortSignal): Promise<Uint8Array> {
+    if (this.pending >= this.host.cluster.shell.options.limits.pendingRequestsMax)
+      throw new GossipError('ERR_OVERLOADED', 'too many ring requests are in flight (limits.pendingRequestsMax)');
+    this.pending++;
+    try {
+      return await this.#route(slot, request, timeoutMs, signal);
+    } finally {
+      this.pending--;
+    }
+  }
+
+  /** Ends the pause of all waiting requests. */
+  wake(): void {
+    for (const wake of this.#sleepers) wake();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.wake();
+  }
+
+  async #route(slot: number, request: Encoded, timeoutMs: number, signal?: AbortSignal): Promise<Uint8Array> {
+    const { host, peers, wire } = this;
+    const { cluster, clock } = host;
+    const deadlineMs = clock.now() + timeoutMs;
+    let missing: GossipError | undefined;
+    for (let attempt = 0; ; attempt++) {
+      let owner = this.owners.of(slot);
+      // A gateway checks the types of a leaf's requests, so a leaf does not wrap them.
+      const modeOf = (id: string) => (cluster.self.via ? 'plain' : id === cluster.id ? 'open' : peers.mode(id));
+      if (owner && !modeOf(owner.id) && !this.#isClosed) {
+        await this.#sleep(deadlineMs - clock.now(), signal, peers.greet(owner.id));
+        owner = this.owners.of(slot);
+      }
+      if (this.#isClosed) throw new GossipError('ERR_CLOSED', 'this ring is closed');
+      if (signal?.aborted) throw new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signal.reason });
+      if (!owner && attempt === 0) throw this.#noOwner();
+      const mode = owner && modeOf(owner.id);
+      if (owner && mode && clock.now() < deadlineMs) {
+        const wrapped = mode === 'open' ? wire.wrap('call', slot, request) : request;
+        try {
+          return await peers.track(owner.id, wire.send(owner.id, wrapped, Math.ceil(deadlineMs - clock.now()), signal));
+        } catch (error) {
+          if (!(error instanceof GossipError) || error instanceof RequestError) throw error;
+          const { code } = error;
+          const isFormerOwner = code === 'ERR_REFUSED' && mode === 'open';
+          // After a crash, further requests wait for the next owner instead of failing as well.
+          if (code === 'ERR_UNREACHABLE' || code === 'ERR_TIMEOUT' || code === 'ERR_NO_HANDLER') peers.doubt(owner.id);
+          if (!isFormerOwner && code !== 'ERR_NO_HANDLER' && code !== 'ERR_UNKNOWN_MEMBER') throw error;
+          missing = code === 'ERR_NO_HANDLER' ? error : undefined;
+          host.count('requestsRetried');
+        }
+      }
+      const current = this.owners.of(slot);
+      const pauseMs = current?.id === owner?.id ? Math.min(PAUSE_MS_MIN * 2 ** attempt, PAUSE_MS_MAX) : 0;
+      if (clock.now() + pauseMs >= deadlineMs) {
+        if (!current) throw this.#noOwner();
+        const why = `the owner ${current.id} is unreachable, or does not consider itself the owner`;
+        throw missing ?? new GossipError('ERR_TIMEOUT', `the request did not run within ${timeoutMs} ms: ${why}`);
+      }
+      if (pauseMs > 0) await this.#sleep(pauseMs, signal);
+    }
+  }
+
+  #noOwner(): GossipError {
+    return new GossipError('ERR_UNKNOWN_MEMBER', `the key has no owner: no live member has the tag "${this.tag}"`);
+  }
+
+  /** Resolves after `ms`, or earlier when the signal aborts, `work` resolves or {@link wake} is called. */
+  #sleep(ms: number, signal: AbortSignal | undefined, work?: Promise<void>): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = () => {
+        this.#sleepers.delete(wake);
+        cancel();
+        stop?.();
+        resolve();
+      };
+      const cancel = this.host.clock.schedule(ms, wake);
+      const stop = signal && whenAborted(signal, wake);
+      this.#sleepers.add(wake);
+      void work?.then(wake);
+    });
+  }
+}

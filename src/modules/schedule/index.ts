@@ -1,0 +1,44 @@
+/** `isogossip/schedule`: runs a function on a cron schedule, on one member of the cluster at each firing. */
+import { isWhole } from '../../base/carried.js';
+import { GossipError } from '../../base/errors.js';
+import { checkKind } from '../../base/read-options.js';
+import type { Locks } from '../lock/index.js';
+import { readSettings, type ScheduledRun, type ScheduleOptions } from './options.js';
+import { Schedule } from './schedule.js';
+
+export type { ScheduledRun, ScheduleEvents, ScheduleOptions } from './options.js';
+export type { Schedule };
+
+/**
+ * Runs a function at the times of a cron expression. Call it on every replica: each firing starts at
+ * most once in the cluster, even if clocks differ or the runner exits right afterwards. A firing needs
+ * a majority of the voters of `locks`. An exception of `run` is logged and emitted as `failed`.
+ *
+ * @param name - identifies the job in the cluster: 1 to 64 characters, without control characters.
+ * @param expression - five fields, six with seconds first, or a nickname such as `@daily`.
+ * @throws GossipError `ERR_OPTION` for an invalid expression, time zone or option, or if this member
+ *   already has a schedule of this name. `ERR_CLOSED` if the locks are closed.
+ * @example
+ * ```ts
+ * import { once } from 'isogossip/schedule';
+ *
+ * const report = once(locks, 'report', '30 2 * * *', ({ at, token }) => console.log(at, token));
+ * report.on('skipped', ({ at, reason }) => console.warn(at, reason));
+ * ```
+ */
+export function once(
+  locks: Locks,
+  name: string,
+  expression: string,
+  run: (run: ScheduledRun) => unknown,
+  options?: ScheduleOptions,
+): Schedule {
+  if (typeof locks?.claimFiring !== 'function')
+    throw new GossipError('ERR_OPTION', 'the first argument must be the result of await createLocks()');
+  if (typeof name !== 'string' || !/^\P{Cc}+$/u.test(name) || name.length > 64 || !isWhole(name))
+    throw new GossipError('ERR_OPTION', 'a schedule name must be 1 to 64 characters, without control characters');
+  checkKind('expression', expression, 'text');
+  checkKind('run', run, 'function');
+  if (locks.isClosed) throw new GossipError('ERR_CLOSED', 'the locks were closed');
+  return new Schedule(locks, name, expression, run, readSettings(options));
+}

@@ -1,0 +1,189 @@
+import { describe, expect, test } from 'vitest';
+import type { Clock, Cluster } from '../../../src/index.js';
+import type { Locks } from '../../../src/modules/lock/index.js';
+import { once, type ScheduledRun, type ScheduleOptions } from '../../../src/modules/schedule/index.js';
+import { Random } from '../../../src/protocol/random.js';
+import { code, failing } from '../../support/cluster-harness.js';
+import { stage, TTL_MS } from '../lock/members.js';
+
+const EACH_SECOND = '* * * * * *';
+const EACH_TEN = '*/10 * * * * *';
+
+/** Members 0 to 2 are voters. Times are in seconds from the start, which is a full minute. */
+async function jobs(count: number) {
+  const { harness: h, clusters, locks, on } = await stage(count);
+  await h.clock.advance(60_000 - h.clock.now());
+  const second = (at: Date) => (at.getTime() - h.clock.epochMs) / 1000 - 60;
+  const runs: { at: number; by: number; token: number; signal: AbortSignal }[] = [];
+  const events: string[] = [];
+  const start = (
+    by: number,
+    expression: string,
+    options: ScheduleOptions = {},
+    run?: (run: ScheduledRun) => unknown,
+  ) => {
+    const record = (one: ScheduledRun) => {
+      runs.push({ ...one, at: second(one.at), by });
+      return run?.(one);
+    };
+    const schedule = once(locks[by] as Locks, 'job', expression, record, options);
+    schedule.on('skipped', ({ at, reason }) => events.push(`${reason} ${second(at)}`));
+    schedule.on('missed', ({ since, at }) => events.push(`missed ${second(since)}-${second(at)}`));
+    schedule.on('failed', ({ at, error }) => events.push(`${error} ${second(at)}`));
+    return schedule;
+  };
+  const shifted = (offsetMs: () => number): Clock => ({
+    get epochMs() {
+      return h.clock.epochMs + offsetMs();
+    },
+    now: () => h.clock.now(),
+    schedule: (ms, run) => h.clock.schedule(ms, run),
+  });
+  return {
+    ...{ h, locks, on, runs, events, start, shifted },
+    member: (index = -1) => clusters[index] as Cluster,
+    times: () => runs.map(({ at }) => at),
+    until: (at: number) => h.clock.advance((at + 60) * 1000 - h.clock.now()),
+    pause: (ms: number) => new Promise<void>((resolve) => h.clock.schedule(ms, resolve)),
+  };
+}
+
+const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => from + at);
+
+describe('at most once', () => {
+  test.each([1, 2, 3])('skewed members that come and go run each firing once (seed %i)', async (seed) => {
+    const { h, member, runs, events, start, shifted, times, until } = await jobs(7);
+    const random = new Random(seed);
+    const startSkewed = (by: number) => {
+      const offsetMs = -random.unit() * 400;
+      start(by, EACH_SECOND, { clock: shifted(() => offsetMs) });
+    };
+    await until(0.5);
+    for (const by of [0, 3]) startSkewed(by);
+    for (const [step, by] of [4, 5, 6].entries()) {
+      await until(step * 6 + 2 + random.unit());
+      startSkewed(by);
+      await until(step * 6 + 5 + random.unit());
+      void member(step === 0 ? 0 : by - 1).leave();
+    }
+    await until(25.9);
+    expect([times(), events]).toEqual([range(1, 25), []]);
+    expect(runs.map(({ token }) => token)).toEqual([...new Set(runs.map(({ token }) => token))].sort((a, b) => a - b));
+    await h.within(member(6).leave(), 1000);
+  });
+
+  test('a slow clock does not repeat the firing of a crashed runner', async () => {
+    const { member, start, shifted, runs, until } = await jobs(4);
+    start(3, EACH_TEN, {}, () => member(3).close());
+    await until(9);
+    start(0, EACH_TEN, { clock: shifted(() => -8000) });
+    await until(29);
+    expect(runs).toMatchObject([
+      { at: 10, by: 3 },
+      { at: 20, by: 0 },
+    ]);
+  });
+
+  test('firings that fall into a change of leader run in order', async () => {
+    for (const crashed of [0, 1, 2]) {
+      const { member, start, times, events, until, pause } = await jobs(6);
+      for (const by of [3, 4]) start(by, EACH_SECOND, {}, () => pause(100));
+      await until(2.9);
+      await member(crashed).close();
+      await until(3.5);
+      start(5, EACH_SECOND, {}, () => pause(100));
+      await until(15.5);
+      expect([times(), events]).toEqual([range(1, 15), []]);
+    }
+  });
+
+  test('without a majority a firing is skipped and reported', async () => {
+    const { member, start, times, events, until } = await jobs(3);
+    start(0, EACH_TEN, { graceMs: 2000 });
+    await until(11);
+    await Promise.all([member(1).close(), member(2).close()]);
+    await until(25);
+    expect([times(), events]).toEqual([[10], ['no-quorum 20']]);
+  });
+});
+
+describe('options', () => {
+  test.each([
+    [{}, [10, 30], ['overlap 20', 'overlap 40']],
+    [{ retry: true }, [10, 30], ['overlap 20', 'overlap 40']],
+    [{ overlap: 'allow' }, [10, 20, 30, 40], []],
+  ] as const)('a long run with the options %j', async (options, ran, reported) => {
+    const { start, times, events, until, pause } = await jobs(3);
+    for (const by of [0, 1, 2]) start(by, EACH_TEN, options, () => pause(15_000));
+    await until(49);
+    expect([times(), events]).toEqual([ran, reported]);
+  });
+
+  test.each([
+    [{ graceMs: 15_000 }, [40, 50], ['missed 10-30']],
+    [{ graceMs: 1000 }, [50], ['missed 10-40']],
+    [{ graceMs: 1000, catchUp: 'last' }, [40, 50], ['missed 10-30']],
+  ] as const)('a late wake-up with the options %j', async (options, ran, reported) => {
+    const { start, shifted, times, events, until } = await jobs(3);
+    let sleptMs = 0;
+    start(0, EACH_TEN, { ...options, clock: shifted(() => sleptMs) });
+    sleptMs = 42_000;
+    await until(12);
+    expect([times(), events]).toEqual([ran, reported]);
+  });
+
+  test.each([
+    ['none', [10, 50]],
+    ['last', [10, 40, 50]],
+  ] as const)('catchUp %s after a time without any runner', async (catchUp, ran) => {
+    const { h, start, times, until } = await jobs(3);
+    const first = start(0, EACH_TEN, { catchUp });
+    await until(11);
+    await h.within(first.close(), 100);
+    await until(45);
+    for (const by of [1, 2]) start(by, EACH_TEN, { catchUp });
+    await until(51);
+    expect(times()).toEqual(ran);
+  });
+
+  test.each([
+    [false, [10]],
+    [true, [10, 10]],
+  ])('a runner crashes with retry %s', async (retry, ran) => {
+    const { member, start, runs, times, until, pause } = await jobs(6);
+    for (const by of [3, 4, 5]) start(by, EACH_TEN, { retry }, () => pause(2000));
+    await until(11);
+    await member(runs[0]?.by).close();
+    await until(11 + TTL_MS / 1000 + 5);
+    expect(times()).toEqual(ran);
+    expect(runs[0]?.signal.aborted).toBe(true);
+    expect(runs[1]?.token ?? Number.POSITIVE_INFINITY).toBeGreaterThan(runs[0]?.token as number);
+  });
+
+  test('an exception is reported and not retried', async () => {
+    const { start, events, until } = await jobs(3);
+    for (const by of [0, 1]) start(by, EACH_TEN, { retry: true }, failing('no disk'));
+    await until(29);
+    expect(events).toEqual(['Error: no disk 10', 'Error: no disk 20']);
+  });
+
+  test('invalid arguments throw at once', async () => {
+    const { locks, start } = await jobs(3);
+    expect(() => start(0, '* *')).toThrow(code('ERR_OPTION', /cron expression/));
+    expect(() => start(0, EACH_TEN, { overlap: 'queue' as never })).toThrow(code('ERR_OPTION', /skip or allow/));
+    expect(() => once(Promise.resolve(locks[0]) as never, 'a', EACH_TEN, () => {})).toThrow(/await createLocks/);
+    expect(start(0, '0 9 * * *', { timezone: 'Asia/Tokyo' }).next).toEqual(new Date('2026-01-02T00:00Z'));
+    expect(() => start(0, EACH_TEN)).toThrow(code('ERR_OPTION', /already has/));
+  });
+});
+
+test.each([
+  [3000, false],
+  [8000, true],
+])('leave() waits for a run of %i ms (aborted: %s)', async (ms, aborted) => {
+  const { h, member, start, runs, until, pause } = await jobs(4);
+  const schedule = start(3, EACH_TEN, {}, () => pause(ms));
+  await until(10.5);
+  await h.within(member(3).leave(), ms);
+  expect([schedule.stats().running, runs[0]?.signal.aborted, schedule.next]).toEqual([0, aborted, undefined]);
+});

@@ -1,0 +1,36 @@
+import { expect, test } from 'vitest';
+import { Timetable } from '../../../src/modules/schedule/timetable.js';
+import { code } from '../../support/cluster-harness.js';
+
+function firings(expression: string, from: string, count: number): string[] {
+  let atMs = Date.parse(from);
+  const timetable = new Timetable(expression, 'Europe/Berlin', atMs);
+  return Array.from({ length: count }, () => {
+    atMs = timetable.after(atMs);
+    expect([timetable.latest(atMs), timetable.latest(atMs + 999)]).toEqual([atMs, atMs]);
+    return new Date(atMs).toISOString().slice(5, 16);
+  });
+}
+
+test('a time that daylight saving skips fires after the gap', () => {
+  expect(firings('30 2 * * *', '2026-03-28T00:00Z', 3)).toEqual(['03-28T01:30', '03-29T01:00', '03-30T00:30']);
+});
+
+test('a time that occurs twice fires only once', () => {
+  expect(firings('30 2,14 * * *', '2026-10-25T00:00Z', 2)).toEqual(['10-25T00:30', '10-25T13:30']);
+  expect(firings('30 2 * * *', '2026-10-25T01:10Z', 1)).toEqual(['10-26T01:30']);
+});
+
+test('an interval continues through the repeated hour', () => {
+  expect(firings(' 0/30 * * * *\r\n', '2026-10-25T00:10Z', 3)).toEqual(['10-25T00:30', '10-25T01:00', '10-25T01:30']);
+});
+
+test.each([
+  ['61 * * * *', 'UTC', /"61 \* \* \* \*" is invalid/],
+  ['every day', 'UTC', /five, six/],
+  ['02:30', 'UTC', /five or six fields/],
+  ['0 0 31 2 *', 'UTC', /matches no future date/],
+  ['@daily', 'Berlin', /IANA name/],
+])('rejects "%s" in the zone %s', (expression, zone, message) => {
+  expect(() => new Timetable(expression, zone, 0)).toThrow(code('ERR_OPTION', message));
+});
