@@ -35,6 +35,8 @@ export default {
     'miniflare',
     'playwright',
     'rollup',
+    'socket.io',
+    'socket.io-client',
     'webpack',
     'workerd',
   ],

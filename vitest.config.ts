@@ -1,5 +1,6 @@
 /** Every test suite, as a named project. The npm scripts build first and select with `--project`. */
 import { availableParallelism } from 'node:os';
+import { fileURLToPath } from 'node:url';
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { first } from './test/support/first.js';
 
@@ -34,6 +35,9 @@ const SLOWEST = [
   'paths.field.ts',
 ];
 
+/** The adapters' peer dependencies are installed here. */
+const FRAMEWORKS = fileURLToPath(new URL('tools/frameworks/node_modules/', import.meta.url));
+
 const seeded: Options = { setupFiles: ['test/support/seeds.ts'] };
 
 /**
@@ -56,6 +60,14 @@ const system: Options[] = [
   { ...seeded, name: 'memory', include: MEMORY, testTimeout: 180_000, hookTimeout: 60_000 },
   // These install with npm and bundle, in CI at a low priority.
   { name: 'bundles', include: ['test/system/bundles/*.bundle.ts'], testTimeout: 600_000, hookTimeout: 600_000 },
+  {
+    name: 'frameworks',
+    include: ['test/system/frameworks/*.framework.ts'],
+    globalSetup: ['test/system/frameworks/setup.ts'],
+    alias: [{ find: /^((?:socket\.io|react)[\w/-]*)$/, replacement: `${FRAMEWORKS}$1` }],
+    testTimeout: 120_000,
+    hookTimeout: 600_000,
+  },
   { name: 'runtime', include: ['test/system/runtime/**/*.runtime.ts'], testTimeout: 30_000, hookTimeout: 30_000 },
   // One test has a tab beside a Go peer. Many tests wait for the same minutes concurrently.
   {

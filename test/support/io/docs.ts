@@ -32,6 +32,10 @@ export interface Block {
   file: string | undefined;
 }
 
+/** Whether code needs a package that only `npm run test:frameworks` installs. That suite checks such code. */
+export const usesFramework = (code: string): boolean =>
+  /from '((isogossip\/)?(socket\.io|react)|next\/|@nestjs\/|@jest\/)/.test(code);
+
 /** All blocks of a page, in order. */
 export function blocksOf(page: string): Block[] {
   let section = '';

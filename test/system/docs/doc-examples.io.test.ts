@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { ROOT } from '../../support/io/docs.js';
+import { ROOT, usesFramework } from '../../support/io/docs.js';
 import { ts } from '../../support/typescript.js';
 import { documented } from './doc-examples.js';
 
@@ -54,7 +54,7 @@ const AROUND = `
 `;
 
 test('the examples run', { timeout: 60_000 }, () => {
-  const examples = all.filter(({ name, example }) => example && !ELSEWHERE.includes(name));
+  const examples = all.filter(({ name, example }) => example && !ELSEWHERE.includes(name) && !usesFramework(example));
   expect(examples.length).toBeGreaterThan(40);
   const functions = examples.map(({ name, example = '' }) => {
     const code = example.replace(/^import \{ (.*) \} from ('.*');$/gm, 'const { $1 } = await load($2);');

@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { CompilerOptions, SourceFile } from 'typescript';
 import { expect, test } from 'vitest';
-import { blocksOf, pages, ROOT } from '../../support/io/docs.js';
+import { blocksOf, pages, ROOT, usesFramework } from '../../support/io/docs.js';
 import { ts } from '../../support/typescript.js';
 import { documented } from '../docs/doc-examples.js';
 
@@ -40,24 +40,11 @@ const GIVEN = `
     };
   }`;
 
-/** The React hooks that the pages import. React itself is not a dependency. */
-const REACT = `
-  declare module 'react' {
-    export function useCallback<T extends Function>(callback: T, deps: readonly unknown[]): T;
-    export function useEffect(effect: () => void | (() => void), deps?: readonly unknown[]): void;
-    export function useState<S>(): [S | undefined, (value: S | undefined) => void];
-    export function useSyncExternalStore<T>(
-      subscribe: (notify: () => void) => () => void,
-      getSnapshot: () => T,
-      getServerSnapshot: () => T,
-    ): T;
-  }`;
-
 /** A file for each block that is saved as one; the others of a section belong together. */
 function programs(): Map<string, { code: string; title: string }> {
   const files = new Map<string, { code: string; title: string }>();
   for (const { page, section, language, code, file } of pages.flatMap(blocksOf)) {
-    if (language !== 'ts' && language !== 'js') continue;
+    if ((language !== 'ts' && language !== 'js') || usesFramework(code)) continue;
     const title = `${page}: ${section}`;
     const slug = title.replace(/\W+/g, '-');
     const name = file ? `${dirname(page).replaceAll('/', '-')}/${file}` : `${slug}.${language === 'ts' ? 'ts' : 'mjs'}`;
@@ -66,16 +53,14 @@ function programs(): Map<string, { code: string; title: string }> {
   }
   for (const { name, example } of documented()) {
     const title = `the docstring of ${name}`;
-    if (example) files.set(`${ROOT}dist.docs/examples/${name}.ts`, { title, code: `${example}export {};\n` });
+    if (example && !usesFramework(example))
+      files.set(`${ROOT}dist.docs/examples/${name}.ts`, { title, code: `${example}export {};\n` });
   }
   return files;
 }
 
 const files = programs();
-const given = new Map([
-  [`${ROOT}dist.docs/given.d.ts`, GIVEN],
-  [`${ROOT}dist.docs/react.d.ts`, REACT],
-]);
+const given = new Map([[`${ROOT}dist.docs/given.d.ts`, GIVEN]]);
 const ours = readdirSync(`${ROOT}test/system/types`)
   .filter((name) => name.endsWith('.test-d.ts'))
   .map((name) => `${ROOT}test/system/types/${name}`);
