@@ -170,6 +170,11 @@ describe('who may import whom', () => {
       isBase(target, 'read-only', 'read-options', 'subscribers', 'uptime') ||
       ['src/cluster/module-host.ts', 'src/cluster/messaging/request-error.ts'].includes(target) ||
       dirname(target) === 'src/modules' ||
+      // Channels share code with browsers, and encode their own frames.
+      (from.path.startsWith('src/modules/channel/') &&
+        /^src\/(channel\/|client\/|wire\/(env|native\/bytes)\.ts|protocol\/message-types|cluster\/messaging\/message\.ts)/.test(
+          target,
+        )) ||
       // Elections and locks are built on the quorum.
       (/^src\/modules\/(election|lock)\//.test(from.path) && target.startsWith('src/modules/quorum/'));
     expect(refused(IN_MODULE, allowed)).toEqual([]);

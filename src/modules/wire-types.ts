@@ -13,6 +13,8 @@ const TYPES = {
   storeCompare: [105, 'n'],
   storePull: [106, 'n'],
   storePut: [107, 'n'],
+  channelFrame: [121, 'c'],
+  channelControl: [122, 'c'],
 } as const;
 
 /** The requests between rings, which have a binary header in place of a name field. */

@@ -8,6 +8,7 @@ import ts from 'typescript';
 export const UNWANTED: Record<string, RegExp> = {
   'isogossip/full': /check that it can reach this member at/,
   'isogossip/gateway': /the member is a gateway already/,
+  'isogossip/channels': /createChannels needs a cluster/,
   'isogossip/group': /no other member is in the group/,
   'isogossip/ring': /the key has no owner/,
   'isogossip/schedule': /matches no future date/,

@@ -1,0 +1,23 @@
+/** The part of `Channels` that differs between servers and leaves. Its arguments are already checked. */
+import type { ChannelPort } from '../../channel/port.js';
+import type { Subscription } from '../../channel/subscription.js';
+
+/** Options of `channels.subscribe`. */
+export interface SubscribeOptions<State = unknown> {
+  /** Makes the subscription appear in `users()` with this state. At most 1 KiB when encoded. */
+  readonly presence?: State;
+  /**
+   * The user for whom a server subscribes: the key in `users()`, and `from.user` of the subscription's
+   * messages. Default: none, and a random key in `users()`. A leaf's user comes from its gateway.
+   */
+  readonly user?: string;
+}
+
+export interface Backend {
+  /** Absent at a leaf. */
+  readonly port?: ChannelPort;
+  subscribe(name: string, options: SubscribeOptions): Promise<Subscription>;
+  publish(name: string, type: string | number, data: unknown): Promise<void>;
+  revoke(user: string, name: string): Promise<void>;
+  declareServerOnly(pattern: string): void;
+}

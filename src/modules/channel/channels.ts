@@ -1,0 +1,151 @@
+/** The public API of channels. It checks arguments and passes calls on to the member's backend. */
+/// <reference lib="esnext.disposable" preserve="true" />
+import { GossipError } from '../../base/errors.js';
+import { checkKind, readOptions } from '../../base/read-options.js';
+import { type ChannelPort, checkChannelName } from '../../channel/port.js';
+import type { Subscription } from '../../channel/subscription.js';
+import { checkType } from '../../cluster/messaging/message.js';
+import type { Cluster, MessageType } from '../../index.js';
+import { keyOf } from '../../protocol/message-types.js';
+import type { Backend, SubscribeOptions } from './backend.js';
+import { ServerBackend } from './server-backend.js';
+
+/** Options of {@link createChannels}. */
+export interface ChannelsOptions {
+  /**
+   * Channels that browsers can never use, whatever a gateway's `authorizeChannel` returns: names, or
+   * prefixes that end with `*`. Declarations add up, and apply at every server.
+   */
+  readonly serverOnly?: readonly string[];
+}
+
+const BACKENDS = new WeakMap<Cluster, Backend>();
+
+/** Publishes and subscribes by channel name. Created by {@link createChannels}. */
+export class Channels implements AsyncDisposable {
+  readonly #backend: Backend;
+  readonly #subscriptions = new Set<Subscription>();
+  #isClosed = false;
+
+  /** @internal Use {@link createChannels}. */
+  constructor(
+    /** @internal */
+    readonly cluster: Cluster,
+    backend: Backend,
+  ) {
+    this.#backend = backend;
+  }
+
+  /** @internal The interface for gateways; `undefined` at a leaf. */
+  get port(): ChannelPort | undefined {
+    return this.#backend.port;
+  }
+
+  /**
+   * Subscribes to a channel. Every message that is published after the promise resolves is delivered,
+   * or reported by a `gap` event. Subscriptions are independent, even those to the same channel.
+   * @param name - any string of 1 to 255 bytes.
+   * @throws GossipError `ERR_OPTION`, `ERR_TOO_LARGE`, `ERR_OVERLOADED`, `ERR_CLOSED`; at a leaf, `ERR_REFUSED`.
+   * @example
+   * ```ts
+   * const chat = defineMessage<{ text: string }>('chat');
+   * const room = await channels.subscribe('room:42');
+   * room.on(chat, ({ data, from }) => console.log(from.user, data.text));
+   * room.on('gap', () => console.log('messages may be missing'));
+   * ```
+   */
+  async subscribe<State = unknown>(name: string, options: SubscribeOptions<State> = {}): Promise<Subscription<State>> {
+    this.#checkOpen();
+    checkChannelName(name);
+    const read = readOptions(options, { presence: 'any', user: 'text' });
+    if (read.user !== undefined) checkChannelName(read.user, 'user');
+    const subscription = await this.#backend.subscribe(name, read);
+    if (this.#isClosed) await subscription.unsubscribe();
+    this.#checkOpen();
+    this.#subscriptions.add(subscription);
+    subscription.on('closed', () => this.#subscriptions.delete(subscription));
+    return subscription as Subscription<State>;
+  }
+
+  /**
+   * Sends a message to every subscription of a channel, including those of this member. Awaiting the
+   * call is optional: a failure is also logged. Await it when you send many messages.
+   * @returns a promise that resolves when there is capacity for more, usually at once. It rejects with
+   *   `ERR_OVERLOADED` if 32 MiB are queued for one server, and with `ERR_TOO_LARGE` or `ERR_CLOSED`.
+   * @throws GossipError synchronously for an invalid name, type or data, and after `close()`.
+   * @example
+   * ```ts
+   * const chat = defineMessage<{ text: string }>('chat');
+   * await channels.publish('room:42', chat, { text: 'hello' });
+   * ```
+   */
+  publish<T, Input = T>(name: string, message: MessageType<T, Input>, data: Input): Promise<void> {
+    this.#checkOpen();
+    checkChannelName(name);
+    checkType(message?.type, 0);
+    return this.#backend.publish(name, keyOf(message), data);
+  }
+
+  /**
+   * Ends a user's subscriptions to a channel at every server. The user can subscribe again if
+   * `authorizeChannel` allows it, so record a ban first.
+   * @throws GossipError `ERR_UNREACHABLE` after 2 s, naming the servers that did not confirm. The others
+   *   have applied it.
+   * @example
+   * ```ts
+   * await channels.revoke('ada', 'room:42');
+   * ```
+   */
+  async revoke(user: string, name: string): Promise<void> {
+    this.#checkOpen();
+    checkKind('user', user, 'text');
+    checkChannelName(name);
+    await this.#backend.revoke(user, name);
+  }
+
+  /** Ends the subscriptions made through this object. Gateways and other `Channels` of the member continue. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all(Array.from(this.#subscriptions, (one) => one.unsubscribe()));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw new GossipError('ERR_CLOSED', 'these channels are closed');
+  }
+}
+
+/**
+ * Gives a member channels. Several libraries in one process may each call it; they share the connections
+ * to other servers. `cluster.leave()` hands recent messages to another server, so a restart causes no gap.
+ * @throws GossipError `ERR_OPTION`, `ERR_CLOSED`
+ * @example
+ * ```ts
+ * const channels = createChannels(cluster, { serverOnly: ['jobs', 'internal:*'] });
+ * ```
+ */
+export function createChannels(cluster: Cluster, options: ChannelsOptions = {}): Channels {
+  if (!cluster?.shell)
+    throw new GossipError('ERR_OPTION', 'createChannels needs a cluster; await createCluster() first');
+  const { serverOnly = [] } = readOptions(options, { serverOnly: 'texts' });
+  for (const pattern of serverOnly) {
+    checkChannelName(pattern, 'an entry of serverOnly');
+    if (pattern.slice(0, -1).includes('*')) {
+      throw new GossipError('ERR_OPTION', `serverOnly entry "${pattern}" may have * only at its end`);
+    }
+  }
+  if (cluster.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
+  const backend = BACKENDS.get(cluster) ?? createBackend(cluster);
+  BACKENDS.set(cluster, backend);
+  for (const pattern of serverOnly) backend.declareServerOnly(pattern);
+  return new Channels(cluster, backend);
+}
+
+function createBackend(cluster: Cluster): Backend {
+  if (cluster.shell.options.transport.gateways)
+    throw new GossipError('ERR_OPTION', 'createChannels needs a full member');
+  return new ServerBackend(cluster);
+}

@@ -1,0 +1,302 @@
+/**
+ * The state machine of a hub: a server that has channels. It publishes straight to the hubs that want a
+ * channel, logs what it publishes, and gives its log to another hub when it leaves.
+ */
+import { utf8Bytes } from '../../base/carried.js';
+import { GossipError } from '../../base/errors.js';
+import { type AttachOptions, checkChannelName, type Position, type Subscriber } from '../../channel/port.js';
+import type { MemberId } from '../../index.js';
+import { CatchUp } from './catch-up.js';
+import { type HubEnvironment, newSender, TICK_MS } from './context.js';
+import { decodeFrame, type Op, type Stamped } from './frames.js';
+import { Handover } from './handover.js';
+import type { Link } from './link.js';
+import { Log } from './log.js';
+import { Peers } from './peers.js';
+import { Rooms } from './rooms.js';
+
+/** The backlog for one hub at which publishing is refused. Source: guess; twice a log. */
+const BACKLOG_BYTES_MAX = 32 * 1024 * 1024;
+/** A message beside its payload and user: channel, type, sender and numbers. */
+const FIELDS_BYTES = 700;
+
+/** A message to publish. Without a sender, the hub numbers it. */
+export interface Draft extends Pick<Stamped, 'channel' | 'type' | 'payload'> {
+  readonly sender?: string;
+  readonly seq?: number;
+  readonly user?: string | undefined;
+}
+
+/** `processed`: all hubs that want it have the message. `accepted`: there is capacity for more. */
+export type Completion = 'processed' | 'accepted';
+
+/** A subscriber in the hub's own process is exempt from server-only declarations. */
+export type HubSubscriber = Subscriber & { readonly isServer?: true };
+
+export class Hub {
+  readonly peers: Peers;
+  readonly rooms: Rooms;
+  readonly log: Log;
+  /** When `run` must be called next. */
+  wakeAtMs: number;
+  readonly #catchUp: CatchUp;
+  readonly #handover: Handover;
+  /** Names and prefixes, as declared here or at another hub. */
+  readonly #serverOnly = new Map<string, { isOwn: boolean }>();
+  readonly #prefixes: string[] = [];
+  /** Publishes that wait until the hub is active. */
+  #held: (() => void)[] = [];
+  #heldBytes = 0;
+  #tickAtMs: number;
+  #isClosed = false;
+
+  constructor(private readonly env: HubEnvironment) {
+    this.log = new Log(env);
+    this.peers = new Peers(env, {
+      hasPublished: () => this.log.isUsed,
+      opened: (link) => this.#opened(link),
+      received: (link, op) => this.#received(link, op),
+      closed: (link) => {
+        this.rooms.closed(link);
+        this.#catchUp.closed(link);
+        this.#handover.closed(link);
+      },
+      missed: () => {
+        this.log.raiseFloor(this.peers.clock.next());
+        for (const room of this.rooms.all.values()) for (const one of room.ready.keys()) this.rooms.gap(one);
+      },
+    });
+    this.rooms = new Rooms(env, this.peers);
+    this.#catchUp = new CatchUp(env, this.peers, this.rooms, this.log);
+    this.#handover = new Handover(env, this.peers, this.log);
+    this.#tickAtMs = env.now() + TICK_MS;
+    this.wakeAtMs = this.#tickAtMs;
+  }
+
+  /** Whether other members should link to this one. */
+  get isHub(): boolean {
+    return !this.#handover.hasSaidBye;
+  }
+
+  /** Does the work of one turn, and of the timers that are due. */
+  run(): void {
+    const { peers } = this;
+    const nowMs = this.env.now();
+    if (nowMs >= this.#tickAtMs) {
+      this.#tickAtMs = nowMs + TICK_MS;
+      peers.tick();
+      this.#catchUp.tick();
+      this.rooms.expire(nowMs);
+      this.log.expire(nowMs);
+    }
+    peers.activate();
+    if (peers.isActive) {
+      this.#heldBytes = 0;
+      // One by one, so that a publish from a callback queues behind the others.
+      for (const publish of this.#held) publish();
+      if (this.#held.length > 0) this.#held = [];
+      this.#catchUp.start();
+    }
+    if (this.#held.length === 0) this.#handover.run();
+    this.rooms.flush();
+    this.wakeAtMs = Math.min(this.#tickAtMs, peers.flush(nowMs));
+  }
+
+  /** Takes a frame from another member. A malformed one ends the link. @throws GossipError `ERR_PACKET` */
+  receive(from: MemberId, frame: Uint8Array): void {
+    try {
+      this.peers.receive(from, decodeFrame(frame));
+    } catch (error) {
+      this.peers.gone(from, true);
+      this.peers.found(from);
+      throw error;
+    }
+  }
+
+  newSender(): string {
+    return newSender(this.env);
+  }
+
+  position(): Position {
+    return this.#catchUp.position();
+  }
+
+  attach(subscriber: HubSubscriber, options: AttachOptions = {}): void {
+    this.#checkOpen();
+    checkChannelName(subscriber.channel);
+    if (!subscriber.isServer && this.isServerOnly(subscriber.channel)) throw serverOnly();
+    this.rooms.checkPresence(subscriber, options.presence);
+    this.#catchUp.add(this.rooms.enter(subscriber.channel), subscriber, options);
+  }
+
+  detach(subscriber: Subscriber, lingers: boolean): boolean {
+    const room = this.rooms.all.get(subscriber.channel);
+    if (!room || !(room.ready.has(subscriber) || this.#catchUp.starting.delete(subscriber))) return false;
+    this.rooms.exit(room, subscriber, lingers);
+    return true;
+  }
+
+  setPresence(subscriber: Subscriber, state: Uint8Array | undefined): void {
+    this.rooms.checkPresence(subscriber, state);
+    const room = this.rooms.all.get(subscriber.channel);
+    const starting = this.#catchUp.starting.get(subscriber);
+    if (starting) starting.presence = state;
+    else if (room?.ready.has(subscriber)) this.rooms.setPresence(room, subscriber, state);
+  }
+
+  /** @throws GossipError `ERR_CLOSED`, `ERR_TOO_LARGE`, `ERR_OVERLOADED`. Nothing was sent. */
+  publish(draft: Draft, completion: Completion, done: () => void): void {
+    this.#checkOpen();
+    const { channel, payload, user = '' } = draft;
+    const bytesMax = this.env.messageBytesMax - FIELDS_BYTES - utf8Bytes(user);
+    if (payload.length > bytesMax) {
+      throw new GossipError(
+        'ERR_TOO_LARGE',
+        `a message of ${payload.length} bytes exceeds the limit of ${bytesMax} bytes`,
+      );
+    }
+    let backlog = this.#heldBytes;
+    for (const link of this.peers.links.values())
+      if (link.backlog > backlog && link.wants.has(channel)) backlog = link.backlog;
+    if (backlog > BACKLOG_BYTES_MAX) {
+      throw new GossipError('ERR_OVERLOADED', 'too many messages are queued for another server; await each publish()');
+    }
+    if (this.peers.isActive && this.#held.length === 0) this.#publish(draft, completion, done);
+    else {
+      this.#heldBytes += payload.length + FIELDS_BYTES;
+      this.#held.push(() => this.#publish(draft, completion, done));
+    }
+  }
+
+  #publish(draft: Draft, completion: Completion, done: () => void): void {
+    const { channel, type, payload, user } = draft;
+    const { sender = '', seq = 0 } = draft.sender === undefined ? this.log.number(channel) : draft;
+    const message: Stamped = {
+      op: 'message',
+      time: this.peers.clock.next(),
+      channel,
+      type,
+      sender,
+      seq,
+      user,
+      payload,
+    };
+    const record = this.peers.encoder.op(message);
+    this.log.append(channel, message.time, record, this.env.now());
+    this.env.count('published');
+    let waiting = 1;
+    const oneDone = () => {
+      if (--waiting === 0) done();
+    };
+    for (const link of this.peers.links.values()) {
+      if (!link.wants.has(channel)) continue;
+      link.push(record);
+      this.env.wake();
+      if (completion === 'accepted' && !link.isFull) continue;
+      waiting++;
+      if (completion === 'accepted') link.whenDrained(oneDone);
+      else link.whenProcessed(oneDone);
+    }
+    this.rooms.all.get(channel)?.deliver(message);
+    oneDone();
+  }
+
+  /** Ends a user's subscriptions to a channel at this hub. */
+  revoke(user: string, channel: string): void {
+    const error = new GossipError('ERR_REFUSED', 'access to the channel was revoked');
+    const subscribers = [...(this.rooms.all.get(channel)?.ready.keys() ?? []), ...this.#catchUp.starting.keys()];
+    for (const one of subscribers)
+      if (one.user === user && one.channel === channel && this.detach(one, false)) one.ended(error);
+  }
+
+  isServerOnly(name: string): boolean {
+    return this.#serverOnly.has(name) || this.#prefixes.some((prefix) => name.startsWith(prefix));
+  }
+
+  /** @param pattern - a name, or a prefix followed by `*`. */
+  declareServerOnly(pattern: string, isOwn = true): void {
+    const known = this.#serverOnly.get(pattern);
+    if (isOwn && !known?.isOwn) this.peers.sendAll({ op: 'serverOnly', pattern });
+    this.#serverOnly.set(pattern, { isOwn: isOwn || !!known?.isOwn });
+    if (known) return;
+    if (pattern.endsWith('*')) this.#prefixes.push(pattern.slice(0, -1));
+    for (const one of this.#subscribers()) {
+      if (!one.isServer && this.isServerOnly(one.channel) && this.detach(one, false)) one.ended(serverOnly());
+    }
+  }
+
+  /** Ends all subscriptions and refuses new calls. */
+  close(): void {
+    this.#isClosed = true;
+    for (const one of this.#subscribers()) if (this.detach(one, true)) one.ended(closed());
+  }
+
+  /** Closes the hub, hands its log over, and calls `done` when all other hubs know that it has left. */
+  leave(done: () => void): void {
+    this.close();
+    this.#handover.leave(done);
+  }
+
+  #subscribers(): HubSubscriber[] {
+    return [...this.rooms.all.values()]
+      .flatMap(({ ready }) => [...ready.keys()])
+      .concat([...this.#catchUp.starting.keys()]);
+  }
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw closed();
+  }
+
+  #opened(link: Link): void {
+    const { peers } = this;
+    for (const [pattern, { isOwn }] of this.#serverOnly) if (isOwn) peers.send(link, { op: 'serverOnly', pattern });
+    for (const channel of this.rooms.all.keys()) peers.send(link, { op: 'want', channel });
+    peers.send(link, { op: 'hello' });
+    this.#handover.opened(link);
+  }
+
+  #received(link: Link, op: Op): void {
+    switch (op.op) {
+      case 'message': {
+        this.env.count('received');
+        const room = this.rooms.all.get(op.channel);
+        if (!room) break;
+        this.#catchUp.hold(room, link, op);
+        room.deliver(op);
+        break;
+      }
+      case 'want':
+        link.wants.add(op.channel);
+        this.rooms.sendPresence(link, op.channel);
+        break;
+      case 'drop':
+        link.wants.delete(op.channel);
+        break;
+      case 'serverOnly':
+        this.declareServerOnly(op.pattern, false);
+        break;
+      case 'query':
+        this.#catchUp.respond(link, op);
+        break;
+      case 'replay':
+      case 'replayed':
+        this.#catchUp.receive(link, op);
+        break;
+      case 'presenceList':
+      case 'present':
+      case 'absent':
+        this.rooms.receivePresence(link, op);
+        break;
+      default:
+        this.#handover.receive(link, op);
+    }
+  }
+}
+
+function closed(): GossipError {
+  return new GossipError('ERR_CLOSED', 'this member is closed');
+}
+
+function serverOnly(): GossipError {
+  return new GossipError('ERR_REFUSED', 'the channel is server-only');
+}

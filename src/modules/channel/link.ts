@@ -1,0 +1,127 @@
+/**
+ * One session with another hub. The cluster's stream orders and repeats frames. A link batches
+ * operations into frames, notices when the stream has lost one, and reports when the other hub has
+ * processed an operation. A link is never repaired: a new one replaces it.
+ */
+import type { MemberId } from '../../index.js';
+import type { Frame, Header } from './frames.js';
+
+/** Bytes that the peer has not processed before publishers wait. Source: guess; 100 MB/s at 10 ms. */
+const WINDOW_BYTES = 1024 * 1024;
+/** How long an acknowledgement waits for a frame that goes out anyway. Source: guess. */
+const ACK_DELAY_MS = 10;
+/** Idle ticks before an empty frame, which advances positions and reveals a lost last frame. */
+const HEARTBEAT_TICKS = 4;
+
+interface Waiter {
+  readonly offset: number;
+  readonly done: () => void;
+}
+
+export class Link {
+  /** The peer's id of this link; 0 until it has responded. */
+  echo = 0;
+  /** Whether both sides know each other's interest. */
+  isSynced = false;
+  /** The channels that the peer wants. */
+  readonly wants = new Set<string>();
+  /** The peer's messages have arrived up to this timestamp. */
+  time = Number.POSITIVE_INFINITY;
+  /** From the peer's latest frame. */
+  view = 0;
+  epoch = 0;
+  silentTicks = 0;
+  /** When a frame is due even without operations. */
+  dueMs = 0;
+  #idleTicks = 0;
+  #queue: Uint8Array[] = [];
+  #queued = 0;
+  #sent = 0;
+  #acked = 0;
+  #received = 0;
+  #reported = 0;
+  #confirmOffset = 0;
+  #waiters: Waiter[] = [];
+
+  constructor(
+    readonly id: MemberId,
+    readonly session: number,
+  ) {}
+
+  /** Bytes that the peer has not acknowledged, sent or not. */
+  get backlog(): number {
+    return this.#queued - this.#acked;
+  }
+
+  push(op: Uint8Array): void {
+    this.#queue.push(op);
+    this.#queued += op.length;
+  }
+
+  get isFull(): boolean {
+    return this.backlog > WINDOW_BYTES;
+  }
+
+  /** Calls `done` when the queued operations fit into the window, or the link has ended. */
+  whenDrained(done: () => void): void {
+    this.#waiters.push({ offset: this.#queued - WINDOW_BYTES, done });
+  }
+
+  /** Calls `done` when the peer has processed the queued operations, or the link has ended. */
+  whenProcessed(done: () => void): void {
+    this.#confirmOffset = this.#queued;
+    this.#waiters.push({ offset: this.#queued, done });
+  }
+
+  /** @returns false if an earlier frame is missing. */
+  accept({ offset, bytes, ack, wantsAck, view, epoch }: Frame, nowMs: number): boolean {
+    if (offset !== this.#received || ack > this.#sent) return false;
+    this.#received += bytes;
+    this.#acked = ack;
+    this.silentTicks = 0;
+    this.view = view;
+    this.epoch = epoch;
+    const unreported = this.#received - this.#reported;
+    if (unreported >= WINDOW_BYTES / 4) this.dueMs = 0;
+    else if (wantsAck && unreported > 0) this.dueMs = Math.min(this.dueMs, nowMs + ACK_DELAY_MS);
+    return true;
+  }
+
+  /** Calls the waiters whose operations are acknowledged. */
+  settle(acked = this.#acked): void {
+    if (this.#waiters.length === 0) return;
+    const waiters = this.#waiters;
+    this.#waiters = waiters.filter(({ offset }) => offset > acked);
+    for (const { offset, done } of waiters) if (offset <= acked) done();
+  }
+
+  tick(): void {
+    this.silentTicks++;
+    if (++this.#idleTicks >= HEARTBEAT_TICKS) this.dueMs = 0;
+  }
+
+  isDue(nowMs: number): boolean {
+    return nowMs >= this.dueMs || (this.#queue.length > 0 && this.#sent - this.#acked < WINDOW_BYTES);
+  }
+
+  /** Takes the operations of the next frame: up to `bytesMax`, but at least one if the window allows. */
+  take(bytesMax: number, time: number, view: number, epoch: number): [Header, Uint8Array[]] {
+    const offset = this.#sent;
+    let count = 0;
+    if (offset - this.#acked < WINDOW_BYTES) {
+      for (const { length } of this.#queue) {
+        if (count > 0 && this.#sent - offset + length > bytesMax) break;
+        this.#sent += length;
+        count++;
+      }
+    }
+    const ops = this.#queue.splice(0, count);
+    this.#reported = this.#received;
+    this.#idleTicks = 0;
+    this.dueMs = Number.POSITIVE_INFINITY;
+    const { session, echo } = this;
+    const isCurrent = this.#queue.length === 0;
+    const wantsAck = this.#confirmOffset > this.#acked;
+    return [{ session, echo, offset, ack: this.#received, time, view, epoch, isCurrent, wantsAck }, ops];
+  }
+}

@@ -1,0 +1,268 @@
+/**
+ * Finds the other hubs and keeps one link to each. It also decides which positions are valid.
+ *
+ * A position means "everything from the hubs that I am linked to, up to this time". Its epoch is a random
+ * number that a hub replaces whenever it may have missed messages. Two hubs that are linked to the same
+ * hubs accept each other's epochs.
+ */
+import type { Position } from '../../channel/port.js';
+import type { MemberId } from '../../index.js';
+import { type HubEnvironment, hash, SharedClock, TICK_MS } from './context.js';
+import { Encoder, type Frame, type Op } from './frames.js';
+import { Link } from './link.js';
+
+/** A link ends after this silence, unless membership declares the peer dead first. Source: guess. */
+const SILENT_TICKS = 15_000 / TICK_MS;
+/** How long a new hub waits for the others before it works without them. Source: guess. */
+const START_TICKS = 5000 / TICK_MS;
+/** A link ends at this backlog. Publishers are refused much earlier. */
+const BACKLOG_BYTES_MAX = 256 * 1024 * 1024;
+/** Operations in one frame, unless a single one is larger. Source: guess. */
+const FRAME_BYTES = 64 * 1024;
+/** Source: guess; several restarts of tens of hubs. */
+const EPOCHS_MAX = 1024;
+
+/** `none`: not a hub, or it has left. `unknown`: not in the member table. `failed`: no response. */
+export type ProbeResult = 'hub' | 'none' | 'dead' | 'unknown' | 'failed';
+
+/** The rest of the hub. */
+export interface PeersOwner {
+  /** Whether this hub has ever published or inherited messages. */
+  hasPublished(): boolean;
+  /** A link has opened: sends the initial state. */
+  opened(link: Link): void;
+  received(link: Link, op: Op): void;
+  closed(link: Link): void;
+  /** Messages of any channel may have been missed. */
+  missed(): void;
+}
+
+export class Peers {
+  readonly clock: SharedClock;
+  readonly encoder = new Encoder();
+  /** Open links, oldest first. */
+  readonly links = new Map<MemberId, Link>();
+  /** False while a new hub meets the others. It neither publishes nor starts subscriptions until then. */
+  isActive = false;
+  /** False while the cluster is still joining. */
+  isJoined = false;
+  /** Links to which the peer has not responded yet. */
+  readonly #opening = new Map<MemberId, Link>();
+  /** Members that may be hubs, and whether a probe is in flight. */
+  readonly #candidates = new Map<MemberId, boolean>();
+  readonly #epochs = new Set<number>();
+  readonly #id: number;
+  #epoch: number;
+  #view: number;
+  #startTicks = 0;
+  #wasActive = false;
+  /** A member that may have been a hub died before this one had met it. */
+  #hasMissedHub = false;
+
+  constructor(
+    private readonly env: HubEnvironment,
+    private readonly owner: PeersOwner,
+  ) {
+    this.clock = new SharedClock(env);
+    this.#epoch = env.random();
+    this.#id = hash(env.self);
+    this.#view = this.#id;
+  }
+
+  /** The members that are hubs, or may be. */
+  ids(): MemberId[] {
+    return [...this.links.keys(), ...this.#opening.keys(), ...this.#candidates.keys()];
+  }
+
+  position(): Position {
+    let time = this.clock.next();
+    for (const link of this.links.values()) time = Math.min(time, link.time);
+    return { epoch: this.#epoch, time };
+  }
+
+  accepts(epoch: number): boolean {
+    return epoch === this.#epoch || this.#epochs.has(epoch);
+  }
+
+  send(link: Link, op: Op): void {
+    link.push(this.encoder.op(op));
+    this.env.wake();
+  }
+
+  /** Sends an operation to all hubs, or to those that want a channel. */
+  sendAll(op: Op, channel?: string): void {
+    let bytes: Uint8Array | undefined;
+    for (const link of this.links.values()) {
+      if (channel !== undefined && !link.wants.has(channel)) continue;
+      bytes ??= this.encoder.op(op);
+      link.push(bytes);
+    }
+    this.env.wake();
+  }
+
+  /** A member has appeared that may be a hub. */
+  found(id: MemberId): void {
+    if (id === this.env.self || this.links.has(id) || this.#opening.has(id) || this.#candidates.get(id)) return;
+    this.#expectCompany();
+    this.#candidates.set(id, true);
+    this.env.probe(id);
+  }
+
+  probed(id: MemberId, result: ProbeResult): void {
+    if (!this.#candidates.has(id)) return;
+    if (result === 'failed' || (result === 'unknown' && !this.isActive)) this.#candidates.set(id, false);
+    else this.gone(id, result === 'dead');
+    if (result === 'hub') this.#opening.set(id, new Link(id, this.env.random()));
+  }
+
+  /** A member has died or left. A hub that leaves gracefully has closed its link before. */
+  gone(id: MemberId, isDead: boolean): void {
+    const wasUnmet = this.#candidates.delete(id) || this.#opening.delete(id);
+    if (wasUnmet && isDead) this.#hasMissedHub = true;
+    const link = this.links.get(id);
+    if (link) this.#close(link, false);
+    this.env.wake();
+  }
+
+  receive(id: MemberId, frame: Frame): void {
+    const link = this.#linkFor(id, frame);
+    this.env.wake();
+    if (!link || frame.echo === 0) return;
+    if (frame.session !== link.echo || !link.accept(frame, this.env.now())) {
+      this.#reset(link);
+      return;
+    }
+    this.clock.observe(frame.time);
+    for (const op of frame.ops) if (this.links.get(id) === link) this.#apply(link, op);
+    if (link.isSynced && frame.isCurrent) link.time = frame.time;
+    this.#compareViews(link);
+    link.settle();
+  }
+
+  /** Finds or opens the link of a frame. @returns `undefined` for a frame of an ended link. */
+  #linkFor(id: MemberId, { session, echo }: Frame): Link | undefined {
+    const open = this.links.get(id);
+    const opening = this.#opening.get(id);
+    if (session === 0 || (echo !== 0 && echo !== (open ?? opening)?.session)) return undefined;
+    if (open && (echo !== 0 || session === open.echo)) return open;
+    // The peer has restarted, or has given up its side of the link.
+    if (open) this.#close(open, false);
+    this.#expectCompany();
+    const link = opening ?? new Link(id, this.env.random());
+    this.#candidates.delete(id);
+    this.#opening.delete(id);
+    link.echo = session;
+    link.time = this.clock.next();
+    for (const other of this.links.keys()) this.send(link, { op: 'hub', id: other });
+    for (const epoch of [...this.#epochs, this.#epoch]) if (this.isActive) this.send(link, { op: 'epoch', epoch });
+    this.links.set(id, link);
+    this.owner.opened(link);
+    return link;
+  }
+
+  #apply(link: Link, op: Op): void {
+    if (op.op === 'hub') {
+      if (!this.#wasActive) this.found(op.id);
+    } else if (op.op === 'epoch') {
+      if (!this.#wasActive) this.#accept(op.epoch);
+    } else if (op.op === 'hello') this.send(link, { op: 'synced', hasPublished: this.owner.hasPublished() });
+    else if (op.op === 'synced') {
+      // The peer has published without knowing what this hub wants.
+      if (op.hasPublished && this.#wasActive) this.#missed();
+      link.isSynced = true;
+      this.#viewChanged();
+    } else if (op.op === 'bye') {
+      this.#flush(link);
+      this.#close(link, op.isLogSafe);
+    } else this.owner.received(link, op);
+  }
+
+  /** A hub that was alone and has not published waits for its first peer, like a new one. */
+  #expectCompany(): void {
+    if (!this.isActive || this.links.size > 0 || this.owner.hasPublished()) return;
+    this.isActive = false;
+    this.#startTicks = 0;
+  }
+
+  #reset(link: Link): void {
+    this.#close(link, false);
+    this.#candidates.set(link.id, false);
+  }
+
+  #close(link: Link, isGraceful: boolean): void {
+    this.links.delete(link.id);
+    if (!isGraceful) {
+      this.env.count('linksLost');
+      this.#hasMissedHub = true;
+      this.#missed();
+    }
+    this.#viewChanged();
+    this.owner.closed(link);
+    link.settle(Number.POSITIVE_INFINITY);
+  }
+
+  #missed(): void {
+    this.#epoch = this.env.random();
+    this.#epochs.clear();
+    this.owner.missed();
+  }
+
+  #viewChanged(): void {
+    this.#view = this.#id;
+    for (const link of this.links.values()) if (link.isSynced) this.#view = (this.#view ^ hash(link.id)) >>> 0;
+    for (const link of this.links.values()) {
+      link.dueMs = 0;
+      this.#compareViews(link);
+    }
+  }
+
+  #compareViews({ isSynced, view, epoch }: Link): void {
+    if (isSynced && view === this.#view) this.#accept(epoch);
+  }
+
+  #accept(epoch: number): void {
+    if (epoch === 0 || this.#epochs.add(epoch).size <= EPOCHS_MAX) return;
+    const [oldest = 0] = this.#epochs;
+    this.#epochs.delete(oldest);
+  }
+
+  tick(): void {
+    this.#startTicks++;
+    for (const link of [...this.links.values()]) {
+      link.tick();
+      if (link.silentTicks > SILENT_TICKS || link.backlog > BACKLOG_BYTES_MAX) this.#reset(link);
+    }
+    for (const link of this.#opening.values()) link.tick();
+    for (const [id, isProbing] of this.#candidates) if (!isProbing) this.found(id);
+  }
+
+  /** Activates the hub when it has met all others, or has waited long enough. */
+  activate(): void {
+    if (this.isActive) return;
+    const isUnmet =
+      this.#candidates.size + this.#opening.size > 0 || [...this.links.values()].some((one) => !one.isSynced);
+    if ((isUnmet || !this.isJoined) && this.#startTicks < START_TICKS) return;
+    // Positions that other hubs accept may cover a hub that this one cannot ask.
+    if (isUnmet || this.#hasMissedHub) this.#epochs.clear();
+    this.isActive = true;
+    this.#wasActive = true;
+  }
+
+  /** Sends all frames that are due. @returns when the next one is. */
+  flush(nowMs: number): number {
+    let dueMs = Number.POSITIVE_INFINITY;
+    for (const link of this.#opening.values()) if (link.isDue(nowMs)) this.#flush(link);
+    for (const link of this.links.values()) {
+      while (link.isDue(nowMs)) this.#flush(link);
+      dueMs = Math.min(dueMs, link.dueMs);
+    }
+    return dueMs;
+  }
+
+  #flush(link: Link): void {
+    const bytesMax = Math.min(FRAME_BYTES, this.env.messageBytesMax);
+    const [header, ops] = link.take(bytesMax, this.clock.next(), this.#view, this.#epoch);
+    this.env.count('framesSent');
+    this.env.send(link.id, this.encoder.frame(header, ops));
+  }
+}

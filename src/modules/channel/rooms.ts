@@ -1,0 +1,184 @@
+/** The channels that have a subscriber at this hub: their subscribers, delivery and presence. */
+import { GossipError } from '../../base/errors.js';
+import { LINGER_MS, PRESENCE_BYTES_MAX, type Subscriber } from '../../channel/port.js';
+import type { HubEnvironment } from './context.js';
+import type { OpOf, Stamped } from './frames.js';
+import type { Link } from './link.js';
+import type { Peers } from './peers.js';
+import { type Claim, PresenceList } from './presence.js';
+
+/** Every other hub stores these names. Source: guess; about 50 MB there. */
+const ROOMS_MAX = 500_000;
+/** Presence costs the square of this number. Source: guess. */
+const PRESENT_MAX = 1000;
+
+/** A channel with local subscribers. */
+export class Room {
+  /** The subscribers that are ready, with their claims. */
+  readonly ready = new Map<Subscriber, Claim | undefined>();
+  /** Includes the subscribers that are not ready yet. */
+  size = 0;
+  presence: PresenceList | undefined;
+
+  constructor(readonly name: string) {}
+
+  deliver(message: Stamped): void {
+    for (const subscriber of this.ready.keys()) {
+      if (subscriber.reads && subscriber.sender !== message.sender) subscriber.message(message);
+    }
+  }
+}
+
+export class Rooms {
+  readonly all = new Map<string, Room>();
+  subscribers = 0;
+  readonly #changed = new Set<Room>();
+  /** Oldest first. */
+  readonly #lingering = new Map<Claim, { readonly room: Room; readonly untilMs: number }>();
+
+  constructor(
+    private readonly env: HubEnvironment,
+    private readonly peers: Peers,
+  ) {}
+
+  /** Counts a new subscriber. @throws GossipError `ERR_OVERLOADED` */
+  enter(channel: string): Room {
+    let room = this.all.get(channel);
+    if (!room) {
+      if (this.all.size >= ROOMS_MAX) {
+        throw new GossipError('ERR_OVERLOADED', `this server already has subscribers in ${ROOMS_MAX} channels`);
+      }
+      room = new Room(channel);
+      this.all.set(channel, room);
+      this.peers.sendAll({ op: 'want', channel });
+    }
+    room.size++;
+    this.subscribers++;
+    return room;
+  }
+
+  exit(room: Room, subscriber: Subscriber, lingers: boolean): void {
+    this.#withdraw(room, subscriber, lingers);
+    room.ready.delete(subscriber);
+    this.subscribers--;
+    if (--room.size > 0) return;
+    this.all.delete(room.name);
+    this.peers.sendAll({ op: 'drop', channel: room.name });
+  }
+
+  gap(subscriber: Subscriber): void {
+    if (!subscriber.reads) return;
+    this.env.count('gaps');
+    subscriber.gap();
+  }
+
+  /** @throws GossipError `ERR_TOO_LARGE`, `ERR_OVERLOADED` */
+  checkPresence({ channel, sender }: Subscriber, state: Uint8Array | undefined): void {
+    if (!state) return;
+    if (state.length > PRESENCE_BYTES_MAX) {
+      const limit = `the limit of ${PRESENCE_BYTES_MAX} bytes`;
+      throw new GossipError('ERR_TOO_LARGE', `presence state of ${state.length} bytes exceeds ${limit}`);
+    }
+    const list = this.all.get(channel)?.presence;
+    if (list && list.size >= PRESENT_MAX && !list.has(sender)) {
+      const fix = 'subscribe without presence, or split the channel';
+      throw new GossipError('ERR_OVERLOADED', `the channel already has ${PRESENT_MAX} presence entries; ${fix}`);
+    }
+  }
+
+  /** Sets the presence of a subscriber that is ready. */
+  setPresence(room: Room, subscriber: Subscriber, state: Uint8Array | undefined): void {
+    if (!state) {
+      this.#withdraw(room, subscriber, false);
+      return;
+    }
+    const { sender, user = sender } = subscriber;
+    const list = this.#edit(room);
+    let claim = room.ready.get(subscriber);
+    if (claim) list.update(claim, state);
+    else {
+      claim = list.add(undefined, sender, this.peers.clock.next(), user, state);
+      room.ready.set(subscriber, claim);
+    }
+    this.peers.sendAll(present(room, claim), room.name);
+  }
+
+  #withdraw(room: Room, subscriber: Subscriber, lingers: boolean): void {
+    const claim = room.ready.get(subscriber);
+    if (!claim) return;
+    room.ready.set(subscriber, undefined);
+    this.#remove(room, claim, lingers);
+    this.peers.sendAll(
+      { op: 'absent', channel: room.name, key: claim.key, version: claim.version, lingers },
+      room.name,
+    );
+  }
+
+  /** Sends the local presence list to a hub that now wants the channel. */
+  sendPresence(link: Link, channel: string): void {
+    const room = this.all.get(channel);
+    this.peers.send(link, { op: 'presenceList', channel });
+    if (room?.presence) for (const claim of room.presence.of(undefined)) this.peers.send(link, present(room, claim));
+  }
+
+  receivePresence(link: Link, op: OpOf<'presenceList' | 'present' | 'absent'>): void {
+    const room = this.all.get(op.channel);
+    if (!room) return;
+    if (op.op === 'presenceList') {
+      // These were in flight while this hub dropped the channel and wanted it again.
+      for (const claim of room.presence?.of(link) ?? []) this.#remove(room, claim, false);
+      return;
+    }
+    const claim = room.presence?.find(link, op.key, op.version);
+    if (op.op === 'absent') {
+      if (claim) this.#remove(room, claim, op.lingers);
+      return;
+    }
+    // A view would keep the whole frame in memory.
+    const state = new Uint8Array(op.state);
+    if (claim) this.#edit(room).update(claim, state);
+    else this.#edit(room).add(link, op.key, op.version, op.user, state);
+  }
+
+  /** The subscribers of a hub that is gone may be moving to another one. */
+  closed(link: Link): void {
+    for (const room of this.all.values())
+      for (const claim of room.presence?.of(link) ?? []) this.#remove(room, claim, true);
+  }
+
+  expire(nowMs: number): void {
+    for (const [claim, { room, untilMs }] of this.#lingering) {
+      if (untilMs > nowMs) break;
+      this.#lingering.delete(claim);
+      this.#remove(room, claim, false);
+    }
+  }
+
+  /** Delivers the presence changes of this turn. */
+  flush(): void {
+    for (const room of this.#changed) this.flushRoom(room);
+  }
+
+  flushRoom(room: Room): void {
+    if (!this.#changed.delete(room)) return;
+    const changes = room.presence?.takeChanges() ?? [];
+    if (changes.length > 0)
+      for (const subscriber of room.ready.keys()) if (subscriber.watches) subscriber.presence(changes);
+  }
+
+  #remove(room: Room, claim: Claim, lingers: boolean): void {
+    if (this.#edit(room).remove(claim, lingers))
+      this.#lingering.set(claim, { room, untilMs: this.env.now() + LINGER_MS });
+  }
+
+  #edit(room: Room): PresenceList {
+    room.presence ??= new PresenceList();
+    this.#changed.add(room);
+    this.env.wake();
+    return room.presence;
+  }
+}
+
+function present({ name }: Room, { key, version, user, state }: Claim): OpOf<'present'> {
+  return { op: 'present', channel: name, key, version, user, state };
+}

@@ -1,0 +1,72 @@
+/** The calls of `Channels` at a full member, which go straight to its hub. */
+import type { GossipError } from '../../base/errors.js';
+import type { ChannelMessage, ChannelPort, Position, PresenceChange } from '../../channel/port.js';
+import { type Subscription, SubscriptionState } from '../../channel/subscription.js';
+import type { Cluster } from '../../index.js';
+import { decodeValue } from '../../wire/env.js';
+import type { Backend, SubscribeOptions } from './backend.js';
+import type { HubSubscriber } from './hub.js';
+import { HubShell } from './shell.js';
+
+export class ServerBackend implements Backend {
+  readonly port: ChannelPort;
+  readonly #shell: HubShell;
+
+  constructor(private readonly cluster: Cluster) {
+    this.#shell = new HubShell(cluster);
+    this.port = this.#shell.port;
+  }
+
+  declareServerOnly(pattern: string): void {
+    this.#shell.hub.declareServerOnly(pattern);
+  }
+
+  publish(channel: string, type: string | number, data: unknown): Promise<void> {
+    return this.#shell.publish({ channel, type, payload: this.cluster.shell.encode(data) });
+  }
+
+  revoke(user: string, channel: string): Promise<void> {
+    return this.#shell.revoke(user, channel);
+  }
+
+  subscribe(channel: string, { presence, user }: SubscribeOptions): Promise<Subscription> {
+    const { host, hub } = this.#shell;
+    const { shell } = this.cluster;
+    const encodeState = (state: unknown) => (state === undefined ? undefined : shell.encode(state));
+    const sender = hub.newSender();
+    let seq = 0;
+    const state = new SubscriptionState(channel, {
+      clock: host.clock,
+      decode: (bytes) => decodeValue(bytes, shell.options),
+      failed: (error, what) => host.handlerFailed(what, error),
+      publish: (type, data) =>
+        this.#shell.publish({ channel, type, payload: shell.encode(data), sender, seq: ++seq, user }),
+      setPresence: (value) => hub.setPresence(subscriber, encodeState(value)),
+      unsubscribe: async () => void hub.detach(subscriber, false),
+    });
+    let settle = { resolve: (_: Subscription) => {}, reject: (_: GossipError) => {} };
+    const subscriber: HubSubscriber = {
+      channel,
+      sender,
+      user,
+      reads: true,
+      watches: true,
+      isServer: true,
+      ready: (position: Position, present: readonly PresenceChange[]) => {
+        state.ready(position, present);
+        settle.resolve(state.subscription);
+      },
+      message: (message: ChannelMessage) => state.message(message),
+      presence: (changes) => state.presence(changes),
+      gap: () => state.gap(),
+      ended: (error) => {
+        state.ended(error);
+        settle.reject(error);
+      },
+    };
+    return new Promise((resolve, reject) => {
+      settle = { resolve, reject };
+      hub.attach(subscriber, { presence: encodeState(presence) });
+    });
+  }
+}

@@ -1,0 +1,244 @@
+/** Runs a {@link Hub} on a cluster: its frames, probes, timer and shutdown. One member has one hub. */
+import { errorMessage, GossipError } from '../../base/errors.js';
+import type { ChannelPort } from '../../channel/port.js';
+import { ModuleHost } from '../../cluster/module-host.js';
+import type { Cluster, Member, MemberId } from '../../index.js';
+import type { CounterOf, GaugeOf } from '../metrics.js';
+import { moduleMessage, moduleRequest } from '../wire-types.js';
+import { type Draft, Hub } from './hub.js';
+import type { ProbeResult } from './peers.js';
+
+/** A codec without a type for bytes delivers them in base64. */
+const FRAME = /* @__PURE__ */ moduleMessage<{ c: string; f: Uint8Array | string }>('channelFrame');
+/** Without `user` it is a probe. A hub responds with `true`. */
+const CONTROL = /* @__PURE__ */ moduleRequest<{ c: string; user?: string; channel?: string }, boolean>(
+  'channelControl',
+);
+/** The name of the instance, which is also the version of the protocol. */
+const NAME = '1';
+/** How long a probe or a revocation waits for a member. */
+const CONTROL_MS = 2000;
+/** A frame's header, and the cluster's overhead around it. */
+const OVERHEAD_BYTES = 2304;
+/** A loop of awaited publishes lets I/O run after this many bytes. Source: guess; well below a socket's queue. */
+const YIELD_BYTES = 128 * 1024;
+/** Turns that are closer together than this end with the turn of the event loop, for larger frames. */
+const TURNS_APART_MS = 1;
+
+export class HubShell {
+  readonly host: ModuleHost<CounterOf<'channels'>, GaugeOf<'channels'>>;
+  readonly hub: Hub;
+  readonly port: ChannelPort;
+  readonly #revokeListeners = new Set<(user: string, channel: string) => void>();
+  /** Rejects the publishes that wait. */
+  readonly #waiting = new Set<(error: GossipError) => void>();
+  readonly #afterTurn: (run: () => void) => void;
+  #onActive: (() => void) | undefined;
+  #isScheduled = false;
+  #isStopped = false;
+  #ranMs = Number.NEGATIVE_INFINITY;
+  #timerMs = Number.POSITIVE_INFINITY;
+  #cancelTimer = () => {};
+  #unyieldedBytes = 0;
+
+  constructor(private readonly cluster: Cluster) {
+    const host = new ModuleHost<CounterOf<'channels'>, GaugeOf<'channels'>>(cluster, { kind: 'channels', name: NAME });
+    const { clock, limits } = cluster.shell.options;
+    const frameBytesMax = Math.min(limits.frameBytesMax, limits.decompressedBytesMax, limits.sendQueueBytesMax / 2);
+    const hub = new Hub({
+      self: cluster.id,
+      epochMs: clock.epochMs,
+      // Three quarters, for base64.
+      messageBytesMax: Math.floor((frameBytesMax - OVERHEAD_BYTES) * 0.75),
+      now: () => clock.now(),
+      random: () => 1 + Math.floor(Math.random() * 0xffff_ffff),
+      // The cluster counts and logs a failure, and the receiver notices the missing frame.
+      send: (to, f) => void cluster.send(to, FRAME, { c: NAME, f }),
+      probe: (id) => void this.#probe(id).then((result) => hub.peers.probed(id, result)),
+      wake: () => this.#wake(),
+      count: (counter) => host.count(counter),
+    });
+    this.host = host;
+    this.hub = hub;
+    this.#afterTurn = (run) => (clock.afterTurn ? clock.afterTurn(run) : host.clock.schedule(0, run));
+    this.port = {
+      isServerOnly: (name) => hub.isServerOnly(name),
+      attach: (subscriber, options) => hub.attach(subscriber, options),
+      detach: (subscriber, linger) => void hub.detach(subscriber, linger),
+      setPresence: (subscriber, state) => hub.setPresence(subscriber, state),
+      publish: ({ channel, sender, user }, seq, type, payload, confirmed) => {
+        if (hub.isServerOnly(channel)) throw new GossipError('ERR_REFUSED', 'the channel is server-only');
+        hub.publish({ channel, type, payload, sender, seq, user }, 'processed', confirmed);
+      },
+      position: () => hub.position(),
+      onRevoke: (listener) => {
+        this.#revokeListeners.add(listener);
+        return () => void this.#revokeListeners.delete(listener);
+      },
+    };
+    host.report({
+      gauges: () => ({
+        hubs: hub.peers.links.size + 1,
+        channels: hub.rooms.all.size,
+        subscriptions: hub.rooms.subscribers,
+        logBytes: hub.log.bytes,
+      }),
+    });
+    host.notReadyUntil(new Promise<void>((resolve) => (this.#onActive = resolve)), 'connecting to the other servers');
+    host.onLeave(() => this.#leave());
+    this.#listen();
+  }
+
+  #listen(): void {
+    const { cluster, host, hub } = this;
+    host.onMessage(FRAME, ({ f }, from) => {
+      if (!this.#admits(from) || from.state === 'dead') return;
+      try {
+        hub.receive(from.id, f instanceof Uint8Array ? f : Uint8Array.from(atob(f), (char) => char.charCodeAt(0)));
+      } catch (error) {
+        host.failed('framesMalformed', `a frame from ${from.address} was dropped`, error, 'warn');
+      }
+    });
+    host.onRequest(CONTROL, CONTROL_MS, ({ user, channel }, from) => {
+      if (!this.#admits(from)) return false;
+      if (typeof user === 'string' && typeof channel === 'string') this.#revokeHere(user, channel);
+      return hub.isHub;
+    });
+    const changed = ({ member }: { member: Member }) => {
+      if (member.via) return;
+      if (member.state !== 'alive' && member.state !== 'suspect') hub.peers.gone(member.id, member.state === 'dead');
+      else if (cluster.shell.core.members.get(member.id)?.revision2) hub.peers.found(member.id);
+    };
+    const joined = () => {
+      hub.peers.isJoined = cluster.status !== 'connecting';
+      this.#wake();
+    };
+    host.onDetach(
+      ...(['joined', 'state', 'left', 'removed'] as const).map((event) => cluster.on(event, changed)),
+      cluster.on('status', joined),
+    );
+    for (const member of cluster.members()) changed({ member });
+    joined();
+  }
+
+  /** A leaf is never a hub, whatever it claims. */
+  #admits({ via, id }: Member): boolean {
+    if (via) this.host.failed('framesRefused', 'channel traffic from a leaf was refused', id, 'warn');
+    return !via;
+  }
+
+  async #probe(id: MemberId): Promise<ProbeResult> {
+    const member = this.cluster.member(id);
+    if (!member) return 'unknown';
+    if (member.state === 'dead') return 'dead';
+    if (member.via || member.state === 'leaving') return 'none';
+    try {
+      return (await this.cluster.request(id, CONTROL, { c: NAME }, { timeoutMs: CONTROL_MS })) === true
+        ? 'hub'
+        : 'none';
+    } catch (error) {
+      return hasNoHub(error) ? 'none' : 'failed';
+    }
+  }
+
+  /** @returns resolves when there is capacity for more. A failure is also counted and logged. */
+  publish(draft: Draft): Promise<void> {
+    let fail: ((error: GossipError) => void) | undefined;
+    let isDone = false;
+    const published = new Promise<void>((resolve, reject) => {
+      this.hub.publish(draft, 'accepted', () => {
+        isDone = true;
+        if (fail) this.#waiting.delete(fail);
+        this.#unyieldedBytes += draft.payload.length + 100;
+        if (this.#unyieldedBytes < YIELD_BYTES) return resolve();
+        this.#unyieldedBytes = 0;
+        this.#afterTurn(resolve);
+      });
+      if (isDone) return;
+      fail = reject;
+      this.#waiting.add(fail);
+    });
+    if (!isDone) published.catch((error) => this.host.failed('publishesFailed', 'publish() failed', error, 'warn'));
+    return published;
+  }
+
+  async revoke(user: string, channel: string): Promise<void> {
+    const { cluster } = this;
+    if (this.#isStopped) throw new GossipError('ERR_CLOSED', 'this member is closed');
+    this.#revokeHere(user, channel);
+    const failures = await Promise.all(
+      this.hub.peers.ids().map(async (id) => {
+        try {
+          await cluster.request(id, CONTROL, { c: NAME, user, channel }, { timeoutMs: CONTROL_MS });
+          return [];
+        } catch (error) {
+          const member = cluster.member(id);
+          return hasNoHub(error) || member?.state === 'leaving'
+            ? []
+            : [`${id} at ${member?.address} (${errorMessage(error)})`];
+        }
+      }),
+    );
+    const unconfirmed = failures.flat().join(', ');
+    if (unconfirmed) throw new GossipError('ERR_UNREACHABLE', `the revocation was not confirmed by ${unconfirmed}`);
+  }
+
+  #revokeHere(user: string, channel: string): void {
+    this.hub.revoke(user, channel);
+    for (const listener of this.#revokeListeners) listener(user, channel);
+  }
+
+  #wake(): void {
+    if (this.#isScheduled || this.#isStopped) return;
+    this.#isScheduled = true;
+    if (this.host.clock.now() - this.#ranMs >= TURNS_APART_MS) void Promise.resolve().then(this.#run);
+    else this.#afterTurn(this.#run);
+  }
+
+  readonly #run = (): void => {
+    const { host, hub } = this;
+    if (this.#isStopped) return;
+    this.#isScheduled = false;
+    this.#ranMs = host.clock.now();
+    try {
+      hub.run();
+    } catch (error) {
+      hub.wakeAtMs = this.#ranMs + CONTROL_MS;
+      host.failed('effectsFailed', 'internal error', error);
+    }
+    if (hub.peers.isActive) {
+      this.#onActive?.();
+      this.#onActive = undefined;
+    }
+    // A timer that fires early costs less than setting a new one in each turn.
+    if (hub.wakeAtMs >= this.#timerMs) return;
+    this.#cancelTimer();
+    this.#timerMs = hub.wakeAtMs;
+    this.#cancelTimer = host.clock.schedule(Math.max(0, hub.wakeAtMs - this.#ranMs), () => {
+      this.#timerMs = Number.POSITIVE_INFINITY;
+      this.#run();
+    });
+  };
+
+  #leave(): Promise<void> | undefined {
+    const { host, hub } = this;
+    const stop = () => {
+      this.#isStopped = true;
+      this.#cancelTimer();
+      hub.close();
+      for (const fail of this.#waiting)
+        fail(new GossipError('ERR_CLOSED', 'this member closed before the message was sent'));
+      this.#waiting.clear();
+      host.detach();
+    };
+    if (host.closed.aborted) return void stop();
+    return new Promise<void>((resolve) => {
+      host.closed.addEventListener('abort', () => resolve(), { once: true });
+      hub.leave(resolve);
+    }).then(stop);
+  }
+}
+
+function hasNoHub(error: unknown): boolean {
+  return error instanceof GossipError && error.code === 'ERR_NO_HANDLER';
+}
