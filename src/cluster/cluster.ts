@@ -270,6 +270,8 @@ export class Cluster implements AsyncDisposable {
     const payload = shell.encode(data, message.name);
     const { reliable = false } = readOptions(options, { reliable: 'flag' });
     await shell.call((ref) => ({ type: 'send', to: id, messageType: message.type, payload, reliable, ref }));
+    const room = shell.room(id);
+    if (room) await room;
   }
 
   /**

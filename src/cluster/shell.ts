@@ -32,6 +32,11 @@ import { type Health, Status, type StatusEvent } from './status.js';
 export interface Extension {
   /** Performs the effects that it knows, and ignores the others. */
   perform?(effect: LeafEffect | NetworkEffect): void;
+  /**
+   * Backpressure: resolves when more may be sent; `undefined`: now.
+   * @param to - the one receiver. Then it rejects if what was sent to it may be lost.
+   */
+  room?(to?: MemberId): Promise<undefined> | undefined;
   /** Numbers to add to `cluster.stats()`. */
   stats?(): Record<string, number>;
   /** Reasons why the member is not ready. */
@@ -168,6 +173,10 @@ export class Shell {
     return row && this.#view.member(row);
   }
 
+  isAlive(address: string): boolean {
+    return this.core.members.atAddress?.(address).some(({ state }) => state === 'alive') ?? false;
+  }
+
   members(state?: MemberState): Member[] {
     return this.#view.list(this.core.members.all(), this.#inputs, state);
   }
@@ -212,7 +221,7 @@ export class Shell {
     const taken = input.type === 'packet' ? this.#driver.ask(input) : this.#driver.tell(input);
     if (!taken) return undefined;
     const mayWait = input.type === 'packet' && input.source.mayWait;
-    return (mayWait && this.backlog.below(BACKLOG_BYTES)) || this.#pressure?.after(input);
+    return (mayWait && (this.backlog.below(BACKLOG_BYTES) ?? this.room())) || this.#pressure?.after(input);
   }
 
   /** Passes an input of the application to the core. @throws GossipError `ERR_CLOSED`, and the core's errors. */
@@ -233,7 +242,19 @@ export class Shell {
     const refused = pressure.refuse(input.payload.length, (why) => this.drop('broadcastsRefused', why));
     if (refused) return refused;
     this.apply(input);
-    return pressure.room();
+    const room = this.room()?.then(() => pressure.room());
+    // The caller need not await it.
+    room?.catch(() => {});
+    return room ?? pressure.room();
+  }
+
+  /** As {@link Extension.room}. */
+  room(to?: MemberId): Promise<undefined> | undefined {
+    for (const extension of this.#extensions) {
+      const room = extension.room?.(to);
+      if (room) return room;
+    }
+    return undefined;
   }
 
   /** Counts and logs a call that fails, because the application may not await it. */

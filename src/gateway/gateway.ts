@@ -223,7 +223,12 @@ function run(
     })();
     return stopped;
   };
-  const detach = shell.extend({ drain: handOver, perform: (effect) => sessions.perform(effect), stop });
+  const detach = shell.extend({
+    drain: handOver,
+    perform: (effect) => sessions.perform(effect),
+    room: (to) => sessions.pressure.room(to),
+    stop,
+  });
   return async () => {
     if (!closed.aborted) await handOver();
     if (core.leaves.host === rules) {

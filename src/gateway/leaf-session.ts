@@ -11,6 +11,7 @@ import { codecMismatch, type Metadata, NO_METADATA } from '../base/metadata.js';
 import type { Member } from '../cluster/events.js';
 import { idOfProof } from '../cluster/uuid.js';
 import type { LeafEvent } from '../protocol/gateway/leaf-host.js';
+import { isUrgentFromLeaf } from '../protocol/message-types.js';
 import { CLOSE, WebSocketConnection, type WebSocketLike } from '../transport/websocket/connection.js';
 import { MUX_PROTOCOL } from '../transport/websocket/mux.js';
 import type { AcceptedInfo } from '../transport/websocket/websocket.js';
@@ -29,6 +30,8 @@ import {
 } from './admission.js';
 import { Allowance } from './allowance.js';
 import { LeafAccess, type TypedPacket } from './leaf-access.js';
+import { LeafOrder } from './leaf-order.js';
+import type { LeafPressure } from './leaf-pressure.js';
 
 /** A connection must be open, and the leaf admitted, within this. Source: as `webSocketTransport`. */
 const ATTACH_MS = 10_000;
@@ -38,6 +41,8 @@ const IDLE_MS = 120_000;
 const SLOW_SHARE = 16;
 /** Refused packets after which it is expelled; one a second is forgiven. Source: guess. */
 const STRIKES_MAX = 500;
+/** Packets that may overtake one transfer. Source: guess, several times the send window of a leaf. */
+const EARLY_MAX = 4096;
 /** The default `limits.stringBytesMax` of a leaf. */
 const REASON_BYTES_MAX = 1024;
 
@@ -58,7 +63,6 @@ const CODE: Record<ByeWhy, number> = {
 };
 
 type Attach = Extract<NativePacket, { type: 'attach' }>;
-type Taken = Extract<NativePacket, { type: 'taken' }>;
 
 /** What a leaf's session needs of its gateway. */
 export interface GatewayShell {
@@ -67,6 +71,7 @@ export interface GatewayShell {
   readonly clock: Clock;
   readonly limits: LeafLimits;
   readonly policy: LeafPolicy;
+  readonly pressure: LeafPressure;
   readonly authorize: Authorize | undefined;
   /** The frame of a packet, which goes to many and is not changed. */
   encode(packet: NativePacket): Uint8Array<ArrayBuffer>;
@@ -88,14 +93,19 @@ export class LeafSession {
   #saidBye = false;
   /** A call of `authorize` is running. It counts against `leavesMax` even after the client is gone. */
   #isAuthorizing = false;
-  #slow = false;
+  /** Present while the send queue is long. Resolves with `false` if the connection ends first. */
+  #drained: Promise<boolean> | undefined;
+  /** The largest frame since the queue was short. It does not count against `limits.queueBytesMax`. */
+  #largestBytes = 0;
+  /** Absent if the leaf gets no confirmations. */
+  #order: LeafOrder | undefined;
   readonly #bornMs: number;
   #allowance: Allowance;
   /** Refused packets that are not forgiven yet, and when the last of them was counted. */
   #strikes = 0;
   #struckMs = 0;
   /** The next confirmation of what other members have; `undefined`: none waits. */
-  #taken: Taken | undefined;
+  #taken: number | undefined;
   #cancelTaken = () => {};
   /** Metadata that came above the leaf's rate is looked at again later, the latest alone. */
   #cancelMetadata = () => {};
@@ -111,11 +121,12 @@ export class LeafSession {
     this.#allowance = new Allowance(gateway.limits, this.#bornMs);
     // `authorize` may change this limit while the connection is open.
     const queueBytesMax = () => this.#limits.queueBytesMax;
+    const largestBytes = () => this.#largestBytes;
     this.connection = new WebSocketConnection(socket, {
       limits: {
         ...gateway.env.limits,
         get sendQueueBytesMax() {
-          return queueBytesMax();
+          return queueBytesMax() + largestBytes();
         },
       },
       get highWaterBytes() {
@@ -128,6 +139,11 @@ export class LeafSession {
       count: (name, detail) => gateway.drop(`leaf.${name}`, detail ?? ''),
       onHello() {},
       onFrame: (frame) => this.#frame(frame),
+      onCaughtUp: () => {
+        this.#order?.caughtUp();
+        this.confirm();
+      },
+      onProgress: () => this.#progress(),
       onClose: (_quietly, _reason, code) => {
         const browser = info.headers?.get('user-agent') ?? '';
         // A page that is closed before it hears that it was let in cannot say goodbye.
@@ -156,27 +172,44 @@ export class LeafSession {
   }
 
   /** Sends a frame. A leaf that takes its frames slowly hears of changes later and all at once; one that takes none is disconnected. */
-  send(frame: Uint8Array<ArrayBuffer>): void {
-    if (!this.connection.usable) return;
-    const sent = this.connection.write(frame);
-    if (!this.#slow && !this.connection.quiet) this.#setSlow(true);
-    sent.then(
-      () => {
-        if (this.#slow && this.connection.quiet) this.#setSlow(false);
-      },
-      (error: GossipError) => {
-        if (error.code === 'ERR_OVERLOADED')
-          this.#expel('slow', 'the send queue to the leaf exceeds limits.queueBytesMax');
-      },
+  send(packet: NativePacket, frame = this.gateway.encode(packet)): void {
+    const { connection } = this;
+    if (!connection.usable) return;
+    this.#largestBytes = Math.max(this.#drained ? this.#largestBytes : 0, frame.length);
+    const sent = connection.write(frame, this.#order?.isUrgent(packet));
+    sent.catch((error: GossipError) => {
+      if (error.code === 'ERR_OVERLOADED')
+        this.#expel('slow', 'the send queue to the leaf exceeds limits.queueBytesMax');
+    });
+    if (connection.quiet) return;
+    const isNew = !this.#drained;
+    this.#drained ??= sent.then(
+      () => this.#endSlow(this.#phase === 'admitted'),
+      () => this.#endSlow(false),
     );
+    this.gateway.pressure.add(this.#id, this.#drained, connection.retainedBytes > this.#limits.queueBytesMax / 2);
+    if (isNew) this.#setSlow(true);
+  }
+
+  #endSlow(isDrained: boolean): boolean {
+    this.#drained = undefined;
+    if (isDrained && this.connection.quiet) this.#setSlow(false);
+    return isDrained;
+  }
+
+  /** A long transfer advances. An older leaf cannot see that, and leaves unless it receives something. */
+  #progress(): void {
+    if (this.#phase !== 'admitted') return;
+    this.gateway.event({ kind: 'progress', session: this.number });
+    if (!this.connection.isPaced) this.send({ type: 'ack', seq: 0, from: this.gateway.id, news: [] });
   }
 
   /** Confirms what other members have, as soon as there is room for as much again: so a leaf slows down by itself. */
-  confirm(packet: Taken): void {
+  confirm(count?: number): void {
     const isWaiting = this.#taken !== undefined;
-    this.#taken = packet;
-    if (isWaiting) return;
-    const { clock, encode } = this.gateway;
+    this.#taken = this.#order?.taken(count) ?? this.#taken;
+    if (isWaiting || this.#taken === undefined) return;
+    const { clock, id } = this.gateway;
     const tell = () => {
       // It may have sent more while this waited.
       const waitMs = this.#allowance.roomInMs(clock.now());
@@ -184,7 +217,7 @@ export class LeafSession {
         this.#cancelTaken = clock.schedule(waitMs, tell);
         return;
       }
-      if (this.#taken) this.send(encode(this.#taken));
+      if (this.#taken) this.send({ type: 'taken', from: id, count: this.#taken });
       this.#taken = undefined;
     };
     tell();
@@ -196,7 +229,6 @@ export class LeafSession {
   }
 
   #setSlow(slow: boolean): void {
-    this.#slow = slow;
     if (this.#phase === 'admitted') this.gateway.event({ kind: 'slow', session: this.number, slow });
   }
 
@@ -210,7 +242,7 @@ export class LeafSession {
     gateway.drop('leavesRefused', reason);
     // A leaf cannot decode a string above the limit.
     const short = truncate(reason, Math.min(REASON_BYTES_MAX, gateway.env.limits.stringBytesMax));
-    this.send(gateway.encode({ type: 'bye', from: gateway.id, why: 'refused', reason: short }));
+    this.send({ type: 'bye', from: gateway.id, why: 'refused', reason: short });
     this.close('refused', reason);
   }
 
@@ -224,7 +256,10 @@ export class LeafSession {
       this.#strike('leafFramesMalformed', errorMessage(error));
       return;
     }
-    if (this.#phase === 'asked') this.#strike('leafPacketsEarly', `received a ${packet.type} packet before admission`);
+    this.#order?.received(packet, this.connection.isPaced && isUrgentFromLeaf(packet));
+    if (this.#order && this.#order.early > EARLY_MAX) this.#expel('abusive', 'too many urgent packets');
+    else if (this.#phase === 'asked')
+      this.#strike('leafPacketsEarly', `received a ${packet.type} packet before admission`);
     else if (this.#phase === 'new') {
       if (packet.type === 'attach') this.#attach(packet).catch((error) => this.#attachFailed(error));
       else this.#refuse('the first packet must be an attach packet');
@@ -296,6 +331,7 @@ export class LeafSession {
     this.#limits = limits;
     this.#allowance = new Allowance(limits, gateway.clock.now());
     this.#access = access;
+    this.#order = extensions && new LeafOrder();
     this.#phase = 'admitted';
     this.#isSilent = version === 0n;
     gateway.event({

@@ -19,6 +19,7 @@ import type { NativeEnv } from '../wire/env.js';
 import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import { encodeOpenFrame } from '../wire/native/open-frame.js';
 import { allowsOrigin, type Origins } from './admission.js';
+import { LeafPressure } from './leaf-pressure.js';
 import { type GatewayShell, LeafSession } from './leaf-session.js';
 
 /** The gateway's validated options. */
@@ -30,6 +31,7 @@ export interface SessionsOptions extends Pick<GatewayShell, 'limits' | 'policy' 
 const CHECK_MS = 1000;
 
 export class Sessions {
+  readonly pressure: LeafPressure;
   readonly #sessions = new Map<number, LeafSession>();
   readonly #gateway: GatewayShell;
   readonly #onEmpty = new Set<() => void>();
@@ -44,7 +46,9 @@ export class Sessions {
     const { codec, limits, clock } = member.options;
     // Frames for leaves are not encrypted: they have no key, and use TLS.
     const env: NativeEnv = { codec, compressBytesMin: Number.POSITIVE_INFINITY, limits, packets: ALL_PACKETS };
+    this.pressure = new LeafPressure(clock);
     this.#gateway = {
+      pressure: this.pressure,
       id: member.self.id,
       env,
       clock,
@@ -106,7 +110,7 @@ export class Sessions {
   perform(effect: LeafEffect | NetworkEffect): void {
     const sessions = this.#sessions;
     if (effect.type === 'leaf-send' && effect.packet.type === 'taken') {
-      sessions.get(effect.sessions[0] as number)?.confirm(effect.packet);
+      sessions.get(effect.sessions[0] as number)?.confirm(effect.packet.count);
     } else if (effect.type === 'leaf-send') {
       let frame: Uint8Array<ArrayBuffer>;
       try {
@@ -115,7 +119,7 @@ export class Sessions {
         this.member.drop('packetsNotEncoded', `for a leaf: ${errorMessage(error)}`);
         return;
       }
-      for (const session of effect.sessions) sessions.get(session)?.send(frame);
+      for (const session of effect.sessions) sessions.get(session)?.send(effect.packet, frame);
     } else if (effect.type === 'leaf-close') {
       sessions.get(effect.session)?.close(effect.why, effect.reason);
     }

@@ -11,6 +11,8 @@ interface HistoryContext extends Pick<Context, 'nowMs' | 'limits' | 'count' | 'd
   readonly hlc: { aheadMs(time: bigint, nowMs: number): number };
   readonly wall: { heard(time: bigint, nowMs: number): void };
   readonly apartMaxMs: number;
+  /** At a leaf: how long messages may have waited for its slow link. They may be that much older. */
+  readonly lagMs?: number;
   tooFarAhead(time: bigint): boolean;
 }
 
@@ -35,8 +37,8 @@ export class History {
    */
   accept(sender: MemberId, messageId: bigint, direct = false): boolean {
     if (this.core.tooFarAhead(messageId)) return false;
-    const { hlc, limits, nowMs } = this.core;
-    if (messageId <= this.#floor || hlc.aheadMs(messageId, nowMs) < -limits.historyAgeMs) {
+    const { hlc, limits, nowMs, lagMs = 0 } = this.core;
+    if (messageId <= this.#floor || hlc.aheadMs(messageId, nowMs) < -limits.historyAgeMs - lagMs) {
       this.core.drop('messagesTooOld', sender);
       return false;
     }
@@ -50,7 +52,7 @@ export class History {
     ofSender.add(messageId);
     this.core.wall.heard(messageId, nowMs);
     this.#order.push({ sender, messageId, atMs: nowMs });
-    this.#prune();
+    this.#prune(nowMs - lagMs);
     return true;
   }
 
@@ -60,8 +62,8 @@ export class History {
   }
 
   /** Forgets the oldest ids. One may have come from as far ahead as two clocks may be apart, so each is kept for that much longer. */
-  #prune(): void {
-    const before = this.core.nowMs - this.core.limits.historyAgeMs - this.core.apartMaxMs;
+  #prune(nowMs: number): void {
+    const before = nowMs - this.core.limits.historyAgeMs - this.core.apartMaxMs;
     for (let oldest = this.#order[this.#first]; oldest; oldest = this.#order[++this.#first]) {
       const { sender, messageId, atMs } = oldest;
       if (atMs > before) {

@@ -58,6 +58,8 @@ export type Input =
   | { type: 'ticket'; attempt: number; ticket: string | GossipError }
   /** An event of a leaf's connection, at its gateway. */
   | { type: 'leaf'; event: LeafEvent }
+  /** At a leaf: a long transfer to or from its gateway advances. */
+  | { type: 'progress'; address: string }
   /**
    * A leaf's page was hidden or shown. `look`: the page may have stood still or been offline, so the leaf checks whether its gateway still
    * answers, as it does when the page is shown. `asleep`: the page will not run at all.

@@ -42,6 +42,7 @@ export abstract class Machine {
     readonly self: KnownMember;
     get(id: MemberId): KnownMember | undefined;
     all(): IterableIterator<KnownMember>;
+    atAddress?(address: string): KnownMember[];
     /** A member sent us a packet that cannot be a repeated old one. */
     heard(id: MemberId): void;
   };

@@ -43,6 +43,16 @@ export function isForApplication(type: number): boolean {
   return !isModuleType(type) || type === 121 || type === 122;
 }
 
+/** Whether a type belongs to quorums and locks, whose leases end if their messages wait. */
+export function isLeaseType(type: number): boolean {
+  return type === 96 || type === 97 || type === 100;
+}
+
+/** Whether a leaf's packet overtakes others on a slow link. Leaves and gateways must agree on this. */
+export function isUrgentFromLeaf(packet: { readonly type: unknown; readonly messageType?: number }): boolean {
+  return packet.type === 'bye' || isLeaseType(packet.messageType ?? 0);
+}
+
 /** Puts a name of at most 255 bytes before encoded data. */
 export function withName(name: string | undefined, data: Uint8Array): Uint8Array {
   if (name === undefined) return data;

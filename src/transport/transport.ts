@@ -26,6 +26,8 @@ export interface SendOptions {
    * this frame and then closes it, as Go peers expect.
    */
   connection: 'shared' | 'single';
+  /** `true` lets a small frame overtake frames that wait for a slow link, if the transport can do that. */
+  urgent?: boolean;
 }
 
 /** Options of {@link Transport.request}. A request is always reliable and has its own connection. */
@@ -90,6 +92,13 @@ export interface TransportHost {
   receive(frame: Uint8Array, source: FrameSource): undefined | Promise<Uint8Array | undefined>;
   /** Reports that the shared connection to `address` closed unexpectedly. The peer may have died. */
   disconnected(address: string): void;
+  /** Reports that a long transfer to or from `address` advances, although no frame may be complete. */
+  progress?(address: string): void;
+  /**
+   * Whether the member at `address` answers its probes. A transport then allows for bytes that wait
+   * in the buffers of the operating system, where it cannot see them move.
+   */
+  isAlive?(address: string): boolean;
   /** Reports a new address for this member, for example after the host moved to another network. */
   moved?(address: string): void;
   /** Increments `transport.<name>` in `stats()`. The first occurrence of each name is logged. */

@@ -77,6 +77,8 @@ export class Link extends OpenLink {
     // A Go peer reads one packet from a connection.
     const options: SendOptions = { reliable, connection: packet.dialect === 'v1' || alone ? 'single' : 'shared' };
     const ping = packet.type === 'ping' ? packet.seq : undefined;
+    // A reliable ping proves that everything before it has arrived, so it keeps its place.
+    if (packet.type === 'ack' || (ping !== undefined && !reliable)) options.urgent = true;
     // One frame serves all addresses. A v1 packet has two forms: encrypted for sockets, and plain for HTTP.
     const frames: (Uint8Array | Promise<Uint8Array>)[] = [];
     for (const address of to) {

@@ -7,6 +7,7 @@ import { errorMessage, type GossipError, type GossipErrorCode, toGossipError } f
 import type { ResolvedLogger } from '../../base/logger.js';
 import { addressParts } from '../../protocol/addresses.js';
 import type { Input, Packet, PacketSource } from '../../protocol/input.js';
+import { isUrgentFromLeaf } from '../../protocol/message-types.js';
 import type { FrameSource, SendOptions, Transport, TransportHost } from '../../transport/transport.js';
 import type { FrameMaker } from '../../wire/frame-maker.js';
 
@@ -21,6 +22,8 @@ const REFUSALS: Partial<Record<GossipErrorCode, string>> = {
 export interface LinkOwner {
   /** @returns resolves when the sender of a packet may send more; `undefined`: now. */
   input(input: Input): Promise<undefined> | undefined;
+  /** Whether the member at an address answers its probes. */
+  isAlive?(address: string): boolean;
   count(name: string): void;
   drop(name: string, detail: string): void;
 }
@@ -45,6 +48,8 @@ export class OpenLink {
       sealed: !!this.wire.env.cipher,
       receive: (frame, source) => this.receive(frame, source),
       disconnected: (address) => this.owner?.input({ type: 'disconnected', address }),
+      progress: (address) => this.transport.gateways && this.owner?.input({ type: 'progress', address }),
+      isAlive: (address) => this.owner?.isAlive?.(address) ?? false,
       moved: (address) => this.owner?.input({ type: 'moved', address }),
       count: (name, detail) => this.owner?.drop(`transport.${name}`, detail ?? ''),
     };
@@ -61,6 +66,7 @@ export class OpenLink {
     done?: (error?: GossipError) => void,
     _alone?: boolean,
   ): void {
+    const urgent = isUrgentFromLeaf(packet);
     for (const address of to) {
       let frame: Uint8Array;
       try {
@@ -69,7 +75,7 @@ export class OpenLink {
         this.notEncoded(error, done);
         continue;
       }
-      this.sendNow(address, frame, { reliable, connection: 'shared' }, done);
+      this.sendNow(address, frame, { reliable, connection: 'shared', urgent }, done);
     }
   }
 

@@ -150,7 +150,10 @@ export class GatewayRules implements LeafHost {
       this.#forwarding.refuse(leaf, event.packet);
     } else if (event.kind === 'refused') this.#forwarding.refuse(leaf, event.packet);
     else if (event.kind === 'slow') this.#news.slow(leaf, event.slow);
-    else if (event.kind === 'closed') {
+    else if (event.kind === 'progress') {
+      leaf.heardMs = core.nowMs;
+      if (!leaf.minted) this.#setState(leaf, 'alive');
+    } else if (event.kind === 'closed') {
       leaf.goes ||= event.away === true;
       this.#detach(leaf);
       if (!this.#row(leaf)) this.#forget(leaf);

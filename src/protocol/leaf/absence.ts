@@ -6,7 +6,13 @@ const COMPLETE_MS = 6000;
 /** A ping that seems to be later than this comes from a gateway whose clock was set back. Source: gateways repeat nothing older. */
 const LATE_MAX_MS = 60_000;
 
+/** A transfer has ended when it has made no progress for this long. Source: above the deadline of a ping. */
+const TRANSFER_ENDS_MS = 10_000;
+
 export class Absence {
+  /** When the latest run of long transfers began, and when it last advanced. */
+  #transferMs = 0;
+  #progressMs = Number.NEGATIVE_INFINITY;
   /** Until this time the leaf has every message, or the application was told of the gap. */
   #completeMs = 0;
   /** When the present gateway admitted the leaf, and how long that took. */
@@ -23,6 +29,16 @@ export class Absence {
 
   heard(nowMs: number): void {
     this.#heardMs = nowMs;
+  }
+
+  progressed(nowMs: number): void {
+    if (nowMs - this.#progressMs > TRANSFER_ENDS_MS) this.#transferMs = nowMs;
+    this.#progressMs = nowMs;
+  }
+
+  /** How long a packet that arrives now may have waited behind long transfers. */
+  lagMs(nowMs: number): number {
+    return nowMs - this.#progressMs > TRANSFER_ENDS_MS ? 0 : nowMs - Math.max(this.#transferMs, this.#pingedMs);
   }
 
   /** For how long the leaf may have missed messages, as the next gateway is told. Never 0. */
@@ -44,7 +60,7 @@ export class Absence {
   pinged(nowMs: number, shownMs: number): void {
     const { hlc } = this;
     const lateMs = shownMs && (Math.floor(hlc.epochMs + nowMs) - shownMs) | 0;
-    const isLate = lateMs > 0 && lateMs < LATE_MAX_MS;
+    const isLate = lateMs > 0 && lateMs < LATE_MAX_MS + this.lagMs(nowMs);
     this.#pingedMs = isLate ? nowMs - lateMs : nowMs;
     if (!isLate) hlc.set(hlc.epochMs - lateMs, nowMs);
   }

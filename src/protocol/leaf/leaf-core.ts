@@ -9,6 +9,7 @@ import { type LeafConfig, ownRecord } from '../config.js';
 import type { Input, Packet } from '../input.js';
 import { Machine, type Wall } from '../machine.js';
 import { otherCluster } from '../membership/row.js';
+import { isUrgentFromLeaf } from '../message-types.js';
 import { Generator } from '../random.js';
 import { Requests } from '../requests/requests.js';
 import type { Timer } from '../timers.js';
@@ -25,6 +26,8 @@ const IN_USE_RETRY_MS = 3000;
 const IN_USE = 'id is in use';
 /** The leaf looks at its connection this often. Source: guess, so that a leaf is current 2 s after a pause. */
 const LOOK_MS = 400;
+/** The next piece of a long transfer may take so many looks more than a packet: tabs may share the link. */
+const PIECE_LOOKS = 2;
 /** The least time to answer a ping, in round trips. With 0, no leaf can stay at a gateway whose round trip takes 3 s. */
 const ANSWER_TRIPS = 1.5;
 /**
@@ -49,6 +52,7 @@ export class LeafCore extends Machine {
   /** A leaf has its gateway's time. The gateway has checked the times in what it sends. */
   readonly wall: Wall = { epochMs: this.hlc.epochMs, agrees: true, heard() {} };
   readonly requests = new Requests(this);
+  readonly isUrgent = isUrgentFromLeaf;
   readonly members: LeafTable;
   readonly random: Generator;
   readonly #reconnect: Reconnect;
@@ -105,6 +109,11 @@ export class LeafCore extends Machine {
     },
     'send-failed': ({ address, error }) => this.#closed(address, error.message),
     disconnected: ({ address }) => this.#closed(address, 'the connection closed'),
+    progress: ({ address }) => {
+      if (address !== this.#url) return;
+      this.#silentLooks = -PIECE_LOOKS;
+      this.#absence.progressed(this.nowMs);
+    },
     join: ({ addresses, ref }) => {
       this.#addGateways(addresses);
       this.#joins.push(ref);
@@ -205,6 +214,10 @@ export class LeafCore extends Machine {
   /** Keeps the packet that `Requests` has made. The outbox sends it. */
   send(_to: unknown, packet: Packet): void {
     this.#outbox.made = packet;
+  }
+
+  get lagMs(): number {
+    return this.#absence.lagMs(this.nowMs);
   }
 
   /** Whether the gateway at `#url` has admitted the leaf. */
@@ -352,7 +365,7 @@ export class LeafCore extends Machine {
   #ping(timeoutMs = 2 * LOOK_MS): void {
     this.#askedMs = this.nowMs;
     this.#pingOpen = true;
-    this.#silentLooks = 1;
+    this.#silentLooks = Math.min(this.#silentLooks + 1, 1);
     this.#say({ type: 'ping', seq: ++this.#pingSeq, from: this.self.id, news: [] });
     this.#look(Math.max(timeoutMs, this.#tripMs * ANSWER_TRIPS) / 2);
   }
@@ -384,7 +397,7 @@ export class LeafCore extends Machine {
   }
 
   #packet(packet: NativePacket): void {
-    this.#silentLooks = 0;
+    this.#silentLooks = Math.min(this.#silentLooks, 0);
     if (packet.type === 'ack' && packet.seq === this.#pingSeq) {
       this.#pingOpen = false;
       this.#tripMs = Math.min(this.#tripMs, this.nowMs - this.#askedMs);

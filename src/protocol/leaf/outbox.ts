@@ -11,6 +11,7 @@ import { SendWindow } from './send-window.js';
 interface OutboxContext extends RequestContext {
   readonly requests: Requests;
   readonly isCurrent: boolean;
+  isUrgent(call: Call): boolean;
 }
 
 /** A call of the application that needs a gateway. */
@@ -113,7 +114,8 @@ export class Outbox {
   flow(): void {
     const { core, terms } = this;
     while (core.isCurrent) {
-      const item = this.#window.next;
+      const urgent = this.#nextUrgent();
+      const item = urgent ?? this.#window.next;
       if (!item) return;
       const { payload } = item.call;
       if (terms && payload.length > terms.payloadBytesMax) {
@@ -121,7 +123,7 @@ export class Outbox {
         if (this.#reject(item, 'ERR_TOO_LARGE', why)) core.drop('messagesNotSent', why);
         continue;
       }
-      if (terms && !this.#window.hasRoom(item, terms)) return;
+      if (terms && !this.#window.hasRoom(item, terms, item === urgent)) return;
       if (!item.packet) {
         item.packet = this.#packetOf(item);
         this.#endAfter(item, CONFIRMED_MS, `no member confirmed the message within ${CONFIRMED_MS} ms`);
@@ -133,6 +135,14 @@ export class Outbox {
       // The call has failed, or nobody will confirm it.
       if (!terms || !item.packet) this.#remove(item);
     }
+  }
+
+  /** The calls of locks go first: their leases must not end behind a long upload. */
+  #nextUrgent(): Item | undefined {
+    for (const item of this.#window.waiting.keys()) {
+      if (this.core.isUrgent(item.call)) return item;
+    }
+    return undefined;
   }
 
   /** Makes the packet of a call. @returns `undefined` when the call has failed. */

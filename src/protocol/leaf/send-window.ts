@@ -6,6 +6,11 @@ import type { LeafTerms } from '../../wire/packet.js';
 
 /** The size of a packet beside its payload, rounded up. */
 const HEAD_BYTES = 100;
+/**
+ * A call waits while more than this is in flight, so that its deadline does not run in the queue of
+ * a slow link. Source: 16 s at 128 kbit/s; with a message of 1 MiB, less than the deadline.
+ */
+const AHEAD_BYTES_MAX = 256 * 1024;
 
 export class SendWindow<Call> {
   /** The calls that were sent on this connection, with their number on it, counted from 1. */
@@ -40,8 +45,9 @@ export class SendWindow<Call> {
     this.#waitingBytes += bytes;
   }
 
-  /** Whether the gateway's terms allow this call now. */
-  hasRoom(call: Call, terms: Pick<LeafTerms, 'messages' | 'bytes'>): boolean {
+  /** Whether the gateway's terms allow this call now. @param isUrgent - it will overtake the calls in flight. */
+  hasRoom(call: Call, terms: Pick<LeafTerms, 'messages' | 'bytes'>, isUrgent = false): boolean {
+    if (!isUrgent && this.#sentBytes > AHEAD_BYTES_MAX) return false;
     const { size } = this.sent;
     const bytes = this.#sentBytes + this.bytesOf(call) + (size + 1) * HEAD_BYTES;
     return size === 0 || (size < terms.messages && bytes <= terms.bytes);

@@ -5,7 +5,9 @@
 import { errorMessage, GossipError } from '../../base/errors.js';
 import type { Limits } from '../../base/limits.js';
 import type { Flow } from '../flow.js';
+import { transferMs } from '../min-rate.js';
 import { BufferedFrames } from './buffered-frames.js';
+import { Pacer } from './pacer.js';
 import { Window } from './window.js';
 
 /**
@@ -23,6 +25,8 @@ export interface WebSocketLike {
   close(code?: number, reason?: string): void;
   /** Closes the socket without a closing handshake. Not standard; `ws` has it. */
   terminate?(): void;
+  /** Reports the bytes that have arrived of an incomplete message. Not standard; the Node.js listener has it. */
+  onPartial?(listener: (bytes: number) => void): void;
   addEventListener(type: 'open' | 'message' | 'close' | 'error', listener: (event: WebSocketLikeEvent) => void): void;
 }
 
@@ -74,6 +78,12 @@ const LINGER_MS = 1_000;
 const REASON_BYTES_MAX = 123;
 const HELLO = /^isogossip 1 (\S+)( window)?$/;
 const HELLO_ROOM = 32;
+/** The side that accepts appends this to the address in its hello, which older peers do not read. */
+const PACED = '#paced';
+/** Progress is reported at most this often. Source: well below the shortest deadline of a leaf. */
+const PROGRESS_MS = 100;
+/** Bytes of an incomplete message that count as progress. Source: 0.25 s at 128 kbit/s. */
+const PARTIAL_BYTES = 4096;
 
 /** What a connection is for and whom it tells. */
 export interface WebSocketConnectionOptions {
@@ -93,6 +103,10 @@ export interface WebSocketConnectionOptions {
   /** The peer said hello: frames may be sent. `address` is where it says it can be dialled. */
   onHello(address: string | undefined): void;
   onFrame(frame: Uint8Array): void;
+  /** The frames have arrived that a leaf sent before its next urgent frame. */
+  onCaughtUp?(): void;
+  /** A long transfer advances, in either direction. It shows that the peer is alive. */
+  onProgress?(): void;
   /** Called once, when the socket has ended. `quietly`: by us, or idle; `code`: the peer's, when it closed it. */
   onClose(quietly: boolean, reason: string, code: number): void;
   count(name: string, detail?: string): void;
@@ -108,6 +122,11 @@ export class WebSocketConnection {
   readonly #window = new Window();
   /** The peer wants to be told what we have received. */
   #tells = false;
+  /** Present if the peer can pace too. */
+  #pacer: Pacer | undefined;
+  #progressMs = Number.NEGATIVE_INFINITY;
+  #partialBytes = 0;
+  #heardMs = 0;
   #greeted = false;
   #closedByUs = false;
   #ended = false;
@@ -118,6 +137,7 @@ export class WebSocketConnection {
   /** Since when the queue is above the mark without having moved; undefined when it is not. */
   #stalledSinceMs: number | undefined;
   #queuedBytes = 0;
+  #drainTimer: ReturnType<typeof setTimeout> | undefined;
   #closingSinceMs: number | undefined;
 
   constructor(socket: WebSocketLike, options: WebSocketConnectionOptions) {
@@ -133,6 +153,12 @@ export class WebSocketConnection {
       } catch (error) {
         this.#refuse('socketErrors', CLOSE.protocol, 'internal error', errorMessage(error));
       }
+    });
+    socket.onPartial?.((bytes) => {
+      if (this.#pacer || !this.usable || bytes - this.#partialBytes < PARTIAL_BYTES) return;
+      this.#partialBytes = bytes;
+      this.#activeMs = performance.now();
+      this.#progressed();
     });
     socket.addEventListener('error', ({ message, error }) => {
       this.#onError(
@@ -152,6 +178,17 @@ export class WebSocketConnection {
     return this.#waiting === undefined;
   }
 
+  /** Whether the peer splits large frames and acknowledges what it receives. */
+  get isPaced(): boolean {
+    return this.#pacer !== undefined;
+  }
+
+  /** The memory that the send queue holds. */
+  get retainedBytes(): number {
+    const buffered = this.#buffered;
+    return buffered + this.#frames.overheadBytes(buffered) + (this.#pacer?.queuedBytes ?? 0);
+  }
+
   /** Whether it can be written to. */
   get usable(): boolean {
     return this.#greeted && !this.over;
@@ -169,24 +206,27 @@ export class WebSocketConnection {
 
   /**
    * Sends one frame, which must not be changed any more: not every runtime copies it. Settles when little is queued.
+   * @param isUrgent - it may overtake frames that wait for a slow link.
    * @throws {GossipError} `ERR_UNREACHABLE` when the connection ends first, `ERR_OVERLOADED` when the queue is full.
    */
-  write(frame: Uint8Array<ArrayBuffer>): Promise<void> {
+  write(frame: Uint8Array<ArrayBuffer>, isUrgent = false): Promise<void> {
     if (!this.usable) return Promise.reject(new GossipError('ERR_UNREACHABLE', 'the connection is closed'));
     const { limits, count } = this.#options;
-    const queued = this.#retainedBytes;
+    const queued = this.retainedBytes;
     if (queued + frame.length > limits.sendQueueBytesMax) {
       count('sendQueueFull');
       const message = `the send queue has reached limits.sendQueueBytesMax: it holds ${queued} bytes`;
       return Promise.reject(new GossipError('ERR_OVERLOADED', message));
     }
+    this.#activeMs = performance.now();
     try {
       // A queued slice would retain the whole buffer that it is part of.
-      this.#send(queued > 0 && frame.length < frame.buffer.byteLength ? new Uint8Array(frame) : frame);
+      const own = queued > 0 && frame.length < frame.buffer.byteLength ? new Uint8Array(frame) : frame;
+      if (this.#pacer) this.#pacer.write(own, isUrgent, this.#activeMs);
+      else this.#send(own);
     } catch (cause) {
       return Promise.reject(new GossipError('ERR_UNREACHABLE', errorMessage(cause), { cause }));
     }
-    this.#activeMs = performance.now();
     this.flow?.add(frame.length, this.#activeMs);
     if (!this.#isAboveHighWater) return Promise.resolve();
     if (this.#waiting) return this.#waiting.drained;
@@ -203,12 +243,14 @@ export class WebSocketConnection {
   close(code: number = CLOSE.done, reason = ''): void {
     this.#closedByUs = true;
     if (this.#ended || this.#closingSinceMs !== undefined) return;
+    this.#pacer?.flush();
     this.#closingSinceMs = performance.now();
     closeSocket(this.#socket, code, reason);
   }
 
   /** Ends it at once. */
   destroy(reason: string): void {
+    this.#pacer = undefined;
     this.close(CLOSE.done);
     this.#terminate();
     this.#end(true, reason);
@@ -229,7 +271,11 @@ export class WebSocketConnection {
       if (role === 'accepted') this.#refuse('slowConnections', CLOSE.protocol, why);
       else this.destroy(why);
     } else if (this.#stalledSinceMs !== undefined) {
-      if (nowMs - this.#stalledSinceMs <= timeoutMs) return;
+      // A socket shows progress only when whole frames have been written. A peer that does not
+      // acknowledge gets the time for that, as long as it is heard.
+      const isHeard = !this.#pacer && nowMs - this.#heardMs <= timeoutMs;
+      const writeMs = isHeard ? transferMs(this.#buffered, timeoutMs) : 0;
+      if (nowMs - this.#stalledSinceMs <= Math.max(timeoutMs, writeMs)) return;
       count('stalledConnections');
       this.#terminate();
       this.#end(false, `the peer read no data for ${timeoutMs} ms`);
@@ -239,16 +285,17 @@ export class WebSocketConnection {
     }
   }
 
-  get #isAboveHighWater(): boolean {
-    const buffered = this.#buffered;
-    const bytes = Math.max(buffered, this.#frames.overheadBytes(buffered));
-    return bytes > (this.#options.highWaterBytes ?? HIGH_WATER_BYTES);
+  get #isOfLeaf(): boolean {
+    return this.#options.role === 'dialled' && this.#options.ownAddress === '-';
   }
 
-  /** The memory that the send queue holds. */
-  get #retainedBytes(): number {
+  get #isAboveHighWater(): boolean {
+    const { highWaterBytes = HIGH_WATER_BYTES } = this.#options;
+    // The gateway's confirmations slow a leaf down, and a tab that closes cannot wait.
+    if (this.#pacer && this.#isOfLeaf) return false;
     const buffered = this.#buffered;
-    return buffered + this.#frames.overheadBytes(buffered);
+    const bytes = Math.max(buffered, this.#frames.overheadBytes(buffered));
+    return bytes + (this.#pacer?.queuedBytes ?? 0) > highWaterBytes;
   }
 
   get #buffered(): number {
@@ -265,8 +312,9 @@ export class WebSocketConnection {
     if (this.#closingSinceMs !== undefined || this.#ended) return;
     this.#activeMs = performance.now();
     const wish = this.#socket.bufferedAmount === undefined ? ' window' : '';
+    const { ownAddress, role } = this.#options;
     try {
-      this.#socket.send(`isogossip 1 ${this.#options.ownAddress}${wish}`);
+      this.#socket.send(`isogossip 1 ${ownAddress}${role === 'accepted' ? PACED : ''}${wish}`);
     } catch (error) {
       // Not before whoever makes a connection of an open socket has it.
       queueMicrotask(() => this.#onError(errorMessage(error)));
@@ -276,7 +324,8 @@ export class WebSocketConnection {
   #onMessage(data: unknown): void {
     if (this.#ended || this.#closingSinceMs !== undefined) return;
     const { limits, onFrame } = this.#options;
-    this.#activeMs = performance.now();
+    this.#activeMs = this.#heardMs = performance.now();
+    this.#partialBytes = 0;
     if (!this.#greeted) {
       this.#onHello(data);
     } else if (typeof data === 'string') {
@@ -284,15 +333,62 @@ export class WebSocketConnection {
     } else if (!(data instanceof ArrayBuffer)) {
       this.#refuse('badFrames', CLOSE.protocol, 'a binary message is not an ArrayBuffer');
     } else if (data.byteLength > limits.frameBytesMax) {
-      this.#refuse('oversizedFrames', CLOSE.tooLarge, `the frame exceeds the limit of ${limits.frameBytesMax} bytes`);
+      this.#refuseOversized();
     } else {
-      onFrame(new Uint8Array(data));
+      const bytes = new Uint8Array(data);
+      if (!this.#pacer) onFrame(bytes);
+      else if (!this.#pacer.receiveBinary(bytes, this.#activeMs)) {
+        if (this.#pacer.isOversized) this.#refuseOversized();
+        else this.#refuse('badFrames', CLOSE.protocol, 'invalid piece of a frame');
+      }
       this.#received(data.byteLength);
     }
   }
 
+  #refuseOversized(): void {
+    const why = `the frame exceeds the limit of ${this.#options.limits.frameBytesMax} bytes`;
+    this.#refuse('oversizedFrames', CLOSE.tooLarge, why);
+  }
+
+  #pace(): void {
+    this.#pacer = new Pacer({
+      frameBytesMax: this.#options.limits.frameBytesMax,
+      marksPlaces: this.#isOfLeaf,
+      send: (message) => {
+        try {
+          this.#send(message);
+        } catch (error) {
+          // The frames behind a lost piece cannot be read.
+          this.#terminate();
+          queueMicrotask(() => this.#end(false, errorMessage(error)));
+        }
+      },
+      onFrame: (frame) => this.#options.onFrame(frame),
+      onCaughtUp: () => this.#options.onCaughtUp?.(),
+      onProgress: () => {
+        if (this.#stalledSinceMs !== undefined) this.#stalledSinceMs = this.#activeMs;
+        this.#release();
+        // Acknowledgements pile up for a peer that sends and never reads.
+        if (this.#frames.overheadBytes(this.#buffered) <= 2 * this.#options.limits.sendQueueBytesMax)
+          this.#progressed();
+        else this.#refuse('stalledConnections', CLOSE.full, 'the peer sends but does not read');
+      },
+    });
+  }
+
+  #progressed(): void {
+    if (this.#activeMs - this.#progressMs < PROGRESS_MS) return;
+    this.#progressMs = this.#activeMs;
+    this.#options.onProgress?.();
+  }
+
   #onText(text: string): void {
-    if (this.#socket.bufferedAmount !== undefined) {
+    if (text === 'paced' && !this.#pacer && this.#options.role === 'accepted') {
+      this.#pace();
+      this.#received(text.length);
+    } else if (this.#pacer?.receiveText(text, this.#activeMs)) {
+      this.#received(text.length);
+    } else if (this.#socket.bufferedAmount !== undefined) {
       this.#refuse('textMessages', CLOSE.protocol, 'unexpected text message; frames must be binary');
     } else if (this.#window.told(text)) {
       this.#received(text.length);
@@ -306,7 +402,7 @@ export class WebSocketConnection {
     this.#window.received(bytes);
     const text = this.#tells && this.usable ? this.#window.due() : undefined;
     if (text === undefined) return;
-    if (this.#retainedBytes + text.length > this.#options.limits.sendQueueBytesMax) {
+    if (this.retainedBytes + text.length > this.#options.limits.sendQueueBytesMax) {
       this.#refuse('stalledConnections', CLOSE.full, 'the peer sends but does not read');
       return;
     }
@@ -327,6 +423,10 @@ export class WebSocketConnection {
     }
     this.#tells = window !== undefined;
     this.#greeted = true;
+    if (this.#options.role === 'dialled' && address.endsWith(PACED)) {
+      this.#send('paced');
+      this.#pace();
+    }
     onHello(address === '-' ? undefined : address);
   }
 
@@ -350,22 +450,26 @@ export class WebSocketConnection {
 
   /** Looks at the queue until it is low, and lets those go on who wait for that. */
   #drain(): void {
+    clearTimeout(this.#drainTimer);
+    this.#release();
     if (!this.#waiting) return;
-    if (!this.#isAboveHighWater) {
-      this.#stalledSinceMs = undefined;
-      this.#waiting.resolve();
-      this.#waiting = undefined;
-      return;
-    }
     const queued = this.#buffered;
     if (this.#stalledSinceMs === undefined || queued < this.#queuedBytes) this.#stalledSinceMs = performance.now();
     this.#queuedBytes = queued;
-    setTimeout(() => this.#drain(), DRAIN_POLL_MS);
+    this.#drainTimer = setTimeout(() => this.#drain(), DRAIN_POLL_MS);
+  }
+
+  #release(): void {
+    if (!this.#waiting || this.#isAboveHighWater) return;
+    this.#stalledSinceMs = undefined;
+    this.#waiting.resolve();
+    this.#waiting = undefined;
   }
 
   #end(quietly: boolean, reason: string, code = 0): void {
     if (this.#ended) return;
     this.#ended = true;
+    this.#pacer = undefined;
     this.#stalledSinceMs = undefined;
     this.#waiting?.reject(new GossipError('ERR_UNREACHABLE', `the connection ended: ${reason}`));
     this.#waiting = undefined;

@@ -35,6 +35,7 @@ export class DialQueues {
     address: string,
     frame: Uint8Array,
     connect: () => WebSocketConnection | Promise<WebSocketConnection>,
+    isUrgent: boolean,
   ): Promise<void> {
     let queue = this.#queues.get(address);
     const queued = queue?.bytes ?? 0;
@@ -46,7 +47,7 @@ export class DialQueues {
     const copy = new Uint8Array(frame);
     if (!queue) {
       const connection = connect();
-      if (!(connection instanceof Promise)) return this.#write(connection, copy);
+      if (!(connection instanceof Promise)) return this.#write(connection, copy, isUrgent);
       queue = { bytes: 0, connection };
       this.#queues.set(address, queue);
       // Runs directly before the queued writes, so that no later frame can overtake them.
@@ -68,8 +69,8 @@ export class DialQueues {
     await Promise.allSettled(this.#writes);
   }
 
-  #write(connection: WebSocketConnection, frame: Uint8Array<ArrayBuffer>): Promise<void> {
-    const written = connection.write(frame);
+  #write(connection: WebSocketConnection, frame: Uint8Array<ArrayBuffer>, isUrgent = false): Promise<void> {
+    const written = connection.write(frame, isUrgent);
     if (!connection.quiet && !this.#writes.has(written)) {
       this.#writes.add(written);
       const remove = () => this.#writes.delete(written);

@@ -108,6 +108,18 @@ export class GatheringSocket implements WebSocketLike {
     this.#socket.addEventListener(type, listener);
   }
 
+  onPartial(listener: (bytes: number) => void): void {
+    let bytes = 0;
+    // Before `ws` reads the chunk, which may complete a message.
+    this.#stream.prependListener('data', ({ length }: Buffer) => {
+      bytes += length;
+      listener(bytes);
+    });
+    this.#socket.addEventListener('message', () => {
+      bytes = 0;
+    });
+  }
+
   /** Writes what is gathered. */
   flush(): void {
     if (this.#beforeBytes === undefined) return;

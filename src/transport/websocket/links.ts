@@ -63,13 +63,13 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
     },
 
     // Not async: each queued frame would retain the state of the call.
-    send(address, frame) {
+    send(address, frame, options) {
       try {
         if (!running || closing) throw notRunning();
         const { frameBytesMax, stringBytesMax } = running.host.limits;
         checkBytes('a frame', frame.length, frameBytesMax, 'frameBytesMax');
         checkUrl(address, stringBytesMax);
-        return running.pool.send(address, frame);
+        return running.pool.send(address, frame, options?.urgent);
       } catch (error) {
         return Promise.reject(error);
       }

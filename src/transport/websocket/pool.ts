@@ -100,8 +100,8 @@ export class WebSocketPool {
   }
 
   /** As `Transport.send`, but it may also throw synchronously. */
-  send(address: string, frame: Uint8Array): Promise<void> {
-    return this.#queues.send(this.host, address, frame, () => this.#connectionTo(address));
+  send(address: string, frame: Uint8Array, isUrgent = false): Promise<void> {
+    return this.#queues.send(this.host, address, frame, () => this.#connectionTo(address), isUrgent);
   }
 
   disconnect(address: string): void {
@@ -149,6 +149,7 @@ export class WebSocketPool {
       },
       // Native frames get no response on the same connection.
       onFrame: (frame) => void host.receive(frame, { reliable: true, carriage: 'native', ...where }),
+      onProgress: () => dialledAt !== undefined && host.progress?.(dialledAt),
       onClose: (quietly, reason) => {
         this.#remove(connection, where, quietly);
         onEnd(reason);

@@ -28,7 +28,7 @@ test('a peer that has shown where it is is sent to over the connection it opened
   a.host.believes = true;
   const at = 'ws://127.0.0.1:1/peer';
   const peer = await rawClient(a.address, `isogossip 1 ${at}`, frame);
-  assert.equal(await peer.message(0), `isogossip 1 ${a.address}`);
+  assert.equal(await peer.message(0), `isogossip 1 ${a.address}#paced`);
   await a.host.frames(1);
   assert.deepEqual(a.host.received[0]?.source, { reliable: true, carriage: 'native', address: at });
   await a.transport.send(at, Uint8Array.of(9, 9), SEND);
@@ -382,7 +382,7 @@ test('a page of another site is closed out where the server lets it in and passe
   ] as const) {
     headers = sent;
     const peer = await rawClient(url, 'isogossip 1 -');
-    if (welcome) assert.equal(await peer.message(0), 'isogossip 1 ws://me.test/');
+    if (welcome) assert.equal(await peer.message(0), 'isogossip 1 ws://me.test/#paced');
     else assert.deepEqual(await peer.closed, { code: 4003, reason: 'origin not allowed' });
   }
   assert.deepEqual([...host.counts], [['foreignOrigins', 4]]);

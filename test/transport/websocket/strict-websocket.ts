@@ -40,8 +40,7 @@ export class StrictWebSocket {
 
   send(data: string | Uint8Array<ArrayBuffer>): void {
     if (this.readyState !== Client.OPEN) throw new Error(`send in state ${this.readyState}`);
-    if (typeof data === 'string') this.client.send(data);
-    else setImmediate(() => this.client.send(data));
+    setImmediate(() => this.client.send(data));
   }
 
   close(code?: number, reason?: string): void {
