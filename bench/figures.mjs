@@ -1,6 +1,18 @@
 // The figures of docs/performance.md are kept in figures.json. A run renews what it has measured and leaves the rest.
 
-const PARTS = ['detect', 'broadcast', 'requests', 'idle', 'memory', 'codec', 'fanOut', 'start', 'scale', 'growth'];
+const PARTS = [
+  'detect',
+  'broadcast',
+  'requests',
+  'idle',
+  'memory',
+  'codec',
+  'fanOut',
+  'start',
+  'scale',
+  'ring',
+  'growth',
+];
 
 /**
  * Puts the rows of a report in the place of older ones. A library that the run did not measure keeps its rows.

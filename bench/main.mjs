@@ -14,6 +14,7 @@ import { machine } from './machine.mjs';
 import { measureMemory } from './memory.mjs';
 import { findKinds, openNamespace, root } from './processes.mjs';
 import { measureRequests } from './requests.mjs';
+import { measureRing } from './ring.mjs';
 import { measureScale } from './scale.mjs';
 import { measureStart } from './start.mjs';
 import {
@@ -25,13 +26,26 @@ import {
   leavesTable,
   memoryTable,
   requestsTable,
+  ringTable,
   scaleTable,
   startTable,
 } from './tables.mjs';
 
-const PARTS = ['detect', 'broadcast', 'requests', 'idle', 'memory', 'codec', 'leaves', 'fanOut', 'start', 'scale'];
+const PARTS = [
+  'detect',
+  'broadcast',
+  'requests',
+  'idle',
+  'memory',
+  'codec',
+  'leaves',
+  'fanOut',
+  'start',
+  'scale',
+  'ring',
+];
 /** Parts without other libraries' processes. */
-const OURS_ALONE = ['memory', 'leaves', 'fanOut', 'start', 'scale'];
+const OURS_ALONE = ['memory', 'leaves', 'fanOut', 'start', 'scale', 'ring'];
 const USAGE = `usage: npm run bench -- [--quick] [--json] [--only ${PARTS.join('|')}] [--beside DIST ...]
   --quick   fewer rounds and short windows: a look, not a figure
   --json    one JSON object on standard output instead of tables
@@ -66,6 +80,7 @@ const FULL = {
   fanOut: { receivers: 5000, rounds: 15 },
   start: { rounds: 25 },
   scale: { rounds: 3 },
+  ring: { rounds: 5 },
 };
 const QUICK = {
   detect: { sizes: all(3), rounds: 1, settleMs: 3000, capS: 45 },
@@ -85,6 +100,7 @@ const QUICK = {
   fanOut: { receivers: 500, rounds: 5 },
   start: { rounds: 5 },
   scale: { rounds: 1 },
+  ring: { rounds: 1 },
 };
 
 const startedMs = performance.now();
@@ -106,7 +122,7 @@ async function run({ quick, json, only, beside }) {
   const loads = [];
   const take = async (part, measure) => {
     if (only && only !== part) return;
-    const clusters = !['codec', 'leaves', 'fanOut', 'start', 'scale'].includes(part);
+    const clusters = !['codec', 'leaves', 'fanOut', 'start', 'scale', 'ring'].includes(part);
     if (clusters && namespace.reason) skipped.push(`${part}: ${namespace.reason}`);
     else report[part] = await measure({ ...settings[part], onProgress: progress });
     loads.push(loadavg()[0]);
@@ -126,6 +142,7 @@ async function run({ quick, json, only, beside }) {
   await take('fanOut', (options) => measureFanOut({ ...options, root }));
   await take('start', (options) => measureStart({ ...options, root }));
   await take('scale', (options) => measureScale({ ...options, root }));
+  await take('ring', (options) => measureRing({ ...options, root, skipped }));
   Object.assign(report, { capS: settings.detect.capS, load: Math.max(...loads), skipped });
   process.stdout.write(json ? `${JSON.stringify(report, null, 2)}\n` : text(report));
   progress('done');
@@ -150,6 +167,7 @@ function text(report) {
     report.fanOut && fanOutTable(report.fanOut),
     report.start && startTable(report.start),
     report.scale && scaleTable(report.scale),
+    report.ring && ringTable(report.ring),
     ...report.skipped.map((reason) => `skipped: ${reason}`),
   ];
   return `\n${tables.filter(Boolean).join('\n\n')}\n`;

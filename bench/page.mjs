@@ -25,6 +25,7 @@ const {
   start = [],
   growth = [],
   scale = [],
+  ring = [],
 } = figures;
 const own = 'isogossip';
 const RATIO = 'isogossip ÷ library';
@@ -344,6 +345,22 @@ function larger() {
   );
 }
 
+function owners() {
+  if (ring.length === 0) return '';
+  const rows = ring.map(({ members, what, oursUs, hashringUs }) => [
+    number(members),
+    what,
+    `${significant(oursUs)} µs`,
+    `${significant(hashringUs)} µs`,
+  ]);
+  return paragraphs(
+    '## Ring',
+    'The table shows the CPU time of one operation of a [ring](guide/ring.md), and of the npm package `hashring` with its default options.',
+    table(['members', 'operation', own, 'hashring'], rows),
+    older(ring, taken),
+  );
+}
+
 const versions = kinds.map(({ name, version }) => `${name} ${version}`).join(', ');
 const load = Object.entries(loads).map(([part, value]) => `${part} ${value.toFixed(1)}`);
 const page = `# Performance
@@ -386,7 +403,7 @@ Each "per member" column is the extra memory per additional member, compared wit
 
 ${knownMembers()}
 
-${paragraphs(growth.length + scale.length > 0 && '## Scale', grown(), larger())}
+${paragraphs(growth.length + scale.length > 0 && '## Scale', grown(), larger(), owners())}
 
 ## Encoding speed
 

@@ -78,7 +78,7 @@ export function findKinds(scratch, progress) {
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
 /** By the lock file of peers/, into peers/node_modules, unless that is as new. */
-function installNpm() {
+export function installNpm() {
   const at = join(root, 'bench/peers');
   const done = join(at, 'node_modules/.package-lock.json');
   const fresh = existsSync(done) && statSync(done).mtimeMs >= statSync(join(at, 'package-lock.json')).mtimeMs;

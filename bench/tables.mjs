@@ -185,6 +185,17 @@ export function scaleTable(rows) {
   return table(['of', '', 'usual size', 'ten times', 'ratio'], body);
 }
 
+/** CPU time of a ring's operations, beside those of `hashring`. */
+export function ringTable(rows) {
+  const body = rows.map(({ members, what, error, oursUs, hashringUs }) => [
+    whole(members),
+    error ?? what,
+    fixed(oursUs, 3),
+    fixed(hashringUs, 3),
+  ]);
+  return table(['members', 'ring', 'isogossip, µs', 'hashring, µs'], body);
+}
+
 /** A gateway's cost, in all and for each of its leaves. */
 export function leavesTable(rows) {
   const body = rows.map((row) =>

@@ -101,15 +101,22 @@ export class Placement {
       joined.delete(id);
     });
     if (joined.size > JOINS_UPDATED_MAX) return;
-    const cache = before.map((owner) => renumbered[owner] as number);
-    for (const index of joined.values()) {
-      for (let slot = 0; slot < SLOTS; slot++) {
-        const owner = (cache[slot] as number) - 1;
-        if (owner < 0) continue;
-        const mixed = mix(slot);
-        if (this.#score(mixed, index) >= this.#score(mixed, owner)) cache[slot] = 0;
-      }
-    }
-    this.#cache = cache;
+    this.#cache = renumber(before, renumbered);
+    for (const index of joined.values()) this.#uncacheWonBy(index, this.#cache);
   }
+
+  #uncacheWonBy(index: number, cache: Int32Array): void {
+    for (let slot = 0; slot < SLOTS; slot++) {
+      const owner = (cache[slot] as number) - 1;
+      const mixed = mix(slot);
+      if (owner >= 0 && this.#score(mixed, index) >= this.#score(mixed, owner)) cache[slot] = 0;
+    }
+  }
+}
+
+/** A loop, because `map` on a typed array is several times slower. */
+function renumber(cache: Int32Array, numbers: Int32Array): Int32Array {
+  const result = new Int32Array(SLOTS);
+  for (let slot = 0; slot < SLOTS; slot++) result[slot] = numbers[cache[slot] as number] as number;
+  return result;
 }
