@@ -38,9 +38,9 @@ export function isModuleType(type: number): boolean {
   return isNativeOnly(type) && type !== NAMED;
 }
 
-/** Whether the application's handlers receive a type: its own types, and those of channels. */
+/** Whether the application's handlers receive a type: its own types, and those of channels and rings. */
 export function isForApplication(type: number): boolean {
-  return !isModuleType(type) || type === 121 || type === 122;
+  return !isModuleType(type) || type === 121 || type === 122 || type === 124;
 }
 
 /** Whether a type belongs to quorums and locks, whose leases end if their messages wait. */
