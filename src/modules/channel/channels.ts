@@ -5,6 +5,7 @@ import { checkKind, readOptions } from '../../base/read-options.js';
 import { type ChannelPort, checkChannelName } from '../../channel/port.js';
 import type { Subscription } from '../../channel/subscription.js';
 import { checkType } from '../../cluster/messaging/message.js';
+import { perMember } from '../../cluster/module-host.js';
 import type { Cluster, MessageType } from '../../index.js';
 import { keyOf } from '../../protocol/message-types.js';
 import type { Backend, SubscribeOptions } from './backend.js';
@@ -18,8 +19,6 @@ export interface ChannelsOptions {
    */
   readonly serverOnly?: readonly string[];
 }
-
-const BACKENDS = new WeakMap<Cluster, Backend>();
 
 /** Publishes and subscribes by channel name. Created by {@link createChannels}. */
 export class Channels implements AsyncDisposable {
@@ -138,8 +137,7 @@ export function createChannels(cluster: Cluster, options: ChannelsOptions = {}):
     }
   }
   if (cluster.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
-  const backend = BACKENDS.get(cluster) ?? createBackend(cluster);
-  BACKENDS.set(cluster, backend);
+  const backend = perMember(cluster, 'channels', () => createBackend(cluster));
   for (const pattern of serverOnly) backend.declareServerOnly(pattern);
   return new Channels(cluster, backend);
 }
