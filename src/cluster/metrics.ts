@@ -160,6 +160,10 @@ const own = {
   ),
   waitingOverLimit: count('call', 'Calls refused because the queue of waiting calls was full'),
 
+  'gateway.running': gauge('gateway', '1 while this member is a gateway'),
+  'gateway.exposeSet': gauge('gateway', '1 if this gateway has the option expose'),
+  'gateway.connections': gauge('connection', 'Connections to this gateway, including those not admitted yet'),
+  'gateway.leaves': gauge('leaf', 'Leaf members of this gateway'),
   leavesAttached: count('leaf', 'Leaf members that this gateway admitted'),
   leavesRefused: count('leaf', 'Leaf members that this gateway refused'),
   leavesExpelled: count('leaf', 'Leaf members disconnected for exceeding a gateway limit'),
@@ -183,7 +187,10 @@ const own = {
     'Direct messages evicted from the full resend buffer for a leaf member; they are lost only if its connection fails',
   ),
   leafIdsTaken: count('leaf', 'Leaf members replaced because authorize() gave their id to a new connection'),
-  leafNotAllowed: count('message', 'Messages from leaf members that the gateway policy forbids'),
+  leafNotAllowed: count(
+    'message',
+    'Messages from leaf members that the gateway options expose, limits.types or policy forbid',
+  ),
   policiesFailed: count('error', 'Gateway policy calls that threw or returned an unrecognized result'),
   authorizeFailed: count('error', 'Gateway authorize() calls that failed or returned an unrecognized result'),
   attachAttempts: count('attempt', 'Attempts by this leaf member to connect to a gateway'),

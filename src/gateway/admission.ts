@@ -10,7 +10,8 @@ import type { Metadata } from '../base/metadata.js';
 import { type Kinds, readOptions } from '../base/read-options.js';
 import type { Member } from '../cluster/events.js';
 import { USER_TAG } from '../protocol/user-tag.js';
-import { isOwnSite } from '../transport/accepted-request.js';
+import { type AcceptedInfo, isOwnSite } from '../transport/accepted-request.js';
+import { MUX_PROTOCOL } from '../transport/websocket/mux.js';
 
 /** A connection attempt by a browser tab or other client. This is the argument of `authorize`. */
 export interface LeafRequest {
@@ -44,8 +45,10 @@ export interface LeafRequest {
 /** A broadcast, message or request from a leaf, as `policy.send` receives it. */
 export interface LeafMessage {
   readonly kind: 'broadcast' | 'message' | 'request';
-  /** The type number given to `defineMessage` or `defineRequest`. */
+  /** The number given to `defineMessage` or `defineRequest`. All types by name have 120. */
   readonly type: number;
+  /** The name of the type, if it has one. */
+  readonly name?: string;
   /** The tag that a broadcast is addressed to, or an empty string if it has none. */
   readonly tag: string;
   /** The recipient, or `undefined` for a broadcast. */
@@ -53,7 +56,7 @@ export interface LeafMessage {
 }
 
 /**
- * Access rules for a leaf. Both functions are called often, so they must be fast, synchronous and
+ * Access rules for a leaf. With the option `expose`, they can only narrow what it allows. Both functions are called often, so they must be fast, synchronous and
  * free of side effects. Only the result `true` grants access. If a function throws, or returns a
  * promise or another truthy value, access is denied and the `policiesFailed` counter increases.
  */
@@ -66,8 +69,8 @@ export interface LeafPolicy {
   send?(leaf: Member, message: LeafMessage): boolean;
   /**
    * Returns whether the leaf may see a member and receive messages from it. Default: all members
-   * are visible. It is called for each message and whenever the member changes. If a visible member
-   * becomes hidden, the leaf keeps its last known state until the leaf reconnects.
+   * are visible. It is called for each message, and whenever the member or the leaf's own
+   * metadata changes. A member that becomes hidden is removed from the leaf's list.
    */
   see?(leaf: Member, member: Member): boolean;
 }
@@ -100,16 +103,16 @@ export interface LeafLimits {
    */
   queueBytesMax: number;
   /**
-   * Message and request types that the leaf may send. It may respond to any request that it
+   * Names and numbers of the types that the leaf may send. It may respond to any request that it
    * receives. Default: all types.
    */
-  types: readonly number[] | undefined;
+  types: readonly (number | string)[] | undefined;
   /**
-   * Message and request types that the leaf may receive. Requests of other types fail with
+   * Names and numbers of the types that the leaf may receive. Requests of other types fail with
    * `ERR_REFUSED`. Default: all types from isogossip members, including those of stores, locks and
    * quorums, and types 128 and above from Go peers.
    */
-  receiveTypes?: readonly number[] | undefined;
+  receiveTypes?: readonly (number | string)[] | undefined;
 }
 
 /** The default limits for each leaf. */
@@ -177,8 +180,13 @@ export interface Admission {
    * id, the later one replaces the earlier one. To identify a person, use `user` instead.
    */
   id?: MemberId;
-  /** The leaf's tags, replacing the ones it requested. */
+  /** The leaf's tags, replacing the ones it requested. With the option `expose`, the default is none. */
   tags?: readonly string[];
+  /**
+   * The end of this admission, as a `Date` or in Unix milliseconds. Up to 30 s earlier the browser
+   * connects again with a new ticket, without losing messages. Otherwise it is disconnected.
+   */
+  expiresAt?: number | Date;
   /** Limits for this leaf. Each one overrides the gateway's limit of the same name. */
   limits?: Partial<LeafLimits>;
   /** The policy for this leaf. It replaces the gateway's whole policy. */
@@ -195,7 +203,14 @@ export type Authorize = (request: LeafRequest) => Verdict | Promise<Verdict>;
  */
 export type Verdict = boolean | string | Admission;
 
-const ADMISSION: Kinds<Admission> = { user: 'text', id: 'text', tags: 'texts', limits: 'object', policy: 'object' };
+const ADMISSION: Kinds<Admission> = {
+  user: 'text',
+  id: 'text',
+  tags: 'texts',
+  expiresAt: 'any',
+  limits: 'object',
+  policy: 'object',
+};
 
 /**
  * Calls `authorize`. Never rejects.
@@ -216,6 +231,12 @@ export async function decide(
     if (typeof verdict === 'string') return verdict;
     const admission = readRules(verdict, ADMISSION, 'the result of authorize');
     checkPolicy(admission.policy);
+    const { expiresAt = 0 } = admission;
+    if (
+      !['[object Number]', '[object Date]'].includes(Object.prototype.toString.call(expiresAt)) ||
+      Number.isNaN(+expiresAt)
+    )
+      throw new GossipError('ERR_OPTION', 'expiresAt must be a valid Date or Unix milliseconds');
     return { ...admission, limits: readLeafLimits(admission.limits) };
   } catch (error) {
     failed(errorMessage(error));
@@ -243,6 +264,24 @@ export function tagsOf(own: readonly string[], { tags, user }: Admission, limits
   if (all.some((tag) => /\p{Surrogate}/u.test(tag)))
     return 'authorize returned a user or tag that is not valid Unicode';
   return all;
+}
+
+/** Builds the argument of `authorize` from the HTTP request and from what the browser has sent. */
+export function leafRequest(
+  { url, headers = new Headers(), remoteAddress }: AcceptedInfo,
+  sent: Pick<LeafRequest, 'id' | 'tags' | 'metadata' | 'applicationVersion' | 'ticket'>,
+): LeafRequest {
+  return {
+    ...sent,
+    url: url !== undefined && URL.canParse(url, 'ws://leaf') ? new URL(url, 'ws://leaf') : undefined,
+    headers,
+    cookies: readCookies(headers.get('cookie')),
+    origin: headers.get('origin') ?? undefined,
+    protocols: (headers.get('sec-websocket-protocol') ?? '')
+      .split(/\s*,\s*/)
+      .filter((one) => one && one !== MUX_PROTOCOL),
+    remoteAddress,
+  };
 }
 
 /** Parses a `Cookie` header. */

@@ -4,8 +4,10 @@
  */
 
 import { GossipError } from '../base/errors.js';
+import type { MemberId } from '../base/member-id.js';
 import { type Kinds, readOptions } from '../base/read-options.js';
 import type { Cluster } from '../cluster/cluster.js';
+import type { Member } from '../cluster/events.js';
 import { GatewayRules } from '../protocol/gateway/gateway-rules.js';
 import type { Machine } from '../protocol/machine.js';
 import type { Core } from '../protocol/member.js';
@@ -25,11 +27,22 @@ import {
   readLeafLimits,
   readOrigins,
 } from './admission.js';
+import { type Exposed, readExpose } from './exposure.js';
+import { GatewayPeers } from './gateway-peers.js';
 import { Sessions } from './sessions.js';
 
 export type { WebSocketAcceptor } from '../transport/websocket/pushed.js';
 export type { Admission, Authorize, LeafLimits, LeafMessage, LeafPolicy, LeafRequest, Verdict } from './admission.js';
 export { LEAF_LIMITS } from './admission.js';
+export type {
+  Exposed,
+  ExposedElection,
+  ExposedLeaves,
+  ExposedLocks,
+  ExposedMessage,
+  ExposedRequest,
+  ExposedStore,
+} from './exposure.js';
 
 /** Options of {@link createGateway}. */
 export interface GatewayOptions {
@@ -48,12 +61,18 @@ export interface GatewayOptions {
    * other program.
    */
   authorize?: Authorize;
+  /**
+   * Lists what browsers may use; everything else is denied. Only `authorize` then assigns tags, and
+   * the addresses and metadata of servers are hidden. Without this option, a leaf can do everything
+   * that a server can, and the gateway logs a warning.
+   */
+  expose?: readonly Exposed[];
   /** The origins whose pages may connect, or `*` for all. Default: only the gateway's own host. */
   origins?: readonly string[] | '*';
   /** Limits for each leaf. They override those in {@link LEAF_LIMITS}. */
   limits?: Partial<LeafLimits>;
   /**
-   * Restricts the messages that leaves may send and the members they see. Default: no restrictions.
+   * Further restricts the messages that leaves may send and the members they see.
    */
   policy?: LeafPolicy;
   /** The maximum number of connected leaves, including those not admitted yet. Default: 20,000. */
@@ -89,6 +108,13 @@ export interface Gateway extends WebSocketAcceptor, AsyncDisposable {
    */
   accept(socket: WebSocketLike, info?: AcceptedInfo | Request): void;
   /**
+   * Disconnects all connections of a user, or one leaf or client, at every gateway. The browser may
+   * connect again, so record a lasting ban first, and check it in `authorize`.
+   * @throws GossipError `ERR_UNREACHABLE`, naming the gateways that did not confirm within 2 s or run
+   *   an older version. The others have disconnected the user. Gateways declared dead are skipped.
+   */
+  disconnect(who: { user: string } | Member | MemberId): Promise<void>;
+  /**
    * Hands its leaves over to other gateways, then closes. Idempotent. `cluster.leave()` does this
    * too.
    */
@@ -103,10 +129,16 @@ const CLOSE_MS = 1000;
 /** The largest `resumeMs`. Source: members keep broadcasts for so long. */
 const RESUME_MAX_MS = 60_000;
 
+const NOT_EXPOSED =
+  'this gateway has no option expose, so every admitted leaf can choose its tags, see all members with their ' +
+  'addresses and metadata, send any message, call any handler, read and write stores, and take locks; ' +
+  'list what browsers may use in expose';
+
 const KINDS: Kinds<GatewayOptions> = {
   url: 'address',
   listen: 'function',
   authorize: 'function',
+  expose: 'list',
   origins: 'any',
   limits: 'object',
   policy: 'object',
@@ -126,7 +158,10 @@ const KINDS: Kinds<GatewayOptions> = {
  * import { webSocketListener } from 'isogossip/transport/websocket-listener';
  *
  * // Pass authorize before you make this reachable from other hosts.
- * const gateway = await createGateway(cluster, { listen: webSocketListener({ bind: '127.0.0.1:0', path: '/gossip' }) });
+ * const gateway = await createGateway(cluster, {
+ *   listen: webSocketListener({ bind: '127.0.0.1:0', path: '/gossip' }),
+ *   expose: [defineRequest('orders.place')], // everything else is denied
+ * });
  * console.log(gateway.url); // leaves pass this to webSocketTransport({ gateways })
  * ```
  */
@@ -141,7 +176,9 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
     throw new GossipError('ERR_OPTION', message);
   }
   const sessions = new Sessions(shell, admission);
-  const config = { url: '', ...timing };
+  const { filter } = sessions;
+  const exposure = filter && { leaves: filter.exposure.leaves, withholds: filter.toLeaves };
+  const config = { url: '', ...timing, exposure };
   const moved = (now: string) => {
     config.url = now;
   };
@@ -164,7 +201,8 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
   config.url = url ?? (listening as WebSocketListening).url;
   warnOfBlockedPort(config.url, logger);
   const rules = new GatewayRules(core, config);
-  const close = run(cluster, core, rules, sessions, listening);
+  if (!exposure) logger.warn(NOT_EXPOSED);
+  const { close, disconnect } = run(cluster, core, rules, sessions, listening);
   return {
     get url() {
       return config.url;
@@ -173,6 +211,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
       return rules.rows().length;
     },
     accept: sessions.accept,
+    disconnect,
     close,
     [Symbol.asyncDispose]: close,
   };
@@ -190,21 +229,34 @@ function readGatewayOptions(given: GatewayOptions) {
   const limits = { ...LEAF_LIMITS, ...readLeafLimits(options.limits) };
   const origins = readOrigins(options.origins);
   if (url !== undefined) checkUrl(url);
-  return { url, listen, authorize, policy, leavesMax, limits, origins, timing: { pingIntervalMs, batchMs, resumeMs } };
+  const exposure = readExpose(options.expose);
+  return {
+    url,
+    listen,
+    authorize,
+    exposure,
+    policy,
+    leavesMax,
+    limits,
+    origins,
+    timing: { pingIntervalMs, batchMs, resumeMs },
+  };
 }
 
-/** Attaches a gateway to its member. @returns the function that closes the gateway. */
+/** Attaches a gateway to its member. */
 function run(
-  { shell, closed }: Cluster,
+  cluster: Cluster,
   core: Core,
   rules: GatewayRules,
   sessions: Sessions,
   listening: WebSocketListening | undefined,
-): () => Promise<void> {
+): Pick<Gateway, 'close' | 'disconnect'> {
+  const { shell, closed } = cluster;
   core.leaves.host = rules;
   sessions.open();
   // The rules have set a timer in the core, and the shell learns of it with the next input.
   shell.input({ type: 'tick' });
+  const peers = new GatewayPeers(cluster, sessions.access);
   let handedOver: Promise<void> | undefined;
   let stopped: Promise<void> | undefined;
   const handOver = () => {
@@ -223,22 +275,35 @@ function run(
     })();
     return stopped;
   };
+  const stats = () => ({
+    'gateway.running': 1,
+    'gateway.exposeSet': Number(sessions.filter !== undefined),
+    'gateway.connections': sessions.size,
+    'gateway.leaves': rules.rows().length,
+  });
   const detach = shell.extend({
     drain: handOver,
     perform: (effect) => sessions.perform(effect),
     room: (to) => sessions.pressure.room(to),
+    stats,
     stop,
   });
-  return async () => {
+  const disconnect: Gateway['disconnect'] = async (who) => {
+    if (stopped) throw new GossipError('ERR_CLOSED', 'this gateway is closed');
+    await peers.disconnect(who);
+  };
+  const close = async () => {
     if (!closed.aborted) await handOver();
     if (core.leaves.host === rules) {
       shell.input({ type: 'leaf', event: { kind: 'close' } });
       core.leaves.host = undefined;
     }
+    peers.close();
     // A closing member still waits for `stop`.
     if (!closed.aborted) detach();
     return stop(true);
   };
+  return { close, disconnect };
 }
 
 /** @throws GossipError when a member cannot become a gateway. */

@@ -1,13 +1,15 @@
 /**
- * Applies the application's policy to one leaf. Access is granted only when the leaf and the other
- * member are both known and the policy returns `true`.
+ * Applies the option `expose` and the application's policy to one leaf. Access is granted only when
+ * the leaf and the other member are both known, and both of these allow it.
  */
 
 import type { MemberId } from '../base/member-id.js';
 import type { Member } from '../cluster/events.js';
 import { MemberView } from '../cluster/peers/member-view.js';
+import { readNamed } from '../protocol/message-types.js';
 import type { MemberRecord, NativePacket } from '../wire/packet.js';
 import type { LeafPolicy } from './admission.js';
+import type { LeafFilter } from './leaf-filter.js';
 
 /** A broadcast, message or request. */
 export type TypedPacket = Extract<NativePacket, { messageType: number }>;
@@ -22,8 +24,17 @@ export class LeafAccess {
   constructor(
     private readonly id: MemberId,
     private readonly policy: LeafPolicy,
-    private readonly members: { member(id: MemberId): Member | undefined },
+    private readonly gateway: { member(id: MemberId): Member | undefined; readonly filter?: LeafFilter | undefined },
   ) {}
+
+  /** Whether the leaf sees every member. */
+  get seesAll(): boolean {
+    return !this.policy.see && this.#scope === 'all';
+  }
+
+  get #scope() {
+    return this.gateway.filter?.exposure.leaves ?? 'all';
+  }
 
   setPending(record: MemberRecord | undefined): void {
     this.#pending = record && new MemberView().member(record);
@@ -33,22 +44,53 @@ export class LeafAccess {
   sees(id: MemberId): boolean {
     if (id === this.id) return true;
     const leaf = this.#leaf;
-    const member = this.members.member(id);
-    return leaf !== undefined && member !== undefined && isGranted('see', this.policy.see?.(leaf, member));
+    const member = this.gateway.member(id);
+    if (!leaf || !member) return false;
+    if (member.via && this.#scope !== 'all') {
+      if (this.#scope === 'none' || !member.tags.some((tag) => leaf.tags.includes(tag))) return false;
+    }
+    return !this.policy.see || isGranted('see', this.policy.see(leaf, member));
   }
 
-  /** @throws when the policy throws or returns an unrecognized result. */
-  maySend(packet: TypedPacket): boolean {
-    if (!this.policy.send) return true;
+  /**
+   * @returns the packet to pass on, or `undefined` if it is denied.
+   * @throws when the policy throws or returns an unrecognized result.
+   */
+  check(packet: TypedPacket): TypedPacket | undefined {
+    const { filter } = this.gateway;
+    if (!filter && !this.policy.send) return packet;
     const leaf = this.#leaf;
-    const to = 'to' in packet ? this.members.member(packet.to) : undefined;
-    if (!leaf || ('to' in packet && !to)) return false;
-    const tag = 'tag' in packet ? packet.tag : '';
-    return isGranted('send', this.policy.send(leaf, { kind: packet.type, type: packet.messageType, tag, to }));
+    const to = 'to' in packet ? this.gateway.member(packet.to) : undefined;
+    if (!leaf || ('to' in packet && !to) || (filter && to && !this.sees(to.id))) return undefined;
+    const payload = filter ? filter.fromLeaf(packet, to) : packet.payload;
+    if (!payload) return undefined;
+    if (this.policy.send) {
+      const key = readNamed(packet.messageType, payload)?.key;
+      const tag = 'tag' in packet ? packet.tag : '';
+      const message = {
+        kind: packet.type,
+        type: packet.messageType,
+        ...(typeof key === 'string' && { name: key }),
+        tag,
+        to,
+      };
+      if (key === undefined || !isGranted('send', this.policy.send(leaf, message))) return undefined;
+    }
+    return payload === packet.payload ? packet : { ...packet, payload };
+  }
+
+  /**
+   * Servers drop responses that they did not ask for. Another leaf might not, so a response could
+   * serve as a direct message.
+   * @throws when the policy throws or returns an unrecognized result.
+   */
+  mayRespondTo(id: MemberId): boolean {
+    const { filter } = this.gateway;
+    return !filter || !this.gateway.member(id)?.via || (filter.exposure.hasLeafRequests && this.sees(id));
   }
 
   get #leaf(): Member | undefined {
-    return this.#pending ?? this.members.member(this.id);
+    return this.#pending ?? this.gateway.member(this.id);
   }
 }
 

@@ -11,13 +11,14 @@ import { codecMismatch, type Metadata, NO_METADATA } from '../base/metadata.js';
 import type { Member } from '../cluster/events.js';
 import { idOfProof } from '../cluster/uuid.js';
 import type { LeafEvent } from '../protocol/gateway/leaf-host.js';
-import { isUrgentFromLeaf } from '../protocol/message-types.js';
+import { isUrgentFromLeaf, readNamed } from '../protocol/message-types.js';
+import { USER_TAG } from '../protocol/user-tag.js';
 import { CLOSE, WebSocketConnection, type WebSocketLike } from '../transport/websocket/connection.js';
-import { MUX_PROTOCOL } from '../transport/websocket/mux.js';
 import type { AcceptedInfo } from '../transport/websocket/websocket.js';
 import { decodeValue, encodeValue, type NativeEnv } from '../wire/env.js';
 import { decodeOpenFrame } from '../wire/native/open-frame.js';
 import type { ByeWhy, MemberRecord, NativePacket } from '../wire/packet.js';
+import type { AccessControl, Grant } from './access-control.js';
 import {
   type Admission,
   type Authorize,
@@ -25,11 +26,12 @@ import {
   type LeafLimits,
   type LeafPolicy,
   type LeafRequest,
-  readCookies,
+  leafRequest,
   tagsOf,
 } from './admission.js';
 import { Allowance } from './allowance.js';
-import { LeafAccess, type TypedPacket } from './leaf-access.js';
+import { LeafAccess } from './leaf-access.js';
+import type { LeafFilter } from './leaf-filter.js';
 import { LeafOrder } from './leaf-order.js';
 import type { LeafPressure } from './leaf-pressure.js';
 
@@ -73,6 +75,9 @@ export interface GatewayShell {
   readonly policy: LeafPolicy;
   readonly pressure: LeafPressure;
   readonly authorize: Authorize | undefined;
+  /** Present if the option `expose` is set. */
+  readonly filter: LeafFilter | undefined;
+  readonly access: AccessControl;
   /** The frame of a packet, which goes to many and is not changed. */
   encode(packet: NativePacket): Uint8Array<ArrayBuffer>;
   event(event: LeafEvent): void;
@@ -90,6 +95,7 @@ export class LeafSession {
   #limits: LeafLimits;
   /** Set when the leaf is admitted. */
   #access: LeafAccess | undefined;
+  #grant: Grant | undefined;
   #saidBye = false;
   /** A call of `authorize` is running. It counts against `leavesMax` even after the client is gone. */
   #isAuthorizing = false;
@@ -150,6 +156,7 @@ export class LeafSession {
         const away = this.#isSilent || (code === GOING_AWAY && SAYS_SO_OF_PAGES_THAT_GO.test(browser));
         if (this.#phase === 'admitted') gateway.event({ kind: 'closed', session: number, away });
         this.#phase = 'ended';
+        this.#grant?.close();
         this.#cancelTaken();
         this.#cancelMetadata();
         if (!this.#isAuthorizing) gateway.ended(this);
@@ -274,7 +281,8 @@ export class LeafSession {
     // The first leave message is exempt from the rate limit: a closing page cannot send it again.
     const isFirstBye = packet.type === 'bye' && !this.#saidBye;
     this.#saidBye ||= isFirstBye;
-    if (isFirstBye || this.#isAllowed(packet, bytes)) this.#pass(packet);
+    if (isFirstBye) this.#pass(packet);
+    else if (this.#isWithinLimits(packet, bytes)) this.#passIfAllowed(packet);
   }
 
   #pass(packet: NativePacket): void {
@@ -289,12 +297,21 @@ export class LeafSession {
       return;
     }
     const request = this.#request(packet);
+    this.#grant = gateway.access.open((reason, isExpired) => this.#endAccess(reason, isExpired));
     this.#isAuthorizing = true;
     const verdict = await decide(gateway.authorize, request, (reason) => gateway.drop('authorizeFailed', reason));
     this.#endAuthorizing();
     if ((this.#phase as string) === 'ended') return;
     const refusal = typeof verdict === 'string' ? verdict : this.#admit(packet, verdict);
     if (refusal !== undefined) this.#refuse(refusal);
+  }
+
+  #endAccess(reason: string, isExpired: boolean): void {
+    if (this.#phase !== 'admitted') return;
+    if (isExpired) this.gateway.event({ kind: 'expired', session: this.number, reason });
+    else this.#expel('refused', reason);
+    // The rules no longer know a connection that the leaf has replaced.
+    this.gateway.clock.schedule(0, () => this.close(isExpired ? 'closing' : 'refused', reason));
   }
 
   /** A plug-in, such as the codec, threw during admission. */
@@ -316,8 +333,12 @@ export class LeafSession {
     const { incarnation, version, via, cluster, protocolVersion, applicationVersion, metadata = NO_METADATA } = record;
     const metadataBytes = this.#metadataBytes(record);
     if (metadataBytes > limits.metadataBytesMax) return tooLarge('metadata', metadataBytes, limits, 'metadataBytesMax');
-    const tags = tagsOf(record.tags, admission, gateway.env.limits);
+    const tags = tagsOf(gateway.filter ? [] : record.tags, admission, gateway.env.limits);
     if (typeof tags === 'string') return tags;
+    const user = tags.find((tag) => tag.startsWith(USER_TAG))?.slice(USER_TAG.length);
+    const renew = () => gateway.event({ kind: 'renew', session: this.number });
+    const refusal = this.#grant?.admit({ id, user, expiresAt: admission.expiresAt }, renew);
+    if (refusal !== undefined) return refusal;
     // A leaf that reconnects requests the id that it was given.
     if (id !== record.id && gateway.member(id)?.state === 'alive') {
       const fix = 'to allow several tabs or devices per person, return user instead of id';
@@ -356,7 +377,7 @@ export class LeafSession {
       fingerprint,
       members,
       // Bound functions: the rules keep them for minutes, and a closure would retain the socket.
-      sees: policy.see ? access.sees.bind(access) : undefined,
+      sees: access.seesAll ? undefined : access.sees.bind(access),
       pending: access.setPending.bind(access),
       receives: limits.receiveTypes && new Set(limits.receiveTypes),
       terms: extensions && this.#allowance.terms,
@@ -376,28 +397,19 @@ export class LeafSession {
   }
 
   #request({ record, ticket }: Attach): LeafRequest {
-    const { url, headers = new Headers(), remoteAddress } = this.info;
     const { env } = this.gateway;
-    return {
+    return leafRequest(this.info, {
       id: record.id,
       // Copies: `authorize` changes what others see of the leaf by its answer alone.
       tags: [...record.tags],
       metadata: record.metadata ? (decodeValue(encodeValue(record.metadata, env), env) as Metadata) : NO_METADATA,
       applicationVersion: record.applicationVersion,
       ticket,
-      url: url !== undefined && URL.canParse(url, 'ws://leaf') ? new URL(url, 'ws://leaf') : undefined,
-      headers,
-      cookies: readCookies(headers.get('cookie')),
-      origin: headers.get('origin') ?? undefined,
-      protocols: (headers.get('sec-websocket-protocol') ?? '')
-        .split(/\s*,\s*/)
-        .filter((one) => one && one !== MUX_PROTOCOL),
-      remoteAddress,
-    };
+    });
   }
 
-  /** Whether a packet of an admitted leaf keeps to the leaf's limits and policy. One that does not is refused here. */
-  #isAllowed(packet: NativePacket, bytes: number): boolean {
+  /** Whether a packet of an admitted leaf keeps to the leaf's limits. One that does not is refused here. */
+  #isWithinLimits(packet: NativePacket, bytes: number): boolean {
     const limits = this.#limits;
     const said = packet.type === 'state' ? packet.records[0] : undefined;
     if (!this.#allowance.take(bytes, this.gateway.clock.now())) {
@@ -412,8 +424,6 @@ export class LeafSession {
       this.#turnAway(packet, 'leafOverSize', tooLarge('metadata', size, limits, 'metadataBytesMax'));
     } else if ('payload' in packet && packet.payload.length > limits.payloadBytesMax) {
       this.#turnAway(packet, 'leafOverSize', tooLarge(packet.type, packet.payload.length, limits, 'payloadBytesMax'));
-    } else if ('messageType' in packet && !this.#maySend(packet)) {
-      this.#turnAway(packet, 'leafNotAllowed', `limits.types or policy.send denies type ${packet.messageType}`);
     } else return true;
     return false;
   }
@@ -422,14 +432,26 @@ export class LeafSession {
     this.#cancelMetadata = this.gateway.clock.schedule(1000, () => this.#take(packet, bytes));
   }
 
-  #maySend(packet: TypedPacket): boolean {
-    if (this.#limits.types?.includes(packet.messageType) === false) return false;
+  #passIfAllowed(packet: NativePacket): void {
+    const key = 'messageType' in packet ? (readNamed(packet.messageType, packet.payload)?.key ?? '') : undefined;
+    let allowed: NativePacket | undefined;
     try {
-      return this.#access?.maySend(packet) ?? false;
+      if (packet.type === 'reply') allowed = this.#access?.mayRespondTo(packet.to) ? packet : undefined;
+      else if (!('messageType' in packet)) allowed = packet;
+      else if (this.#limits.types?.includes(key ?? '') ?? true) allowed = this.#access?.check(packet);
     } catch (error) {
       this.gateway.drop('policiesFailed', errorMessage(error));
-      return false;
     }
+    if (allowed) {
+      this.#pass(allowed);
+      return;
+    }
+    const rules = `${this.gateway.filter ? 'expose, ' : ''}limits.types or policy.send`;
+    this.#turnAway(
+      packet,
+      'leafNotAllowed',
+      `${rules} denies ${key === undefined ? 'a response' : `type ${JSON.stringify(key)}`}`,
+    );
   }
 
   /** Refuses a packet, and counts it. The sender of a request is notified. */

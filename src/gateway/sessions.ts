@@ -18,7 +18,10 @@ import { acceptMux, MUX_PROTOCOL } from '../transport/websocket/mux.js';
 import type { NativeEnv } from '../wire/env.js';
 import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import { encodeOpenFrame } from '../wire/native/open-frame.js';
+import { AccessControl } from './access-control.js';
 import { allowsOrigin, type Origins } from './admission.js';
+import type { Exposure } from './exposure.js';
+import { LeafFilter } from './leaf-filter.js';
 import { LeafPressure } from './leaf-pressure.js';
 import { type GatewayShell, LeafSession } from './leaf-session.js';
 
@@ -26,12 +29,15 @@ import { type GatewayShell, LeafSession } from './leaf-session.js';
 export interface SessionsOptions extends Pick<GatewayShell, 'limits' | 'policy' | 'authorize'> {
   readonly origins: Origins;
   readonly leavesMax: number;
+  readonly exposure: Exposure | undefined;
 }
 
 const CHECK_MS = 1000;
 
 export class Sessions {
   readonly pressure: LeafPressure;
+  readonly access: AccessControl;
+  readonly filter: LeafFilter | undefined;
   readonly #sessions = new Map<number, LeafSession>();
   readonly #gateway: GatewayShell;
   readonly #onEmpty = new Set<() => void>();
@@ -47,6 +53,9 @@ export class Sessions {
     // Frames for leaves are not encrypted: they have no key, and use TLS.
     const env: NativeEnv = { codec, compressBytesMin: Number.POSITIVE_INFINITY, limits, packets: ALL_PACKETS };
     this.pressure = new LeafPressure(clock);
+    this.access = new AccessControl(clock);
+    const filter = options.exposure && new LeafFilter(options.exposure, member.self.id, env);
+    this.filter = filter;
     this.#gateway = {
       pressure: this.pressure,
       id: member.self.id,
@@ -55,7 +64,9 @@ export class Sessions {
       limits: options.limits,
       policy: options.policy,
       authorize: options.authorize,
-      encode: (packet) => encodeOpenFrame(packet, env) as Uint8Array<ArrayBuffer>,
+      filter,
+      access: this.access,
+      encode: (packet) => encodeOpenFrame(filter?.redact(packet) ?? packet, env) as Uint8Array<ArrayBuffer>,
       event: (event) => member.input({ type: 'leaf', event }),
       member: (id) => member.member(id),
       drop: (name, detail) => member.drop(name, detail),

@@ -153,7 +153,11 @@ export class AntiEntropy {
   compared(from: string, message: unknown, nowMs: number): CompareAnswer {
     const theirs = this.replica.readHas(message);
     const { table, seen, electorate } = this.replica;
-    const { r, s, m, o, u } = record(message);
+    const { r, s, m, o, u, ro } = record(message);
+    if (ro !== undefined) {
+      const p = table.digest(partsFor(table.size), theirs.floor);
+      return { ...this.#has(theirs.floor, false), e: seen.tell(), p };
+    }
     const root = readNumbers(r, 2 ** 32);
     const sawTheSame = !theirs.sees || same(readNumbers(s, 2 ** 32), seen.root);
     if (u === undefined) electorate.knows = true;

@@ -51,6 +51,8 @@ export interface CompareMessage {
   readonly u?: number;
   /** Members that had the sender's disk before it. */
   readonly o?: readonly string[];
+  /** Set by a gateway for a leaf that may only read. Such a leaf does not count as a replica. */
+  readonly ro?: number;
 }
 
 export interface CompareAnswer extends CompareMessage {

@@ -20,6 +20,11 @@ export interface StoreOptions {
    * `tag`. Default: all members except Go peers.
    */
   members?: (member: Member) => boolean;
+  /**
+   * Keeps the store from all leaves, whatever their gateway allows. Set it at every member that opens
+   * the store. Writes are then sent to each replica directly, not by broadcast.
+   */
+  serverOnly?: boolean;
   /** Saves the store locally. Without it, a restarted member fetches all data from the others. */
   persistence?: StorePersistence;
   /** Size and rate limits: see {@link StoreLimits}. */
@@ -65,6 +70,7 @@ const KINDS: Kinds<StoreOptions> = {
   name: 'text',
   tag: 'text',
   members: 'function',
+  serverOnly: 'flag',
   persistence: 'object',
   limits: 'object',
   syncIntervalMs: 'positive',
@@ -105,13 +111,16 @@ export function resolveStoreOptions(given: StoreOptions) {
   if (tag === '')
     throw new GossipError('ERR_OPTION', 'option tag is empty; omit it to replicate the store to all members');
   if (tag && options.members) throw new GossipError('ERR_OPTION', 'pass either option tag or option members, not both');
+  const { serverOnly = false } = options;
+  const chooses =
+    options.members ?? ((one: Member) => one.protocol === 'native' && (tag === undefined || one.tags.includes(tag)));
   return {
     name,
     tag,
-    members:
-      options.members ?? ((one: Member) => one.protocol === 'native' && (tag === undefined || one.tags.includes(tag))),
+    serverOnly,
+    members: serverOnly ? (one: Member) => !one.via && chooses(one) : chooses,
     /** Whether a broadcast reaches only members that keep the store. */
-    broadcasts: options.members === undefined,
+    broadcasts: options.members === undefined && !serverOnly,
     persistence: options.persistence,
     limits: { ...DEFAULT_STORE_LIMITS, ...limits },
     syncIntervalMs: options.syncIntervalMs ?? 10_000,

@@ -67,6 +67,7 @@ export class Shell implements Backing {
   #refs = 0;
   #isReady = () => {};
   #started = false;
+  #wasRefused = false;
   /** `SEEKING_MS` have passed. */
   #sought = false;
   #cancelLook: (() => void) | undefined;
@@ -388,6 +389,13 @@ export class Shell implements Backing {
     if (alive.length === 0 && (this.#sought || this.#cluster.status !== 'connecting')) this.#isReady();
   }
 
+  #warnOfRefusal(what: Question): void {
+    if (this.#wasRefused) return;
+    this.#wasRefused = true;
+    const entry = `{ store: ${JSON.stringify(this.#options.name)}${what === 'put' ? ', write: true' : ''} }`;
+    this.#host.log('warn', `the gateway refused to sync it; does its option expose list ${entry}?`);
+  }
+
   #perform(effect: Effect): void {
     switch (effect.type) {
       case 'tell':
@@ -402,7 +410,11 @@ export class Shell implements Backing {
           this.#mayReceive(to) ? this.#cluster.request(to, QUESTIONS[what], message, how) : undefined;
         request().then(
           (answer: unknown) => answered(isNoAnswer(answer) ? undefined : answer),
-          (error: unknown) => answered((error as GossipError).code === 'ERR_NO_HANDLER' ? null : undefined),
+          (error: unknown) => {
+            const { code } = error as GossipError;
+            if (code === 'ERR_REFUSED' && this.#cluster.self.via) this.#warnOfRefusal(what);
+            answered(code === 'ERR_NO_HANDLER' ? null : undefined);
+          },
         );
         return;
       }

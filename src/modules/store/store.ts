@@ -52,6 +52,9 @@ export async function createStore(cluster: Cluster, options: StoreOptions = {}):
       `this member lacks the store's tag "${resolved.tag}"; add it to the tags option of createCluster`,
     );
   }
+  if (resolved.serverOnly && cluster.shell.options.transport.gateways) {
+    throw new GossipError('ERR_OPTION', 'a leaf cannot open a store with the option serverOnly');
+  }
   const shell = new Shell(cluster, resolved);
   await shell.start();
   return new Store(shell);

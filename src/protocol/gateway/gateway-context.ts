@@ -49,6 +49,19 @@ export interface GatewayContext extends Context {
   ): void;
 }
 
+/** A broadcast, message or request. */
+export interface TypedMessage {
+  readonly type: 'broadcast' | 'message' | 'request';
+  readonly messageType: number;
+  readonly payload: Uint8Array;
+}
+
+/** The status that a request gets if it is withheld from a leaf; `undefined` if it is not. */
+export type Refusal = 'refused' | 'no-handler' | undefined;
+
+/** Decides for all leaves of a gateway whether they get a message. */
+export type Withholds = (message: TypedMessage, sender: MemberRow) => Refusal;
+
 /** A leaf of this gateway, as all parts see it. `LeafEvent` explains `sees` and `receives`; `gateway-rules.ts` remembers more. */
 export interface Leaf {
   readonly id: MemberId;
@@ -57,7 +70,8 @@ export interface Leaf {
   session: number | undefined;
   readonly attachedMs: number;
   readonly sees: ((id: MemberId) => boolean) | undefined;
-  readonly receives: ReadonlySet<number> | undefined;
+  readonly receives: ReadonlySet<number | string> | undefined;
+  readonly withholds?: Withholds | undefined;
   /** Present until the leaf has got the table: the fingerprint and the number of the members that it knew when it came. */
   fresh: readonly [fingerprint: number, members: number] | undefined;
   /** Present while the leaf is slow: the members that have changed meanwhile, and whether more than their state did. */

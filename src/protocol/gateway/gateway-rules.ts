@@ -14,14 +14,15 @@ import type {
 } from '../../wire/packet.js';
 import { isActive, type MemberRow, toRecord } from '../membership/row.js';
 import { claimOf, hasKeyOf, refusalOf } from './attaching.js';
-import { isFor, receives } from './audience.js';
+import { isFor, refusalFor } from './audience.js';
 import { Forwarding } from './forwarding.js';
-import type { GatewayContext, Leaf as KnownLeaf } from './gateway-context.js';
+import type { GatewayContext, Leaf as KnownLeaf, Withholds } from './gateway-context.js';
 import { Inbox } from './inbox.js';
 import { InboxTransfer, REPEATED_MS } from './inbox-transfer.js';
 import type { LeafEvent, LeafHost, LeafRecord, NotHandedOver } from './leaf-host.js';
 import { LeafNews } from './leaf-news.js';
 import { missedBy } from './missed.js';
+import { type LeafScope, Views } from './views.js';
 
 /** The options of a gateway that its rules use. */
 export interface GatewayConfig {
@@ -33,6 +34,8 @@ export interface GatewayConfig {
   batchMs: number;
   /** What is said to a leaf that is out of touch for no longer than this reaches it when it is back. */
   resumeMs: number;
+  /** Present if the application has set the option `expose`. */
+  exposure?: { readonly leaves: LeafScope; readonly withholds: Withholds } | undefined;
 }
 
 /** The gateway looks for silent leaves so many times in a ping interval. Source: guess; a leaf's death is noticed up to one look late. */
@@ -62,6 +65,7 @@ const TWICE =
 /** Leaves look for "id is in use" in this reason: see `leaf-core.ts`. */
 const IN_USE = 'the requested id is in use by another leaf';
 const LEAVING = { why: 'closing', reason: 'the gateway is shutting down' } as const;
+const RENEW = { why: 'closing', reason: 'the ticket expires soon' } as const;
 
 type Attach = Extract<LeafEvent, { kind: 'attach' }>;
 
@@ -75,6 +79,8 @@ interface Leaf extends KnownLeaf {
   hidden: boolean;
   /** The leaf said goodbye. */
   goes?: boolean;
+  /** The leaf was asked to connect again, so a second connection with its id is expected. */
+  renews?: boolean;
   /** This gateway has said that the leaf has left or is dead. */
   isOver: boolean;
   /** The leaf is new, or was at this gateway before, or at another one. */
@@ -92,6 +98,7 @@ export class GatewayRules implements LeafHost {
   readonly #leaves = new Map<MemberId, Leaf>();
   /** By connection. A leaf that has moved to another gateway may still have one here. */
   readonly #sessions = new Map<number, Leaf>();
+  readonly #views: Views;
   readonly #news: LeafNews;
   readonly #forwarding: Forwarding;
   readonly #transfer: InboxTransfer<Leaf>;
@@ -106,7 +113,8 @@ export class GatewayRules implements LeafHost {
     private readonly core: GatewayContext,
     private readonly config: GatewayConfig,
   ) {
-    this.#news = new LeafNews(core, config.batchMs, this.#sessions, (leaf) => {
+    this.#views = new Views(core, config.exposure?.leaves ?? 'all');
+    this.#news = new LeafNews(core, config, this.#sessions, this.#views, (leaf) => {
       this.#part(leaf as Leaf, 'slow', 'too many membership updates are queued for the leaf');
     });
     this.#forwarding = new Forwarding(core, (leaf, packet) => this.#sendTo(leaf as Leaf, packet));
@@ -159,8 +167,14 @@ export class GatewayRules implements LeafHost {
       if (!this.#row(leaf)) this.#forget(leaf);
       // A hidden page may have been frozen, and its connection with it.
       if (!leaf.goes && !leaf.hidden) this.#setState(leaf, 'suspect');
+    } else if (event.kind === 'renew') {
+      leaf.renews = true;
+      this.#sendTo(leaf, { type: 'bye', from: core.self.id, ...RENEW });
+    } else if (event.kind === 'expired') {
+      this.#part(leaf, 'closing', event.reason);
+      if (!leaf.goes) this.#setState(leaf, 'suspect');
     } else {
-      core.drop('leavesExpelled', `${leaf.id}: ${event.reason}`);
+      if (event.why !== 'refused') core.drop('leavesExpelled', `${leaf.id}: ${event.reason}`);
       this.#part(leaf, event.why, event.reason);
       if (event.why !== 'slow') this.#end(leaf, 'leaving');
     }
@@ -186,7 +200,12 @@ export class GatewayRules implements LeafHost {
       this.#bye(session, 'refused', refusal);
       return;
     }
-    if (before) this.#part(before, 'moved', TWICE);
+    const former = before?.session;
+    if (before?.renews && former !== undefined) {
+      // Closing it now would leave the leaf without a gateway until the welcome arrives.
+      this.#detach(before);
+      core.schedule(REST_MS, () => core.emit({ type: 'leaf-close', session: former, ...RENEW }));
+    } else if (before) this.#part(before, 'moved', TWICE);
     const isNew = record.version === 0n || record.via === undefined;
     const isSuccessor = isOthers && holder.state === 'dead';
     const inbox = isNew || isSuccessor ? undefined : before?.inbox;
@@ -205,6 +224,7 @@ export class GatewayRules implements LeafHost {
       pending: event.pending,
       isSuccessor,
       receives: event.receives,
+      withholds: this.config.exposure?.withholds,
       fresh: [event.fingerprint, event.members],
       behind: undefined,
       isOver: false,
@@ -215,6 +235,7 @@ export class GatewayRules implements LeafHost {
     if (isSuccessor && !isNew) leaf.inbox.lostMs = core.nowMs;
     this.#leaves.set(leaf.id, leaf);
     this.#sessions.set(session, leaf);
+    this.#news.connected(leaf);
     leaf.minted = claimOf(record, this.config.url, core);
     leaf.pending?.(leaf.minted);
     core.count('leavesAttached');
@@ -338,7 +359,8 @@ export class GatewayRules implements LeafHost {
     // A request to a leaf that is away fails at once. Messages and answers wait in the inbox, if the leaf knows terms.
     const waits = leaf?.receipts !== undefined && packet.type !== 'request';
     if (!leaf || (leaf.session === undefined && !waits) || !(leaf.sees?.(packet.from) ?? true)) return 'unreachable';
-    if ('messageType' in packet && !receives(core, packet.from, packet.messageType)(leaf)) return 'refused';
+    const refusal = 'messageType' in packet && refusalFor(core, packet.from, packet)(leaf);
+    if (refusal) return refusal;
     if (packet.type === 'reply' && packet.messageId === 0n) {
       // The former gateway sends this under the leaf's own id, which no other leaf can use.
       if (packet.from === leaf.id) this.#transfer.ended(leaf, packet.status === 'ok');
@@ -357,7 +379,7 @@ export class GatewayRules implements LeafHost {
     const { core } = this;
     const gets = isFor(core, message);
     const to: number[] = [];
-    for (const leaf of this.#sessions.values()) {
+    for (const leaf of message.tag ? this.#views.byTag.get(message.tag) : this.#sessions.values()) {
       if (leaf.session === undefined || !gets(leaf)) continue;
       this.#news.introduce(message.origin, leaf);
       to.push(leaf.session);
@@ -489,6 +511,7 @@ export class GatewayRules implements LeafHost {
 
   #detach(leaf: Leaf): void {
     if (leaf.session !== undefined) this.#sessions.delete(leaf.session);
+    this.#news.disconnected(leaf);
     leaf.session = undefined;
     leaf.behind = undefined;
     // Otherwise `review` would never forget the leaf.

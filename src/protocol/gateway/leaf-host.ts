@@ -37,7 +37,7 @@ export type LeafEvent =
       /** Called with the leaf's new record, and with `undefined` once the member table has it. */
       pending?: ((record: MemberRecord | undefined) => void) | undefined;
       /** The types of messages that it is sent; absent: see {@link LeafHost.send}. */
-      receives?: ReadonlySet<number> | undefined;
+      receives?: ReadonlySet<number | string> | undefined;
       /** The limits that the leaf is told; absent for an older leaf, to which nothing is confirmed. */
       terms?: LeafTerms | undefined;
       /** So many bytes may be in the send queue of its connection. */
@@ -52,6 +52,10 @@ export type LeafEvent =
   | { kind: 'slow'; session: number; slow: boolean }
   /** The connection ended; `away`: because the page was closed. */
   | { kind: 'closed'; session: number; away?: boolean }
+  /** The leaf's access expires soon: it should connect again, and is served until then. */
+  | { kind: 'renew'; session: number }
+  /** The leaf's access has expired. It may resume if it is admitted again. */
+  | { kind: 'expired'; session: number; reason: string }
   | { kind: 'expel'; session: number; why: ByeWhy; reason: string }
   /** The gateway is about to close: its leaves look for another one, and are served until they have it. */
   | { kind: 'hand-over' }
@@ -59,7 +63,7 @@ export type LeafEvent =
   | { kind: 'close' };
 
 /** Why a packet did not reach a leaf, as the status of the reply that a request gets. */
-export type NotHandedOver = 'unreachable' | 'refused';
+export type NotHandedOver = 'unreachable' | 'refused' | 'no-handler';
 
 /** The rules of a gateway. Called only while the member handles an input. */
 export interface LeafHost {

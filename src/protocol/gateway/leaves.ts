@@ -46,7 +46,7 @@ export class Leaves {
     const { context } = this;
     const failed = this.handOver(packet);
     const row = context.members.get(packet.to);
-    if (failed === 'refused') this.#bounce(packet, failed);
+    if (failed && failed !== 'unreachable') this.#bounce(packet, failed);
     else if (failed) {
       // The sender had not heard yet that the leaf has moved.
       if (row?.via && row.via !== context.self.id && isActive(row)) context.send(row, packet, true);
@@ -98,10 +98,10 @@ export class Leaves {
 }
 
 function errorOf(id: MemberId, why: NotHandedOver): GossipError {
-  return why === 'refused'
+  return why !== 'unreachable'
     ? new GossipError(
         'ERR_REFUSED',
-        `leaf ${id} may not receive this message type (limits.receiveTypes of its gateway)`,
+        `leaf ${id} may not receive this message type (option expose or limits.receiveTypes of its gateway)`,
       )
     : new GossipError('ERR_UNREACHABLE', `leaf ${id} is not reachable through a gateway`);
 }

@@ -41,7 +41,7 @@ export function missedBy(
   // What the leaf may hear can have changed since it was here.
   const mayHear = (packet: AddressedPacket) =>
     'messageType' in packet
-      ? isFor(context, { origin: packet.from, tag: '', messageType: packet.messageType })(leaf)
+      ? isFor(context, { ...packet, origin: packet.from, tag: '' })(leaf)
       : (leaf.sees?.(packet.from) ?? true);
   const found: { packet: AddressedPacket | Extract<NativePacket, { type: 'broadcast' }>; atMs: number }[] =
     inbox.packets.filter(({ packet, atMs }) => atMs >= sinceMs && mayHear(packet)).reverse();

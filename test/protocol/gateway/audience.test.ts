@@ -14,7 +14,7 @@ const leaf = (change: Partial<Listener> = {}): Listener => ({
 
 test('a leaf hears what others say, by type, tag and whom it may see', () => {
   const core = fakeContext([1, 2], {});
-  const message = { origin: idOf(1), tag: '', messageType: 200 };
+  const message = { origin: idOf(1), tag: '', messageType: 200, payload: new Uint8Array() };
   expect(isFor(core, message)(leaf())).toBe(true);
   expect(isFor(core, { ...message, origin: idOf(2) })(leaf())).toBe(false);
   expect(isFor(core, { ...message, tag: 'page' })(leaf())).toBe(true);

@@ -1,0 +1,122 @@
+/** Ends the access of connections, of leaves and of clients: at `expiresAt`, and by `gateway.disconnect`. */
+
+import type { Clock } from '../base/clock.js';
+import type { MemberId } from '../base/member-id.js';
+
+/** A browser is asked to renew at most this long before its access expires. */
+const RENEW_BEFORE_MS = 30_000;
+/** Time for a reconnect, which starts after a random pause of up to 500 ms. */
+const RECONNECT_MS = 1000;
+/** Shorter access is not renewed: `authorize` may keep returning the same `expiresAt`. */
+const RENEWABLE_MS = 500;
+/** Timers overflow after 24 days, and the wall clock may be set meanwhile. */
+const WAIT_MS_MAX = 600_000;
+
+const DISCONNECTED = 'the server disconnected this connection';
+
+/** The connections of a user, or the connection with an id. */
+export type Target = { readonly user: string } | { readonly id: MemberId };
+
+/** The part of an admission that decides when it ends. */
+interface Holder {
+  readonly id: MemberId;
+  readonly user?: string | undefined;
+  readonly expiresAt?: number | Date | undefined;
+}
+
+/** Closes a connection. After an expiry the browser should reconnect at once. */
+type EndConnection = (reason: string, isExpired: boolean) => void;
+
+const nameOf = (target: Target) => ('user' in target ? `user ${target.user}` : `id ${target.id}`);
+
+/** The access of one connection. */
+export class Grant {
+  #names: readonly string[] = [];
+  #cancel: (() => void) | undefined;
+
+  constructor(
+    private readonly owner: AccessControl,
+    readonly end: EndConnection,
+  ) {}
+
+  /**
+   * Starts the access, after `authorize` has allowed it.
+   * @param renew - asks the browser to connect again, shortly before the access expires.
+   * @returns the reason if the connection must be refused.
+   */
+  admit({ id, user, expiresAt }: Holder, renew: () => void): string | undefined {
+    const { clock, pending, admitted } = this.owner;
+    const disconnected = pending.get(this);
+    this.close();
+    const names = user ? [nameOf({ id }), nameOf({ user })] : [nameOf({ id })];
+    if (names.some((name) => disconnected?.includes(name))) return DISCONNECTED;
+    if (expiresAt !== undefined) {
+      const endMs = Number(expiresAt);
+      const leftMs = endMs - clock.epochMs - clock.now();
+      if (!(leftMs > 0)) return 'authorize returned an expiresAt in the past; it must be a Date or Unix milliseconds';
+      const expire = () => this.#at(endMs, () => this.end('the ticket has expired', true));
+      if (leftMs < RENEWABLE_MS) expire();
+      else {
+        const beforeMs = Math.max(leftMs / 3, Math.min(RECONNECT_MS, leftMs * 0.75));
+        this.#at(endMs - Math.min(RENEW_BEFORE_MS, beforeMs), () => {
+          expire();
+          renew();
+        });
+      }
+    }
+    this.#names = names;
+    for (const name of names) admitted.set(name, [...(admitted.get(name) ?? []), this]);
+    return undefined;
+  }
+
+  #at(unixMs: number, run: () => void): void {
+    const { clock } = this.owner;
+    const waitMs = Math.max(0, unixMs - clock.epochMs - clock.now());
+    this.#cancel = clock.schedule(
+      Math.min(waitMs, WAIT_MS_MAX),
+      waitMs > WAIT_MS_MAX ? () => this.#at(unixMs, run) : run,
+    );
+  }
+
+  /** The connection has ended. */
+  close(): void {
+    const { pending, admitted } = this.owner;
+    this.#cancel?.();
+    pending.delete(this);
+    for (const name of this.#names) {
+      const others = admitted.get(name)?.filter((one) => one !== this) ?? [];
+      if (others.length > 0) admitted.set(name, others);
+      else admitted.delete(name);
+    }
+    this.#names = [];
+  }
+}
+
+/** The grants of one gateway. */
+export class AccessControl {
+  /**
+   * Connections that wait for `authorize`, each with the targets that were disconnected meanwhile.
+   * `authorize` may have read its data before the ban.
+   */
+  readonly pending = new Map<Grant, string[]>();
+  /** By user and by id. Arrays, because most have one element. */
+  readonly admitted = new Map<string, readonly Grant[]>();
+
+  constructor(readonly clock: Clock) {}
+
+  /** Registers a connection. Call it before `authorize`. */
+  open(end: EndConnection): Grant {
+    const grant = new Grant(this, end);
+    this.pending.set(grant, []);
+    return grant;
+  }
+
+  disconnect(target: Target): void {
+    const name = nameOf(target);
+    for (const names of this.pending.values()) names.push(name);
+    for (const grant of this.admitted.get(name) ?? []) {
+      grant.close();
+      grant.end(DISCONNECTED, false);
+    }
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * Applies the option `expose` to the packets of leaves, in both directions. It needs no help from
+ * the leaf or from other members, so it also holds for older versions.
+ */
+
+import type { MemberId } from '../base/member-id.js';
+import { NO_METADATA } from '../base/metadata.js';
+import type { Member } from '../cluster/events.js';
+import { moduleMessage } from '../modules/wire-types.js';
+import type { Refusal, TypedMessage } from '../protocol/gateway/gateway-context.js';
+import { isModuleType, readNamed } from '../protocol/message-types.js';
+import { decodeValue, encodeValue, type WireEnv } from '../wire/env.js';
+import type { MemberRecord, NativePacket } from '../wire/packet.js';
+import type { Exposure } from './exposure.js';
+
+const typeOf = (name: Parameters<typeof moduleMessage>[0]) => moduleMessage(name).type;
+const QUORUM_REQUEST = typeOf('quorumRequest');
+const LOCK_GRANT = typeOf('lockGrant');
+const STORE_CHANGE = typeOf('storeChange');
+const STORE_COMPARE = typeOf('storeCompare');
+const STORE_PULL = typeOf('storePull');
+const STORE_REQUESTS = [STORE_COMPARE, STORE_PULL, typeOf('storePut')];
+/** Channel traffic between a leaf and its own gateway, which checks it separately. */
+const CHANNELS = 127;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+export class LeafFilter {
+  constructor(
+    readonly exposure: Exposure,
+    private readonly gatewayId: MemberId,
+    private readonly env: WireEnv,
+  ) {}
+
+  /**
+   * Checks a message from a leaf.
+   * @param to - the recipient; `undefined` for a broadcast.
+   * @returns the payload to pass on, or `undefined` if the message is denied.
+   */
+  fromLeaf({ type, messageType, payload }: TypedMessage, to: Member | undefined): Uint8Array | undefined {
+    const { exposure } = this;
+    let isAllowed: boolean | undefined;
+    if (!isModuleType(messageType)) {
+      const key = readNamed(messageType, payload)?.key ?? '';
+      if (type === 'request') isAllowed = exposure.request(key)?.[to?.via ? 'direct' : 'send'];
+      else isAllowed = exposure.message(key)?.[type === 'broadcast' ? 'broadcast' : 'direct'];
+    } else if (type !== 'request') {
+      if (messageType === CHANNELS) isAllowed = to?.id === this.gatewayId;
+      else isAllowed = messageType === STORE_CHANGE && this.#storeAccess(payload) === 'write';
+    } else if (messageType === CHANNELS) isAllowed = to?.id === this.gatewayId;
+    else if (messageType === QUORUM_REQUEST) isAllowed = !to?.via && this.#mayCallVoter(payload);
+    else if (STORE_REQUESTS.includes(messageType)) {
+      const access = this.#storeAccess(payload);
+      if (access === 'read' && messageType === STORE_COMPARE) return this.#asReader(payload);
+      isAllowed = access === 'write' || (access === 'read' && messageType === STORE_PULL);
+    }
+    return isAllowed ? payload : undefined;
+  }
+
+  /**
+   * Checks a message for leaves. A sender that is a leaf may use a more permissive gateway.
+   * @returns why the message is withheld, if it is.
+   */
+  readonly toLeaves = (
+    { type, messageType, payload }: TypedMessage,
+    from: { readonly id: MemberId; readonly via?: MemberId | undefined },
+  ): Refusal => {
+    const { exposure } = this;
+    let isAllowed: boolean | undefined;
+    if (!isModuleType(messageType)) {
+      const key = readNamed(messageType, payload)?.key ?? '';
+      const permissions = type === 'request' ? exposure.request(key) : exposure.message(key);
+      isAllowed = permissions?.[!from.via ? 'receive' : type === 'broadcast' ? 'broadcast' : 'direct'];
+    } else if (messageType === CHANNELS) isAllowed = from.id === this.gatewayId && type !== 'broadcast';
+    else if (type === 'request') {
+      if (!STORE_REQUESTS.includes(messageType)) return 'refused';
+      // The store then treats the leaf as a member without a replica, and does not wait for it.
+      return this.#storeAccess(payload) === 'write' ? undefined : 'no-handler';
+    } else if (messageType === STORE_CHANGE) {
+      const access = this.#storeAccess(payload);
+      isAllowed = access === 'write' || (access === 'read' && !from.via);
+    } else if (messageType === LOCK_GRANT) isAllowed = !from.via && exposure.locks.has(this.#read(payload).locks);
+    return isAllowed ? undefined : 'refused';
+  };
+
+  #storeAccess(payload: Uint8Array): 'read' | 'write' | undefined {
+    const { stores } = this.exposure;
+    return stores.size > 0 ? stores.get(this.#read(payload).n) : undefined;
+  }
+
+  /**
+   * A replica believes what another one claims to have, and may drop entries because of it. `ro`
+   * makes it only respond. Older replicas ignore that, but believe nothing if fingerprints differ.
+   */
+  #asReader(payload: Uint8Array): Uint8Array | undefined {
+    const { n, w, k, f } = this.#read(payload);
+    try {
+      return encodeValue({ n, w, k, f, r: [], s: [], u: 1, ro: 1 }, this.env);
+    } catch {
+      return undefined;
+    }
+  }
+
+  #mayCallVoter(payload: Uint8Array): boolean {
+    const { locks, elections } = this.exposure;
+    if (locks.size + elections.size === 0) return false;
+    const { q: quorum, m: call } = this.#read(payload);
+    const action = (call as Fields | null | undefined)?.do;
+    const isIn = (names: ReadonlySet<unknown>, prefix: string) =>
+      typeof quorum === 'string' && quorum.startsWith(prefix) && names.has(quorum.slice(prefix.length));
+    if (isIn(locks, 'lock/')) return action === 'propose' || action === 'query' || action === 'watch';
+    return isIn(elections, 'election ') && action === 'watch';
+  }
+
+  /** A payload that cannot be decoded names nothing, so it is denied. */
+  #read(payload: Uint8Array): Fields {
+    try {
+      return Object(decodeValue(payload, this.env));
+    } catch {
+      return {};
+    }
+  }
+
+  /** Removes addresses, and the details of servers, from a packet for leaves. */
+  redact(packet: NativePacket): NativePacket {
+    if (packet.type === 'welcome') return { ...packet, record: this.#redact(packet.record) };
+    if (packet.type === 'state') return { ...packet, records: packet.records.map((one) => this.#redact(one)) };
+    if (packet.type !== 'news') return packet;
+    const news = packet.news.map((one) => (one.kind === 'record' ? { ...one, record: this.#redact(one.record) } : one));
+    return { ...packet, news };
+  }
+
+  #redact(record: MemberRecord): MemberRecord {
+    // A leaf's address has the URL of its gateway. Stores need addresses to be unique.
+    if (record.via) return { ...record, address: record.id };
+    const { id, incarnation, state, dialect, bilingual, tags, cluster, revision2, protocolVersion } = record;
+    return {
+      ...{ id, incarnation, state, dialect, bilingual, tags, cluster, revision2, protocolVersion },
+      address: this.exposure.addresses.has(record.address) ? record.address : id,
+      version: incarnation,
+      applicationVersion: '',
+      metadata: NO_METADATA,
+      metadataBytes: 0,
+    };
+  }
+}
