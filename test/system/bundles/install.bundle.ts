@@ -1,6 +1,6 @@
 /** The package as npm installs it, from a git URL and from a packed file: the quick start's program and the command run. */
 import { execFile } from 'node:child_process';
-import { cp, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -17,7 +17,8 @@ let repository: string;
 beforeAll(async () => {
   scratch = await mkdtemp(join(tmpdir(), 'isogossip-'));
   repository = join(scratch, 'isogossip');
-  const unwanted = /^(\.git|(.*\/)?(node_modules|\.installing)|dist|dist\..*|\.ci\/out|docs\/api|test|vitest\..*)$/;
+  const unwanted =
+    /^(\.git|(.*\/)?(node_modules|\.installing)|dist|dist\..*|\.ci\/out|docs\/api|hello|test|vitest\..*)$/;
   await cp(ROOT, repository, { recursive: true, filter: (path) => !unwanted.test(path.slice(ROOT.length)) });
   const git = (...args: string[]) =>
     run('git', ['-c', 'user.name=test', '-c', 'user.email=test@localhost', ...args], { cwd: repository });
@@ -27,13 +28,8 @@ beforeAll(async () => {
 });
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 
-/** Installs the package in a project and runs there what the README begins with. */
-async function tryIn(name: string, source: string): Promise<void> {
-  const cwd = join(scratch, name);
-  await mkdir(cwd);
-  await writeFile(join(cwd, 'package.json'), '{}');
-  await run('npm', [...INSTALL, source], { cwd });
-
+/** Runs the README's first program, and the CLI, in a project that has the package. */
+async function tryIn(cwd: string): Promise<void> {
   const block = (language: string) => blocksOf('README.md').find((one) => one.language === language)?.code as string;
   await writeFile(join(cwd, 'hello.mjs'), block('js'));
   expect((await run(process.execPath, ['hello.mjs'], { cwd })).stdout).toBe(block('text'));
@@ -44,10 +40,16 @@ async function tryIn(name: string, source: string): Promise<void> {
   expect((await member).stdout).toMatch(/^\{"event":"started",.*\n\{"event":"stopped"\}\n$/);
 }
 
-test('from a git URL', () => tryIn('from-git', `git+file://${repository}`));
+test('from a git URL', async () => {
+  const cwd = join(scratch, 'from-git');
+  await mkdir(cwd);
+  await writeFile(join(cwd, 'package.json'), '{}');
+  await run('npm', [...INSTALL, `git+file://${repository}`], { cwd });
+  await tryIn(cwd);
+});
 
-test('from a packed file', async () => {
-  await symlink(`${ROOT}node_modules`, join(repository, 'node_modules'));
-  const { stdout } = await run('npm', ['pack', '--silent', '--pack-destination', scratch], { cwd: repository });
-  await tryIn('from-file', join(scratch, stdout.trim().split('\n').at(-1) as string));
+test('from a clone, with the commands of the README', async () => {
+  const commands = blocksOf('README.md').find(({ code }) => code.includes('npm pack'))?.code as string;
+  await run('sh', ['-ec', commands], { cwd: repository });
+  await tryIn(join(repository, 'hello'));
 });

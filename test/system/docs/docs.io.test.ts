@@ -62,6 +62,10 @@ describe('commands', () => {
   /** Commands that are not run here, and why that is enough. */
   const ELSEWHERE: [RegExp, string][] = [
     [/^npm (ci|run build)$/, 'with them every run of these tests begins'],
+    [
+      /^npm (pack|init -y|install \.\.\/isogossip-.*)$/,
+      'test/system/bundles/install.bundle.ts runs them from the README',
+    ],
     [/^npm test$/, 'this is it'],
     [/^npm start$/, 'test/system/demo/demo.io.test.ts starts what it starts, and presses its keys'],
     [/^SEED=1234 npx vitest run --project sim -t 'name of the test'$/, 'it would run the suites within the suites'],
@@ -85,7 +89,7 @@ describe('commands', () => {
     ],
     [/^node examples\/browser\/server\.mjs$/, 'test/system/browsers/examples.browser.ts runs it'],
     [/^node examples\/shared-cursors\/server\.mjs$/, 'test/system/browsers/cursors.browser.ts runs it'],
-    [/^(mkdir -p|cd) /, 'a folder for the guide; made below'],
+    [/^(mkdir|cd) /, 'a folder for the guide; made below'],
     [
       /^go (mod init|get) /,
       'test/system/browsers/guide.browser.ts builds with the versions of the Go peers, as CI may have no network',

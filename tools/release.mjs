@@ -1,0 +1,39 @@
+/**
+ * `npm run release`: builds and packs the package, and checks the tarball as a user would install it.
+ * It publishes nothing. `--built` takes `dist/` as it is.
+ */
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { build, check, ROOT } from './checks.mjs';
+import { entries } from './entries.mjs';
+
+const { name, version, peerDependencies = {} } = JSON.parse(await readFile(`${ROOT}package.json`, 'utf8'));
+const tarball = `${name}-${version}.tgz`;
+
+async function checkInstalled() {
+  const project = await mkdtemp(join(tmpdir(), 'isogossip-'));
+  try {
+    await writeFile(join(project, 'package.json'), '{}');
+    const peers = Object.entries(peerDependencies).map((peer) => peer.join('@'));
+    const install = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', ROOT + tarball, ...peers];
+    if (!(await check('install', install, project))) return;
+    const all = JSON.stringify(entries.map(({ subpath }) => subpath.replace('.', name)));
+    const node = (label, flag, load) =>
+      check(label, [process.execPath, flag, '-e', `for (const one of ${all}) ${load}`], project);
+    await node('import every entry', '--input-type=module', 'await import(one)');
+    await node('require every entry', '--no-experimental-require-module', 'require(one)');
+    await check('run the CLI', ['npx', '--no', '--', name, '--version'], project);
+  } finally {
+    await rm(project, { recursive: true, force: true });
+  }
+}
+
+if ((await build()) && (await check('npm pack', ['npm', 'pack', '--ignore-scripts']))) {
+  await check('tsc (types of the source)', ['tsc', '-p', 'tsconfig.build.json', '--noEmit']);
+  await check('publint (package)', ['publint', 'run', tarball, '--strict']);
+  await check('attw (types as resolved)', ['attw', tarball, '--no-emoji']);
+  await checkInstalled();
+}
+if (process.exitCode) await rm(ROOT + tarball, { force: true });
+console.log(process.exitCode ? 'failed' : `ready: npm publish ./${tarball}`);
