@@ -25,6 +25,7 @@ export default {
     '{bench,demo,tools}/**/*.mjs',
     'tools/**/*.ts',
     '!bench/peers/**',
+    '!test/system/frameworks/projects/**',
     '!tools/typedoc/**',
     '*.{mjs,js,ts}',
   ],

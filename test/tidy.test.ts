@@ -182,8 +182,16 @@ describe('who may import whom', () => {
     expect(refused(/^src\/cli\//, (one, from) => allowed(one, from) || shared.includes(one.target))).toEqual([]);
   });
 
-  test('only modules import a module', () => {
-    expect(refused(/./, ({ target }, from) => !IN_MODULE.test(target) || IN_MODULE.test(from.path))).toEqual([]);
+  test('adapters import their own folder and package entries', () => {
+    const allowed = ({ target, own }: Import, from: Source) =>
+      !own || dirname(target) === dirname(from.path) || importable.includes(target);
+    expect(refused(/^src\/adapters\//, allowed)).toEqual([]);
+  });
+
+  test('only modules and adapters import a module', () => {
+    expect(
+      refused(/^src\/(?!adapters\/)/, ({ target }, from) => !IN_MODULE.test(target) || IN_MODULE.test(from.path)),
+    ).toEqual([]);
   });
 
   test('only modules/ imports the module host', () => {

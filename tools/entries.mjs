@@ -16,6 +16,7 @@ const sourceOf = (output) => (output.default ?? output).replace(/^(\.\/)?dist\//
  * - `source`: the file for every runtime, or the only one
  * - `nodeSource`, `browserSource`: the file chosen by the `node` or `browser` condition, where there is one
  * - `types`: the declaration file, relative to `dist/`
+ * - `needsFramework`: it imports an optional peer dependency
  * - `isomorphic`: runs in browsers too, so it may not reach a `node:` module
  */
 export const entries = Object.entries(manifest.exports)
@@ -26,6 +27,7 @@ export const entries = Object.entries(manifest.exports)
     nodeSource: target.node && sourceOf(target.node),
     browserSource: target.browser && sourceOf(target.browser),
     types: (target.types.default ?? target.types).replace('./dist/', ''),
+    needsFramework: target.default.startsWith('./dist/adapters/'),
     isomorphic: !target.default.endsWith('.node.js'),
   }));
 

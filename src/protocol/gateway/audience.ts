@@ -11,11 +11,7 @@ type AudienceContext = Pick<Context, 'count' | 'members'>;
 export type Listener = Pick<Leaf, 'id' | 'record' | 'sees' | 'receives' | 'withholds'>;
 
 /** Returns why a leaf does not get a type of message from a member, if so. Each such case is counted. */
-export function refusalFor(
-  core: AudienceContext,
-  from: MemberId,
-  message: TypedMessage,
-): (leaf: Listener) => Refusal {
+export function refusalFor(core: AudienceContext, from: MemberId, message: TypedMessage): (leaf: Listener) => Refusal {
   const { messageType, payload } = message;
   const sender = core.members.get(from);
   const ofGo = messageType < APPLICATION_TYPE_MIN && sender?.dialect === 'v1';

@@ -16,8 +16,12 @@ let project: Project;
 beforeAll(async () => {
   project = await installPacked(['@types/node', '@types/ws', 'undici-types']);
   await writeFile(join(project.folder, 'package.json'), '{ "type": "module" }');
+  // The frameworks suite compiles the adapters.
   const all = (some: typeof entries) =>
-    some.map(({ subpath }, i) => `export * as entry${i} from '${subpath.replace('.', 'isogossip')}';`).join('\n');
+    some
+      .filter(({ needsFramework }) => !needsFramework)
+      .map(({ subpath }, i) => `export * as entry${i} from '${subpath.replace('.', 'isogossip')}';`)
+      .join('\n');
   await writeFile(join(project.folder, 'anywhere.ts'), all(entries.filter(({ isomorphic }) => isomorphic)));
   await writeFile(join(project.folder, 'on-node.ts'), all(entries.filter(({ isomorphic }) => !isomorphic)));
   await copyFile(APP, join(project.folder, 'app.ts'));

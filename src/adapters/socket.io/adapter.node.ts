@@ -1,0 +1,190 @@
+/** `isogossip/socket.io`: a Socket.IO adapter that connects servers through a cluster instead of Redis. */
+import {
+  Adapter,
+  type BroadcastOptions,
+  ClusterAdapterWithHeartbeat,
+  type ClusterMessage,
+  type ClusterResponse,
+  MessageType,
+  type Session,
+} from 'socket.io-adapter';
+import { type Cluster, GossipError } from '../../index.js';
+import { type Channels, createChannels } from '../../modules/channel/index.js';
+import { Bus, CHANNEL_PREFIX } from './bus.node.js';
+import { Recovery, type SavedSession } from './recovery.js';
+
+/** The options of {@link createAdapter}. */
+export interface AdapterOptions {
+  /** Separates Socket.IO applications that share a cluster. Only servers with the same key are connected. */
+  key?: string;
+}
+
+/**
+ * Creates a Socket.IO adapter. Rooms, namespaces, acknowledgements and the server-side API then work
+ * across all members of the cluster that use it. At shutdown, close Socket.IO before the cluster.
+ *
+ * @param cluster - a full member. It may join the other members later.
+ * @throws GossipError `ERR_OPTION`
+ * @example
+ * ```ts
+ * import { createAdapter } from 'isogossip/socket.io';
+ * import { Server } from 'socket.io';
+ *
+ * const io = new Server({ adapter: createAdapter(cluster) });
+ * io.to('room:42').emit('chat', 'hello');
+ * await io.of('/').adapter.close();
+ * ```
+ */
+export function createAdapter(cluster: Cluster, { key = '' }: AdapterOptions = {}): (namespace: unknown) => Adapter {
+  if (typeof cluster?.members !== 'function')
+    throw new GossipError('ERR_OPTION', 'createAdapter needs a running member; pass await startCluster()');
+  if (typeof key !== 'string') throw new GossipError('ERR_OPTION', 'option key must be a string');
+  const channels = createChannels(cluster, { serverOnly: [`${CHANNEL_PREFIX}*`] });
+  // Socket.IO calls this with `new`, so it cannot be an arrow function.
+  return function create(namespace) {
+    return new GossipAdapter(namespace as Namespace, cluster, channels, key);
+  };
+}
+
+/** The parts of Socket.IO's namespace that this adapter uses. */
+interface Namespace {
+  readonly name: string;
+  readonly server: { readonly _opts: { connectionStateRecovery?: { maxDisconnectionDuration?: number } } };
+  readonly sockets: Map<string, { packet(packet: Packet): void; conn: { close(): void } }>;
+}
+
+interface Packet {
+  type: number;
+  id?: number;
+  data: unknown[];
+}
+
+/** The packet type of an event in Socket.IO's protocol. */
+const EVENT = 2;
+
+class GossipAdapter extends ClusterAdapterWithHeartbeat {
+  readonly #bus: Bus<ClusterMessage | ClusterResponse>;
+  readonly #namespace: Namespace;
+  readonly #recovery: Recovery | undefined;
+  /** Restored sockets that are not connected yet, for example because a middleware runs. */
+  readonly #restoring = new Map<string, { offset: string; rooms: string[] }>();
+  /** The other servers that the base class knows. */
+  readonly #servers = new Set<string>();
+
+  constructor(namespace: Namespace, cluster: Cluster, channels: Channels, key: string) {
+    super(namespace, { heartbeatInterval: 2 ** 31 - 1, heartbeatTimeout: Number.POSITIVE_INFINITY });
+    this.#namespace = namespace;
+    const keepMs = namespace.server._opts.connectionStateRecovery?.maxDisconnectionDuration;
+    this.#recovery = keepMs === undefined ? undefined : new Recovery(`${this.uid}-`, keepMs);
+    this.#bus = new Bus(cluster, channels, `${key}${namespace.name}`, this.uid, {
+      receive: (message) => this.#receive(message as ClusterMessage),
+      serversChanged: (uids) => this.#setServers(uids),
+      gap: () => this.#recovery?.reset(),
+    });
+  }
+
+  /** Sends no first heartbeat: presence and the cluster's failure detection list the servers. */
+  override init(): void {}
+
+  override async close(): Promise<void> {
+    super.close();
+    await this.#bus.close();
+  }
+
+  #setServers(uids: ReadonlySet<string>): void {
+    const nsp = this.#namespace.name;
+    for (const uid of this.#servers) if (!uids.has(uid)) this.#receive({ type: MessageType.ADAPTER_CLOSE, uid, nsp });
+    for (const uid of uids) if (!this.#servers.has(uid)) this.#receive({ type: MessageType.HEARTBEAT, uid, nsp });
+  }
+
+  #receive(message: ClusterMessage): void {
+    if (message.type === MessageType.BROADCAST && message.data.requestId === undefined) {
+      const { rooms, except, flags } = message.data.opts;
+      this.#deliver(message.data.packet as Packet, { rooms: new Set(rooms), except: new Set(except), flags });
+      return;
+    }
+    if (message.type === MessageType.ADAPTER_CLOSE) this.#servers.delete(message.uid);
+    else this.#servers.add(message.uid);
+    this.#forgetSessions(message);
+    this.onMessage(message);
+  }
+
+  #forgetSessions(message: ClusterMessage): void {
+    if (
+      message.type === MessageType.SOCKETS_JOIN ||
+      message.type === MessageType.SOCKETS_LEAVE ||
+      message.type === MessageType.DISCONNECT_SOCKETS
+    )
+      this.#recovery?.forget(message.data.opts);
+  }
+
+  protected async doPublish(message: ClusterMessage): Promise<string> {
+    // Presence announces a closed adapter.
+    if (message.type !== MessageType.ADAPTER_CLOSE) this.#bus.send(message);
+    this.#forgetSessions(message);
+    return '';
+  }
+
+  protected async doPublishResponse(requester: string, response: ClusterResponse): Promise<void> {
+    this.#bus.send(response, requester);
+  }
+
+  /** Unlike the base class, this reaches local sockets synchronously, in order with `socket.emit`. */
+  override broadcast(packet: Packet, options: BroadcastOptions): Promise<void> {
+    const { rooms, except = [], flags = {} } = options;
+    if (!flags.local) {
+      const data = { packet, opts: { rooms: [...rooms], except: [...except], flags } };
+      this.#bus.send({ type: MessageType.BROADCAST, uid: this.uid, nsp: this.#namespace.name, data });
+    }
+    this.#deliver(packet, options);
+    return Promise.resolve();
+  }
+
+  #deliver(packet: Packet, options: BroadcastOptions): void {
+    const isLogged = packet.type === EVENT && packet.id === undefined && !options.flags?.volatile;
+    const data = isLogged && this.#recovery?.record(packet.data, options, performance.now());
+    Adapter.prototype.broadcast.call(this, data ? { ...packet, data } : packet, options);
+  }
+
+  override async serverCount(): Promise<number> {
+    await this.#bus.ready;
+    return super.serverCount();
+  }
+
+  override async serverSideEmit(packet: unknown[]): Promise<unknown> {
+    if (!this.#bus.isReady) await this.#bus.ready;
+    return super.serverSideEmit(packet);
+  }
+
+  override persistSession(session: SavedSession): void {
+    this.#recovery?.save(session, performance.now());
+  }
+
+  override async restoreSession(pid: string, offset: string): Promise<Session> {
+    const recovery = this.#recovery;
+    const session = recovery?.take(pid, performance.now());
+    const missedPackets = session && recovery?.since(offset, session.rooms);
+    // The base class declares no `null`, which Socket.IO expects here.
+    if (!recovery || !session || !missedPackets) return null as never;
+    this.#restoring.set(session.sid, { offset: recovery.offset, rooms: session.rooms });
+    return { ...session, missedPackets };
+  }
+
+  /** A socket joins its own room when it connects. A restored one then gets the events since its restore. */
+  override addAll(id: string, rooms: Set<string>): void | Promise<void> {
+    const restoring = this.#restoring.get(id);
+    const socket = restoring && this.#namespace.sockets.get(id);
+    if (restoring && socket) {
+      this.#restoring.delete(id);
+      const missed = this.#recovery?.since(restoring.offset, restoring.rooms);
+      if (!missed) socket.conn.close();
+      for (const data of missed ?? []) socket.packet({ type: EVENT, data });
+    }
+    return super.addAll(id, rooms);
+  }
+
+  override delAll(id: string): void {
+    this.#restoring.delete(id);
+    super.delAll(id);
+  }
+}

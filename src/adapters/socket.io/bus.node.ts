@@ -1,0 +1,126 @@
+/**
+ * Connects one Socket.IO namespace to the same namespace at other servers. Messages for all servers
+ * use one channel, whose presence lists the servers. Each server has a second channel for responses.
+ */
+import { createHash } from 'node:crypto';
+import { type Cluster, defineMessage } from '../../index.js';
+import type { Channels, Subscription } from '../../modules/channel/index.js';
+import { type Packed, pack, unpack } from './pack.js';
+
+/** The start of all channel names. */
+export const CHANNEL_PREFIX = 'socket.io:';
+
+/** The adapter, as the bus sees it. */
+export interface BusOwner<Message> {
+  receive(message: Message): void;
+  /** The set of other servers may have changed. */
+  serversChanged(uids: ReadonlySet<string>): void;
+  /** Messages from other servers may have been lost. */
+  gap(): void;
+}
+
+const PACKET = defineMessage<Packed>('socket.io');
+/** Longer names are hashed, because a channel's name has at most 255 bytes. */
+const NAME_LENGTH_MAX = 64;
+const LOG_INTERVAL_MS = 10_000;
+
+export class Bus<Message> {
+  /** Resolves when the other servers are known, or the subscriptions have failed. */
+  readonly ready: Promise<void>;
+  #shared: Subscription | undefined;
+  #responses: Subscription | undefined;
+  /** Messages that wait for the subscriptions. */
+  #waiting: Packed[] | undefined = [];
+  #loggedAtMs = Number.NEGATIVE_INFINITY;
+  #unlogged = 0;
+  readonly #unwatch: () => void;
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly channels: Channels,
+    private readonly name: string,
+    private readonly uid: string,
+    private readonly owner: BusOwner<Message>,
+  ) {
+    this.#unwatch = cluster.on('change', () => this.#listServers());
+    this.ready = this.#subscribe().catch((error) => {
+      this.#waiting = undefined;
+      this.#failed('subscribing failed; events stay on this server', error);
+    });
+  }
+
+  get isReady(): boolean {
+    return !this.#waiting;
+  }
+
+  async #subscribe(): Promise<void> {
+    const { channels, name, uid, owner } = this;
+    const listen = (subscription: Subscription) => {
+      subscription.on(PACKET, ({ data }) => owner.receive(unpack(data)));
+      return subscription;
+    };
+    const key = name.length > NAME_LENGTH_MAX ? createHash('sha256').update(name).digest('hex') : name;
+    const responses = channels.subscribe(`${CHANNEL_PREFIX}@${uid}`).then((subscription) => {
+      this.#responses = listen(subscription);
+    });
+    const shared = channels
+      .subscribe(`${CHANNEL_PREFIX}#${key}`, { user: uid, presence: this.cluster.id })
+      .then((subscription) => {
+        this.#shared = listen(subscription);
+        subscription.on('presence', () => this.#listServers());
+        subscription.on('gap', () => {
+          owner.gap();
+          this.#failed('events from another server may have been lost');
+        });
+      });
+    await Promise.all([responses, shared]);
+    this.#listServers();
+    const waiting = this.#waiting ?? [];
+    this.#waiting = undefined;
+    for (const packed of waiting) this.#publish(packed);
+  }
+
+  /** Presence keeps the entries of a dead member for a while, so the member's state decides. */
+  #listServers(): void {
+    const uids = new Set<string>();
+    for (const [uid, [id]] of this.#shared?.users() ?? []) {
+      const state = this.cluster.member(id as string)?.state;
+      if (uid !== this.uid && (state === 'alive' || state === 'suspect')) uids.add(uid);
+    }
+    this.owner.serversChanged(uids);
+  }
+
+  /** Sends a message to all other servers, or to one. Failures are logged. */
+  send(message: Message, to?: string): void {
+    try {
+      const packed = pack(message);
+      if (to !== undefined) this.channels.publish(`${CHANNEL_PREFIX}@${to}`, PACKET, packed).catch(this.#notSent);
+      else if (this.#waiting) this.#waiting.push(packed);
+      else this.#publish(packed);
+    } catch (error) {
+      this.#notSent(error);
+    }
+  }
+
+  #publish(packed: Packed): void {
+    this.#shared?.publish(PACKET, packed).catch(this.#notSent);
+  }
+
+  readonly #notSent = (error: unknown): void => this.#failed('a message was not sent to the other servers', error);
+
+  #failed(what: string, error?: unknown): void {
+    this.#unlogged++;
+    const nowMs = performance.now();
+    if (nowMs - this.#loggedAtMs < LOG_INTERVAL_MS) return;
+    const cause = error instanceof Error ? `: ${error.message}` : '';
+    this.cluster.logger.warn(`Socket.IO adapter: ${what}${cause}`, { namespace: this.name, failures: this.#unlogged });
+    this.#loggedAtMs = nowMs;
+    this.#unlogged = 0;
+  }
+
+  async close(): Promise<void> {
+    await this.ready;
+    this.#unwatch();
+    await Promise.allSettled([this.#shared?.unsubscribe(), this.#responses?.unsubscribe()]);
+  }
+}

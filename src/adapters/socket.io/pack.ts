@@ -1,0 +1,60 @@
+/**
+ * Serializes values as Socket.IO does for its clients: as JSON, with binary data beside it. A value
+ * therefore reaches a client in the same form from every server, whatever the cluster's codec.
+ */
+
+/** The keys that lead from the root of a value to one part. */
+type Path = (string | number)[];
+
+/** The JSON, followed by each binary part and its place. The JSON codec delivers bytes as base64. */
+export type Packed = [json: string, ...parts: [Path, Uint8Array | string][]];
+
+export function pack(value: unknown): Packed {
+  const parts: [Path, Uint8Array][] = [];
+  const json = JSON.stringify(withoutBinary(value, [], parts));
+  return [json, ...parts];
+}
+
+/** Moves binary data to `parts`. Copies only the objects that contain some. */
+function withoutBinary(value: unknown, path: Path, parts: [Path, Uint8Array][]): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
+    const bytes = ArrayBuffer.isView(value)
+      ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
+      : new Uint8Array(value);
+    parts.push([[...path], bytes.slice()]);
+    return null;
+  }
+  const source = value as Record<string, unknown>;
+  if (typeof source.toJSON === 'function') return value;
+  let copy: Record<string, unknown> | undefined;
+  for (const key of Object.keys(source)) {
+    const child = source[key];
+    if (typeof child !== 'object') continue;
+    path.push(key);
+    const replaced = withoutBinary(child, path, parts);
+    path.pop();
+    if (replaced === child) continue;
+    copy ??= (Array.isArray(value) ? [...value] : { ...source }) as Record<string, unknown>;
+    copy[key] = replaced;
+  }
+  return copy ?? value;
+}
+
+/** Reverses {@link pack}. Binary data becomes a `Buffer`. The root must be an object or an array. */
+export function unpack<T>([json, ...parts]: Packed): T {
+  const root = JSON.parse(json);
+  for (const [path, bytes] of parts) {
+    let parent = root;
+    for (const [at, key] of path.entries()) {
+      if (!Object.hasOwn(parent, key)) throw new Error('the path of a binary part is invalid');
+      if (at < path.length - 1) parent = parent[key];
+      else parent[key] = typeof bytes === 'string' ? Buffer.from(bytes, 'base64') : Buffer.from(bytes);
+    }
+  }
+  return root;
+}
+
+export function packedBytes([json, ...parts]: Packed): number {
+  return parts.reduce((sum, [, bytes]) => sum + bytes.length, 2 * json.length);
+}

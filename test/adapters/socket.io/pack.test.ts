@@ -1,0 +1,31 @@
+import { expect, test } from 'vitest';
+import { pack, unpack } from '../../../src/adapters/socket.io/pack.js';
+
+test('keeps binary data and otherwise behaves as JSON', () => {
+  const value = [
+    { file: Buffer.from('abc'), nested: [new Uint16Array([1]).buffer], skipped: undefined, call() {} },
+    new Date(0),
+    new Map([[1, 2]]),
+  ];
+  expect(unpack(pack(value))).toEqual([
+    { file: Buffer.from('abc'), nested: [Buffer.from([1, 0])] },
+    '1970-01-01T00:00:00.000Z',
+    {},
+  ]);
+  expect(value[0]).toHaveProperty('file', Buffer.from('abc'));
+});
+
+test('copies bytes, so later changes have no effect', () => {
+  const bytes = Buffer.from([1]);
+  const packed = pack([bytes]);
+  bytes[0] = 2;
+  expect(unpack(packed)).toEqual([Buffer.from([1])]);
+});
+
+test('reads bytes that the JSON codec delivers as base64', () => {
+  expect(unpack(['[null]', [[0], 'YWJj']])).toEqual([Buffer.from('abc')]);
+});
+
+test('refuses a path that leads into a prototype', () => {
+  expect(() => unpack(['{}', [['__proto__', 'toString'], new Uint8Array()]])).toThrow(/invalid/);
+});
