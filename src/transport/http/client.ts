@@ -4,6 +4,7 @@
 import { checkBytes, errorMessage, GossipError } from '../../base/errors.js';
 import { blockedPort } from '../blocked-ports.js';
 import { createDeadline, type Deadline } from '../deadline.js';
+import { transferMs } from '../min-rate.js';
 import type { Lookup } from '../resolver.js';
 import { retryKept } from '../retry-kept.js';
 import { SendQueues } from '../send-queues.js';
@@ -23,6 +24,8 @@ export interface HttpClientOptions {
 
 /** A repeated request gets twice this time, and each further one twice as much. Source: guess. */
 const RETRY_MS = 125;
+/** A larger body may take longer than a probe on a slow link. Source: 0.5 s at 128 kbit/s. */
+const LARGE_BYTES = 8192;
 /** How long `close` waits for frames in flight. Source: the Transport contract. */
 const FLUSH_MS = 1_000;
 
@@ -32,6 +35,8 @@ export class HttpClient {
   readonly #deadlines = new Set<Deadline>();
   /** In-flight POST requests, by native peer. `renew` aborts them. */
   readonly #posting = new Map<string, AbortController>();
+  /** Native peers to which a large body is being posted. */
+  readonly #uploading = new Set<string>();
   readonly #queues: SendQueues;
   readonly #outbox = new Outbox((address, frames) => this.#postBatch(address, frames).catch(rethrowForSend));
   #isClosed = false;
@@ -44,12 +49,11 @@ export class HttpClient {
   }
 
   /** As `Transport.send`, but it may also throw synchronously. */
-  send(address: string, frame: Uint8Array, { connection }: SendOptions): Promise<void> {
+  send(address: string, frame: Uint8Array, { connection, urgent }: SendOptions): Promise<void> {
     this.#check(address, frame);
-    const { timeoutMs } = this.options;
     return this.#queues.add(address, frame, (queued) =>
-      connection === 'single'
-        ? this.#post(address, [queued], { timeoutMs }).then(() => {}, rethrowForSend)
+      connection === 'single' || (urgent && this.#uploading.has(address))
+        ? this.#upload(address, [queued]).then(() => {}, rethrowForSend)
         : this.#outbox.send(address, queued, this.host.limits.frameBytesMax),
     );
   }
@@ -82,6 +86,10 @@ export class HttpClient {
 
   /** Posts to a native peer, and again after `renew`. The peer ignores duplicates. */
   async #postBatch(address: string, frames: readonly Uint8Array[]): Promise<unknown> {
+    if (bytesOf(frames) > LARGE_BYTES) {
+      this.#uploading.add(address);
+      return retryKept(() => this.#upload(address, frames)).finally(() => this.#uploading.delete(address));
+    }
     const endMs = performance.now() + this.options.timeoutMs;
     for (let tries = 0; ; tries++) {
       const silent = new AbortController();
@@ -97,6 +105,28 @@ export class HttpClient {
         clearTimeout(timer);
         this.#posting.delete(address);
       }
+    }
+  }
+
+  /**
+   * Posts frames that may take long. `fetch` shows no progress, so they get the time that they take
+   * at the minimum rate, as long as the peer answers its probes.
+   */
+  async #upload(address: string, frames: readonly Uint8Array[]): Promise<unknown> {
+    const { timeoutMs } = this.options;
+    const bytes = bytesOf(frames);
+    if (bytes <= LARGE_BYTES) return this.#post(address, frames, { timeoutMs });
+    const silent = new AbortController();
+    const watch = setInterval(() => {
+      if (this.host.isAlive?.(address) !== false) return;
+      silent.abort(new GossipError('ERR_TIMEOUT', `no response from ${address}, which does not answer probes either`));
+    }, timeoutMs);
+    try {
+      // The default timeout here is half of that of the other transports.
+      const totalMs = timeoutMs + Math.ceil(transferMs(bytes, 2 * timeoutMs));
+      return await this.#post(address, frames, { timeoutMs: totalMs, signal: silent.signal });
+    } finally {
+      clearInterval(watch);
     }
   }
 
@@ -168,6 +198,10 @@ export class HttpClient {
       if (response.body && !response.body.locked) await response.body.cancel().catch(() => {});
     }
   }
+}
+
+function bytesOf(frames: readonly Uint8Array[]): number {
+  return frames.reduce((bytes, { length }) => bytes + length, 0);
 }
 
 /** The error of a transport that was not started, or is closed. */

@@ -63,7 +63,10 @@ export interface HttpTransportOptions {
    * to `handler`.
    */
   listen?: HttpListenFunction;
-  /** Time that a peer has to accept a request. Default: 5,000 ms, as in the Go library. */
+  /**
+   * Time that a peer has to accept a request, and again for each 32 KiB of a large one. Default:
+   * 5,000 ms, as in the Go library.
+   */
   timeoutMs?: number;
 }
 

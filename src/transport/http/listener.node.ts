@@ -1,10 +1,11 @@
 /**
  * An HTTP or HTTPS server for `httpTransport({ listen })` on Node.js. It limits the number of
- * connections and the duration of a request.
+ * connections, and ends requests that arrive too slowly.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { PROGRESS_BYTES } from '../min-rate.js';
 import type { HttpHandler, HttpListenFunction } from './http.js';
-import { type HttpServerOptions, openHttpServer, toHeaders } from './server.node.js';
+import { HTTP_TIMEOUT_MS, type HttpServerOptions, openHttpServer, toHeaders } from './server.node.js';
 
 export type { HttpServerOptions as HttpListenerOptions } from './server.node.js';
 
@@ -22,14 +23,24 @@ export type { HttpServerOptions as HttpListenerOptions } from './server.node.js'
  * ```
  */
 export function httpListener(options: HttpServerOptions): HttpListenFunction {
-  const open = openHttpServer(options);
+  const open = openHttpServer(options, true);
+  const timeoutMs = options.timeoutMs ?? HTTP_TIMEOUT_MS;
   const scheme = options.tls ? 'https' : 'http';
-  return (handler, context) => open(context, (incoming, outgoing) => void serve(handler, scheme, incoming, outgoing));
+  return (handler, context) =>
+    open(context, (incoming, outgoing) => {
+      const slow = setTimeout(() => {
+        if (incoming.complete) return;
+        context.count('slowConnections');
+        incoming.destroy();
+      }, timeoutMs).unref();
+      const body = () => toStream(incoming, () => slow.refresh());
+      void serve(handler, () => toRequest(incoming, scheme, body), incoming, outgoing).then(() => clearTimeout(slow));
+    });
 }
 
 async function serve(
   handler: HttpHandler,
-  scheme: string,
+  request: () => Request,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
 ): Promise<void> {
@@ -37,7 +48,7 @@ async function serve(
   incoming.on('error', () => {});
   outgoing.on('error', () => {});
   try {
-    const response = await handler(toRequest(incoming, scheme));
+    const response = await handler(request());
     // A body that was refused unread is not read any more: the connection ends with the answer.
     if (!incoming.complete) outgoing.setHeader('connection', 'close');
     outgoing.writeHead(response.status, Object.fromEntries(response.headers));
@@ -47,7 +58,7 @@ async function serve(
   }
 }
 
-function toRequest(incoming: IncomingMessage, scheme: string): Request {
+function toRequest(incoming: IncomingMessage, scheme: string, body: () => ReadableStream<Uint8Array>): Request {
   const headers = toHeaders(incoming);
   const method = incoming.method ?? 'GET';
   // The Host header is the client's to choose and matters to nobody here.
@@ -55,11 +66,13 @@ function toRequest(incoming: IncomingMessage, scheme: string): Request {
   url.pathname = (incoming.url ?? '/').split('?')[0] ?? '/';
   if (method === 'GET' || method === 'HEAD') return new Request(url, { method, headers });
   // `duplex` belongs to fetch but is not yet in the DOM's types.
-  const init: RequestInit & { duplex: 'half' } = { method, headers, body: toStream(incoming), duplex: 'half' };
+  const init: RequestInit & { duplex: 'half' } = { method, headers, body: body(), duplex: 'half' };
   return new Request(url, init);
 }
 
-function toStream(incoming: IncomingMessage): ReadableStream<Uint8Array> {
+/** @param onProgress - called after each `PROGRESS_BYTES`. */
+function toStream(incoming: IncomingMessage, onProgress: () => void): ReadableStream<Uint8Array> {
+  let bytes = 0;
   const chunks = incoming[Symbol.asyncIterator]() as AsyncIterator<Uint8Array>;
   return new ReadableStream<Uint8Array>(
     {
@@ -67,6 +80,10 @@ function toStream(incoming: IncomingMessage): ReadableStream<Uint8Array> {
         const { done, value } = await chunks.next();
         if (done) controller.close();
         else controller.enqueue(value);
+        bytes += value?.length ?? 0;
+        if (bytes < PROGRESS_BYTES) return;
+        bytes = 0;
+        onProgress();
       },
     },
     // Nothing is read ahead of the handler.

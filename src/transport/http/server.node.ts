@@ -24,9 +24,12 @@ export interface HttpServerOptions {
   tls?: { key: string | Uint8Array; cert: string | Uint8Array };
   /** Binds and advertises an IPv6 address if the host has both kinds. Default: `false`. */
   preferIPv6?: boolean;
-  /** Time allowed for receiving a whole request. Default: 10,000 ms. */
+  /** Time allowed for the headers of a request, and for each 64 KiB of its body. Default: 10,000 ms. */
   timeoutMs?: number;
 }
+
+/** The default of the option `timeoutMs`. */
+export const HTTP_TIMEOUT_MS = 10_000;
 
 /** The kinds of a server's options. */
 export const HTTP_SERVER_KINDS: Kinds<HttpServerOptions> = {
@@ -61,10 +64,11 @@ const KEEP_ALIVE_MS = 95_000;
 
 /**
  * Reads the options and makes the function that opens the server.
+ * @param timesBodies - the listener has its own deadline for the body of a request.
  * @throws {GossipError} `ERR_ADDRESS` for a bind address that cannot be read; when started also `ERR_ADDRESS_IN_USE`.
  */
-export function openHttpServer(options: HttpServerOptions): OpenHttpServer {
-  const { tls, preferIPv6 = false, timeoutMs = 10_000, bind: typed } = readOptions(options, HTTP_SERVER_KINDS);
+export function openHttpServer(options: HttpServerOptions, timesBodies = false): OpenHttpServer {
+  const { tls, preferIPv6 = false, timeoutMs = HTTP_TIMEOUT_MS, bind: typed } = readOptions(options, HTTP_SERVER_KINDS);
   readOptions(tls, { key: 'any', cert: 'any' }, 'tls.');
   // Rejects an invalid address at once.
   readBind(typed, preferIPv6);
@@ -74,7 +78,7 @@ export function openHttpServer(options: HttpServerOptions): OpenHttpServer {
     const scheme = tls ? 'https' : 'http';
     const settings = {
       headersTimeout: timeoutMs,
-      requestTimeout: timeoutMs,
+      requestTimeout: timesBodies ? 0 : timeoutMs,
       keepAliveTimeout: KEEP_ALIVE_MS,
       connectionsCheckingInterval: Math.min(1_000, timeoutMs / 4),
       noDelay: true,

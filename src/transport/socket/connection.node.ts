@@ -8,6 +8,7 @@ import { setImmediate } from 'node:timers';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import type { Limits } from '../../base/limits.js';
 import { Flow } from '../flow.js';
+import { PROGRESS_BYTES, transferMs } from '../min-rate.js';
 import { FrameReader, PREFIX_BYTES, withLength } from './framing.node.js';
 
 // Frames of one connection being worked on, and their bytes, before reading stops. Source: guess.
@@ -22,11 +23,13 @@ const TOGETHER_BYTES = 65_536;
 // After so many writes, or TOGETHER_BYTES, whoever waits goes on only when timers have run and sockets have been read. Source: guess, about a
 // millisecond of small frames.
 const TURN_AFTER = 32;
+// So much may leave a full send buffer before it takes more. Source: Linux waits for a third of up to 4 MiB.
+const UNSEEN_BYTES_MAX = 2 * 1024 * 1024;
 
 /** What a connection is for and whom it tells. */
 export interface ConnectionOptions {
   limits: Limits;
-  /** A frame begun, or written, must be complete within this time. */
+  /** A frame that is read or written must end, or advance by `PROGRESS_BYTES`, within this time. */
   timeoutMs: number;
   /** Without traffic in either direction for this time, the connection ends. `Infinity`: never. */
   idleTimeoutMs: number;
@@ -35,6 +38,10 @@ export interface ConnectionOptions {
   onFrame(frame: Uint8Array): undefined | Promise<Uint8Array | undefined>;
   /** Asked with the bytes held of an incomplete frame. `false` pauses until {@link Connection.resume}. */
   mayHold?(bytes: number): boolean;
+  /** Whether an incomplete frame that advances gets more time. Default: `true`. */
+  mayTakeLonger?(): boolean;
+  /** Whether the peer answers probes. A write may then wait for the system's buffer to drain. */
+  isAlive?(): boolean;
   /** Called once, when the stream has closed. `error` is undefined for an orderly end. */
   onClose(by: 'us' | 'peer', error: Error | undefined): void;
   /** The connection may begin to wait for its peer: its deadlines need a {@link Connection.check} soon. */
@@ -72,6 +79,13 @@ export class Connection {
   #writes: Together[] = [];
   /** What was written in this turn. */
   #waiting: Together | undefined;
+  /** Slices that the stream has not been given yet. It gets few at a time, so that progress shows. */
+  #slices: { bytes: Uint8Array; written: ((error?: Error | null) => void) | undefined }[] = [];
+  #writingBytes = 0;
+  /** When the bytes that the system has taken will have left at the minimum rate. */
+  #drainedMs = 0;
+  /** The bytes of the incomplete frame at `#frameSinceMs`. */
+  #heldBytes = 0;
   /** The part of a turn of the event loop that writes have taken. */
   #turn = 0;
   #unanswered = 0;
@@ -164,9 +178,7 @@ export class Connection {
     if (!waiting || this.#closed) return;
     const written = (error?: Error | null) => {
       this.#queuedBytes -= waiting.bytes;
-      this.#activeMs = performance.now();
-      this.#flow.add(waiting.bytes, this.#activeMs);
-      this.#writeSinceMs = this.#queuedBytes > 0 ? this.#activeMs : undefined;
+      if (this.#queuedBytes === 0) this.#writeSinceMs = undefined;
       if (this.#writes[0] !== waiting) return;
       this.#writes.shift();
       this.#turn += 1 / TURN_AFTER + waiting.bytes / TOGETHER_BYTES;
@@ -177,12 +189,45 @@ export class Connection {
       } else if (!error) waiting.resolve();
       else waiting.reject(new GossipError('ERR_UNREACHABLE', errorMessage(error), { cause: this.#error ?? error }));
     };
-    try {
-      this.#stream.write(withLength(...waiting.frames.splice(0)), written);
-    } catch (error) {
-      // The stream may be an application's, whose write() throws.
-      this.#fail(error as Error);
+    const all = withLength(...waiting.frames.splice(0));
+    for (let at = 0; at < all.length; at += PROGRESS_BYTES) {
+      const end = at + PROGRESS_BYTES;
+      this.#slices.push({
+        bytes: all.length > PROGRESS_BYTES ? all.subarray(at, end) : all,
+        written: end < all.length ? undefined : written,
+      });
     }
+    this.#feed(PROGRESS_BYTES);
+  }
+
+  /** Gives the stream slices, until it holds `bytesMax`. */
+  #feed(bytesMax: number): void {
+    for (let slice = this.#slices[0]; slice && !this.#stream.destroyed; slice = this.#slices[0]) {
+      const { bytes, written } = slice;
+      if (this.#writingBytes + bytes.length > bytesMax) return;
+      this.#slices.shift();
+      this.#writingBytes += bytes.length;
+      try {
+        this.#stream.write(bytes, (error) => {
+          if (!error) this.#advanced(bytes.length);
+          written?.(error);
+          if (!error) this.#feed(PROGRESS_BYTES);
+        });
+      } catch (error) {
+        // The stream may be an application's, whose write() throws.
+        this.#fail(error as Error);
+      }
+    }
+  }
+
+  #advanced(bytes: number): void {
+    const { timeoutMs } = this.#options;
+    const nowMs = performance.now();
+    this.#writingBytes -= bytes;
+    this.#activeMs = this.#writeSinceMs = nowMs;
+    this.#flow.add(bytes, nowMs);
+    const drainedMs = Math.max(this.#drainedMs, nowMs) + transferMs(bytes, timeoutMs);
+    this.#drainedMs = Math.min(drainedMs, nowMs + transferMs(UNSEEN_BYTES_MAX, timeoutMs));
   }
 
   /** Ends our side after what has been written; what the peer still asks for is not read any more. */
@@ -207,6 +252,7 @@ export class Connection {
    */
   replace(): void {
     this.replaced = true;
+    this.#drainedMs += transferMs(this.#queuedBytes, this.#options.timeoutMs);
     this.end();
   }
 
@@ -233,15 +279,18 @@ export class Connection {
     this.#writeSinceMs = later(this.#writeSinceMs);
     this.#endSinceMs = later(this.#endSinceMs);
     const over = (sinceMs: number | undefined, limitMs: number) => sinceMs !== undefined && nowMs - sinceMs > limitMs;
-    if (over(this.#endSinceMs, this.replaced ? SILENT_LINGER_MS : LINGER_MS)) {
+    const mayDrain = () => nowMs < this.#drainedMs && this.#options.isAlive?.();
+    if (this.replaced ? over(this.#endSinceMs, SILENT_LINGER_MS) && !mayDrain() : over(this.#endSinceMs, LINGER_MS)) {
       if (this.replaced) count('silentConnections');
       this.destroy();
-    } else if (over(this.#writeSinceMs, timeoutMs)) {
+    } else if (over(this.#writeSinceMs, timeoutMs) && !mayDrain()) {
       count('stalledConnections');
       this.#fail(new GossipError('ERR_UNREACHABLE', `the peer read no data for ${timeoutMs} ms`));
     } else if (over(this.#frameSinceMs, timeoutMs)) {
       count('slowConnections');
-      this.#fail(new GossipError('ERR_TIMEOUT', `the peer did not finish sending a frame within ${timeoutMs} ms`));
+      this.#fail(
+        new GossipError('ERR_TIMEOUT', `the peer sent less than ${PROGRESS_BYTES} bytes of a frame in ${timeoutMs} ms`),
+      );
     } else if (this.quiet && over(this.#activeMs, idleTimeoutMs)) {
       if (role === 'accepted') {
         count('slowConnections');
@@ -271,12 +320,17 @@ export class Connection {
     if (this.#closed) return;
     // While we are the slow ones, the peer's deadline does not run.
     if (this.#busy || !this.#reader.partial) this.#frameSinceMs = undefined;
-    else if (read > 0 || this.#frameSinceMs === undefined) {
+    else if (read > 0 || this.#frameSinceMs === undefined || this.#hasAdvanced) {
       this.#frameSinceMs = performance.now();
+      this.#heldBytes = this.#reader.held;
       this.#options.onWait();
     }
     if (this.#busy || this.#options.mayHold?.(this.#reader.held) === false) this.#stream.pause();
     else if (this.#stream.isPaused()) this.#stream.resume();
+  }
+
+  get #hasAdvanced(): boolean {
+    return this.#reader.held - this.#heldBytes >= PROGRESS_BYTES && (this.#options.mayTakeLonger?.() ?? true);
   }
 
   get #busy(): boolean {
@@ -316,6 +370,7 @@ export class Connection {
   #endOnce(): void {
     if (this.#endSinceMs !== undefined || this.#closed) return;
     this.#flush();
+    this.#feed(Number.POSITIVE_INFINITY);
     this.#endSinceMs = performance.now();
     this.#options.onWait();
     this.#frameSinceMs = undefined;
@@ -341,6 +396,7 @@ export class Connection {
       reject(new GossipError('ERR_UNREACHABLE', errorMessage(error), { cause: error }));
     }
     this.#writes = [];
+    this.#slices = [];
     this.#options.onClose(this.#closedByUs ? 'us' : 'peer', this.#error);
   }
 }

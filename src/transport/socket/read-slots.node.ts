@@ -18,6 +18,11 @@ export class ReadSlots {
   readonly #holding = new Set<Reader>();
   readonly #waiting = new Set<Reader>();
 
+  /** Whether a reader waits for a slot. */
+  get isContended(): boolean {
+    return this.#waiting.size > 0;
+  }
+
   /** @returns `false` if the reader must pause until it is resumed. */
   take(reader: Reader): boolean {
     const hasSlot = this.#holding.has(reader) || this.#holding.size < SLOTS;

@@ -25,7 +25,7 @@ import type { SendOptions, Transport, TransportHost } from '../transport.js';
 import { invalid } from '../url-address.js';
 import { type DialFunction, dialTcp, type ListenFunction, type Listening, listenTcp } from './dial.node.js';
 import { guardHost } from './guard-host.node.js';
-import { createTcp, stopListening, type Tcp } from './tcp.node.js';
+import { stopListening, Tcp } from './tcp.node.js';
 import { bindUdp, type Udp } from './udp.node.js';
 
 export type { DialFunction, ListenFunction, Listening } from './dial.node.js';
@@ -64,8 +64,8 @@ export interface SocketTransportOptions {
   /** Closes a persistent connection after this long without traffic. Default: 300,000 ms. */
   idleTimeoutMs?: number;
   /**
-   * The timeout for opening a connection, and for sending or receiving one frame. Default: 10,000 ms,
-   * like memberlist's `TCPTimeout`.
+   * The timeout for opening a connection, and for sending or receiving each 64 KiB of a frame.
+   * Default: 10,000 ms, like memberlist's `TCPTimeout`.
    */
   timeoutMs?: number;
 }
@@ -226,7 +226,7 @@ export function socketTransport(given: SocketTransportOptions): Transport {
         : { ...bind, host: wildcardHost(preferIPv6 || (await isReachedByIPv6(options.advertise, lookup))) };
       // Found out before anything is bound, so that a failure leaves nothing open.
       const outerHost = options.advertise === undefined ? dialableHost(at.host, preferIPv6) : '';
-      const tcp = createTcp({
+      const tcp = new Tcp({
         host,
         lookup,
         dial: options.dial ?? dialTcp,

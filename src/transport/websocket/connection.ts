@@ -183,6 +183,11 @@ export class WebSocketConnection {
     return this.#pacer !== undefined;
   }
 
+  /** When a long transfer last advanced. */
+  get progressMs(): number {
+    return this.#progressMs;
+  }
+
   /** The memory that the send queue holds. */
   get retainedBytes(): number {
     const buffered = this.#buffered;

@@ -137,7 +137,7 @@ export function webSocketTransport(given: WebSocketTransportOptions = {}, resolv
     const nowMs = performance.now();
     if (!links || links.count() === Number.POSITIVE_INFINITY || !connection?.usable) return;
     if (nowMs < (silent.get(connection) ?? 0) || connection.flow?.isFlood(nowMs)) return;
-    if (nowMs - connection.bornMs < SETTLED_MS) return;
+    if (nowMs - connection.bornMs < SETTLED_MS || nowMs - connection.progressMs < REDIAL_MS) return;
     silent.set(connection, Number.POSITIVE_INFINITY);
     const retryLater = () => silent.has(connection) && silent.set(connection, performance.now() + REDIAL_MS);
     try {

@@ -1,0 +1,97 @@
+/** The persistent outgoing TCP connections: one for each address, replaced when it goes silent. */
+import type { Connection } from './connection.node.js';
+
+// Dials that replace a silent connection begin at least this far apart: TCP repeats its first packet after 1, 3 and 7 s.
+const REDIAL_MS = 1_500;
+
+/** A connection, which may still be opening. */
+interface Shared {
+  ready: Promise<Connection>;
+  connection?: Connection;
+  /** Frames that wait for it to open. They go before later ones. */
+  waiting: number;
+  /** It is silent, and the last dial to replace it failed: when the next one may begin. */
+  redialMs?: number | undefined;
+}
+
+export class Pool {
+  /** Least recently used first. */
+  readonly #shared = new Map<string, Shared>();
+  /** When the dial began that replaces the connection to an address. */
+  readonly #renewedMs = new Map<string, number>();
+
+  /** @param connect - opens a connection, and calls `onClose` when that has closed. */
+  constructor(private readonly connect: (address: string, onClose: () => void) => Promise<Connection>) {}
+
+  send(address: string, frame: Uint8Array): Promise<void> {
+    const known = this.#shared.get(address);
+    const entry = known && known.connection?.usable !== false ? known : this.#open(address);
+    // The path may be open again since the last dial failed.
+    if (entry.redialMs !== undefined && performance.now() >= entry.redialMs) this.renew(address);
+    this.#shared.delete(address);
+    this.#shared.set(address, entry);
+    if (entry.connection && entry.waiting === 0) return entry.connection.write(frame);
+    entry.waiting++;
+    return entry.ready.then((connection) => {
+      entry.waiting--;
+      return connection.write(frame);
+    });
+  }
+
+  /** As `Transport.renew`. */
+  renew(address: string): void {
+    const renewedMs = this.#renewedMs;
+    const entry = this.#shared.get(address);
+    const old = entry?.connection;
+    const nowMs = performance.now();
+    if (!old || old.flooded || nowMs - (renewedMs.get(address) ?? Number.NEGATIVE_INFINITY) < REDIAL_MS) return;
+    renewedMs.set(address, nowMs);
+    entry.redialMs = undefined;
+    // The old one takes frames until the new one is open, so that a failed dial loses nothing.
+    const fresh = this.#open(address);
+    fresh.ready
+      .then((connection) => {
+        if (this.#shared.get(address) === entry) {
+          this.#shared.set(address, fresh);
+          old.replace();
+        } else connection.end();
+      })
+      .catch(() => {
+        entry.redialMs = performance.now() + REDIAL_MS;
+      })
+      .finally(() => {
+        if (renewedMs.get(address) === nowMs) renewedMs.delete(address);
+      });
+  }
+
+  /** Closes the idle connection that has been unused the longest. @returns whether there was one. */
+  evict(busy: { has(address: string): boolean }): boolean {
+    for (const [address, { connection }] of this.#shared) {
+      if (!connection?.quiet || busy.has(address)) continue;
+      this.#shared.delete(address);
+      connection.end();
+      return true;
+    }
+    return false;
+  }
+
+  #open(address: string): Shared {
+    const forget = () => {
+      if (this.#shared.get(address) === entry) this.#shared.delete(address);
+    };
+    const entry: Shared = {
+      waiting: 0,
+      ready: this.connect(address, forget).then(
+        (connection) => {
+          entry.connection = connection;
+          return connection;
+        },
+        (error) => {
+          forget();
+          throw error;
+        },
+      ),
+    };
+    return entry;
+  }
+}
