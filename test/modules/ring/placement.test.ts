@@ -1,5 +1,6 @@
-import { describe, expect, test } from 'vitest';
+import { assert, describe, expect, test } from 'vitest';
 import { Placement, SLOTS, slotOf } from '../../../src/modules/ring/placement.js';
+import { ringContract } from '../../support/contract/ring.js';
 
 const randomIds = (count: number) =>
   Array.from({ length: count }, () => Buffer.from(crypto.getRandomValues(new Uint8Array(16))).toString('hex'));
@@ -62,19 +63,5 @@ describe('placement', () => {
     }
   });
 
-  test('the hashes stay the same across releases', () => {
-    const placement = new Placement(countedIds(5));
-    const found = ['', 'a', 'order:42', 'größe', '🙂'].map(
-      (key) => `${slotOf(key)}:${placement.owners(slotOf(key), 5).join('')}`,
-    );
-    expect(found).toMatchInlineSnapshot(`
-      [
-        "31755:43102",
-        "45491:12430",
-        "1397:31204",
-        "48735:32104",
-        "57249:14023",
-      ]
-    `);
-  });
+  ringContract({ test, assert });
 });

@@ -11,6 +11,7 @@ import {
   memoryClusterKinds,
   memoryKind,
 } from '../../support/contract/kinds.js';
+import { ringContract } from '../../support/contract/ring.js';
 import { TRACE_SEED, traceContract, traceOf } from '../../support/contract/trace.js';
 import { type TransportKind, transportContract } from '../../support/contract/transport.js';
 import { createRunner, type Result, type Runner } from './runner.js';
@@ -53,6 +54,9 @@ export async function runContracts(runtime: string, here: Here): Promise<Report>
     suite(`cluster by ${kind.name}`, () => clusterContract(runner, kind));
   }
   for (const kind of leaves) suite(`leaf by ${kind.name}`, () => gatewayContract(runner, kind));
-  suite('trace', () => traceContract(runner));
+  suite('trace', () => {
+    traceContract(runner);
+    ringContract(runner);
+  });
   return { runtime, trace: traceOf(TRACE_SEED), results: await runner.run() };
 }
