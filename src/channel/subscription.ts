@@ -2,6 +2,7 @@
  * A subscription as the application sees it, the same at servers, leaves and clients. It drops repeated
  * messages, validates data in order, keeps the presence list, and remembers where to resume.
  */
+import { isolate } from '../base/async-context.js';
 import type { Clock } from '../base/clock.js';
 import { GossipError } from '../base/errors.js';
 import { checkKind, checkKnown } from '../base/read-options.js';
@@ -220,7 +221,7 @@ export class SubscriptionState {
     if (this.#isDraining) return;
     this.#isDraining = true;
     // Later, so that no handler runs inside a state machine.
-    void Promise.resolve().then(() => this.#drain());
+    void isolate(() => Promise.resolve().then(() => this.#drain()));
   }
 
   async #drain(): Promise<void> {

@@ -82,7 +82,7 @@ export class CatchUp {
       if (subscribers.length === 0) continue;
       const time = this.peers.clock.next();
       const since = subscribers.reduce((min, one) => Math.min(min, sinceOf(this.starting.get(one), time)), time);
-      const waiting = new Set(this.peers.links.values());
+      const waiting = new Set([...this.peers.links.values()].filter(({ isHeard }) => isHeard));
       const query = { id: ++this.#lastId, room, time, since, subscribers, waiting, messages: [], floor: 0, ticks: 0 };
       this.#running.set(room, query);
       this.#byId.set(query.id, query);

@@ -47,7 +47,9 @@ const LAYOUTS = {
   /** Ends the log of a leaving hub. */
   handOver: {},
   tookOver: { isAccepted: 'flag' },
-  bye: { isLogSafe: 'flag' },
+  bye: { isLogSafe: 'flag', hasPublished: 'flag' },
+  /** The sender's link to a hub has ended. That hub was still running at `time`. */
+  unlinked: { id: 'string', time: 'number' },
 } as const;
 
 interface FieldTypes {

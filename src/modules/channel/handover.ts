@@ -92,7 +92,7 @@ export class Handover {
   }
 
   #sayBye(link: Link): void {
-    this.peers.send(link, { op: 'bye', isLogSafe: this.#isLogSafe });
+    this.peers.send(link, { op: 'bye', isLogSafe: this.#isLogSafe, hasPublished: this.log.isUsed });
     this.#unconfirmed.add(link);
     link.whenProcessed(() => this.#unconfirmed.delete(link));
   }

@@ -27,7 +27,10 @@ export class Link {
   readonly wants = new Set<string>();
   /** The peer's messages have arrived up to this timestamp. */
   time = Number.POSITIVE_INFINITY;
+  /** `unlinked` operations that the peer has not processed. Each may make it replace its epoch. */
+  unlinkedInFlight = 0;
   /** From the peer's latest frame. */
+  heardTime = 0;
   view = 0;
   epoch = 0;
   silentTicks = 0;
@@ -47,6 +50,11 @@ export class Link {
     readonly id: MemberId,
     readonly session: number,
   ) {}
+
+  /** Whether the peer has sent more than the frame that opens a link. */
+  get isHeard(): boolean {
+    return this.heardTime > 0;
+  }
 
   /** Bytes that the peer has not acknowledged, sent or not. */
   get backlog(): number {
@@ -74,11 +82,12 @@ export class Link {
   }
 
   /** @returns false if an earlier frame is missing. */
-  accept({ offset, bytes, ack, wantsAck, view, epoch }: Frame, nowMs: number): boolean {
+  accept({ offset, bytes, ack, wantsAck, time, view, epoch }: Frame, nowMs: number): boolean {
     if (offset !== this.#received || ack > this.#sent) return false;
     this.#received += bytes;
     this.#acked = ack;
     this.silentTicks = 0;
+    this.heardTime = time;
     this.view = view;
     this.epoch = epoch;
     const unreported = this.#received - this.#reported;

@@ -19,8 +19,8 @@ const START_TICKS = 5000 / TICK_MS;
 const BACKLOG_BYTES_MAX = 256 * 1024 * 1024;
 /** Operations in one frame, unless a single one is larger. Source: guess. */
 const FRAME_BYTES = 64 * 1024;
-/** Source: guess; several restarts of tens of hubs. */
-const EPOCHS_MAX = 1024;
+/** Epochs, and unreachable hubs, that are remembered. Source: guess; many restarts of tens of hubs. */
+const REMEMBERED_MAX = 1024;
 
 /** `none`: not a hub, or it has left. `unknown`: not in the member table. `failed`: no response. */
 export type ProbeResult = 'hub' | 'none' | 'dead' | 'unknown' | 'failed';
@@ -51,13 +51,13 @@ export class Peers {
   /** Members that may be hubs, and whether a probe is in flight. */
   readonly #candidates = new Map<MemberId, boolean>();
   readonly #epochs = new Set<number>();
+  /** Hubs that may run without a link to this one, and when subscribers last had a reason to reload. */
+  readonly #unreachable = new Map<MemberId, number>();
   readonly #id: number;
   #epoch: number;
   #view: number;
   #startTicks = 0;
   #wasActive = false;
-  /** A member that may have been a hub died before this one had met it. */
-  #hasMissedHub = false;
 
   constructor(
     private readonly env: HubEnvironment,
@@ -118,9 +118,10 @@ export class Peers {
   /** A member has died or left. A hub that leaves gracefully has closed its link before. */
   gone(id: MemberId, isDead: boolean): void {
     const wasUnmet = this.#candidates.delete(id) || this.#opening.delete(id);
-    if (wasUnmet && isDead) this.#hasMissedHub = true;
+    if (wasUnmet && isDead) this.#noteUnreachable(id);
     const link = this.links.get(id);
-    if (link) this.#close(link, false);
+    // A hub does not wait for a link to open when it leaves.
+    if (link) this.#close(link, !isDead && !link.isHeard);
     this.env.wake();
   }
 
@@ -135,8 +136,8 @@ export class Peers {
     this.clock.observe(frame.time);
     for (const op of frame.ops) if (this.links.get(id) === link) this.#apply(link, op);
     if (link.isSynced && frame.isCurrent) link.time = frame.time;
-    this.#compareViews(link);
     link.settle();
+    this.#compareViews(link);
   }
 
   /** Finds or opens the link of a frame. @returns `undefined` for a frame of an ended link. */
@@ -153,7 +154,7 @@ export class Peers {
     this.#opening.delete(id);
     link.echo = session;
     link.time = this.clock.next();
-    for (const other of this.links.keys()) this.send(link, { op: 'hub', id: other });
+    for (const other of this.links.values()) if (other.isHeard) this.send(link, { op: 'hub', id: other.id });
     for (const epoch of [...this.#epochs, this.#epoch]) if (this.isActive) this.send(link, { op: 'epoch', epoch });
     this.links.set(id, link);
     this.owner.opened(link);
@@ -170,10 +171,17 @@ export class Peers {
       // The peer has published without knowing what this hub wants.
       if (op.hasPublished && this.#wasActive) this.#missed();
       link.isSynced = true;
+      this.#unreachable.delete(link.id);
+      this.#viewChanged();
+    } else if (op.op === 'unlinked') {
+      // That hub went on after this one had lost it, and will not come back to say so.
+      if (op.time <= (this.#unreachable.get(op.id) ?? op.time)) return;
+      this.#missed();
+      this.#noteUnreachable(op.id);
       this.#viewChanged();
     } else if (op.op === 'bye') {
       this.#flush(link);
-      this.#close(link, op.isLogSafe);
+      this.#close(link, op.isLogSafe && !(op.hasPublished && this.#wasActive && !link.isSynced));
     } else this.owner.received(link, op);
   }
 
@@ -191,14 +199,24 @@ export class Peers {
 
   #close(link: Link, isGraceful: boolean): void {
     this.links.delete(link.id);
-    if (!isGraceful) {
+    if (!isGraceful && link.isHeard) {
       this.env.count('linksLost');
-      this.#hasMissedHub = true;
       this.#missed();
+    }
+    if (!isGraceful) this.#noteUnreachable(link.id);
+    for (const other of this.links.values()) {
+      this.send(other, { op: 'unlinked', id: link.id, time: link.heardTime });
+      other.unlinkedInFlight++;
+      other.whenProcessed(() => other.unlinkedInFlight--);
     }
     this.#viewChanged();
     this.owner.closed(link);
     link.settle(Number.POSITIVE_INFINITY);
+  }
+
+  #noteUnreachable(id: MemberId): void {
+    this.#unreachable.set(id, this.clock.next());
+    trim(this.#unreachable);
   }
 
   #missed(): void {
@@ -216,14 +234,12 @@ export class Peers {
     }
   }
 
-  #compareViews({ isSynced, view, epoch }: Link): void {
-    if (isSynced && view === this.#view) this.#accept(epoch);
+  #compareViews({ isSynced, unlinkedInFlight, view, epoch }: Link): void {
+    if (isSynced && unlinkedInFlight === 0 && view === this.#view) this.#accept(epoch);
   }
 
   #accept(epoch: number): void {
-    if (epoch === 0 || this.#epochs.add(epoch).size <= EPOCHS_MAX) return;
-    const [oldest = 0] = this.#epochs;
-    this.#epochs.delete(oldest);
+    if (epoch !== 0) trim(this.#epochs.add(epoch));
   }
 
   tick(): void {
@@ -243,7 +259,8 @@ export class Peers {
       this.#candidates.size + this.#opening.size > 0 || [...this.links.values()].some((one) => !one.isSynced);
     if ((isUnmet || !this.isJoined) && this.#startTicks < START_TICKS) return;
     // Positions that other hubs accept may cover a hub that this one cannot ask.
-    if (isUnmet || this.#hasMissedHub) this.#epochs.clear();
+    for (const id of [...this.#candidates.keys(), ...this.#opening.keys()]) this.#noteUnreachable(id);
+    if (isUnmet || this.#unreachable.size > 0) this.#epochs.clear();
     this.isActive = true;
     this.#wasActive = true;
   }
@@ -265,4 +282,10 @@ export class Peers {
     this.env.count('framesSent');
     this.env.send(link.id, this.encoder.frame(header, ops));
   }
+}
+
+function trim<Key>(remembered: Set<Key> | Map<Key, unknown>): void {
+  if (remembered.size <= REMEMBERED_MAX) return;
+  const [oldest] = remembered.keys();
+  remembered.delete(oldest as Key);
 }

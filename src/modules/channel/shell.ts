@@ -16,6 +16,7 @@ const CONTROL = /* @__PURE__ */ moduleRequest<{ c: string; user?: string; channe
 );
 /** The name of the instance, which is also the version of the protocol. */
 const NAME = '1';
+const RELIABLE = { reliable: true };
 /** How long a probe or a revocation waits for a member. */
 const CONTROL_MS = 2000;
 /** A frame's header, and the cluster's overhead around it. */
@@ -53,7 +54,7 @@ export class HubShell {
       now: () => clock.now(),
       random: () => 1 + Math.floor(Math.random() * 0xffff_ffff),
       // The cluster counts and logs a failure, and the receiver notices the missing frame.
-      send: (to, f) => void cluster.send(to, FRAME, { c: NAME, f }),
+      send: (to, f) => void cluster.send(to, FRAME, { c: NAME, f }, RELIABLE),
       probe: (id) => void this.#probe(id).then((result) => hub.peers.probed(id, result)),
       wake: () => this.#wake(),
       count: (counter) => host.count(counter),
@@ -92,7 +93,7 @@ export class HubShell {
   #listen(): void {
     const { cluster, host, hub } = this;
     host.onMessage(FRAME, ({ f }, from) => {
-      if (!this.#admits(from) || from.state === 'dead') return;
+      if (!this.#admits(from) || !isRunning(from)) return;
       try {
         hub.receive(from.id, f instanceof Uint8Array ? f : Uint8Array.from(atob(f), (char) => char.charCodeAt(0)));
       } catch (error) {
@@ -106,7 +107,7 @@ export class HubShell {
     });
     const changed = ({ member }: { member: Member }) => {
       if (member.via) return;
-      if (member.state !== 'alive' && member.state !== 'suspect') hub.peers.gone(member.id, member.state === 'dead');
+      if (!isRunning(member)) hub.peers.gone(member.id, member.state === 'dead');
       else if (cluster.shell.core.members.get(member.id)?.revision2) hub.peers.found(member.id);
     };
     const joined = () => {
@@ -237,6 +238,10 @@ export class HubShell {
       hub.leave(resolve);
     }).then(stop);
   }
+}
+
+function isRunning({ state }: Member): boolean {
+  return state === 'alive' || state === 'suspect';
 }
 
 function hasNoHub(error: unknown): boolean {

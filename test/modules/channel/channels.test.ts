@@ -145,6 +145,39 @@ describe('delivery', () => {
 });
 
 describe('restarts', () => {
+  test.each([
+    ['has expired', 1, 80_000],
+    ['was evicted by newer messages', 40, 0],
+  ])('a resume reports a gap if a message %s', async (_, count, awayMs) => {
+    const { h, all } = await hubs(2);
+    await h.clock.advance(2500);
+    const position = all[1].port?.position();
+    await all[0].publish('room', chat, 'missed');
+    for (const _ of range(count)) void all[0].publish('busy', chat, new Uint8Array(500_000));
+    await h.clock.advance(awayMs);
+    const gaps: string[] = [];
+    for (const name of ['room', 'quiet'])
+      all[1].port?.attach({ ...browser(name), gap: () => gaps.push(name) }, { position });
+    await h.clock.advance(100);
+    expect(gaps).toEqual(['room']);
+  });
+
+  test('a forged position causes a gap', async () => {
+    const { h, all } = await hubs(2);
+    let gaps = 0;
+    for (const time of [Number.NaN, -1, 0.5, 1e300]) {
+      all[0].port?.attach({ ...browser('room'), gap: () => gaps++ }, { position: { epoch: 0, time } });
+    }
+    await h.clock.advance(100);
+    expect(gaps).toBe(4);
+  });
+
+  test('subscribe() does not wait long for a silent server', async () => {
+    const { h, all } = await hubs(2);
+    await all[1].cluster.close();
+    await h.within(all[0].subscribe('room'), 2600);
+  });
+
   test('a crash of another server causes a gap', async () => {
     const { h, all } = await hubs(2);
     const [seen] = await listen(h, all[0]);

@@ -1,0 +1,64 @@
+/** The subscription that servers and browsers share. */
+import { expect, test } from 'vitest';
+import { SubscriptionState } from '../../src/channel/subscription.js';
+import { defineMessage } from '../../src/index.js';
+import { code, VirtualClock } from '../support/cluster-harness.js';
+
+const POSITION = { epoch: 1, time: 100 };
+const entry = (key: string) => ({ key, user: key, state: Uint8Array.of(1) });
+
+function subscribe() {
+  const clock = new VirtualClock();
+  const seen: unknown[] = [];
+  const state = new SubscriptionState('room', {
+    clock,
+    decode: (bytes) => bytes[0],
+    failed: (_, what) => seen.push(`failed: ${what}`),
+    publish: async () => {},
+    setPresence: () => {},
+    unsubscribe: async () => {},
+  });
+  const receive = (seq: number, payload = Uint8Array.of(seq)) =>
+    state.message({ type: 'chat', payload, sender: 'a', seq, user: 'ada' });
+  state.ready(POSITION, [entry('ada'), entry('bob')]);
+  receive(1);
+  const room = state.subscription;
+  room.on(defineMessage('chat'), ({ data }) => seen.push(data));
+  room.on('gap', () => seen.push('gap'));
+  return { clock, seen, state, room, receive };
+}
+
+test('drops repeats, and reports a late message as a gap', async () => {
+  const { clock, seen, receive } = subscribe();
+  for (const seq of [2, 1, 2, 4, 4, 3, 5]) receive(seq);
+  await clock.advance(0);
+  expect(seen).toEqual([1, 2, 4, 'gap', 5]);
+});
+
+test('reports a gap when its queue overflows', async () => {
+  const { clock, seen, receive } = subscribe();
+  const large = new Uint8Array(40 * 1024 * 1024);
+  for (const seq of [2, 3, 4, 5]) receive(seq, large);
+  await clock.advance(0);
+  expect(seen).toEqual([1, 0, 0, 'gap']);
+});
+
+test('keeps users for ten seconds after a reconnect', async () => {
+  const { clock, state, room } = subscribe();
+  const before = room.users();
+  state.ready(POSITION, []);
+  state.presence([entry('ada')]);
+  await clock.advance(9999);
+  expect(room.users()).toBe(before);
+  await clock.advance(1);
+  expect([...room.users()]).toEqual([['ada', [1]]]);
+});
+
+test('delivers nothing after unsubscribe, and refuses to publish', async () => {
+  const { clock, seen, room } = subscribe();
+  room.on('closed', (error) => seen.push(`closed: ${error}`));
+  await room.unsubscribe();
+  await clock.advance(0);
+  expect(seen).toEqual(['closed: undefined']);
+  await expect(room.publish(defineMessage('chat'), 1)).rejects.toEqual(code('ERR_CLOSED'));
+});

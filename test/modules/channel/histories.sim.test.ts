@@ -1,0 +1,122 @@
+/** The guarantees of channels, checked on random histories of restarts, crashes, partitions and moves. */
+import { expect } from 'vitest';
+import { seeded } from '../../support/sim/seeded.js';
+import { Browser, World } from './world.js';
+
+const each = seeded(10);
+const CHANNELS = ['a', 'b', '__proto__'];
+
+function setUp(seed: number): World {
+  const world = new World(seed);
+  for (let i = 0; i < 3 + (seed % 2); i++) world.start();
+  for (let i = 0; i < 7; i++) open(world);
+  world.advance(3000);
+  return world;
+}
+
+function open(world: World): void {
+  const index = world.browsers.length;
+  new Browser(world, `b${index}`, world.pick(CHANNELS) as string, `user${index % 4}`);
+}
+
+/** Lets browsers and servers publish, and browsers move and change their presence. */
+function live(world: World, ms: number, awayMsMax = 2000): void {
+  for (const endMs = world.nowMs + ms; world.nowMs < endMs; world.advance(world.random.below(60))) {
+    const browser = world.pick(world.browsers) as Browser;
+    const dice = world.random.below(100);
+    if (dice < 50) browser.publish();
+    else if (dice < 75) world.pick(world.serving)?.publish(browser.channel);
+    else if (dice < 85) browser.setPresence(`state${dice}`);
+    else if (dice < 90) browser.move(dice === 85 ? awayMsMax : 20);
+  }
+}
+
+/** Waits until everything has settled, and checks all guarantees. */
+async function check(world: World): Promise<void> {
+  world.advance(130_000);
+  for (const server of world.serving) for (const channel of CHANNELS) server.publish(channel);
+  world.advance(3000);
+  await world.drain();
+  const browsers = world.browsers.filter(({ isClosed }) => !isClosed);
+  for (const { name, channel, received, gapsMs, readyMs, unconfirmed, state } of browsers) {
+    const last = new Map<string, number>();
+    const disordered = received.filter((text) => {
+      const [sender = '', number] = text.split('#');
+      const previous = last.get(sender) ?? 0;
+      last.set(sender, Number(number));
+      return Number(number) <= previous || sender === name || world.sent.get(text)?.channel !== channel;
+    });
+    expect(disordered, `repeated, reordered or foreign at ${name}`).toEqual([]);
+    const has = new Set(received);
+    const sinceMs = Math.max(readyMs, ...gapsMs);
+    const lost = [...world.sent.values()].filter(
+      (one) => one.channel === channel && one.sender !== name && one.atMs > sinceMs && !has.has(one.text),
+    );
+    expect(lost, `lost at ${name} without a later gap`).toEqual([]);
+    expect(has.size).toBeGreaterThan(0);
+    expect(unconfirmed.size, `unconfirmed at ${name}`).toBe(0);
+    const present = browsers.filter((one) => one.channel === channel).map((one) => `${one.user} ${one.presence}`);
+    const shown = [...state.subscription.users()].flatMap(([user, states]) => states.map((one) => `${user} ${one}`));
+    expect(shown.sort(), `presence at ${name}`).toEqual(present.sort());
+  }
+  for (const browser of browsers) browser.close();
+  world.advance(90_000);
+  for (const { hub } of world.serving) {
+    const wants = [...hub.peers.links.values()].flatMap((link) => [...link.wants]);
+    expect([hub.rooms.all.size, hub.log.bytes, wants]).toEqual([0, 0, []]);
+  }
+}
+
+each('graceful restarts cause no gap and no presence flicker', 60, async (seed) => {
+  const world = setUp(seed);
+  const flickers: string[] = [];
+  const watch = () => {
+    for (const { name, channel, state } of world.browsers) {
+      const users = world.browsers.filter((one) => one.channel === channel).map(({ user }) => user);
+      if (users.some((user) => !state.subscription.users().has(user))) flickers.push(`${name} at ${world.nowMs}`);
+    }
+    world.after(100, watch);
+  };
+  watch();
+  for (let round = 0; round < 8; round++) {
+    // The oldest servers are replaced, one or two at a time, with or without starting the new ones first.
+    const old = world.serving.slice(0, 1 + world.random.below(2));
+    const startsFirst = world.random.below(2) === 0;
+    for (const _ of startsFirst ? old : []) world.start();
+    live(world, world.random.below(1500));
+    for (const server of old) server.leave();
+    while (old.some(({ state }) => state !== 'stopped')) live(world, 100);
+    for (const _ of startsFirst ? [] : old) world.start();
+    live(world, 500 + world.random.below(3000));
+  }
+  world.advance(15_000);
+  expect(world.browsers.flatMap(({ gapsMs }) => gapsMs)).toEqual([]);
+  expect(flickers).toEqual([]);
+  await check(world);
+});
+
+each('a browser that is away for a minute misses nothing', 10, async (seed) => {
+  const world = setUp(seed);
+  live(world, 100_000, 60_000);
+  await check(world);
+  expect(world.browsers.flatMap(({ gapsMs }) => gapsMs)).toEqual([]);
+});
+
+each('under faults, messages arrive once and in order, or a gap follows', 100, async (seed) => {
+  const world = setUp(seed);
+  for (let round = 0; round < 1 + (seed % 6); round++) {
+    const [server, other] = [world.pick(world.serving), world.pick(world.serving)];
+    const dice = world.random.below(8);
+    if (dice === 0) server?.crash();
+    else if (dice === 1) server?.leave();
+    else if (dice === 2) for (const one of world.serving) one[seed % 2 ? 'crash' : 'leave']();
+    else if (dice === 3 && server) server.losesFrame = true;
+    else if (dice === 4) world.pick(world.browsers)?.close();
+    else if (server && other) world.partition(server, other, world.random.below(dice === 5 ? 4000 : 30_000));
+    open(world);
+    live(world, world.random.below(3000));
+    while (world.serving.length < 3) world.start();
+    live(world, world.random.below(15_000), seed % 3 ? 2000 : 100_000);
+  }
+  await check(world);
+});
