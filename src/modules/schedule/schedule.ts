@@ -1,6 +1,6 @@
 /** A running schedule. Every member wakes at each planned time and claims the firing, and the winner runs it. */
 import { End, whenAborted } from '../../base/drive.js';
-import { GossipError } from '../../base/errors.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
 import { type ModuleEvents, ModuleHost } from '../../cluster/module-host.js';
 import type { Clock } from '../../index.js';
 import type { Locks } from '../lock/index.js';
@@ -194,7 +194,13 @@ export class Schedule implements AsyncDisposable {
       } catch (error) {
         await sleep(this.#host.clock, RETRY_MS, signal);
         if (signal.aborted || this.#locks.isClosed) return;
-        if (this.#nowMs >= deadlineMs) return this.#skip({ at: new Date(atMs), reason: 'no-quorum', error });
+        if (this.#nowMs < deadlineMs) continue;
+        this.#skip({ at: new Date(atMs), reason: 'no-quorum', error });
+        // Firings that expired during the last claim have the same cause.
+        const untilMs = Math.min(this.#nowMs, deadlineMs + CLAIM_MS_MAX);
+        for (; this.#deadlineOf(this.#nextMs) <= untilMs; this.#nextMs = this.#timetable.after(this.#nextMs))
+          this.#skip({ at: new Date(this.#nextMs), reason: 'no-quorum', error });
+        return;
       }
     }
   }
@@ -246,7 +252,7 @@ export class Schedule implements AsyncDisposable {
     const why = {
       overlap: 'an earlier run is still in progress (option overlap)',
       recovery: 'the voters have no record from that time, or have granted a later firing',
-      'no-quorum': event.error,
+      'no-quorum': errorMessage(event.error),
     };
     this.#host.failed('skipped', 'skipped a firing', why[event.reason], 'warn');
     this.#events.emit('skipped', event);

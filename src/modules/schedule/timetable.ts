@@ -28,6 +28,7 @@ export class Timetable {
 
   /** Returns the first firing after a time, or `Infinity`. */
   after(ms: number): number {
+    if (ms === Number.POSITIVE_INFINITY) return ms;
     return this.#cron.nextRun(new Date(ms))?.getTime() ?? Number.POSITIVE_INFINITY;
   }
 

@@ -97,13 +97,13 @@ describe('at most once', () => {
     }
   });
 
-  test('without a majority a firing is skipped and reported', async () => {
+  test('without a majority each firing is skipped and reported', async () => {
     const { member, start, times, events, until } = await jobs(3);
-    start(0, EACH_TEN, { graceMs: 2000 });
-    await until(11);
+    start(0, EACH_SECOND, { graceMs: 2000 });
+    await until(1.5);
     await Promise.all([member(1).close(), member(2).close()]);
     await until(25);
-    expect([times(), events]).toEqual([[10], ['no-quorum 20']]);
+    expect([times(), events.slice(0, 20)]).toEqual([[1], range(2, 21).map((at) => `no-quorum ${at}`)]);
   });
 });
 
@@ -158,6 +158,25 @@ describe('options', () => {
     expect(times()).toEqual(ran);
     expect(runs[0]?.signal.aborted).toBe(true);
     expect(runs[1]?.token ?? Number.POSITIVE_INFINITY).toBeGreaterThan(runs[0]?.token as number);
+  });
+
+  test('a run that leave() aborts is retried by another member', async () => {
+    const { member, start, runs, times, until, pause } = await jobs(5);
+    const untilAborted = ({ signal }: ScheduledRun) => new Promise((end) => signal.addEventListener('abort', end));
+    for (const by of [3, 4])
+      start(by, '10 * * * * *', { retry: true }, (run) => (runs.length > 1 ? pause(1) : untilAborted(run)));
+    await until(11);
+    void member(runs[0]?.by).leave();
+    await until(17);
+    expect(times()).toEqual([10, 10]);
+  });
+
+  test('a schedule ends when its locks are closed', async () => {
+    const { locks, start, events, until } = await jobs(4);
+    const schedule = start(3, EACH_TEN);
+    void locks[3]?.close();
+    await until(45);
+    expect([schedule.next, events]).toEqual([undefined, []]);
   });
 
   test('an exception is reported and not retried', async () => {
