@@ -46,6 +46,12 @@ async function start({ id, key, metadata, gateway }) {
         listen: webSocketListener({ bind: gateway.bind }),
         origins: [gateway.origin],
         authorize: ({ ticket }) => ticket === gateway.ticket,
+        expose: [
+          { message: chat, broadcast: true, direct: true },
+          { request: howAreYou, direct: true },
+          { leaves: true },
+          { serverMetadata: ['name', 'mood', 'colour'] },
+        ],
         pingIntervalMs: LEAF_PING_MS,
       })
     : {};

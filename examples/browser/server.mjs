@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { createCluster, defineRequest } from 'isogossip';
+import { createCluster, defineMessage, defineRequest } from 'isogossip';
 import { createGateway } from 'isogossip/gateway';
 import { socketTransport } from 'isogossip/transport/socket';
 import { webSocketListener } from 'isogossip/transport/websocket-listener';
@@ -35,10 +35,20 @@ const cluster = await createCluster({
   transport: socketTransport({ bind: '127.0.0.1:0' }),
   metadata: { name: 'server' },
 });
-await createGateway(cluster, { listen: webSocketListener({ server, path: '/gossip' }) });
+const title = defineRequest('title');
+await createGateway(cluster, {
+  listen: webSocketListener({ server, path: '/gossip' }),
+  // Tabs may do only this.
+  expose: [
+    { message: defineMessage('chat'), broadcast: true },
+    { request: title, direct: true },
+    { leaves: true },
+    { serverMetadata: ['name'] },
+  ],
+});
 cluster.on('joined', ({ member }) => console.log(`${member.metadata.name} is here`));
 cluster.on('left', ({ member }) => console.log(`${member.metadata.name} has left`));
-cluster.handle(defineRequest(130), () => 'the server');
+cluster.handle(title, () => 'the server');
 
 const { port } = server.address();
 console.log(`http://127.0.0.1:${port}/plain/\nhttp://127.0.0.1:${port}/bundled/`);

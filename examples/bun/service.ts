@@ -1,5 +1,5 @@
 // A full member over UDP and TCP. Its web server is also a gateway for browser tabs.
-import { createCluster, defineRequest } from 'isogossip';
+import { createCluster, defineMessage, defineRequest } from 'isogossip';
 import { createGateway } from 'isogossip/gateway';
 import { socketTransport } from 'isogossip/transport/socket';
 import { bunWebSockets } from 'isogossip/transport/websocket-bun';
@@ -18,9 +18,13 @@ const server = Bun.serve({
   fetch: (request, self) =>
     new URL(request.url).pathname === '/gossip' ? upgrade(request, self) : new Response('your page\n'),
 });
-const gateway = await createGateway(cluster, { url: `ws://127.0.0.1:${server.port}/gossip` });
+const echo = defineRequest(130);
+const gateway = await createGateway(cluster, {
+  url: `ws://127.0.0.1:${server.port}/gossip`,
+  expose: [echo, { message: defineMessage('chat'), broadcast: true }], // tabs may do only this
+});
 
-cluster.handle(defineRequest(130), ({ data }) => `Bun ${Bun.version} heard ${JSON.stringify(data)}`);
+cluster.handle(echo, ({ data }) => `Bun ${Bun.version} heard ${JSON.stringify(data)}`);
 console.log(cluster.address, gateway.url);
 
 process.once('SIGINT', async () => {

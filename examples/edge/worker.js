@@ -1,6 +1,6 @@
 // A Durable Object that is a cluster member at /member and a gateway for browser tabs at /gossip.
 // The worker's URL is public, so both paths require a secret.
-import { createCluster } from 'isogossip';
+import { createCluster, defineMessage } from 'isogossip';
 import { aesGcm } from 'isogossip/cipher/aes-gcm';
 import { createGateway } from 'isogossip/gateway';
 import { webSocketTransport } from 'isogossip/transport/websocket';
@@ -35,6 +35,7 @@ export class Member {
         url: `${env.URL}/gossip`,
         origins: words(env.ORIGINS),
         authorize: ({ ticket }) => matches(ticket, env.TICKET),
+        expose: [{ message: defineMessage('chat'), broadcast: true }, { leaves: true }],
       });
       await this.alarm();
     });

@@ -8,7 +8,7 @@ interface Place {
   x: number;
   y: number;
 }
-const moved = defineMessage<Place>(131);
+const moved = defineMessage<Place>('moved');
 
 const animals = ['Badger', 'Fox', 'Hare', 'Lynx', 'Otter', 'Owl', 'Stoat', 'Vole'];
 const name = `${animals[Math.floor(Math.random() * animals.length)]} ${Math.floor(Math.random() * 1000)}`;

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { createCluster } from 'isogossip';
+import { createCluster, defineMessage } from 'isogossip';
 import { createGateway } from 'isogossip/gateway';
 import { socketTransport } from 'isogossip/transport/socket';
 import { webSocketListener } from 'isogossip/transport/websocket-listener';
@@ -25,7 +25,10 @@ const server = createServer(async ({ url }, response) => {
 await new Promise((resolve) => server.listen(Number(process.env.PORT ?? 8080), '127.0.0.1', resolve));
 
 const cluster = await createCluster({ transport: socketTransport({ bind: '127.0.0.1:0' }) });
-await createGateway(cluster, { listen: webSocketListener({ server, path: '/gossip' }) });
+await createGateway(cluster, {
+  listen: webSocketListener({ server, path: '/gossip' }),
+  expose: [{ message: defineMessage('moved'), broadcast: true }, { leaves: true }],
+});
 console.log(`http://127.0.0.1:${server.address().port}/`);
 process.once('SIGINT', async () => {
   await cluster.leave();

@@ -56,6 +56,11 @@ export interface ExposedLeaves {
   leaves: true | 'same-tag';
 }
 
+/** Lets leaves see some keys of the servers' metadata. */
+export interface ExposedMetadata {
+  serverMetadata: readonly string[];
+}
+
 /**
  * An entry of the gateway option `expose`. With a bare message type, browsers may receive it and
  * publish it to their channels. With a bare request type, they may send it to servers. Entries for
@@ -69,7 +74,8 @@ export type Exposed =
   | ExposedStore
   | ExposedLocks
   | ExposedElection
-  | ExposedLeaves;
+  | ExposedLeaves
+  | ExposedMetadata;
 
 /** The permissions for one message or request type. */
 interface Permissions<Definition> {
@@ -93,6 +99,8 @@ export class Exposure {
   readonly elections = new Set<unknown>();
   /** The addresses of servers that are not hidden. */
   readonly addresses = new Set<string>();
+  /** The keys of the servers' metadata that are not hidden. */
+  readonly serverMetadata = new Set<string>();
   leaves: LeafScope = 'none';
   /** Whether any request may pass from one leaf to another. */
   hasLeafRequests = false;
@@ -149,8 +157,10 @@ export class Exposure {
       const { leaves } = read<ExposedLeaves>({ leaves: 'any' });
       if (leaves !== true && leaves !== 'same-tag') throw invalid(`${place}.leaves must be true or 'same-tag'`);
       if (this.leaves !== 'all') this.leaves = leaves === true ? 'all' : leaves;
+    } else if (has('serverMetadata')) {
+      for (const key of read<ExposedMetadata>({ serverMetadata: 'texts' }).serverMetadata) this.serverMetadata.add(key);
     } else {
-      const objects = 'an object with message, request, store, locks, election or leaves';
+      const objects = 'an object with message, request, store, locks, election, leaves or serverMetadata';
       throw invalid(`${place} must be the result of defineMessage() or defineRequest(), or ${objects}`);
     }
   }

@@ -40,6 +40,7 @@ export type {
   ExposedLeaves,
   ExposedLocks,
   ExposedMessage,
+  ExposedMetadata,
   ExposedRequest,
   ExposedStore,
 } from './exposure.js';
@@ -178,7 +179,8 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
   const sessions = new Sessions(shell, admission);
   const { filter } = sessions;
   const exposure = filter && { leaves: filter.exposure.leaves, withholds: filter.toLeaves };
-  const config = { url: '', ...timing, exposure };
+  const hidesMetadata = filter?.exposure.serverMetadata.size === 0;
+  const config = { url: '', ...timing, exposure, hidesMetadata };
   const moved = (now: string) => {
     config.url = now;
   };

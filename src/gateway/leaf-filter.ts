@@ -20,15 +20,12 @@ const STORE_CHANGE = typeOf('storeChange');
 const STORE_COMPARE = typeOf('storeCompare');
 const STORE_PULL = typeOf('storePull');
 const STORE_REQUESTS = [STORE_COMPARE, STORE_PULL, typeOf('storePut')];
-/** Channel traffic between a leaf and its own gateway, which checks it separately. */
-const CHANNELS = 127;
 
 type Fields = Readonly<Record<string, unknown>>;
 
 export class LeafFilter {
   constructor(
     readonly exposure: Exposure,
-    private readonly gatewayId: MemberId,
     private readonly env: WireEnv,
   ) {}
 
@@ -45,10 +42,8 @@ export class LeafFilter {
       if (type === 'request') isAllowed = exposure.request(key)?.[to?.via ? 'direct' : 'send'];
       else isAllowed = exposure.message(key)?.[type === 'broadcast' ? 'broadcast' : 'direct'];
     } else if (type !== 'request') {
-      if (messageType === CHANNELS) isAllowed = to?.id === this.gatewayId;
-      else isAllowed = messageType === STORE_CHANGE && this.#storeAccess(payload) === 'write';
-    } else if (messageType === CHANNELS) isAllowed = to?.id === this.gatewayId;
-    else if (messageType === QUORUM_REQUEST) isAllowed = !to?.via && this.#mayCallVoter(payload);
+      isAllowed = messageType === STORE_CHANGE && this.#storeAccess(payload) === 'write';
+    } else if (messageType === QUORUM_REQUEST) isAllowed = !to?.via && this.#mayCallVoter(payload);
     else if (STORE_REQUESTS.includes(messageType)) {
       const access = this.#storeAccess(payload);
       if (access === 'read' && messageType === STORE_COMPARE) return this.#asReader(payload);
@@ -63,7 +58,7 @@ export class LeafFilter {
    */
   readonly toLeaves = (
     { type, messageType, payload }: TypedMessage,
-    from: { readonly id: MemberId; readonly via?: MemberId | undefined },
+    from: { readonly via?: MemberId | undefined },
   ): Refusal => {
     const { exposure } = this;
     let isAllowed: boolean | undefined;
@@ -71,8 +66,7 @@ export class LeafFilter {
       const key = readNamed(messageType, payload)?.key ?? '';
       const permissions = type === 'request' ? exposure.request(key) : exposure.message(key);
       isAllowed = permissions?.[!from.via ? 'receive' : type === 'broadcast' ? 'broadcast' : 'direct'];
-    } else if (messageType === CHANNELS) isAllowed = from.id === this.gatewayId && type !== 'broadcast';
-    else if (type === 'request') {
+    } else if (type === 'request') {
       if (!STORE_REQUESTS.includes(messageType)) return 'refused';
       // The store then treats the leaf as a member without a replica, and does not wait for it.
       return this.#storeAccess(payload) === 'write' ? undefined : 'no-handler';
@@ -134,13 +128,16 @@ export class LeafFilter {
     // A leaf's address has the URL of its gateway. Stores need addresses to be unique.
     if (record.via) return { ...record, address: record.id };
     const { id, incarnation, state, dialect, bilingual, tags, cluster, revision2, protocolVersion } = record;
+    const keys = this.exposure.serverMetadata;
+    const shown = keys.size > 0 ? Object.entries(record.metadata ?? {}).filter(([key]) => keys.has(key)) : [];
+    const metadata = shown.length > 0 ? Object.fromEntries(shown) : NO_METADATA;
     return {
       ...{ id, incarnation, state, dialect, bilingual, tags, cluster, revision2, protocolVersion },
       address: this.exposure.addresses.has(record.address) ? record.address : id,
-      version: incarnation,
+      version: keys.size > 0 ? record.version : incarnation,
       applicationVersion: '',
-      metadata: NO_METADATA,
-      metadataBytes: 0,
+      metadata,
+      metadataBytes: shown.length > 0 ? encodeValue(metadata, this.env).length : 0,
     };
   }
 }

@@ -54,7 +54,7 @@ export class Sessions {
     const env: NativeEnv = { codec, compressBytesMin: Number.POSITIVE_INFINITY, limits, packets: ALL_PACKETS };
     this.pressure = new LeafPressure(clock);
     this.access = new AccessControl(clock);
-    const filter = options.exposure && new LeafFilter(options.exposure, member.self.id, env);
+    const filter = options.exposure && new LeafFilter(options.exposure, env);
     this.filter = filter;
     this.#gateway = {
       pressure: this.pressure,

@@ -121,6 +121,16 @@ describe('members', () => {
     expect(text.match(/.{0,20}(private|"load|"m0"|"m1"|wss:).{0,20}/)?.[0]).toBeUndefined();
   });
 
+  test('serverMetadata shows only the listed keys', async () => {
+    const { h, b, tab } = await exposing([{ serverMetadata: ['region'] }]);
+    const leaf = await tab();
+    for (const region of ['eu', 'us', undefined]) {
+      b.setMetadata({ region });
+      await h.clock.advance(1000);
+      expect(leaf.member(b.id)?.metadata).toEqual({ region });
+    }
+  });
+
   test.each([
     [[], 0],
     [[{ leaves: 'same-tag' }], 1],

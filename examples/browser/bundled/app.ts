@@ -1,7 +1,7 @@
 import { createCluster, defineRequest, type Member } from 'isogossip';
 import { webSocketTransport } from 'isogossip/transport/websocket';
 
-const title = defineRequest<null, string>(130);
+const title = defineRequest<null, string>('title');
 const cluster = await createCluster({
   transport: webSocketTransport({ gateways: [`ws://${location.host}/gossip`] }),
   metadata: { name: `bundled ${Math.floor(Math.random() * 1000)}` },

@@ -11,14 +11,14 @@ const cluster = await createCluster({
   transport: webSocketTransport({ gateways: [`ws://${location.host}/gossip`] }),
   metadata: { name },
 });
-const chat = defineMessage(129);
+const chat = defineMessage('chat');
 let lines = [];
 const say = (who, text) => {
   lines = [...lines.slice(-49), `${who}: ${text}`];
   list('chat', lines);
 };
 cluster.on(chat, ({ data, from }) => say(from.metadata.name, data));
-cluster.handle(defineRequest(130), () => document.title);
+cluster.handle(defineRequest('title'), () => document.title);
 element('form').addEventListener('submit', (event) => {
   event.preventDefault();
   const { value } = element('text');

@@ -36,6 +36,8 @@ export interface GatewayConfig {
   resumeMs: number;
   /** Present if the application has set the option `expose`. */
   exposure?: { readonly leaves: LeafScope; readonly withholds: Withholds } | undefined;
+  /** Leaves get none of the servers' metadata, so they need no updates of it. */
+  hidesMetadata?: boolean;
 }
 
 /** The gateway looks for silent leaves so many times in a ping interval. Source: guess; a leaf's death is noticed up to one look late. */

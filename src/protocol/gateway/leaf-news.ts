@@ -33,7 +33,7 @@ export class LeafNews {
   /** @param tooMuch - called with a slow leaf for which more changes wait than there can be members. */
   constructor(
     private readonly core: GatewayContext,
-    private readonly config: { readonly batchMs: number; readonly exposure?: object | undefined },
+    private readonly config: { readonly batchMs: number; readonly hidesMetadata?: boolean },
     private readonly leaves: ReadonlyMap<number, Leaf>,
     private readonly views: Views,
     private readonly tooMuch: (leaf: Leaf) => void,
@@ -119,7 +119,7 @@ export class LeafNews {
   /** The servers that changed only in hidden details, such as their metadata. */
   #unseen(changes: Changes): Set<MemberId> {
     const unseen = new Set<MemberId>();
-    for (const id of this.config.exposure ? changes.keys() : []) {
+    for (const id of this.config.hidesMetadata ? changes.keys() : []) {
       const row = this.core.members.get(id);
       const shown = row && !row.via && JSON.stringify([row.state, String(row.incarnation), row.tags]);
       if (!shown) this.#shown.delete(id);

@@ -4,8 +4,11 @@ import { json } from '../../../src/codec/json.js';
 import { defineMessage, defineRequest, RequestError } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { NAMED, readNamed, withName } from '../../../src/protocol/message-types.js';
+import { v1 } from '../../../src/v1.js';
 import { gatewayWorld } from '../../gateway/world.js';
-import { code, failing, pair, recorder } from '../../support/cluster-harness.js';
+import { alone, code, failing, pair, recorder } from '../../support/cluster-harness.js';
+import { MemoryGoPeer } from '../../support/memory-go-peer.js';
+import { idOf } from '../../support/one-core.js';
 
 const order = defineRequest<number, string>('orders.place');
 
@@ -40,6 +43,18 @@ describe('a type by name', () => {
     const unknown = a.request(b.id, defineRequest('orders'), 7);
     await expect(h.within(unknown, 100)).rejects.toEqual(code('ERR_NO_HANDLER'));
     expect(() => b.handle(defineRequest('orders.place'), () => '')).toThrow('orders.place already has a handler');
+  });
+
+  test('never goes to a Go peer', async () => {
+    const [h, member] = await alone({ v1: v1() });
+    const go = await MemoryGoPeer.start(h, idOf(99));
+    await h.within(member.join('go'), 5000);
+    const error = code('ERR_NO_HANDLER', /is a Go peer.*by a number/);
+    await expect(member.send(go.id, defineMessage('chat'), 1)).rejects.toEqual(error);
+    await expect(member.request(go.id, order, 1)).rejects.toEqual(error);
+    for (const type of ['chat', 129]) await member.broadcast(defineMessage(type), 1);
+    await h.clock.advance(500);
+    expect(member.stats().v1BroadcastsSent).toBe(1);
   });
 
   test.each(['', 'x'.repeat(256), 'é'.repeat(128), 'a\ud800', 'a\ufffd'])('rejects the name %j', (name) => {

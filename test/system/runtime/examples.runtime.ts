@@ -15,7 +15,7 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.j
 import { freePort } from '../../support/io/free-port.js';
 import { after, runEdgeExample, runExample } from './members-hosts.js';
 
-const chat = defineMessage<string>(129);
+const chat = defineMessage<string>('chat');
 const question = defineRequest<unknown, string>(130);
 
 const overSockets = () => socketTransport({ bind: '127.0.0.1:0' });
@@ -120,7 +120,7 @@ test('the object at the edge joins by WebSocket and lets pages in', async () => 
   const member = await named(node, 'edge');
   expect(member.address).toBe(`ws://127.0.0.1:${port}/member`);
   const leaf = await attach(`ws://127.0.0.1:${port}/gossip`, SECRETS.TICKET);
-  await named(leaf, 'node');
+  await vi.waitFor(() => expect(leaf.member(node.id)).toMatchObject({ address: node.id, state: 'alive' }), 15_000);
   expect(await named(node, 'leaf')).toMatchObject({ id: leaf.id, via: member.id });
   await heard(leaf, node, 'from the page');
   await heard(node, leaf, 'to the page');
