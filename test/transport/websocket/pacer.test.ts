@@ -1,0 +1,57 @@
+/** The pacer of a WebSocket: what it accepts from its peer, and what it keeps in flight. */
+import { expect, test } from 'vitest';
+import { Pacer } from '../../../src/transport/websocket/pacer.js';
+
+type Message = string | Uint8Array<ArrayBuffer>;
+
+function pacer(send: (message: Message) => void = () => {}, onFrame = (_: Uint8Array) => {}, frameBytesMax = 1e7) {
+  const one = new Pacer({ frameBytesMax, marksPlaces: false, send, onFrame, onCaughtUp() {}, onProgress() {} });
+  const receive = (message: Message, nowMs = 0) =>
+    typeof message === 'string' ? one.receiveText(message, nowMs) : one.receiveBinary(message, nowMs);
+  return Object.assign(one, { receive });
+}
+
+const piece = new Uint8Array(4096);
+
+test.each<[string, Message[]]>([
+  ['an acknowledgement of nothing', ['ok 0']],
+  ['a mark after too few bytes', [new Uint8Array(10), 'mark']],
+  ['a last piece without a first', ['last']],
+  ['two headers in a row', ['part', 'part']],
+  ['a tiny piece', ['part', new Uint8Array(10)]],
+  ['pieces above the limit of a frame', ['part', piece, 'part', piece, 'part', piece]],
+  ['more places than frames', [piece, 'here', 'here']],
+])('refuses %s', (_name, messages) => {
+  const { receive } = pacer(undefined, undefined, 10_000);
+  expect(messages.findIndex((message) => !receive(message))).toBe(messages.length - 1);
+});
+
+test.each([
+  [16_000, 5],
+  [16_000, 300],
+  [125_000, 50],
+  [1_000_000, 25],
+])('fills a link of %i B/s and %i ms in both directions, with a short queue', (bytesPerS, delayMs) => {
+  const frame = new Uint8Array(Math.min(30 * bytesPerS, 4_000_000));
+  const flying: { atMs: number; to: number; message: Message }[] = [];
+  const arrived: number[] = [];
+  let nowMs = 0;
+  let queueMs = 0;
+  const ends = [1, 0].map((to) => {
+    let freeMs = 0;
+    const send = (message: Message) => {
+      freeMs = Math.max(freeMs, nowMs) + ((message.length + 10) / bytesPerS) * 1000;
+      queueMs = Math.max(queueMs, freeMs - nowMs);
+      flying.push({ atMs: freeMs + delayMs, to, message });
+    };
+    return pacer(send, ({ length }) => arrived.push(length));
+  });
+  for (const end of ends) end.write(frame, false, 0);
+  for (let next = flying.shift(); next; next = flying.sort((a, b) => a.atMs - b.atMs).shift()) {
+    nowMs = next.atMs;
+    ends[next.to]?.receive(next.message, nowMs);
+  }
+  expect(arrived).toEqual([frame.length, frame.length]);
+  expect(nowMs).toBeLessThan((frame.length / bytesPerS) * 1300);
+  expect(queueMs).toBeLessThan(1500);
+});
