@@ -20,6 +20,7 @@ export function guardHost(host: TransportHost): TransportHost {
     receive: guard('receive', host.receive.bind(host)),
     disconnected: guard('disconnected', host.disconnected.bind(host)),
     moved: guard('moved', (address: string) => host.moved?.(address)),
+    isAlive: (address) => guard('isAlive', () => host.isAlive?.(address))(undefined) === true,
     count: guard('count', host.count.bind(host)),
   };
 }
