@@ -9,6 +9,7 @@ import { GossipError } from '../base/errors.js';
 import { Failures } from '../base/failures.js';
 import { checkKind, checkKnown } from '../base/read-options.js';
 import { Subscribers } from '../base/subscribers.js';
+import type { Seeds } from '../protocol/membership/seeds.js';
 import type { Cluster } from './cluster.js';
 import type { Member } from './events.js';
 import type { RequestHandler } from './messaging/answers.js';
@@ -39,6 +40,22 @@ export interface ModuleEvents<Events> {
 /** Counters or gauges, by name. */
 export type Numbers<Name extends string = string> = Partial<Record<Name, number>>;
 
+/** The operator's view of a module instance. All data is plain, so that it can be sent and printed. */
+export interface Operable {
+  describe(): Record<string, unknown>;
+  /** Ongoing problems, each with its cause and its fix. They appear in `health().reasons`. */
+  problems?(): readonly string[];
+  readonly actions?: Readonly<Record<string, (options: Record<string, unknown>) => Promise<unknown>>>;
+}
+
+/** Something that happened in a module instance, such as a change of leader. */
+export interface ModuleRecord {
+  readonly kind: string;
+  readonly name: string | undefined;
+  readonly type: string;
+  readonly data: Record<string, unknown>;
+}
+
 interface Receiver {
   readonly handler: (data: never, from: Member, signal: AbortSignal) => unknown;
   readonly timeoutMs?: number;
@@ -48,6 +65,7 @@ interface Receiver {
 interface Instance {
   readonly kind: string;
   readonly label: string;
+  operable?: Operable & { readonly kind: string; readonly name: string | undefined };
   readonly notReady: Set<string>;
   /** Whether it may close at the same time as its neighbors. */
   isConcurrent: boolean;
@@ -65,6 +83,7 @@ class Registry implements Extension {
   /** In the order in which they were opened. */
   readonly instances = new Set<Instance>();
   readonly labels = new Set<string>();
+  readonly recorders = new Set<(record: ModuleRecord) => void>();
   /** By type, then by the name of the instance. */
   readonly #receivers = new Map<number, Map<unknown, Receiver>>();
   /** The counters of closed instances, so that sums never decrease. */
@@ -72,6 +91,7 @@ class Registry implements Extension {
 
   constructor(private readonly shell: Shell) {
     shell.extend(this);
+    shell.status.include(() => this.#problems());
     shell.closed.addEventListener('abort', () => {
       for (const instance of [...this.instances].reverse()) void instance.shutDown();
     });
@@ -113,6 +133,12 @@ class Registry implements Extension {
 
   notReady(): string[] {
     return [...this.instances].flatMap(({ notReady }) => [...notReady]);
+  }
+
+  #problems(): string[] {
+    return [...this.instances].flatMap(({ operable }) =>
+      (operable?.problems?.() ?? []).map((text) => `${operable?.kind} "${operable?.name}": ${text}`),
+    );
   }
 
   finish(): Promise<void> | undefined {
@@ -282,6 +308,40 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
   handlerFailed(callback: string, error: unknown, counter = 'handlersFailed' as Counter): void {
     this.cluster.shell.count('handlersFailed');
     this.failed(counter, `${callback} failed`, error);
+  }
+
+  /** The addresses of `join`, and who has responded behind them. A leaf has none. */
+  get seeds(): Pick<Seeds, 'named' | 'responder'> | undefined {
+    return (this.cluster.shell.core as { seeds?: Seeds }).seeds;
+  }
+
+  /** Shows this instance to operators. @param as - its kind and name as users know them. */
+  operate(operable: Operable, as: Partial<Pick<ModuleRecord, 'kind' | 'name'>> = {}): void {
+    this.#instance.operable = { ...operable, kind: this.#instance.kind, name: this.#name, ...as };
+  }
+
+  /** All instances of this member that have called {@link operate}. */
+  operables(): NonNullable<Instance['operable']>[] {
+    return [...this.#registry.instances].flatMap(({ operable }) => operable ?? []);
+  }
+
+  /** Passes an event of this instance to the handlers of {@link onRecord}. */
+  record(type: string, data: Record<string, unknown>): void {
+    const { kind, name } = this.#instance.operable ?? { kind: this.#instance.kind, name: this.#name };
+    for (const recorder of this.#registry.recorders) recorder({ kind, name, type, data });
+  }
+
+  /** Receives the records of all instances of this member, until this one detaches. */
+  onRecord(handler: (record: ModuleRecord) => void): void {
+    const recorder = (record: ModuleRecord) => {
+      try {
+        handler(record);
+      } catch (error) {
+        this.#failures.tell(`${this.#instance.label}: recording failed`, error);
+      }
+    };
+    this.#registry.recorders.add(recorder);
+    this.onDetach(() => this.#registry.recorders.delete(recorder));
   }
 
   /** Makes `cluster.health()` report the member as not ready until the promise settles. */

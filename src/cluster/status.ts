@@ -57,6 +57,7 @@ export class Status {
   #rejection: string | undefined;
   #hasMet = false;
   #last: ClusterStatus;
+  readonly #sources: (() => readonly string[])[] = [];
   /** The latest warnings, and when each was logged. */
   readonly #warnings = new Map<string, { atMs: number; isOfSeed: boolean }>();
 
@@ -105,10 +106,16 @@ export class Status {
       reasons: [
         ...why[status],
         ...waiting,
+        ...this.#sources.flatMap((problems) => problems()),
         ...this.core.incidents.open.map(({ message }) => message),
         ...this.#warnings.keys(),
       ],
     };
+  }
+
+  /** Adds a source of ongoing problems that leave the member ready. */
+  include(problems: () => readonly string[]): void {
+    this.#sources.push(problems);
   }
 
   /** Keeps a logged warning. Warnings with a code are incidents, which the core knows until they are over. */

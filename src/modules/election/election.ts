@@ -8,7 +8,7 @@ import { type Kinds, readOptions } from '../../base/read-options.js';
 import type { ModuleEvents } from '../../cluster/module-host.js';
 import type { Clock, Cluster, Member } from '../../index.js';
 import type { QuorumHost } from '../quorum/host.js';
-import type { Leadership, Quorum, QuorumStorage } from '../quorum/index.js';
+import type { AutomaticVoters, Leadership, Quorum, QuorumStorage, RecoverOptions } from '../quorum/index.js';
 import { findMember, membersNamed } from '../quorum/names.js';
 import { startQuorum } from '../quorum/quorum.js';
 
@@ -23,8 +23,10 @@ export interface ElectionOptions {
    * The initial voters: 1 to 9 addresses or member ids. Pass the same list, in any order, on all
    * members. Use whichever kind of name survives a restart. Only voters can vote and lead. Other
    * members observe the election until `changeVoters` adds them.
+   *
+   * For replicas without stable names, pass {@link AutomaticVoters} instead.
    */
-  voters: readonly string[];
+  voters: readonly string[] | AutomaticVoters;
   /**
    * Decides whether this member may lead, for example `({ tags }) => tags.includes('db')`. It is
    * called repeatedly with this member and must return a boolean synchronously. A leader that stops
@@ -121,13 +123,22 @@ export interface Election extends AsyncDisposable {
    * Replaces the set of voters, using Raft's joint consensus. Any member can call it. Without
    * `storage`, the new voters must all be listed in the `voters` option.
    * @throws GossipError
-   * - `ERR_OPTION`: the list is invalid.
+   * - `ERR_OPTION`: the list is invalid, or the voters are automatic.
    * - `ERR_REFUSED`: this member connects through a gateway and is not a voter.
    * - `ERR_UNREACHABLE`: there is no leader, or a new voter has not caught up. Nothing changed.
    * - `ERR_TIMEOUT`: the change may or may not have happened.
    * - `ERR_ABORTED` or `ERR_CLOSED`.
    */
   changeVoters(voters: readonly string[], options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<void>;
+  /**
+   * Recovers automatic voters after a majority of them has crashed. Call it on one survivor, and
+   * only when the missing voters are stopped. The survivor with the newest state continues; changes
+   * that only the missing voters had are lost. Nothing is granted until all earlier leases have expired.
+   * @returns true when the quorum works again, or false if there was no lost majority to recover.
+   * @throws GossipError `ERR_OPTION` without the confirmation, or with a fixed list of voters (see
+   *   `recoverQuorum`). `ERR_REFUSED` on a leaf. Also `ERR_TIMEOUT` and `ERR_CLOSED`.
+   */
+  recover(options: RecoverOptions): Promise<boolean>;
   /** Returns the election's counters and current sizes. */
   stats(): Record<string, number>;
   /**
@@ -152,9 +163,9 @@ const KINDS: Kinds<ElectionOptions> = {
 const NOTHING = { apply: () => null, snapshot: () => null, restore: () => {} };
 
 /**
- * Joins an election. On a new cluster it resolves immediately. On a restarted voter it resolves
- * once the others have added it again, after about twice `leaseMs`. It is then safe to restart the
- * next voter.
+ * Joins an election. On a new cluster, and with automatic voters, it resolves immediately. On a
+ * restarted voter of a fixed list it resolves once the others have added it again, after about
+ * twice `leaseMs`. It is then safe to restart the next voter.
  * @throws GossipError `ERR_OPTION` if an option is invalid, or `ERR_STORAGE` if the saved state is
  *   corrupt. Errors from `storage.load` are passed on.
  * @example
@@ -170,14 +181,18 @@ export async function createElection(cluster: Cluster, options: ElectionOptions)
   if (typeof name !== 'string' || name.length < 1 || name.length > 64) {
     throw new GossipError('ERR_OPTION', 'option name must be a string of 1 to 64 characters');
   }
-  const quorum = await startQuorum<never, null>(cluster, {
-    ...others,
-    name: `election ${name}`,
-    machine: NOTHING,
-    // Otherwise any member could fill the voters' log.
-    accepts: () => false,
-    ...(eligible && { eligible: () => eligible(cluster.self) }),
-  });
+  const quorum = await startQuorum<never, null>(
+    cluster,
+    {
+      ...others,
+      name: `election ${name}`,
+      machine: NOTHING,
+      // Otherwise any member could fill the voters' log.
+      accepts: () => false,
+      ...(eligible && { eligible: () => eligible(cluster.self) }),
+    },
+    { as: { kind: 'election', name } },
+  );
   await quorum.whenReady();
   return new ElectionMember(cluster, quorum, quorum.host);
 }
@@ -274,6 +289,10 @@ class ElectionMember implements Election {
 
   changeVoters(voters: readonly string[], options?: { timeoutMs?: number; signal?: AbortSignal }): Promise<void> {
     return this.quorum.changeVoters(voters, options);
+  }
+
+  recover(options: RecoverOptions): Promise<boolean> {
+    return this.quorum.recover(options);
   }
 
   stats(): Record<string, number> {

@@ -1,5 +1,5 @@
 /** `isogossip/election`: leader election among a set of voters, with leases and fencing tokens. */
-export type { QuorumStorage } from '../quorum/index.js';
+export type { AutomaticVoters, QuorumStorage, RecoverOptions } from '../quorum/index.js';
 export {
   createElection,
   type Election,

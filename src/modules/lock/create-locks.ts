@@ -5,7 +5,7 @@ import { type Kinds, readOptions } from '../../base/read-options.js';
 import { ModuleHost } from '../../cluster/module-host.js';
 import type { Clock, Cluster } from '../../index.js';
 import { platformClock } from '../quorum/clock.js';
-import type { QuorumStorage } from '../quorum/index.js';
+import type { AutomaticVoters, QuorumStorage } from '../quorum/index.js';
 import { startQuorum } from '../quorum/quorum.js';
 import { type Answer, type Command, isCommand, LOCK_LIMITS, type Question } from './commands.js';
 import { Locks, type LocksHost } from './locks.js';
@@ -17,8 +17,10 @@ export interface LocksOptions {
    * The members that store the locks: 1 to 9 addresses or member ids, whichever stay the same when
    * a voter restarts. Use the same list on every member. Three voters tolerate one failure, and
    * five tolerate two. All other members, including leaves, use the locks as clients.
+   *
+   * For replicas without stable names, pass {@link AutomaticVoters} instead.
    */
-  voters: readonly string[];
+  voters: readonly string[] | AutomaticVoters;
   /** The name of this set of locks, needed if a cluster has several. Default `locks`. */
   name?: string;
   /** Persists a voter's state. Without it, a restarted voter gets its state from the others. */
@@ -59,7 +61,7 @@ const KINDS: Kinds<LocksOptions> = {
  *
  * On a voter, the promise resolves when it is safe to restart the next voter. On the first start
  * that is immediately. After a restart it is when the other voters have added this one again, which
- * takes about twice `leaseMs`.
+ * takes about twice `leaseMs`. With automatic voters it resolves immediately.
  *
  * Call it once per `name`, with the same options on all voters. `cluster.leave()` closes the locks
  * gracefully.
@@ -90,27 +92,35 @@ export async function createLocks(cluster: Cluster, given: LocksOptions): Promis
     count: (what) => host?.count(what),
   });
   const { voters, storage, leaseMs, random } = options;
-  const quorum = await startQuorum<Command, Answer, Question, unknown>(cluster, {
-    name: `lock/${name}`,
-    voters,
-    machine: voter.machine,
-    accepts: {
-      command: (command, from) => {
-        if (!isCommand(command)) return false;
-        // A firing far in the future would stop its schedule, so leaves take none.
-        if (command.type === 'fire') return !from.via;
-        // A member may only send calls of its own. Verdicts come from voters.
-        return 'member' in command ? command.member === from.id : (locks?.isVoter(from) ?? false);
+  const quorum = await startQuorum<Command, Answer, Question, unknown>(
+    cluster,
+    {
+      name: `lock/${name}`,
+      voters,
+      machine: voter.machine,
+      accepts: {
+        command: (command, from) => {
+          if (!isCommand(command)) return false;
+          // A firing far in the future would stop its schedule, so leaves take none.
+          if (command.type === 'fire') return !from.via;
+          // A member may only send calls of its own. Verdicts come from voters.
+          return 'member' in command ? command.member === from.id : (locks?.isVoter(from) ?? false);
+        },
+        // A leaf may ask about a name that it knows, but gets no list of names.
+        question: (question, from) => !from.via || typeof question?.name === 'string',
       },
-      // A leaf may ask about a name that it knows, but gets no list of names.
-      question: (question, from) => !from.via || typeof question?.name === 'string',
+      watches: false,
+      clock,
+      ...(storage && { storage }),
+      ...(leaseMs !== undefined && { leaseMs }),
+      ...(random && { random }),
     },
-    watches: false,
-    clock,
-    ...(storage && { storage }),
-    ...(leaseMs !== undefined && { leaseMs }),
-    ...(random && { random }),
-  });
+    {
+      as: { kind: 'locks', name },
+      describe: () => ({ held: voter.held() }),
+      longestMs: () => Math.max(sessionTtlMs, voter.longestMs),
+    },
+  );
   // The locks close their quorum when they have been released.
   quorum.host.onLeave(() => {}, { concurrent: true });
   host = new ModuleHost(cluster, { kind: 'locks', name, clock });

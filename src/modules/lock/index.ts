@@ -2,6 +2,7 @@
  * `isogossip/lock`: distributed locks, granted by a majority of voters. Each acquisition returns a
  * fencing token that is higher than all earlier ones.
  */
+export type { AutomaticVoters, RecoverOptions } from '../quorum/index.js';
 export { LOCK_LIMITS } from './commands.js';
 export { createLocks, type LocksOptions } from './create-locks.js';
 export type { Lock } from './lock.js';

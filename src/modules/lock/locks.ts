@@ -9,7 +9,8 @@ import type { ModuleHost } from '../../cluster/module-host.js';
 import type { Cluster, Member, MemberId } from '../../index.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
 import type { LeaseClock } from '../quorum/clock.js';
-import { absentVoters, isNamed } from '../quorum/names.js';
+import type { RecoverOptions } from '../quorum/index.js';
+import { isNamed } from '../quorum/names.js';
 import { moduleMessage } from '../wire-types.js';
 import { type ClientEffect, type ClientInput, LockClient, type RefusalCode } from './client.js';
 import { type Answer, type Call, type Command, isAnswer } from './commands.js';
@@ -217,6 +218,23 @@ export class Locks implements AsyncDisposable {
     return this.#table.held(undefined, options);
   }
 
+  /**
+   * Recovers automatic voters after a majority of them has crashed. Call it on one survivor, and
+   * only when the missing voters are stopped. The survivor with the newest state continues; changes
+   * that only the missing voters had are lost. Nothing is granted until all earlier sessions have expired.
+   * @returns true when the quorum works again, or false if there was no lost majority to recover.
+   * @throws GossipError `ERR_OPTION` without the confirmation, or with a fixed list of voters (see
+   *   `recoverQuorum`). `ERR_REFUSED` on a leaf. Also `ERR_TIMEOUT` and `ERR_CLOSED`.
+   * @example
+   * ```ts
+   * // Only after an operator has checked that the missing replicas are stopped.
+   * export const recover = () => locks.recover({ confirmStopped: true });
+   * ```
+   */
+  recover(options: RecoverOptions): Promise<boolean> {
+    return this.#quorum.recover(options);
+  }
+
   /** The names of the current voters, as known to this member. */
   get voters(): readonly string[] {
     return this.#quorum.voters;
@@ -392,7 +410,7 @@ export class Locks implements AsyncDisposable {
   }
 
   #refusal(name: string, code: RefusalCode): GossipError {
-    const absent = absentVoters(this.#cluster, this.#quorum.voters);
+    const absent = this.#quorum.absence;
     const why = {
       ERR_TIMEOUT: `lock ${name} did not become free before the timeout`,
       ERR_NO_QUORUM: `lock ${name}: a majority of the voters did not respond in time${absent || `: ${this.#lastFailure}`}`,

@@ -3,7 +3,7 @@ import { isWhole } from '../../base/carried.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
 import type { Clock, MemberId } from '../../index.js';
-import type { Quorum } from '../quorum/index.js';
+import type { HostedQuorum } from '../quorum/quorum.js';
 import { type Answer, type Command, type FireAnswer, hasControl, LOCK_LIMITS, type Question } from './commands.js';
 import type { Lock } from './lock.js';
 
@@ -28,7 +28,7 @@ export type Firing =
   | { readonly outcome: 'taken' | 'overlap' | 'skipped' };
 
 /** @internal */
-export type LockQuorum = Quorum<Command, Answer, Question, unknown>;
+export type LockQuorum = HostedQuorum<Command, Answer, Question, unknown>;
 
 /** @throws GossipError `ERR_OPTION` */
 export function checkName(name: string): void {

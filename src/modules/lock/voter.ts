@@ -23,6 +23,8 @@ interface VoterOwner {
 
 export class LockVoter {
   readonly table = new LockTable();
+  /** The longest session that this voter has seen. */
+  longestMs = 0;
   readonly #expiry = new SessionExpiry(this.table);
   readonly #owner: VoterOwner;
   #quorum: LockQuorum | undefined;
@@ -50,6 +52,7 @@ export class LockVoter {
     apply: (command, { term }) => {
       const { answer, granted } = this.table.apply(command, term);
       for (const session of granted) this.#granted.add(session);
+      if (answer.type === 'opened' && command.type === 'open') this.longestMs = Math.max(this.longestMs, command.ttlMs);
       return answer;
     },
     query: (question) => {
@@ -58,7 +61,10 @@ export class LockVoter {
       return question?.type === 'locks' ? { locks: this.table.held(name) } : null;
     },
     snapshot: () => this.table.snapshot(),
-    restore: (snapshot) => this.table.restore(snapshot, wallMsOf(this.#owner.clock)),
+    restore: (snapshot) => {
+      this.table.restore(snapshot, wallMsOf(this.#owner.clock));
+      for (const { ttlMs } of this.table.sessions()) this.longestMs = Math.max(this.longestMs, ttlMs);
+    },
   };
 
   start(quorum: LockQuorum): void {
@@ -77,6 +83,11 @@ export class LockVoter {
   stop(): void {
     this.#driver.stop();
     for (const stop of this.#stops.splice(0)) stop();
+  }
+
+  /** The held locks, if this voter leads. Other voters may be behind. */
+  held(): ReturnType<LockTable['held']> | null {
+    return this.#quorum?.isLeader() ? this.table.held() : null;
   }
 
   stats(): Partial<Record<GaugeOf<'locks'>, number>> {

@@ -1,5 +1,6 @@
 /** The API of a quorum. */
 import type { Leadership } from './machine.js';
+import type { RecoverOptions } from './options.js';
 
 /** Options for a command or a query. */
 export interface ProposeOptions {
@@ -89,17 +90,27 @@ export interface Quorum<Command, Result, Question = never, Answer = never> exten
    * never decide independently. Without `storage`, every new voter must be listed in the `voters`
    * option. A voter listed there keeps the name that the option gives it. A leaf may request a
    * change only if it is a voter itself.
-   * @throws GossipError `ERR_OPTION` if the list is invalid. `ERR_UNREACHABLE` if a new voter did
-   *   not catch up in time; the voters are then unchanged. Also `ERR_REFUSED` and the other errors
-   *   of {@link propose}.
+   * @throws GossipError `ERR_OPTION` if the list is invalid or the voters are automatic.
+   *   `ERR_UNREACHABLE` if a new voter did not catch up in time; the voters are then unchanged. Also
+   *   `ERR_REFUSED` and the other errors of {@link propose}.
    */
   changeVoters(voters: readonly string[], options?: Omit<ProposeOptions, 'idempotent'>): Promise<void>;
+  /**
+   * Recovers automatic voters after a majority of them has crashed. Call it on one survivor, and
+   * only when the missing voters are stopped. The survivor with the newest state continues; changes
+   * that only the missing voters had are lost. Nothing is granted until all earlier leases have expired.
+   * @returns true when the quorum works again, or false if there was no lost majority to recover.
+   * @throws GossipError `ERR_OPTION` without the confirmation, or with a fixed list of voters (see
+   *   `recoverQuorum`). `ERR_REFUSED` on a leaf. Also `ERR_TIMEOUT` and `ERR_CLOSED`.
+   */
+  recover(options: RecoverOptions): Promise<boolean>;
   /** Returns all counters and gauges. */
   stats(): Record<string, number>;
   /**
    * Hands over leadership if this member is the leader, then stops. If the others cannot reach a
    * majority without this voter and a restarted voter is about to be added, it first waits for
-   * that, for at most five times `leaseMs`. `cluster.leave()` calls this automatically. Idempotent.
+   * that, for at most five times `leaseMs`. An automatic voter waits as long for its vote to be
+   * handed over. `cluster.leave()` calls this automatically. Idempotent.
    */
   close(): Promise<void>;
 }

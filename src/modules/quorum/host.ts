@@ -9,6 +9,8 @@ export type QuorumHost = ModuleHost<CounterOf<'quorum'>, GaugeOf<'quorum'>>;
 interface Envelope {
   /** The name of the quorum. */
   readonly q: string;
+  /** With automatic voters: the id of the sender's quorum. */
+  readonly o?: string | undefined;
   readonly m: unknown;
 }
 

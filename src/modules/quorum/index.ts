@@ -4,6 +4,6 @@
  */
 export type { ProposeOptions, Quorum, QuorumEvents } from './api.js';
 export type { Leadership, ReplicatedMachine } from './machine.js';
-export type { AcceptsEach, QuorumOptions, QuorumStorage } from './options.js';
+export type { AcceptsEach, AutomaticVoters, QuorumOptions, QuorumStorage, RecoverOptions } from './options.js';
 export { createQuorum } from './quorum.js';
 export { recoverQuorum } from './recover.js';

@@ -22,6 +22,11 @@ export interface ReplicaOptions {
   /** Whether the state is saved, which `save` effects ask for. */
   durable: boolean;
   saved?: SavedState | undefined;
+  /**
+   * The voters are chosen by `steer` inputs, and `names` is empty. Such a replica never starts a
+   * quorum by itself, and is paused until `resume`. With `saved` it is the only voter of a new quorum.
+   */
+  automatic?: boolean | undefined;
 }
 
 /** The inputs of a replica. */
@@ -33,8 +38,13 @@ export type ReplicaInput =
   | { readonly type: 'resign' }
   /** The machine may have slept, for an unknown time. */
   | { readonly type: 'slept' }
-  /** Whether this replica may lead from now on. */
-  | { readonly type: 'eligible'; readonly eligible: boolean }
+  /** Makes these replicas the voters, in place of any change that has not begun. */
+  | { readonly type: 'steer'; readonly ids: readonly string[] }
+  | { readonly type: 'resume' }
+  /** Makes a leader stand for election in a term above this one. */
+  | { readonly type: 'raise'; readonly term: number }
+  /** Whether this replica may lead from now on. `forGood`: it will never be eligible again. */
+  | { readonly type: 'eligible'; readonly eligible: boolean; readonly forGood?: boolean }
   /** Another member uses another valid name of this one. */
   | { readonly type: 'called'; readonly name: string };
 

@@ -2,16 +2,16 @@
 import { whenAborted } from '../../base/drive.js';
 import { GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
-import type { Clock, Cluster } from '../../index.js';
+import type { Clock } from '../../index.js';
 import type { ProposeOptions } from './api.js';
 import type { Leadership } from './machine.js';
-import { absentVoters } from './names.js';
 import { type LeaderRequest, refusal, type VoterAnswer } from './requests.js';
 
 /** The quorum at this member. */
 interface Owner {
   readonly name: string;
-  readonly cluster: Cluster;
+  /** For errors: why there may be no leader. Empty, or it starts with a semicolon. */
+  readonly absence: string;
   readonly clock: Clock;
   readonly voters: readonly string[];
   readonly leadership: Leadership | undefined;
@@ -51,7 +51,7 @@ export class LeaderClient {
     const untilMs = clock.now() + timeoutMs;
     let unknown: unknown;
     let hint: string | undefined;
-    for (let tries = 0; ; tries++) {
+    for (let tries = 0; ; tries += owner.voters.length > 0 ? 1 : 0) {
       if (owner.isClosed) throw new GossipError('ERR_CLOSED', `the quorum "${owner.name}" is closed`);
       if (signal?.aborted) throw new GossipError('ERR_ABORTED', 'the operation was aborted', { cause: signal.reason });
       const leftMs = untilMs - clock.now();
@@ -59,9 +59,9 @@ export class LeaderClient {
       const { voters } = owner;
       // A dead voter does not answer, so the next one is asked soon. Each round over all voters waits longer than the
       // one before.
-      const patienceMs = Math.max(2 * this.#tookMs, (this.leaseMs / 2) * 2 ** Math.floor(tries / voters.length));
+      const patienceMs = Math.max(2 * this.#tookMs, (this.leaseMs / 2) * 2 ** Math.floor(tries / (voters.length || 1)));
       const soonMs = idempotent ? Math.min(leftMs, patienceMs, 2 * this.leaseMs) : leftMs;
-      const name = hint ?? owner.leadership?.leader ?? (voters[this.#asked % voters.length] as string);
+      const name = hint ?? owner.leadership?.leader ?? voters[this.#asked % voters.length] ?? '';
       hint = undefined;
       let told: VoterAnswer | undefined;
       try {
@@ -98,7 +98,7 @@ export class LeaderClient {
       });
     throw new GossipError(
       'ERR_UNREACHABLE',
-      `no leader of "${owner.name}" was found within ${timeoutMs} ms; nothing was applied${absentVoters(owner.cluster, owner.voters)}`,
+      `no leader of "${owner.name}" was found within ${timeoutMs} ms; nothing was applied${owner.absence}`,
     );
   }
 }

@@ -27,6 +27,7 @@ interface LeadingReplica {
   readonly nowMs: number;
   readonly electionMs: number;
   readonly eligible: boolean;
+  readonly isPaused: boolean;
   append(entry: Entry): number;
   commit(index: number): void;
   send(message: Unsigned): void;
@@ -131,13 +132,30 @@ export class Leader {
   }
 
   /** Everything that was committed before this term is known here. */
-  get #ready(): boolean {
+  get isReady(): boolean {
     return this.replica.committed >= this.#start;
   }
 
   /** Whether this leader is ready and may lead. The lease is checked elsewhere. */
   get leads(): boolean {
-    return this.#ready && this.replica.eligible && this.#leavingUntilMs === undefined;
+    return this.isReady && this.replica.eligible && !this.replica.isPaused && this.#leavingUntilMs === undefined;
+  }
+
+  /** The voters and those about to become voters. `undefined` while a change is not committed. */
+  get needs(): readonly string[] | undefined {
+    const { committed, log } = this.replica;
+    if (!this.isReady || committed < log.configurationIndex) return undefined;
+    return [...votersOf(this.#configuration), ...this.#newcomers.values()];
+  }
+
+  /** Whether a replica has responded within a time. A leader that is newer than that assumes so. */
+  hears(id: string, ms: number): boolean {
+    return this.replica.nowMs - this.#sinceMs < ms || this.#heardWithin(id, ms);
+  }
+
+  /** Sends the next heartbeat at once. */
+  announce(): void {
+    this.#heartbeatAtMs = this.replica.nowMs;
   }
 
   get wakeAtMs(): number {
@@ -199,6 +217,15 @@ export class Leader {
     this.#startChange(names, ref);
   }
 
+  steer(ids: readonly string[]): void {
+    const { voters, next = voters } = this.#configuration;
+    this.#endChange('lost');
+    if (ids.length === next.length && ids.every((id) => next.includes(id))) return;
+    for (const id of ids) if (!next.includes(id)) this.#newcomers.set(nameOf(id), id);
+    this.#startChange(ids.map(nameOf));
+    this.#advance();
+  }
+
   #startChange(names: readonly string[], ref?: number): void {
     const { nowMs, electionMs } = this.replica;
     this.#change = { names, ref, untilMs: nowMs + 2 * electionMs };
@@ -239,10 +266,10 @@ export class Leader {
       this.#heartbeatAtMs = nowMs + replica.options.leaseMs / 4;
       if (this.#change && this.#isPlain && nowMs >= this.#change.untilMs) this.#endChange('unreachable');
       for (const id of this.#others()) this.#append(id);
-      this.#lookForVoters();
+      if (!replica.options.automatic) this.#lookForVoters();
       this.#renew();
     }
-    if (this.#leavingUntilMs !== undefined || (this.#ready && !replica.eligible)) this.#handOver();
+    if (this.#leavingUntilMs !== undefined || (this.isReady && !replica.eligible)) this.#handOver();
   }
 
   /** Asks for the present ids of voters that are silent, and of new ones. */
@@ -354,14 +381,14 @@ export class Leader {
   #advance(): void {
     const { replica } = this;
     const { log, id, term } = replica;
-    const wasReady = this.#ready;
+    const wasReady = this.isReady;
     const held = quorumValue(this.#configuration, (voter) => (voter === id ? log.lastIndex : this.#of(voter).match));
     // Entries of earlier terms are committed only together with one of this term (Raft, 5.4.2).
     if (held > replica.committed && log.termAt(held) === term) replica.commit(held);
     // Tells the followers at once that this leader is ready.
-    if (this.#ready && !wasReady) this.#heartbeatAtMs = replica.nowMs;
+    if (this.isReady && !wasReady) this.#heartbeatAtMs = replica.nowMs;
     // A leader that hands over adds no entries, or no other voter would ever have all of them.
-    const next = this.#ready && this.#leavingUntilMs === undefined && this.#nextConfiguration();
+    const next = this.isReady && this.#leavingUntilMs === undefined && this.#nextConfiguration();
     if (next) {
       const dismissed = votersOf(this.#configuration).filter((voter) => !votersOf(next).includes(voter));
       for (const voter of dismissed) this.#dismissed.set(voter, replica.nowMs + 2 * replica.electionMs);
@@ -402,7 +429,11 @@ export class Leader {
     const { replica } = this;
     const { voters, next = voters } = this.#configuration;
     const others = next.filter((id) => id !== replica.id);
-    const able = others.filter((id) => this.#of(id).eligible && this.#heardWithin(id, replica.options.leaseMs));
+    const heard = others.filter((id) => this.#heardWithin(id, replica.options.leaseMs));
+    const eligible = heard.filter((id) => this.#of(id).eligible);
+    // If all automatic voters leave, one of them must still lead to find their successors.
+    const needsAnyone = replica.options.automatic && this.#leavingUntilMs !== undefined && !next.includes(replica.id);
+    const able = needsAnyone && eligible.length === 0 ? heard : eligible;
     // A new leader has no answers yet.
     const isNew = replica.nowMs < this.#sinceMs + replica.options.leaseMs / 2;
     const isHopeless = able.length === 0 && (others.length === 0 || !isNew);

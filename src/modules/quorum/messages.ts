@@ -69,16 +69,17 @@ interface Append {
   readonly snapshot?: Snapshot;
 }
 
-type Reader<T> = (value: unknown) => value is T;
+export type Reader<T> = (value: unknown) => value is T;
 type Shape = Record<string, Reader<unknown>>;
 
-const isText: Reader<string> = (value): value is string => typeof value === 'string' && value.length <= 2048;
-const isFlag: Reader<boolean> = (value): value is boolean => typeof value === 'boolean';
-const isCount: Reader<number> = (value): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
+export const isText: Reader<string> = (value): value is string => typeof value === 'string' && value.length <= 2048;
+export const isFlag: Reader<boolean> = (value): value is boolean => typeof value === 'boolean';
+export const isCount: Reader<number> = (value): value is number =>
+  Number.isSafeInteger(value) && (value as number) >= 0;
 const isMatch: Reader<number> = (value): value is number => value === -1 || isCount(value);
-const isTime: Reader<number> = (value): value is number => Number.isFinite(value);
+export const isTime: Reader<number> = (value): value is number => Number.isFinite(value);
 const isAnything: Reader<unknown> = (value): value is unknown => true;
-const fits = (value: unknown, shape: Shape): boolean => {
+export const fits = (value: unknown, shape: Shape): boolean => {
   if (typeof value !== 'object' || value === null) return false;
   for (const key in shape) if (!shape[key]?.((value as Record<string, unknown>)[key])) return false;
   return true;
@@ -86,11 +87,11 @@ const fits = (value: unknown, shape: Shape): boolean => {
 
 /** Above the largest number of voters in both sets of a change. */
 const LIST_MAX = 1024;
-const isList =
+export const isList =
   <T>(read: Reader<T>): Reader<T[]> =>
   (value): value is T[] =>
     Array.isArray(value) && value.length <= LIST_MAX && value.every(read);
-const isOptional =
+export const isOptional =
   <T>(read: Reader<T>): Reader<T | undefined> =>
   (value): value is T | undefined =>
     value === undefined || read(value);
@@ -99,7 +100,7 @@ const CONFIGURATION: Shape = {
   next: isOptional(isList(isText)),
   all: isOptional(isList(isText)),
 };
-const isConfiguration: Reader<Configuration> = (value): value is Configuration => fits(value, CONFIGURATION);
+export const isConfiguration: Reader<Configuration> = (value): value is Configuration => fits(value, CONFIGURATION);
 
 const ENTRIES: Record<string, Shape> = {
   start: { term: isCount },

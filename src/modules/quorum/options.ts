@@ -11,6 +11,27 @@ export interface AcceptsEach<Command, Question> {
   question?: (question: Question, from: Member) => boolean;
 }
 
+/**
+ * Voters that follow identical replicas as they start and stop. The leader keeps up to five of the
+ * members with the tag as voters. The cluster's `join` must resolve to every running replica,
+ * including this one and those that are not ready.
+ */
+export interface AutomaticVoters {
+  /** The tag of the members that may vote. Members without it, and leaves, are clients. */
+  tag: string;
+  /** How many members with the tag must be running to found the first quorum. Later it has no effect. */
+  expect: number;
+}
+
+/** The options of `recover()`. */
+export interface RecoverOptions {
+  /**
+   * Confirms that the missing voters are stopped. A survivor cannot tell a crash from a partition,
+   * and if they are still running, there will be two leaders.
+   */
+  confirmStopped: true;
+}
+
 /** The options of {@link createQuorum}. */
 export interface QuorumOptions<Command, Result, Question = never, Answer = never> {
   /**
@@ -23,8 +44,10 @@ export interface QuorumOptions<Command, Result, Question = never, Answer = never
    * restarts. Every member must use the same names, in any order. Members not in the list are
    * clients of the quorum; `changeVoters` can make them voters. A voter that already knows a newer
    * set of voters uses that set instead.
+   *
+   * For replicas without stable names, pass {@link AutomaticVoters} instead.
    */
-  voters: readonly string[];
+  voters: readonly string[] | AutomaticVoters;
   machine: ReplicatedMachine<Command, Result, Question, Answer>;
   /**
    * Persists a voter's state. Use it on all voters or on none. Without it, a restarted voter joins
@@ -113,6 +136,21 @@ export function readVoters(typed: readonly string[], option = 'voters'): readonl
   return voters;
 }
 
+/** Whether the option `voters` asks for automatic voters. */
+export function isAutomatic(voters: readonly string[] | AutomaticVoters): voters is AutomaticVoters {
+  return typeof voters === 'object' && voters !== null && !(Symbol.iterator in voters);
+}
+
+/** @throws GossipError `ERR_OPTION` */
+function readAutomatic(given: AutomaticVoters, storage: unknown): AutomaticVoters {
+  const { tag, expect } = readOptions(given, { tag: 'text', expect: 'number' }, 'voters.');
+  if (!tag) bad('voters.tag', 'is missing or empty; pass the tag of the members that may vote');
+  if (!Number.isInteger(expect) || expect < 1)
+    bad('voters.expect', `is ${expect}; pass the number of replicas that found the first quorum, 1 or more`);
+  if (storage) bad('storage', 'needs a fixed list of voters; automatic voters keep their state in memory');
+  return { tag, expect };
+}
+
 const KINDS: Kinds<QuorumOptions<unknown, unknown, unknown, unknown>> = {
   name: 'text',
   voters: 'any',
@@ -139,5 +177,6 @@ export function readQuorumOptions(
   if (accepts !== undefined && typeof accepts !== 'function') {
     readOptions(accepts, { command: 'function', question: 'function' }, 'accepts.');
   }
-  return { ...options, voters: readVoters(voters) };
+  if (voters === undefined) bad('voters', 'is missing; pass { tag, expect }, or an array of 1 to 9 names');
+  return { ...options, voters: isAutomatic(voters) ? readAutomatic(voters, options.storage) : readVoters(voters) };
 }

@@ -5,19 +5,24 @@
 
 import { End, whenAborted } from '../../base/drive.js';
 import { GossipError } from '../../base/errors.js';
-import { checkKind, isAllowed, isYes } from '../../base/read-options.js';
+import { checkKind, readOptions } from '../../base/read-options.js';
 import { type ModuleEvents, ModuleHost } from '../../cluster/module-host.js';
 import type { Cluster, Member } from '../../index.js';
+import { Access } from './access.js';
 import type { ProposeOptions, Quorum } from './api.js';
-import { type LeaseClock, platformClock } from './clock.js';
+import { Automatic } from './automatic.js';
+import { type LeaseClock, platformClock, wallMsOf } from './clock.js';
 import { ASK, type QuorumHost, SAY } from './host.js';
 import type { ReplicaOptions } from './input.js';
 import { LeaderClient, within } from './leader-client.js';
+import { LeaderWatch } from './leader-watch.js';
 import { nameOf, votersOf } from './log.js';
-import type { Leadership, ReplicatedMachine } from './machine.js';
+import type { Leadership } from './machine.js';
 import { readSavedState } from './messages.js';
 import { absentVoters, findMember, isNamed } from './names.js';
-import { type AcceptsEach, type QuorumOptions, readQuorumOptions, readVoters } from './options.js';
+import { showToOperators, type Use } from './operate.js';
+import { isAutomatic, type QuorumOptions, type RecoverOptions, readQuorumOptions, readVoters } from './options.js';
+import { OtherLists } from './other-lists.js';
 import {
   isLeaderRequest,
   isVoterAnswer,
@@ -62,25 +67,33 @@ export async function createQuorum<C, R, Q = never, A = never>(
   return startQuorum(cluster, given);
 }
 
+/** @internal */
+export type HostedQuorum<C, R, Q, A> = Quorum<C, R, Q, A> & {
+  readonly host: QuorumHost;
+  /** For errors: why there may be no leader. Empty, or it starts with a semicolon. */
+  readonly absence: string;
+};
+
 /** @internal `createQuorum` for modules that share the quorum's host. */
 export async function startQuorum<C, R, Q = never, A = never>(
   cluster: Cluster,
   given: QuorumOptions<C, R, Q, A>,
-): Promise<Quorum<C, R, Q, A> & { readonly host: QuorumHost }> {
+  use: Use = {},
+): Promise<HostedQuorum<C, R, Q, A>> {
   const options = readQuorumOptions(given as unknown as AnyOptions);
   const value = (await options.storage?.load()) ?? undefined;
   const saved = readSavedState(value);
   // A voter that ignored damaged state would forget its promises.
   if (value !== undefined && !saved)
     throw new GossipError('ERR_STORAGE', 'storage.load returned a value that is not a saved voter state');
-  const quorum = new QuorumMember(cluster, options);
+  const quorum = new QuorumMember(cluster, options, use);
   try {
     quorum.start(saved);
   } catch (error) {
     await quorum.close();
     throw error;
   }
-  return quorum as unknown as Quorum<C, R, Q, A> & { readonly host: QuorumHost };
+  return quorum as unknown as HostedQuorum<C, R, Q, A>;
 }
 
 type AnyOptions = QuorumOptions<unknown, unknown, unknown, unknown>;
@@ -102,24 +115,26 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
   /** Called when the leader has changed. */
   readonly #waiting = new Set<() => void>();
   #voter: Voter | undefined;
-  #told: { leadership: Leadership | undefined; untilMs: number } = { leadership: undefined, untilMs: 0 };
-  #voters: readonly string[];
+  readonly #watch: LeaderWatch;
+  readonly #access: Access;
+  /** The option `voters`; empty for automatic voters. */
+  readonly #listed: readonly string[];
+  readonly #automatic: Automatic | undefined;
   #last: Leadership | undefined;
-  /** The latest answer of the option `eligible`, and whether that function is running. */
-  #eligible = true;
-  #isAsked = false;
   #ready = false;
   #whenReady = Promise.resolve();
 
   constructor(
     readonly cluster: Cluster,
     private readonly options: AnyOptions,
+    private readonly use: Use,
   ) {
     this.name = options.name;
     this.clock = options.clock ?? platformClock();
     this.storage = options.storage;
     this.#leaseMs = options.leaseMs ?? 2000;
-    this.#voters = options.voters;
+    const { voters, machine, random = Math.random } = options;
+    this.#listed = isAutomatic(voters) ? [] : voters;
     this.host = new ModuleHost(cluster, { kind: 'quorum', name: this.name, clock: this.clock });
     this.host.report({
       counters: () => this.#voter?.replica.counters ?? {},
@@ -127,20 +142,52 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     });
     this.#events = this.host.events({ leadership: 1, applied: 1, restored: 1 });
     this.#client = new LeaderClient(this, this.#leaseMs, this.#closing.signal);
+    this.#watch = new LeaderWatch(this, this.#leaseMs);
+    this.#access = new Access(this.host, options);
+    const leaseMs = this.#leaseMs;
+    const snapshot = () => machine.snapshot() ?? null;
+    const longestMs = () => Math.max(leaseMs, use.longestMs?.() ?? 0);
+    if (isAutomatic(voters))
+      this.#automatic = new Automatic(this, { ...voters, leaseMs, random, snapshot, longestMs, boot: this.#boot() });
+  }
+
+  get voter(): Voter | undefined {
+    return this.#voter;
+  }
+
+  get origin(): string | undefined {
+    return this.#automatic?.pilot.origin?.id;
+  }
+
+  get pilot(): Automatic['pilot'] | undefined {
+    return this.#automatic?.pilot;
+  }
+
+  get absence(): string {
+    if (!this.pilot) return absentVoters(this.cluster, this.voters);
+    return this.pilot.problem === undefined ? '' : `; ${this.pilot.problem}`;
   }
 
   start(saved: ReplicaOptions['saved']): void {
     const { host, options } = this;
-    host.onMessage(SAY, ({ m }, from) => this.#said(m, from));
+    host.onMessage(SAY, ({ m, o }, from) => this.#said(m, from, o));
     // A request for the next leader waits for two leases.
     const timeoutMs = Math.max(REQUEST_MS, 4 * this.#leaseMs);
     host.onRequest(ASK, timeoutMs, ({ m }, from, signal) => this.#asked(m, from, signal));
-    const own = saved ? nameOf(saved.id) : options.voters.find((name) => this.isOurs(name));
+    const lists = new OtherLists(this, this.#leaseMs);
+    showToOperators(this, () => (this.#automatic ? (this.#automatic.pilot.problem ?? []) : lists.problems), this.use);
+    const own = saved ? nameOf(saved.id) : this.#listed.find((name) => this.isOurs(name));
     if (own !== undefined) this.#vote(own, saved);
-    if (options.watches ?? true) void this.#watch();
-    this.#whenReady = this.#getReady();
-    host.notReadyUntil(this.#whenReady, 'the other voters have not added this one yet');
-    this.#warnOfAbsence();
+    if (options.watches ?? true) void this.#watch.run(this.#closing.signal);
+    if (this.#automatic) {
+      this.#ready = true;
+      this.#automatic.start();
+    } else {
+      this.#whenReady = this.#getReady();
+      host.notReadyUntil(this.#whenReady, 'the other voters have not added this one yet');
+      this.#warnOfAbsence();
+      lists.start(this.#closing.signal);
+    }
     host.onLeave(() => this.close(), { concurrent: true });
     if (options.signal) host.onDetach(whenAborted(options.signal, () => void this.close()));
   }
@@ -203,23 +250,36 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     const found = this.voters.map((name) => findMember(this.cluster, name));
     const others = found.filter((member) => member !== undefined && member.id !== this.cluster.id) as Member[];
     const ask = { do: 'watch', token: -1 } as const;
-    return Promise.all(others.map((other) => this.#ask(other, ask, this.#leaseMs / 2).catch(() => undefined)));
+    return Promise.all(others.map((other) => this.ask(other, ask, this.#leaseMs / 2).catch(() => undefined)));
   }
 
-  #vote(name: string, saved?: ReplicaOptions['saved']): Voter {
-    const { voters: names, machine, random = Math.random } = this.options;
-    const { clock } = this;
-    const wallMs = () => clock.now() + clock.epochMs + (clock.aheadMs?.() ?? 0);
+  /** Differs from that of earlier processes with this member's name. */
+  #boot(): string {
+    const { random = Math.random } = this.options;
+    return `${Math.floor(wallMsOf(this.clock)).toString(36)}${Math.floor(random() * 2 ** 32).toString(36)}`;
+  }
+
+  replace(id: string | undefined, saved: ReplicaOptions['saved']): void {
+    this.#voter?.stop();
+    this.#voter = undefined;
+    this.#watch.reset();
+    this.#look();
+    if (id !== undefined) this.#vote(nameOf(id), saved, id.slice(id.lastIndexOf('#') + 1));
+  }
+
+  #vote(name: string, saved?: ReplicaOptions['saved'], boot = this.#boot()): Voter {
+    const { machine, random = Math.random } = this.options;
     this.#voter = new Voter(this, {
       name,
-      names,
-      machine: machine as ReplicatedMachine<unknown, unknown, unknown, unknown>,
+      names: this.#listed,
+      machine,
       leaseMs: this.#leaseMs,
       random,
-      wallMs,
-      boot: `${Math.floor(wallMs()).toString(36)}${Math.floor(random() * 2 ** 32).toString(36)}`,
+      wallMs: () => wallMsOf(this.clock),
+      boot,
       durable: this.storage !== undefined,
       saved,
+      automatic: this.#automatic !== undefined,
     });
     this.#voter.start();
     return this.#voter;
@@ -227,36 +287,13 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
 
   eligible(): boolean {
     // A closing voter leads only to hand over.
-    if (this.#end.begun) return false;
-    // The function may call `isLeader()`, which calls this again.
-    if (this.#isAsked) return this.#eligible;
-    this.#isAsked = true;
-    try {
-      const { eligible } = this.options;
-      this.#eligible = !eligible || isYes(eligible());
-    } catch (error) {
-      this.host.handlerFailed('option eligible', error);
-      this.#eligible = false;
-    }
-    this.#isAsked = false;
-    return this.#eligible;
+    return !this.#end.begun && this.#access.eligible();
   }
 
-  #welcomes({ do: what, value }: LeaderRequest, from: Member): boolean {
+  #welcomes(ask: LeaderRequest, from: Member): boolean {
+    if (ask.do !== 'change') return this.#access.accepts(ask, from);
     // A leaf may be anybody's page. It may change the voters only if it is one.
-    if (what === 'change') return !from.via || this.voters.includes(from.id);
-    const { accepts = {} } = this.options;
-    // A program that passes a single function knows only commands. Questions of full members are then still answered.
-    const { command, question }: AcceptsEach<unknown, unknown> =
-      typeof accepts === 'function' ? { command: accepts, question: from.via ? accepts : undefined } : accepts;
-    const check = what === 'propose' ? command : question;
-    try {
-      if (!check || isAllowed(check(value, from))) return true;
-      this.host.count(what === 'propose' ? 'commandsUnwelcome' : 'questionsUnwelcome');
-    } catch (error) {
-      this.host.handlerFailed('option accepts', error);
-    }
-    return false;
+    return !this.#automatic && (!from.via || this.voters.includes(from.id));
   }
 
   get leadership(): Leadership | undefined {
@@ -266,8 +303,8 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     const own = this.#voter?.leadershipAt(nowMs);
     if (own) return own;
     // This member may have been removed from the voters without being told.
-    const { leadership, untilMs } = this.#told;
-    return nowMs < untilMs && leadership && leadership.token >= (replica?.term ?? 0) ? leadership : undefined;
+    const leadership = this.#watch.leadershipAt(nowMs);
+    return leadership && leadership.token >= (replica?.term ?? 0) ? leadership : undefined;
   }
 
   get isClosed(): boolean {
@@ -276,7 +313,8 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
 
   get voters(): readonly string[] {
     const replica = this.#voter?.replica;
-    if (!replica || replica.fresh) return this.#voters;
+    if (this.pilot) return this.pilot.voters;
+    if (!replica || replica.fresh) return this.#watch.voters ?? this.#listed;
     const { voters, next = voters } = replica.log.configuration;
     return next.map(nameOf);
   }
@@ -293,6 +331,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
 
   handled(): void {
     this.#look();
+    this.#automatic?.handled();
   }
 
   ended(): void {
@@ -315,6 +354,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     if (now?.leader === before?.leader && now?.token === before?.token) return;
     this.#last = now;
     for (const wake of this.#waiting) wake();
+    this.host.record('leadership', { leader: now?.leader ?? null, token: now?.token ?? null });
     this.tell('leadership', { now, before });
   }
 
@@ -330,39 +370,47 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
 
   // Called for messages and requests of other members.
 
-  #said(value: unknown, from: Member): void {
+  #said(value: unknown, from: Member, origin: string | undefined): void {
     const to = (value as { to?: unknown } | null)?.to;
     const name = typeof to === 'string' ? nameOf(to) : '';
     // A leaf may be anybody's page. Unless it votes, it may only answer a leader.
-    if (from.via && !this.#maySay(value, from)) {
+    if (from.via && (this.#automatic || !this.#maySay(value, from))) {
       this.host.count('messagesUnwelcome');
       return;
     }
     // A leader wants this member as a voter.
-    const voter = this.#voter ?? (this.isOurs(name) ? this.#vote(name) : undefined);
-    voter?.said(value, from);
+    const isCalled = !this.#automatic && origin === undefined && this.isOurs(name);
+    const voter = this.#voter ?? (isCalled ? this.#vote(name) : undefined);
+    voter?.said(value, from, origin);
   }
 
   #maySay(value: unknown, from: Member): boolean {
     const { type } = (value ?? {}) as { type?: unknown };
     if (type === 'here' || type === 'append-reply') return true;
     const configuration = this.#voter?.replica.log.configuration ?? { voters: [] };
-    const known = [...this.options.voters, ...this.#voters, ...votersOf(configuration).map(nameOf)];
+    const known = [...this.#listed, ...(this.#watch.voters ?? []), ...votersOf(configuration).map(nameOf)];
     return known.includes(from.id);
   }
 
-  async #asked(value: unknown, from: Member, signal: AbortSignal): Promise<VoterAnswer | undefined> {
-    const ask = value as Partial<VoterRequest> | null;
+  async #asked(value: unknown, from: Member, signal: AbortSignal): Promise<unknown> {
+    const ask = value as (Partial<VoterRequest> & { status?: unknown }) | null;
     const voter = this.#voter;
+    if (this.#automatic && ask?.status) return this.#automatic.asked(ask, from);
     if (!voter || !ask) return undefined;
     // Other closing voters may still ask who takes part.
-    if (this.#end.begun) return ask.do === 'watch' ? this.#tells() : undefined;
+    if (this.#end.begun && ask.do === 'watch') return this.#tells();
+    // An automatic voter serves until it has a successor.
+    if (this.#end.begun && !this.#automatic) return undefined;
     if (ask.do === 'watch') {
       if ((this.leadership?.token ?? 0) === ask.token) await this.changed(2 * this.#leaseMs, signal);
       return this.#tells();
     }
     if (!isLeaderRequest(ask)) return undefined;
     return this.#tells(this.#welcomes(ask, from) ? await voter.carryOut(ask) : { refused: 'unwelcome' });
+  }
+
+  own(): VoterAnswer | undefined {
+    return this.#voter && this.#tells();
   }
 
   #tells(outcome?: Outcome): VoterAnswer {
@@ -373,6 +421,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
       leader: leadership?.leader,
       token: leadership?.token ?? 0,
       voters,
+      ...(!outcome && { listed: this.#listed }),
       ...(standing && { standing }),
     };
   }
@@ -393,45 +442,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     });
   }
 
-  /** Asks one voter at a time who leads, while no leader contacts this member. A voter that answers is asked again. */
-  async #watch(): Promise<void> {
-    const { signal } = this.#closing;
-    for (let at = 0; !signal.aborted; ) {
-      const { voters } = this;
-      const follows = this.#voter?.leadershipAt(this.clock.now()) !== undefined;
-      const target = follows ? undefined : findMember(this.cluster, voters[at % voters.length] as string);
-      let told: VoterAnswer | undefined;
-      let pauseMs = this.#leaseMs / 4;
-      if (target && target.id !== this.cluster.id) {
-        const { token = 0 } = this.leadership ?? {};
-        told = await this.#ask(target, { do: 'watch', token }, 4 * this.#leaseMs).catch((error) => {
-          const { code } = error as GossipError;
-          // A gateway expels a leaf that repeats requests which it may not send.
-          if (code === 'ERR_REFUSED') pauseMs = 10 * this.#leaseMs;
-          return undefined;
-        });
-      }
-      const heard = told && this.#hear(told);
-      this.#look();
-      if (heard) continue;
-      at++;
-      await this.changed(follows ? 4 * this.#leaseMs : pauseMs, signal);
-    }
-  }
-
-  /** @returns whether to ask the same voter again. */
-  #hear({ leader, token, voters }: VoterAnswer): boolean {
-    this.#voters = voters;
-    const known = this.#told.leadership;
-    // This member knows best whether it leads itself.
-    if (leader === undefined || leader === this.#voter?.name || token < (known?.token ?? 0)) return false;
-    const leadership = known?.token === token ? known : { leader, token, mine: false };
-    this.#told = { leadership, untilMs: this.clock.now() + 4 * this.#leaseMs };
-    // This member may know a higher term. The voter would then answer at once, again and again.
-    return this.leadership?.token === token;
-  }
-
-  async #ask(
+  async ask(
     target: Member,
     ask: VoterRequest,
     timeoutMs: number,
@@ -454,7 +465,18 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
   }
 
   async changeVoters(voters: readonly string[], options: ProposeOptions = {}): Promise<void> {
+    if (this.#automatic) throw new GossipError('ERR_OPTION', 'changeVoters needs a fixed list in option voters');
     await this.#client.send({ do: 'change', value: readVoters(voters) }, options);
+  }
+
+  async recover(options: RecoverOptions): Promise<boolean> {
+    if (!this.#automatic)
+      throw new GossipError('ERR_OPTION', 'recover() is for automatic voters; for a fixed list use recoverQuorum()');
+    if (readOptions(options ?? {}, { confirmStopped: 'flag' }).confirmStopped !== true) {
+      const why = 'if they are only unreachable, recovery makes a second leader';
+      throw new GossipError('ERR_OPTION', `pass { confirmStopped: true } once the missing voters are stopped; ${why}`);
+    }
+    return this.#automatic.recover();
   }
 
   async bring(
@@ -468,13 +490,13 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     if (voter?.name === name) return this.#tells(await within(voter.carryOut(ask), timeoutMs, this.clock, signals));
     const target = findMember(this.cluster, name);
     if (!target || target.id === this.cluster.id) return undefined;
-    return within(this.#ask(target, ask, timeoutMs, signal), timeoutMs, this.clock, signals);
+    return within(this.ask(target, ask, timeoutMs, signal), timeoutMs, this.clock, signals);
   }
 
   async resign(): Promise<void> {
     const voter = this.#voter;
     const leader = voter?.replica.leader;
-    if (!leader || !voter.resign()) return;
+    if (!leader || !voter.tell({ type: 'resign' })) return;
     // A slow disk may delay the end of the leadership.
     const untilMs = this.clock.now() + this.#leaseMs;
     const { closed } = this.host;
@@ -492,20 +514,29 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     return { ...this.host.stats(), ...(replica && { term: replica.term, committed: replica.committed }) };
   }
 
+  #leaveAutomatic(automatic: Automatic): Promise<void> {
+    // The lease ends before another voter can get one.
+    this.#look();
+    this.#voter?.tell({ type: 'tick' });
+    return automatic.leave();
+  }
+
+  async #leave(): Promise<void> {
+    const leader = this.#voter?.replica.leader;
+    await this.resign();
+    if (!(await untilDispensable(this.#replaced)))
+      this.host.log(
+        'warn',
+        'this voter is closing before the others can reach a majority without it; restart voters one at a time',
+      );
+    // Meanwhile this voter may have been elected, because the leader closed as well or another voter was added.
+    if (this.#voter?.replica.leader !== leader) await this.resign();
+  }
+
   close(): Promise<void> {
     return this.#end.begin(async () => {
       // A closed cluster sends nothing.
-      if (!this.host.closed.aborted) {
-        const leader = this.#voter?.replica.leader;
-        await this.resign();
-        if (!(await untilDispensable(this.#replaced)))
-          this.host.log(
-            'warn',
-            'this voter is closing before the others can reach a majority without it; restart voters one at a time',
-          );
-        // Meanwhile this voter may have been elected, because the leader closed as well or another voter was added.
-        if (this.#voter?.replica.leader !== leader) await this.resign();
-      }
+      if (!this.host.closed.aborted) await (this.#automatic ? this.#leaveAutomatic(this.#automatic) : this.#leave());
       this.#voter?.stop();
       this.host.detach();
       this.#closing.abort();

@@ -53,6 +53,8 @@ export class Replica {
   applied: number;
   nowMs: number;
   eligible = true;
+  /** As a leader it replicates and changes voters, but takes no commands and holds no lease. */
+  isPaused: boolean;
   leader: Leader | undefined;
   /** The leader of this term, and whether it is ready. */
   following: { id: string; leads: boolean } | undefined;
@@ -91,9 +93,11 @@ export class Replica {
     if (this.applied > 0) options.machine.restore(this.log.snapshot.state);
     this.electionMs = leaseMs * ELECTION_PER_LEASE;
     // Before the restart, this replica may have promised a leader not to vote.
-    this.#promisedUntilMs = saved ? nowMs + this.electionMs : Number.NEGATIVE_INFINITY;
+    const isRestart = saved && !options.automatic;
+    this.#promisedUntilMs = isRestart ? nowMs + this.electionMs : Number.NEGATIVE_INFINITY;
     this.#electionAtMs = nowMs;
-    if (saved) this.#waitForElection();
+    this.isPaused = options.automatic ?? false;
+    if (isRestart) this.#waitForElection();
   }
 
   /** This member's name among the voters. */
@@ -134,12 +138,24 @@ export class Replica {
         this.#onMessage(input.message);
         break;
       case 'propose':
-        if (this.leader) this.leader.propose(input.command, input.ref);
+        if (this.leader && !this.isPaused) this.leader.propose(input.command, input.ref);
         else this.settle(input.ref, 'not-leader');
         break;
       case 'change-voters':
         if (this.leader) this.leader.change(input.names, input.ref);
         else this.settle(input.ref, 'not-leader');
+        break;
+      case 'steer':
+        this.leader?.steer(input.ids);
+        break;
+      case 'resume':
+        this.isPaused = false;
+        this.leader?.announce();
+        break;
+      case 'raise':
+        if (!this.leader || input.term <= this.term) break;
+        this.follow(input.term);
+        this.#stand({ forced: true });
         break;
       case 'resign':
         this.leader?.resign();
@@ -150,7 +166,7 @@ export class Replica {
         break;
       case 'eligible':
         // A leader that may no longer lead must not lead again in this term: its token has ended for others.
-        if (this.leader?.leads && !input.eligible) this.leader.resign();
+        if (this.leader?.leads && !input.eligible && !input.forGood) this.leader.resign();
         this.eligible = input.eligible;
         break;
       case 'called':
@@ -247,7 +263,7 @@ export class Replica {
    * after `recoverQuorum`.
    */
   get #mayBegin(): boolean {
-    return this.fresh || !this.options.durable || this.#recovers;
+    return !this.options.automatic && (this.fresh || !this.options.durable || this.#recovers);
   }
 
   #onMessage(message: QuorumMessage): void {
@@ -319,7 +335,7 @@ export class Replica {
   #lookForForgotten(): void {
     const { configuration } = this.log;
     const votes = this.#candidacy?.votes;
-    if (!votes || this.#mayBegin) return;
+    if (!votes || this.#mayBegin || this.options.automatic) return;
     const hasForgotten = (id: string) => (votes.get(nameOf(id)) ?? id) !== id;
     const names = votersOf(configuration).filter(hasForgotten).map(nameOf);
     if (isQuorum(configuration, (id) => !hasForgotten(id)) || listOf(names) === this.#forgotten) return;

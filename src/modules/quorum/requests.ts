@@ -30,6 +30,8 @@ export interface VoterAnswer {
   readonly leader?: string | undefined;
   readonly token: number;
   readonly voters: readonly string[];
+  /** The option `voters`; empty for automatic voters. Released versions leave this out. */
+  readonly listed?: readonly string[];
   /** Whether the voter takes part in decisions. `ends`: it is closing. Released versions leave this out. */
   readonly standing?: Standing | 'ends';
 }
@@ -70,9 +72,12 @@ export function isLeaderRequest(ask: Partial<VoterRequest>): ask is LeaderReques
 }
 
 /** Whether this is a list of voters' names. */
-function isVoters(value: unknown): value is readonly string[] {
+function isVoters(value: unknown, least = 1): value is readonly string[] {
   return (
-    Array.isArray(value) && value.length > 0 && value.length <= 9 && value.every((name) => typeof name === 'string')
+    Array.isArray(value) &&
+    value.length >= least &&
+    value.length <= 9 &&
+    value.every((name) => typeof name === 'string')
   );
 }
 
@@ -86,6 +91,7 @@ export function isVoterAnswer(value: unknown): value is VoterAnswer {
     Number.isSafeInteger(told.token) &&
     (told.leader === undefined || typeof told.leader === 'string') &&
     isVoters(told.voters) &&
+    (told.listed === undefined || isVoters(told.listed, 0)) &&
     (outcome === undefined || isOutcome(outcome))
   );
 }

@@ -44,6 +44,9 @@ interface VoterOwner {
   /** Whether a name is this member's address or id. */
   isOurs(name: string): boolean;
   eligible(): boolean;
+  /** With automatic voters: the id of the quorum. */
+  readonly origin?: string | undefined;
+  readonly isClosed?: boolean;
   /** Inputs were handled, so the leader may have changed. */
   handled(): void;
   tell(event: 'applied' | 'restored', value: object): void;
@@ -74,12 +77,14 @@ export class Voter {
   #stopped = false;
   #refs = 0;
   #aheadMs: number;
+  readonly #origin: string | undefined;
 
   constructor(
     private readonly owner: VoterOwner,
     options: ReplicaOptions,
   ) {
     this.#replica = new Replica(options, owner.clock.now());
+    this.#origin = owner.origin;
     this.#aheadMs = owner.clock.aheadMs?.() ?? 0;
     this.#driver = new TurnDriver<Turn, VoterEffect>(
       {
@@ -138,8 +143,12 @@ export class Voter {
     return this.#slept;
   }
 
-  /** A message from another member. */
-  said(value: unknown, from: Member): void {
+  /** A message from another member. Those of another quorum of the same name are ignored. */
+  said(value: unknown, from: Member, origin?: string): void {
+    if (origin !== this.#origin) {
+      this.owner.host.count('messagesForOthers');
+      return;
+    }
     const message = readMessage(value);
     const name = nameOf(message?.from ?? '');
     if (!message || !isNamed(from, name)) {
@@ -181,8 +190,8 @@ export class Voter {
   }
 
   /** @returns false when too many inputs wait. */
-  resign(): boolean {
-    return this.#input({ type: 'resign' });
+  tell(input: ReplicaInput): boolean {
+    return this.#input(input);
   }
 
   /** @param takes - passes the request on; false when too many inputs wait. */
@@ -235,7 +244,9 @@ export class Voter {
     const eligible = this.owner.eligible();
     const news: ReplicaInput[] = [];
     if (this.#hasSlept()) news.push({ type: 'slept' });
-    if (eligible !== replica.eligible) news.push({ type: 'eligible', eligible });
+    // An automatic voter that leaves keeps its office until it has found a successor.
+    const forGood = this.owner.isClosed && replica.options.automatic;
+    if (eligible !== replica.eligible) news.push({ type: 'eligible', eligible, forGood });
     this.#slept = false;
     if (news.length === 0) return replica.handle(input, nowMs);
     return [...news, input].flatMap((one) => replica.handle(one, nowMs));
@@ -308,7 +319,12 @@ export class Voter {
       return;
     }
     owner.cluster
-      .send(id, SAY, { q: owner.name, m: message }, { reliable: carriesData(message) })
+      .send(
+        id,
+        SAY,
+        { q: owner.name, ...(this.#origin && { o: this.#origin }), m: message },
+        { reliable: carriesData(message) },
+      )
       .catch(() => owner.host.count('messagesNotSent'));
   }
 

@@ -3,6 +3,8 @@
  * member behind it. Addresses from before a restart are seeds, too, for a while.
  */
 import { GossipError, joinFailure } from '../../base/errors.js';
+import type { MemberId } from '../../base/member-id.js';
+import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup, PartEffect } from '../context.js';
 import type { Contacts, Done } from './contacts.js';
 import type { Members } from './members.js';
@@ -23,6 +25,8 @@ interface SeedContext extends Context {
 interface Seed {
   /** The addresses that the latest lookup has found, and whether anybody answered there when we last tried. */
   places: Map<string, boolean>;
+  /** The members that responded at these addresses to the latest join. A Go peer has no id. */
+  readonly responders: Map<string, MemberId | undefined>;
   /** Why these addresses rejected the latest join. */
   readonly rejections: Map<string, string>;
   /** We have warned that nobody is there. */
@@ -54,6 +58,22 @@ export class Seeds {
     return [...this.#seeds.values()].reduce((sum, { places }) => sum + places.size, 0);
   }
 
+  /** The seeds that the application has named. */
+  get named(): string[] {
+    return [...this.#seeds].flatMap(([name, { untilMs }]) => (untilMs === Number.POSITIVE_INFINITY ? name : []));
+  }
+
+  /** The member at an address behind a seed, which may be this one. `undefined`: none has responded there. */
+  responder(name: string, address: string): MemberId | 'go' | undefined {
+    const { self, members } = this.context;
+    if (sharesPart(address, self.address)) return self.id;
+    const responders = this.#seeds.get(name)?.responders;
+    // A member that has crashed may still be listed beside the process that has its address now.
+    const [known, other] = members.atAddress(address).filter(isActive);
+    if (known && !other) return known.id;
+    return responders?.has(address) ? (responders.get(address) ?? 'go') : undefined;
+  }
+
   /** The application's join. It succeeds as soon as one member answers, and fails when all seeds have failed. */
   join(addresses: readonly string[], ref: number): void {
     const names = [...new Set(addresses)];
@@ -65,8 +85,8 @@ export class Seeds {
       this.context.emit({ type: 'settled', ref, ...(error ? { error } : { joined: outcome === 'met' ? 1 : 0 }) });
     });
     for (const name of names) {
-      const { places = new Map(), rejections = new Map() } = this.#seeds.get(name) ?? {};
-      this.#seeds.set(name, { places, rejections, warned: false, untilMs: Number.POSITIVE_INFINITY });
+      const { places = new Map(), responders = new Map(), rejections = new Map() } = this.#seeds.get(name) ?? {};
+      this.#seeds.set(name, { places, responders, rejections, warned: false, untilMs: Number.POSITIVE_INFINITY });
       this.#meet(name, false, (outcome) => {
         if (outcome instanceof GossipError) failed.set(name, outcome);
         met ||= outcome === 'met';
@@ -85,7 +105,13 @@ export class Seeds {
     const untilMs = this.context.nowMs + FORGET_MS;
     for (const address of addresses) {
       if (this.#seeds.has(address) || this.#seeds.size >= this.context.limits.seedAddressesMax) continue;
-      this.#seeds.set(address, { places: new Map(), rejections: new Map(), warned: true, untilMs });
+      this.#seeds.set(address, {
+        places: new Map(),
+        responders: new Map(),
+        rejections: new Map(),
+        warned: true,
+        untilMs,
+      });
       this.#meet(address, false, () => {});
     }
     this.#arm();
@@ -119,6 +145,7 @@ export class Seeds {
           seed.places.set(address, before.get(address) ?? false);
         else context.drop('seedAddressesOverLimit', address);
       }
+      for (const address of seed.responders.keys()) if (!seed.places.has(address)) seed.responders.delete(address);
       for (const address of seed.rejections.keys()) if (!seed.places.has(address)) this.#setRejection(seed, address);
       // The lookup of a URL also returns the URL itself. It is dialled only when none of the other addresses answers.
       const others = [...seed.places.keys()].filter((address) => address !== name || found.length === 1);
@@ -169,6 +196,8 @@ export class Seeds {
     const join = (address: string) => {
       const answered: Done = (error, who) => {
         seed.places.set(address, !error);
+        if (error) seed.responders.delete(address);
+        else seed.responders.set(address, who);
         // A remembered address may belong to another cluster by now.
         const counts = !wasFirst && seed.untilMs === Number.POSITIVE_INFINITY;
         this.#setRejection(seed, address, counts && error?.code === 'ERR_JOIN_REJECTED' ? error.message : undefined);

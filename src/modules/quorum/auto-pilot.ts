@@ -1,0 +1,447 @@
+/**
+ * Automatic voters at one member, as a pure state machine beside its replica. It finds or founds the
+ * quorum, tells a leading replica who should vote, and decides when a leaving member may exit.
+ *
+ * A quorum always starts with one voter and a snapshot, both when it is founded and when it is
+ * recovered. It then grows by joint consensus.
+ * @source Consul's bootstrap_expect and autopilot; Akka Cluster Bootstrap
+ */
+import { type Recovery, VOTERS_MAX } from './auto-choice.js';
+import { Founding, type FoundingEffect, type FoundingOptions, type Survey } from './auto-founding.js';
+import { Peers } from './auto-peers.js';
+import { isLater, type Origin, outranks, type Reply, replicaId, type Status, type View } from './auto-status.js';
+import { SKEW_MS, termAt } from './clock.js';
+import type { ReplicaInput } from './input.js';
+import { nameOf, votersOf } from './log.js';
+import type { SavedState } from './messages.js';
+import type { Replica } from './replica.js';
+
+export interface PilotOptions extends FoundingOptions {
+  readonly boot: string;
+  /** Whether this member is a full member with the tag. */
+  readonly isCandidate: boolean;
+  replica(): Replica | undefined;
+  /** The state of the replicated machine. */
+  snapshot(): unknown;
+  /** The longest lease that the quorum may have granted, in ms. */
+  longestMs(): number;
+  wallMs(): number;
+  random(): number;
+}
+
+/** A status request in flight. The `reply` input returns it. */
+export interface Ask {
+  readonly type: 'ask';
+  readonly to: string;
+  /** The founding pass that it belongs to. */
+  readonly pass?: number;
+  readonly promises: number;
+  readonly leaving: boolean;
+}
+
+export type PilotInput =
+  | { readonly type: 'tick' }
+  /** A full member has sent its status. The response is `status()` after this input. */
+  | { readonly type: 'request'; readonly from: string; readonly status: Status }
+  | { readonly type: 'reply'; readonly ask: Ask; readonly reply: Reply }
+  | { readonly type: 'surveyed'; readonly pass: number; readonly survey: Survey }
+  | { readonly type: 'recover'; readonly recovery: Recovery }
+  | { readonly type: 'leave' };
+
+export type PilotEffect =
+  | Ask
+  | { readonly type: 'survey'; readonly pass: number }
+  /** Stops the replica, and with an `id` starts another one. */
+  | { readonly type: 'replace'; readonly id?: string; readonly saved?: SavedState }
+  | { readonly type: 'input'; readonly input: ReplicaInput }
+  | { readonly type: 'log'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
+  /** This member may exit, after it has sent its status to `tell`. */
+  | { readonly type: 'left'; readonly tell: readonly string[] };
+
+/** In leases: a majority counts as lost after this long without a leader. Source: an election takes up to three. */
+const LOST = 3;
+/** In leases: how long a founder waits for its first voters, and the last voter for a successor. Source: guess. */
+const SETTLE = 2;
+/** In leases: the longest leave. Platforms kill a process after 10 s or more, which is five default leases. */
+const LEAVE_MAX = 5;
+const NEVER = Number.NEGATIVE_INFINITY;
+
+export class Pilot {
+  origin: Origin | undefined;
+  /** The latest leader that is known, which may not be serving yet. */
+  leader: string | undefined;
+  /** Why nothing is granted, and the way out. */
+  problem: string | undefined;
+  wakeAtMs = NEVER;
+  readonly #founding: Founding;
+  readonly #peers: Peers;
+  /** The members with a request in flight, except for founding. */
+  readonly #asking = new Set<string>();
+  /** The quorums whose meeting was logged. */
+  #rivals: string[] = [];
+  #view: View | undefined;
+  #term = 0;
+  #floor = 0;
+  #ended: string | undefined;
+  /** How often this member has told a founder that it knows no quorum. */
+  #promises = 0;
+  #holdUntilMs = NEVER;
+  #settleUntilMs = NEVER;
+  /** When a leader was last heard, or else when this member began to wait for one. */
+  #ledAtMs: number;
+  #polledAtMs = NEVER;
+  #polls: number;
+  #steered = { key: '', atMs: NEVER };
+  #leavingAtMs: number | undefined;
+  #hasLeft = false;
+  #warnAtMs = NEVER;
+  /** The replica is being replaced by an effect of this input. */
+  #isReplacing = false;
+  #effects: PilotEffect[] = [];
+
+  constructor(
+    private readonly options: PilotOptions,
+    private nowMs: number,
+  ) {
+    this.#founding = new Founding(options);
+    this.#peers = new Peers(options.leaseMs);
+    this.#ledAtMs = nowMs;
+    this.#polls = Math.floor(options.random() * 2 ** 16);
+  }
+
+  /** The names of the voters, as far as this member knows. */
+  get voters(): readonly string[] {
+    const { voters, next = voters } = this.#latestView()?.configuration ?? { voters: [] };
+    return next.map(nameOf);
+  }
+
+  /** Changes whenever the replica has changed in a way that needs a tick. */
+  get replicaState(): string {
+    const replica = this.options.replica();
+    if (!replica) return '';
+    const { term, leader, following, committed, log, eligible } = replica;
+    return `${term} ${leader?.isReady ?? following?.id} ${Math.min(committed, log.configurationIndex)} ${eligible}`;
+  }
+
+  #ownView(): View | undefined {
+    const log = this.options.replica()?.log;
+    return log?.lastIndex ? { term: log.lastTerm, index: log.lastIndex, configuration: log.configuration } : undefined;
+  }
+
+  #latestView(): View | undefined {
+    const own = this.#ownView();
+    return isLater(this.#view, own) ? this.#view : own;
+  }
+
+  /** @param ask - the request that carries the status; absent for a response. */
+  status(nowMs: number, ask?: Ask): Status {
+    const { boot, isCandidate, name, longestMs } = this.options;
+    const replica = this.options.replica();
+    const role = this.#leavingAtMs === undefined ? 'candidate' : 'leaving';
+    return {
+      boot,
+      role: isCandidate ? role : 'client',
+      eligible: replica?.eligible ?? true,
+      origin: this.origin,
+      ended: this.#ended,
+      founding: ask ? ask.pass !== undefined : this.#founding.isTrying,
+      holdMs: Math.max(0, this.#holdUntilMs - nowMs),
+      longestMs: longestMs(),
+      floor: this.#floor,
+      term: replica?.term ?? 0,
+      leader: replica?.leader ? name : replica?.following && nameOf(replica.following.id),
+      own: this.#ownView(),
+      view: this.#latestView(),
+      needs: replica?.leader?.needs,
+    };
+  }
+
+  handle(input: PilotInput, nowMs: number): PilotEffect[] {
+    if (this.#hasLeft) return [];
+    this.nowMs = nowMs;
+    this.#effects = [];
+    this.#isReplacing = false;
+    if (input.type === 'request') this.#requested(input.from, input.status);
+    else if (input.type === 'reply') this.#replied(input.ask, input.reply);
+    else if (input.type === 'surveyed') this.#run(this.#founding.surveyed(input.pass, input.survey, nowMs));
+    else if (input.type === 'recover') this.#recover(input.recovery);
+    else if (input.type === 'leave') this.#beginLeave();
+    if (!this.#isReplacing && !this.#hasLeft) this.#proceed();
+    if (this.#isReplacing) this.wakeAtMs = nowMs;
+    if (this.#hasLeft) this.wakeAtMs = Number.POSITIVE_INFINITY;
+    return this.#effects;
+  }
+
+  #log(level: 'info' | 'warn' | 'error', text: string): void {
+    this.#effects.push({ type: 'log', level, text });
+  }
+
+  #input(input: ReplicaInput): void {
+    this.#effects.push({ type: 'input', input });
+  }
+
+  #ask(to: string | undefined, pass?: number): void {
+    if (to === undefined || to === this.options.name || (pass === undefined && this.#asking.has(to))) return;
+    if (pass === undefined) this.#asking.add(to);
+    const leaving = this.#leavingAtMs !== undefined;
+    this.#effects.push({ type: 'ask', to, pass, promises: this.#promises, leaving });
+  }
+
+  #run(effects: readonly FoundingEffect[]): void {
+    for (const effect of effects) {
+      if (effect.type === 'ask') this.#ask(effect.to, effect.pass);
+      else if (effect.type === 'survey') this.#effects.push(effect);
+      else {
+        this.#begin(undefined, termAt(this.options.wallMs()));
+        this.#settleUntilMs = this.nowMs + SETTLE * this.options.leaseMs;
+        this.#log('info', 'this member has founded the quorum');
+      }
+    }
+  }
+
+  #requested(from: string, status: Status): void {
+    this.#heard(from, status);
+    if (status.founding && !this.origin) {
+      this.#promises++;
+      this.#founding.challenged(from, this.nowMs);
+    }
+    // A request may be old. Only a response shows that its quorum still exists.
+    if (this.#isBetter(status.origin)) this.#ask(from);
+  }
+
+  #isBetter(origin: Origin | undefined): origin is Origin {
+    return origin !== undefined && origin.id !== this.#ended && (!this.origin || outranks(origin, this.origin));
+  }
+
+  #replied({ to, pass, promises, leaving }: Ask, reply: Reply): void {
+    if (pass === undefined) this.#asking.delete(to);
+    else this.#run(this.#founding.answered(pass, to, reply, this.nowMs));
+    if (typeof reply === 'string') {
+      if (to === this.leader) this.leader = undefined;
+      return;
+    }
+    this.#heard(to, reply);
+    if (this.#isBetter(reply.origin)) {
+      // The quorum of a leaving member may end. Only its leader would wait for this member.
+      if (!this.origin && reply.role === 'leaving' && reply.leader !== to) this.#ask(reply.leader);
+      // A founder may rely on what this member has told it since the request was sent.
+      else if (this.origin || promises === this.#promises) this.#adopt(reply.origin, reply);
+    }
+    if (!this.origin || reply.origin?.id !== this.origin.id || reply.term < this.#term) {
+      if (to === this.leader) this.leader = undefined;
+      return;
+    }
+    this.#term = reply.term;
+    if (reply.leader === to) {
+      this.leader = to;
+      this.#ledAtMs = this.nowMs;
+    } else {
+      if (to === this.leader) this.leader = undefined;
+      if (reply.leader !== this.leader) this.#ask(reply.leader);
+    }
+    const replica = this.options.replica();
+    if (!leaving || !replica || this.#isReplacing || reply.term < replica.term) return;
+    if (reply.needs && !reply.needs.includes(replica.id)) this.#exit([]);
+  }
+
+  /** Takes what counts equally from requests and responses. */
+  #heard(from: string, status: Status): void {
+    const { origin } = this;
+    this.#peers.heard(from, status, this.nowMs);
+    if (origin && status.ended === origin.id) {
+      this.#end();
+      // Locks of that quorum may still be held here.
+      this.#holdUntilMs = this.nowMs + this.options.longestMs();
+    } else if (origin && status.origin?.id === origin.id) {
+      this.#floor = Math.max(this.#floor, status.floor);
+      if (isLater(status.view, this.#view)) this.#view = status.view;
+    } else if (origin && status.origin && status.origin.id !== this.#ended)
+      this.#met(origin, status.origin, from, status);
+  }
+
+  /** Logs that two quorums have met, unless one is the recovery of the other, which has no leader. */
+  #met(ours: Origin, theirs: Origin, from: string, status: Status): void {
+    const stops = outranks(theirs, ours);
+    const isLed = stops ? this.options.replica()?.leader !== undefined : status.leader === from;
+    const isRecovery = ours.root === theirs.root && ours.generation !== theirs.generation;
+    if ((isRecovery && !isLed) || this.#rivals.includes(theirs.id)) return;
+    this.#rivals = [theirs.id, ...this.#rivals.slice(0, 15)];
+    const outcome = stops ? 'This one stops, discards its state and joins the other' : 'The other one stops';
+    const cause = isRecovery
+      ? 'recover() was called while the missing voters were running'
+      : 'check that join resolves to every running replica';
+    this.#log(
+      'error',
+      `member ${from} belongs to a second quorum of this name, so there may have been two leaders. ${outcome}. Cause: ${cause}`,
+    );
+  }
+
+  #enter(origin: Origin | undefined, saved?: SavedState): void {
+    const { name, boot, isCandidate } = this.options;
+    this.origin = origin;
+    this.leader = this.#view = undefined;
+    this.#term = 0;
+    this.#ledAtMs = this.nowMs;
+    this.#polledAtMs = NEVER;
+    this.#isReplacing = true;
+    this.#founding.abort('the previous quorum has ended', this.nowMs);
+    this.#effects.push({
+      type: 'replace',
+      id: origin && isCandidate ? replicaId(name, boot, origin) : undefined,
+      saved,
+    });
+  }
+
+  #end(): void {
+    this.#ended = this.origin?.id;
+    this.#enter(undefined);
+  }
+
+  #adopt(origin: Origin, { holdMs, floor, view }: Status): void {
+    const hadTokens = this.origin !== undefined && floor <= this.#term;
+    const isRecovery = this.origin?.root === origin.root && this.origin.generation < origin.generation;
+    // The tokens of the quorum that stops must not be above those that follow.
+    const above = Math.max(this.#term + 1, termAt(this.options.wallMs() + SKEW_MS));
+    this.#floor = hadTokens && !isRecovery ? above : floor;
+    this.#enter(origin);
+    this.#view = view;
+    this.#holdUntilMs = Math.max(this.#holdUntilMs, this.nowMs + holdMs);
+  }
+
+  /** Starts a quorum whose only voter is this member, with its log if it has one. */
+  #begin(previous: Origin | undefined, term: number): void {
+    const { name, boot, snapshot: state } = this.options;
+    const generation = previous ? previous.generation + 1 : 0;
+    const unique = `${name}#${boot}.${term.toString(36)}`;
+    const origin = { id: unique, root: previous?.root ?? unique, generation, since: term };
+    const id = replicaId(name, boot, origin);
+    const configuration = { voters: [id] };
+    const log = this.options.replica()?.log;
+    // Uncommitted entries stay, because the lost voters may have committed them.
+    const start: Pick<SavedState, 'snapshot' | 'entries'> = log?.lastIndex
+      ? { snapshot: log.snapshot, entries: [...log.entries, { type: 'voters', term, configuration }] }
+      : { snapshot: { index: 1, term, configuration, state: state() }, entries: [] };
+    this.#enter(origin, { id, term, ...start });
+    // Each of them responds, and then asks for this member's status.
+    for (const other of this.options.tagged()) this.#ask(other);
+  }
+
+  #recover({ origin, term, longestMs }: Recovery): void {
+    const { leaseMs, wallMs, isCandidate } = this.options;
+    if (!isCandidate || this.#leavingAtMs !== undefined || (this.origin && outranks(this.origin, origin))) return;
+    this.#begin(origin, Math.max(term + 1, termAt(wallMs() + SKEW_MS)));
+    // A surviving leader may have renewed leases until now. The clock must also reach the new term.
+    const holdMs = Math.max(longestMs, SKEW_MS) + 1.25 * leaseMs;
+    this.#holdUntilMs = Math.max(this.#holdUntilMs, this.nowMs + holdMs);
+    this.#log('warn', `recovering with the state of this member; nothing is granted for ${Math.ceil(holdMs)} ms`);
+  }
+
+  #beginLeave(): void {
+    this.#leavingAtMs ??= this.nowMs;
+    this.#polledAtMs = NEVER;
+    this.#founding.abort('this member is leaving', this.nowMs);
+  }
+
+  #exit(tell: readonly string[]): void {
+    this.#hasLeft = true;
+    // A replica that kept responding could still be made a voter.
+    this.#effects.push({ type: 'replace' }, { type: 'left', tell });
+  }
+
+  #proceed(): void {
+    const { nowMs, origin } = this;
+    const { leaseMs, isCandidate } = this.options;
+    const replica = this.options.replica();
+    const leaves = this.#leavingAtMs !== undefined;
+    if (origin && replica) this.#watch(replica, origin);
+    else if (isCandidate && !leaves && nowMs >= this.#holdUntilMs) this.#run(this.#founding.tick(nowMs));
+    if (this.#isReplacing) return;
+    this.#diagnose();
+    if (leaves) this.#leave(replica, nowMs - (this.#leavingAtMs ?? nowMs));
+    if (this.#hasLeft) return;
+    const calmMs = isCandidate ? leaseMs : 2 * leaseMs;
+    const everyMs = leaves ? leaseMs / 16 : this.leader === undefined ? leaseMs / 4 : calmMs;
+    if (nowMs >= this.#polledAtMs + everyMs) this.#poll();
+    const deadlines = [this.#holdUntilMs, this.#settleUntilMs].filter((atMs) => atMs > nowMs);
+    this.wakeAtMs = Math.min(this.#polledAtMs + everyMs, ...deadlines);
+  }
+
+  /** Asks the leader, or else one voter. Also asks one tagged member, which may know another quorum. */
+  #poll(): void {
+    const turn = this.#polls++;
+    const next = (names: readonly string[]) => names[turn % names.length];
+    this.#polledAtMs = this.nowMs;
+    const voters = votersOf(this.#latestView()?.configuration ?? { voters: [] });
+    this.#ask(this.leader ?? next(voters.map(nameOf)));
+    if (this.options.isCandidate || this.leader === undefined) this.#ask(next(this.options.tagged()));
+  }
+
+  /** Follows the replica, and steers it while it leads. */
+  #watch(replica: Replica, origin: Origin): void {
+    const { nowMs } = this;
+    const { name, leaseMs, expect, tagged } = this.options;
+    const { leader, following, term, log } = replica;
+    const leading = leader ? name : following && nameOf(following.id);
+    if (term > this.#term || (!leader && this.leader === name)) this.leader = undefined;
+    if (leading !== undefined && (leader?.isReady || term > this.#term)) {
+      this.leader = leading;
+      this.#ledAtMs = nowMs;
+      // A new leader knows nothing about this member yet.
+      this.#ask(leading);
+    }
+    if (leading !== undefined) this.#term = Math.max(this.#term, term);
+    const hasGrown = leader?.needs && !log.configuration.next && this.voters.length >= Math.min(expect, VOTERS_MAX);
+    if (replica.isPaused && nowMs >= this.#holdUntilMs && (hasGrown || nowMs >= this.#settleUntilMs))
+      this.#input({ type: 'resume' });
+    if (!leader) return;
+    if (term < this.#floor) this.#input({ type: 'raise', term: this.#floor });
+    const wanted = this.#peers.wanted(replica, origin, this.#leavingAtMs !== undefined, tagged(), nowMs);
+    // If all replicas leave, the leader is the last one.
+    const ids = wanted.length > 0 ? wanted : [replica.id];
+    const key = `${term} ${log.configurationIndex} ${ids}`;
+    if (key === this.#steered.key && nowMs < this.#steered.atMs + leaseMs / 2) return;
+    this.#steered = { key, atMs: nowMs };
+    this.#input({ type: 'steer', ids });
+  }
+
+  #leave(replica: Replica | undefined, forMs: number): void {
+    const { leaseMs, tagged } = this.options;
+    const peers = this.#peers;
+    // An empty replica has confirmed nothing, so no leader can have made it a voter.
+    if (!replica || replica.fresh) this.#exit(replica && this.leader ? [this.leader] : []);
+    else if (replica.leader?.needs?.length === 1 && !peers.hasCandidate(this.nowMs)) {
+      const unknown = tagged().filter((name) => !peers.isLeaving(name));
+      for (const name of unknown) this.#ask(name);
+      if (unknown.length === 0 || forMs >= SETTLE * leaseMs) {
+        this.#end();
+        this.#exit(peers.names);
+      }
+    }
+    if (this.#hasLeft || (forMs < LEAVE_MAX * leaseMs && this.problem === undefined)) return;
+    this.#log('warn', 'this member leaves although no leader has confirmed that the quorum can do without its vote');
+    this.#exit([]);
+  }
+
+  #diagnose(): void {
+    const { nowMs, origin, problem: before } = this;
+    const { name, boot, leaseMs, tag, isCandidate } = this.options;
+    const waitedMs = nowMs - this.#ledAtMs;
+    const { configuration = { voters: [] } } = this.#latestView() ?? {};
+    if (!origin) {
+      const why = isCandidate ? this.#founding.problem : `no member with the tag "${tag}" reports one`;
+      this.problem = `no quorum has been founded yet: ${why}`;
+      if (waitedMs < LOST * leaseMs || nowMs < this.#warnAtMs) return;
+      this.#warnAtMs = nowMs + 150 * leaseMs;
+      this.#log('warn', this.problem);
+      return;
+    }
+    const ownId = replicaId(name, boot, origin);
+    const missing = waitedMs >= LOST * leaseMs ? this.#peers.missing(configuration, origin, ownId, nowMs) : undefined;
+    this.problem =
+      missing &&
+      `the majority of the voters is lost, so nothing is granted: no response from ${missing.join(', ')}. ` +
+        'If they are only unreachable, restore the network. If they are stopped for good, call ' +
+        'recover({ confirmStopped: true }) on one surviving member';
+    if (this.problem && !before) this.#log('error', this.problem);
+  }
+}

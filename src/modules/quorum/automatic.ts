@@ -1,0 +1,264 @@
+/** The shell around the pilot of automatic voters: its requests, its lookups, its timer, and `recover()`. */
+import { Driver } from '../../base/drive.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
+import type { Cluster, Member, MemberId } from '../../index.js';
+import { planRecovery, type Recovery } from './auto-choice.js';
+import type { Survey } from './auto-founding.js';
+import { type Ask, Pilot, type PilotEffect, type PilotInput } from './auto-pilot.js';
+import { isDuration, isOrigin, isStatus, type Reply, type Status } from './auto-status.js';
+import { type LeaseClock, wallMsOf } from './clock.js';
+import { ASK, type QuorumHost } from './host.js';
+import { within } from './leader-client.js';
+import { fits, isCount, type SavedState } from './messages.js';
+import { isThere } from './names.js';
+import type { AutomaticVoters } from './options.js';
+import { isVoterAnswer } from './requests.js';
+import type { Voter } from './voter.js';
+
+/** The quorum at this member. */
+interface Owner {
+  readonly cluster: Cluster;
+  readonly host: QuorumHost;
+  readonly clock: LeaseClock;
+  readonly name: string;
+  readonly voter: Voter | undefined;
+  /** Stops the voter, and with an `id` starts another one. */
+  replace(id: string | undefined, saved: SavedState | undefined): void;
+  /** Resolves when the leader has changed, or after a time. */
+  changed(ms: number, signal: AbortSignal): Promise<void>;
+}
+
+interface AutomaticOptions extends AutomaticVoters {
+  readonly leaseMs: number;
+  readonly boot: string;
+  random(): number;
+  snapshot(): unknown;
+  longestMs(): number;
+}
+
+/** How long the lookups of one survey may take. Source: guess, above the timeouts of resolvers. */
+const SURVEY_MS = 30_000;
+const RECOVERY = { origin: isOrigin, term: isCount, longestMs: isDuration };
+
+export class Automatic {
+  readonly pilot: Pilot;
+  readonly #driver: Driver<PilotInput, PilotEffect>;
+  readonly #stopped = new AbortController();
+  readonly #leaseMs: number;
+  readonly #tag: string;
+  #tagged: string[] | undefined;
+  #replicaState = '';
+  /** A gateway expels a leaf that repeats requests which it may not send. */
+  #refusedUntilMs = Number.NEGATIVE_INFINITY;
+  #onLeft = () => {};
+
+  constructor(
+    private readonly owner: Owner,
+    options: AutomaticOptions,
+  ) {
+    const { cluster, clock, host } = owner;
+    this.#leaseMs = options.leaseMs;
+    this.#tag = options.tag;
+    const pilot = new Pilot(
+      {
+        ...options,
+        name: cluster.id,
+        isCandidate: !cluster.shell.options.transport.gateways && cluster.self.tags.includes(options.tag),
+        tagged: () => this.#others(),
+        hasSeeds: () => (host.seeds?.named.length ?? 0) > 0,
+        replica: () => owner.voter?.replica,
+        wallMs: () => wallMsOf(clock),
+      },
+      clock.now(),
+    );
+    this.pilot = pilot;
+    this.#driver = new Driver<PilotInput, PilotEffect>(
+      {
+        handle: (input) => pilot.handle(input, clock.now()),
+        wakeAtMs: () => pilot.wakeAtMs,
+        perform: (effect) => this.#perform(effect),
+        failed: (error, { type }) => host.failed('effectsFailed', `${type} failed`, error),
+      },
+      clock,
+    );
+  }
+
+  start(): void {
+    const { cluster, host } = this.owner;
+    const changed = ({ member }: { member: Member }) => {
+      if (!member.tags.includes(this.#tag) && !this.#tagged?.includes(member.id)) return;
+      this.#tagged = undefined;
+      this.#driver.tell({ type: 'tick' });
+    };
+    const events = ['joined', 'state', 'metadata', 'left', 'removed'] as const;
+    host.onDetach(...events.map((event) => cluster.on(event, changed)), () => {
+      this.#driver.stop();
+      this.#stopped.abort();
+    });
+    host.closed.addEventListener('abort', () => this.#onLeft(), { signal: this.#stopped.signal });
+    this.#driver.tell({ type: 'tick' });
+  }
+
+  /** The voter has handled inputs. */
+  handled(): void {
+    const state = this.pilot.replicaState;
+    if (state === this.#replicaState) return;
+    this.#replicaState = state;
+    this.#driver.tell({ type: 'tick' });
+  }
+
+  #others(): string[] {
+    const { cluster } = this.owner;
+    const isOther = (member: Member) =>
+      member.tags.includes(this.#tag) && isThere(member) && !member.via && member.protocol === 'native';
+    this.#tagged ??= cluster
+      .members()
+      .flatMap((member) => (isOther(member) && member.id !== cluster.id ? member.id : []));
+    return this.#tagged;
+  }
+
+  /** Responds to a status request. A leaf may be anybody's browser tab, so its own status is ignored. */
+  asked({ status, recovery }: { status?: unknown; recovery?: unknown }, from: Member): { status: Status } {
+    if (!from.via) {
+      if (isStatus(status)) this.#driver.tell({ type: 'request', from: from.id, status });
+      else this.owner.host.count('messagesMalformed');
+      if (fits(recovery, RECOVERY)) this.#driver.tell({ type: 'recover', recovery: recovery as Recovery });
+    }
+    return { status: this.#status() };
+  }
+
+  #status(ask?: Ask): Status {
+    return this.pilot.status(this.owner.clock.now(), ask);
+  }
+
+  #perform(effect: PilotEffect): void {
+    const { owner } = this;
+    switch (effect.type) {
+      case 'ask':
+        void this.#ask(effect.to, this.#status(effect)).then((reply) =>
+          this.#driver.tell({ type: 'reply', ask: effect, reply }),
+        );
+        return;
+      case 'survey':
+        void within(this.#survey(), SURVEY_MS, owner.clock, [this.#stopped.signal])
+          .catch((error) => ({ problem: `the lookup of join failed: ${errorMessage(error)}` }))
+          .then((survey) => this.#driver.tell({ type: 'surveyed', pass: effect.pass, survey }));
+        return;
+      case 'replace':
+        owner.replace(effect.id, effect.saved);
+        return;
+      case 'input':
+        owner.voter?.tell(effect.input);
+        return;
+      case 'log':
+        if (effect.level === 'info') owner.cluster.logger.info(`quorum "${owner.name}": ${effect.text}`);
+        else owner.host.log(effect.level, effect.text);
+        return;
+      case 'left': {
+        // Some of them have exited already.
+        const told = Promise.all(effect.tell.map((to) => this.#ask(to, this.#status())));
+        const left = () => this.#onLeft();
+        within(told, this.#leaseMs / 4, owner.clock, [this.#stopped.signal]).then(left, left);
+      }
+    }
+  }
+
+  /** It is sent as a request for the leader, to which voters with a fixed list respond at once, in every version. */
+  async #ask(to: string, status: Status, recovery?: Recovery): Promise<Reply> {
+    const { cluster, clock, name } = this.owner;
+    const member = cluster.member(to as MemberId);
+    if (!member || !isThere(member) || clock.now() < this.#refusedUntilMs) return 'silent';
+    if (member.protocol !== 'native') return 'none';
+    try {
+      const data = { q: name, m: { do: 'watch', token: -1, status, recovery } };
+      const told = await cluster.request(member, ASK, data, { timeoutMs: this.#leaseMs, signal: this.#stopped.signal });
+      if (told === null || told === undefined) return 'none';
+      const { status: theirs } = told as { status?: unknown };
+      if (member.via) return 'none';
+      return isStatus(theirs) ? theirs : isVoterAnswer(told) ? 'fixed' : 'silent';
+    } catch (error) {
+      const { code } = error as GossipError;
+      if (code === 'ERR_REFUSED' && cluster.self.via) this.#refusedUntilMs = clock.now() + 10 * this.#leaseMs;
+      return code === 'ERR_NO_HANDLER' ? 'none' : 'silent';
+    }
+  }
+
+  /** Looks up `join`, and finds the member at each address. */
+  async #survey(): Promise<Survey> {
+    const { cluster, host } = this.owner;
+    const { shell } = cluster;
+    const members: string[] = [];
+    for (const seed of host.seeds?.named ?? []) {
+      const part = shell.link.part(seed);
+      let found: readonly string[];
+      try {
+        found = (await shell.options.transport.lookup?.(part)) ?? [part];
+      } catch (error) {
+        return { problem: `the lookup of ${seed} failed: ${errorMessage(error)}` };
+      }
+      // The lookup of a URL also returns the URL itself.
+      for (const address of found.filter((one) => one !== part || found.length === 1)) {
+        const who = host.seeds?.responder(seed, address);
+        if (who === undefined) return { problem: `${address}, to which join resolves, has not responded` };
+        if (who !== 'go') members.push(who);
+      }
+    }
+    return { members };
+  }
+
+  /** Resolves when the quorum no longer needs this member. */
+  leave(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onLeft = resolve;
+      this.#driver.tell({ type: 'leave' });
+    });
+  }
+
+  /** See `Quorum.recover`. */
+  async recover(): Promise<boolean> {
+    const { cluster, clock } = this.owner;
+    if (cluster.shell.options.transport.gateways)
+      throw new GossipError('ERR_REFUSED', 'a leaf cannot recover a quorum; call recover() on a replica');
+    let plan = await this.#plan();
+    if (plan === 'led') {
+      const untilMs = clock.now() + 1.25 * this.#leaseMs;
+      while (clock.now() < untilMs) await this.#pause();
+      plan = await this.#plan();
+    }
+    if (typeof plan === 'string') return false;
+    const { at, recovery } = plan;
+    if (at === cluster.id) this.#driver.tell({ type: 'recover', recovery });
+    else await this.#ask(at, this.#status(), recovery);
+    let untilMs = clock.now() + 5 * this.#leaseMs;
+    while (clock.now() < untilMs) {
+      const { origin, leader } = this.pilot;
+      const isRecovered = (origin?.generation ?? 0) > recovery.origin.generation;
+      const { holdMs } = this.#status();
+      if (isRecovered && holdMs > 0) untilMs = clock.now() + 5 * this.#leaseMs;
+      else if (isRecovered && leader !== undefined) return true;
+      await this.#pause();
+    }
+    throw new GossipError('ERR_TIMEOUT', `the recovery at member ${at} did not finish; call recover() again`);
+  }
+
+  async #plan(): Promise<ReturnType<typeof planRecovery>> {
+    const statuses = new Map<string, Status>();
+    const ask = async (name: string) => {
+      let reply = await this.#ask(name, this.#status());
+      if (reply === 'silent') reply = await this.#ask(name, this.#status());
+      if (typeof reply !== 'string') statuses.set(name, reply);
+    };
+    await Promise.all(this.#others().map(ask));
+    this.#checkOpen();
+    return planRecovery(statuses.set(this.owner.cluster.id, this.#status()));
+  }
+
+  async #pause(): Promise<void> {
+    await this.owner.changed(this.#leaseMs / 8, this.#stopped.signal);
+    this.#checkOpen();
+  }
+
+  #checkOpen(): void {
+    if (this.#stopped.signal.aborted) throw new GossipError('ERR_CLOSED', `the quorum "${this.owner.name}" is closed`);
+  }
+}

@@ -1,0 +1,81 @@
+/** Follows the leader at a member that no leader contacts. It asks one voter, which responds when the leader has changed. */
+import type { GossipError } from '../../base/errors.js';
+import type { Clock, Cluster, Member } from '../../index.js';
+import type { Leadership } from './machine.js';
+import { findMember } from './names.js';
+import type { VoterAnswer, VoterRequest } from './requests.js';
+import type { Voter } from './voter.js';
+
+/** The quorum at this member. */
+interface Owner {
+  readonly cluster: Cluster;
+  readonly clock: Clock;
+  readonly voter: Voter | undefined;
+  readonly voters: readonly string[];
+  readonly leadership: Leadership | undefined;
+  ask(target: Member, request: VoterRequest, timeoutMs: number): Promise<VoterAnswer | undefined>;
+  /** Resolves when the leader has changed, or after a time. */
+  changed(ms: number, signal: AbortSignal): Promise<void>;
+  /** The leader may have changed. */
+  handled(): void;
+}
+
+export class LeaderWatch {
+  /** The voters in the latest response. */
+  voters: readonly string[] | undefined;
+  #told: { leadership: Leadership; untilMs: number } | undefined;
+
+  constructor(
+    private readonly owner: Owner,
+    private readonly leaseMs: number,
+  ) {}
+
+  /** The leader in the latest response, unless that is too old. */
+  leadershipAt(nowMs: number): Leadership | undefined {
+    return this.#told && nowMs < this.#told.untilMs ? this.#told.leadership : undefined;
+  }
+
+  /** Forgets the leader of a quorum that has stopped. */
+  reset(): void {
+    this.#told = undefined;
+  }
+
+  /** Asks one voter at a time, until the signal aborts. A voter that knows the leader is asked again. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { owner, leaseMs } = this;
+    for (let at = 0; !signal.aborted; ) {
+      const { voters, cluster } = owner;
+      const follows = owner.voter?.leadershipAt(owner.clock.now()) !== undefined;
+      const name = voters[at % voters.length];
+      const target = follows || name === undefined ? undefined : findMember(cluster, name);
+      let told: VoterAnswer | undefined;
+      let pauseMs = leaseMs / 4;
+      if (target && target.id !== cluster.id) {
+        const { token = 0 } = owner.leadership ?? {};
+        told = await owner.ask(target, { do: 'watch', token }, 4 * leaseMs).catch((error) => {
+          // A gateway expels a leaf that repeats requests which it may not send.
+          if ((error as GossipError).code === 'ERR_REFUSED') pauseMs = 10 * leaseMs;
+          return undefined;
+        });
+      }
+      const heard = told && this.#hear(told);
+      owner.handled();
+      if (heard) continue;
+      at++;
+      await owner.changed(follows ? 4 * leaseMs : pauseMs, signal);
+    }
+  }
+
+  /** @returns whether to ask the same voter again. */
+  #hear({ leader, token, voters }: VoterAnswer): boolean {
+    const { owner } = this;
+    this.voters = voters;
+    const known = this.#told?.leadership;
+    // This member knows best whether it leads itself.
+    if (leader === undefined || leader === owner.voter?.name || token < (known?.token ?? 0)) return false;
+    const leadership = known?.token === token ? known : { leader, token, mine: false };
+    this.#told = { leadership, untilMs: owner.clock.now() + 4 * this.leaseMs };
+    // This member may know a higher term. The voter would then answer at once, again and again.
+    return owner.leadership?.token === token;
+  }
+}
