@@ -4,7 +4,7 @@ import { json } from '../../../src/codec/json.js';
 import { defineMessage, defineRequest, RequestError } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { NAMED, readNamed, withName } from '../../../src/protocol/message-types.js';
-import { v1 } from '../../../src/v1.js';
+import { gossipV1 } from '../../../src/v1.js';
 import { gatewayWorld } from '../../gateway/world.js';
 import { alone, code, failing, pair, recorder } from '../../support/cluster-harness.js';
 import { MemoryGoPeer } from '../../support/memory-go-peer.js';
@@ -46,7 +46,7 @@ describe('a type by name', () => {
   });
 
   test('never goes to a Go peer', async () => {
-    const [h, member] = await alone({ v1: v1() });
+    const [h, member] = await alone({ v1: gossipV1() });
     const go = await MemoryGoPeer.start(h, idOf(99));
     await h.within(member.join('go'), 5000);
     const error = code('ERR_NO_HANDLER', /is a Go peer.*by a number/);
