@@ -154,8 +154,6 @@ export class Peers {
     this.#opening.delete(id);
     link.echo = session;
     link.time = this.clock.next();
-    for (const other of this.links.values()) if (other.isHeard) this.send(link, { op: 'hub', id: other.id });
-    for (const epoch of [...this.#epochs, this.#epoch]) if (this.isActive) this.send(link, { op: 'epoch', epoch });
     this.links.set(id, link);
     this.owner.opened(link);
     return link;
@@ -166,7 +164,7 @@ export class Peers {
       if (!this.#wasActive) this.found(op.id);
     } else if (op.op === 'epoch') {
       if (!this.#wasActive) this.#accept(op.epoch);
-    } else if (op.op === 'hello') this.send(link, { op: 'synced', hasPublished: this.owner.hasPublished() });
+    } else if (op.op === 'hello') this.#introduce(link);
     else if (op.op === 'synced') {
       // The peer has published without knowing what this hub wants.
       if (op.hasPublished && this.#wasActive) this.#missed();
@@ -183,6 +181,13 @@ export class Peers {
       this.#flush(link);
       this.#close(link, op.isLogSafe && !(op.hasPublished && this.#wasActive && !link.isSynced));
     } else this.owner.received(link, op);
+  }
+
+  /** Of two hubs that start together, the second to get here learns of the first. */
+  #introduce(link: Link): void {
+    for (const { id, isHeard } of this.links.values()) if (isHeard) this.send(link, { op: 'hub', id });
+    if (this.isActive) for (const epoch of [...this.#epochs, this.#epoch]) this.send(link, { op: 'epoch', epoch });
+    this.send(link, { op: 'synced', hasPublished: this.owner.hasPublished() });
   }
 
   /** A hub that was alone and has not published waits for its first peer, like a new one. */
