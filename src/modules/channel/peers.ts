@@ -262,7 +262,8 @@ export class Peers {
     if (this.isActive) return;
     const isUnmet =
       this.#candidates.size + this.#opening.size > 0 || [...this.links.values()].some((one) => !one.isSynced);
-    if ((isUnmet || !this.isJoined) && this.#startTicks < START_TICKS) return;
+    const isJoining = !this.isJoined && !this.#wasActive;
+    if ((isUnmet || isJoining) && this.#startTicks < START_TICKS) return;
     // Positions that other hubs accept may cover a hub that this one cannot ask.
     for (const id of [...this.#candidates.keys(), ...this.#opening.keys()]) this.#noteUnreachable(id);
     if (isUnmet || this.#unreachable.size > 0) this.#epochs.clear();

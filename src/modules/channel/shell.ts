@@ -19,6 +19,8 @@ const NAME = '1';
 const RELIABLE = { reliable: true };
 /** How long a probe or a revocation waits for a member. */
 const CONTROL_MS = 2000;
+/** The end of a join has no event. */
+const JOIN_POLL_MS = 10;
 /** A frame's header, and the cluster's overhead around it. */
 const OVERHEAD_BYTES = 2304;
 /** A loop of awaited publishes lets I/O run after this many bytes. Source: guess; well below a socket's queue. */
@@ -110,13 +112,19 @@ export class HubShell {
       if (!isRunning(member)) hub.peers.gone(member.id, member.state === 'dead');
       else if (cluster.shell.core.members.get(member.id)?.revision2) hub.peers.found(member.id);
     };
+    let cancelPoll = () => {};
     const joined = () => {
-      hub.peers.isJoined = cluster.status !== 'connecting';
+      // A member that is its own seed counts as connected before the other seeds have responded.
+      const isJoining = (cluster.shell.core as { seeds?: { joinsInFlight: number } }).seeds?.joinsInFlight;
+      hub.peers.isJoined = cluster.status !== 'connecting' && !isJoining;
+      cancelPoll();
+      if (isJoining && !hub.peers.isActive) cancelPoll = host.clock.schedule(JOIN_POLL_MS, joined);
       this.#wake();
     };
     host.onDetach(
       ...(['joined', 'state', 'left', 'removed'] as const).map((event) => cluster.on(event, changed)),
       cluster.on('status', joined),
+      () => cancelPoll(),
     );
     for (const member of cluster.members()) changed({ member });
     joined();

@@ -39,6 +39,8 @@ interface Seed {
 type Outcome = 'met' | 'ourselves' | GossipError;
 
 export class Seeds {
+  /** Joins that have neither reached another member nor tried all their seeds. */
+  joinsInFlight = 0;
   readonly #seeds = new Map<string, Seed>();
   /** Lookups under way, and the callers that wait. */
   readonly #lookups = new Map<string, ((found: readonly string[], error?: GossipError) => void)[]>();
@@ -79,7 +81,9 @@ export class Seeds {
     const names = [...new Set(addresses)];
     const failed = new Map<string, GossipError>();
     let met = false;
+    if (names.length > 0) this.joinsInFlight++;
     const ended = firstOf(names.length, (outcome) => {
+      this.joinsInFlight--;
       const error = outcome instanceof GossipError ? outcome : undefined;
       if (ref === 0 && outcome !== 'met') return;
       this.context.emit({ type: 'settled', ref, ...(error ? { error } : { joined: outcome === 'met' ? 1 : 0 }) });

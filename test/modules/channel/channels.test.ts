@@ -101,6 +101,21 @@ describe('delivery', () => {
     expect(seen).toEqual(['first']);
   });
 
+  test('a server that is its own seed waits for the other seeds', async () => {
+    const { h, all } = await hubs(1);
+    await all[0].publish('room', chat, 'before');
+    const transport = h.network.transport({ address: 'new' });
+    const lookup = async (address: string) => {
+      if (address === 'm0') await new Promise<void>((resolve) => h.clock.schedule(300, resolve));
+      return [address];
+    };
+    const member = await h.member({ transport: Object.assign(transport, { lookup }), join: ['new', 'm0'] });
+    const [seen] = await listen(h, createChannels(member));
+    await all[0].publish('room', chat, 'after');
+    await h.clock.advance(1000);
+    expect(seen).toEqual(['after']);
+  });
+
   test('does not wait for members without channels', async () => {
     const h = new Harness();
     const logger = recorder();
