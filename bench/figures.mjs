@@ -11,6 +11,8 @@ const PARTS = [
   'start',
   'scale',
   'ring',
+  'servers',
+  'rooms',
   'growth',
 ];
 

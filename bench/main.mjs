@@ -15,11 +15,14 @@ import { measureMemory } from './memory.mjs';
 import { findKinds, openNamespace, root } from './processes.mjs';
 import { measureRequests } from './requests.mjs';
 import { measureRing } from './ring.mjs';
+import { measureRooms } from './rooms.mjs';
 import { measureScale } from './scale.mjs';
+import { measureServers } from './servers.mjs';
 import { measureStart } from './start.mjs';
 import {
   broadcastTable,
   codecTable,
+  comparisonTable,
   detectionTable,
   fanOutTable,
   idleTable,
@@ -43,9 +46,11 @@ const PARTS = [
   'start',
   'scale',
   'ring',
+  'servers',
+  'rooms',
 ];
-/** Parts without other libraries' processes. */
-const OURS_ALONE = ['memory', 'leaves', 'fanOut', 'start', 'scale', 'ring'];
+/** Parts that need no members of other gossip libraries. */
+const OURS_ALONE = ['memory', 'leaves', 'fanOut', 'start', 'scale', 'ring', 'servers', 'rooms'];
 const USAGE = `usage: npm run bench -- [--quick] [--json] [--only ${PARTS.join('|')}] [--beside DIST ...]
   --quick   fewer rounds and short windows: a look, not a figure
   --json    one JSON object on standard output instead of tables
@@ -81,6 +86,8 @@ const FULL = {
   start: { rounds: 25 },
   scale: { rounds: 3 },
   ring: { rounds: 5 },
+  servers: { rounds: 3 },
+  rooms: { clients: 2000, actions: 2000 },
 };
 const QUICK = {
   detect: { sizes: all(3), rounds: 1, settleMs: 3000, capS: 45 },
@@ -101,6 +108,8 @@ const QUICK = {
   start: { rounds: 5 },
   scale: { rounds: 1 },
   ring: { rounds: 1 },
+  servers: { rounds: 1 },
+  rooms: { clients: 200, actions: 400 },
 };
 
 const startedMs = performance.now();
@@ -143,6 +152,8 @@ async function run({ quick, json, only, beside }) {
   await take('start', (options) => measureStart({ ...options, root }));
   await take('scale', (options) => measureScale({ ...options, root }));
   await take('ring', (options) => measureRing({ ...options, root, skipped }));
+  await take('servers', (options) => measureServers({ ...options, scratch, skipped }));
+  await take('rooms', (options) => measureRooms({ ...options, skipped }));
   Object.assign(report, { capS: settings.detect.capS, load: Math.max(...loads), skipped });
   process.stdout.write(json ? `${JSON.stringify(report, null, 2)}\n` : text(report));
   progress('done');
@@ -168,6 +179,8 @@ function text(report) {
     report.start && startTable(report.start),
     report.scale && scaleTable(report.scale),
     report.ring && ringTable(report.ring),
+    report.servers && comparisonTable(report.servers),
+    report.rooms && comparisonTable(report.rooms),
     ...report.skipped.map((reason) => `skipped: ${reason}`),
   ];
   return `\n${tables.filter(Boolean).join('\n\n')}\n`;

@@ -26,6 +26,8 @@ const {
   growth = [],
   scale = [],
   ring = [],
+  servers = [],
+  rooms = [],
 } = figures;
 const own = 'isogossip';
 const RATIO = 'isogossip ÷ library';
@@ -361,6 +363,34 @@ function owners() {
   );
 }
 
+function compared(title, about, rows) {
+  if (rows.length === 0) return '';
+  const amount = (value, unit) =>
+    unit === 'µs' && value >= 10_000 ? `${number(value / 1000)} ms` : `${significant(value)} ${unit}`;
+  const body = rows.map(({ what, unit, ours: mine, theirs, peer }) => [
+    what,
+    amount(mine, unit),
+    amount(theirs, unit),
+    peer,
+    times(mine, theirs),
+  ]);
+  const head = ['measurement', own, 'other', 'other system', 'isogossip ÷ other'];
+  return paragraphs(`## ${title}`, about, table(head, body), older(rows, taken));
+}
+
+const brokers = paragraphs(
+  compared(
+    'Beside Redis and NATS',
+    'The table shows the CPU time per message of 100 bytes, summed over all processes, including the broker. isogossip encrypts with AES-GCM, and the brokers use TLS.',
+    servers,
+  ),
+  compared(
+    'Beside Socket.IO',
+    'Two servers have 2,000 clients in rooms of ten. CPU time is the sum over all server processes, including Redis and idle work. isogossip encrypts between servers, and Redis does not. The adapter rows run the same Socket.IO application with 400 clients on both adapters.',
+    rooms,
+  ),
+);
+
 const versions = kinds.map(({ name, version }) => `${name} ${version}`).join(', ');
 const load = Object.entries(loads).map(([part, value]) => `${part} ${value.toFixed(1)}`);
 const page = `# Performance
@@ -388,7 +418,7 @@ ${broadcasts()}
 The benchmark sends requests with three short fields between two processes, one at a time (sequential) or 64 at a time (concurrent). The \`net\` baseline uses only \`node:net\` and msgpack.
 The "library ÷ net" column divides a library's concurrent throughput by that of the \`net\` baseline in the same round. "CPU per request" covers both the sender and the receiver of concurrent requests.
 
-${asked()}
+${paragraphs(asked(), brokers)}
 
 ## Idle cost
 

@@ -196,6 +196,18 @@ export function ringTable(rows) {
   return table(['members', 'ring', 'isogossip, µs', 'hashring, µs'], body);
 }
 
+/** One cost in each row, beside that of another system. */
+export function comparisonTable(rows) {
+  const body = rows.map(({ what, unit, ours, theirs, peer }) => [
+    what,
+    `${whole(ours)} ${unit}`,
+    `${whole(theirs)} ${unit}`,
+    peer,
+    `${fixed(ours / theirs, 2)}×`,
+  ]);
+  return table(['measurement', 'isogossip', 'other', 'other system', 'ratio'], body);
+}
+
 /** A gateway's cost, in all and for each of its leaves. */
 export function leavesTable(rows) {
   const body = rows.map((row) =>

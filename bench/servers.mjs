@@ -1,0 +1,64 @@
+// CPU time of messages between servers, beside Redis and NATS. Ours use AES-GCM, and the brokers TLS.
+import { installNpm } from './processes.mjs';
+import { brokerVersion, cpuUs, createCertificate, inScene, missingBroker } from './scene.mjs';
+import { median } from './statistics.mjs';
+
+const JOBS = [
+  { what: 'request, one at a time', peer: 'nats', count: 2, call: 'request', times: 3000, atOnce: 1 },
+  { what: 'request, 64 at once', peer: 'nats', count: 2, call: 'request', times: 12_800, atOnce: 64 },
+  { what: 'send(), 500 per second', peer: 'redis', count: 2, call: 'send', times: 1000, perSecond: 500 },
+  { what: 'send(), 100 at once', peer: 'redis', count: 2, call: 'send', times: 30_000, atOnce: 100 },
+  {
+    what: 'publish to one of 8 members, 500 per second',
+    peer: 'redis',
+    count: 8,
+    call: 'publish',
+    times: 1000,
+    perSecond: 500,
+  },
+];
+const PEERS = { redis: 'Redis', nats: 'NATS' };
+
+/** @returns rows of `{ what, unit, ours, theirs, peer }` with medians. A lost or reordered message fails the run. */
+export async function measureServers({ rounds, scratch, skipped, onProgress }) {
+  const { reason } = installNpm();
+  if (reason) skipped.push(`servers: ${reason}`);
+  const tls = createCertificate(scratch);
+  const rows = [];
+  for (const job of reason ? [] : JOBS) {
+    const { what, peer } = job;
+    const version = brokerVersion(peer);
+    onProgress(`servers: ${what}`);
+    if (!version) {
+      skipped.push(`${what}: ${missingBroker(peer)}`);
+      continue;
+    }
+    const ours = await measure('isogossip', job, rounds, tls);
+    const theirs = await measure(peer, job, rounds, tls);
+    rows.push({ what, unit: 'µs', ours, theirs, peer: `${PEERS[peer]} ${version}` });
+  }
+  return rows;
+}
+
+function measure(kind, job, rounds, tls) {
+  const { count, call, times } = job;
+  return inScene(async ({ start, broker }) => {
+    const brokers = kind === 'isogossip' ? [] : [await broker(kind, tls)];
+    const starting = Array.from({ length: count }, (_, index) => start('servers.mjs', { kind, index, count, tls }));
+    const members = await Promise.all(starting);
+    if (call === 'publish') await Promise.all(members.map((member) => member.call('subscribe')));
+    const all = [...members, ...brokers];
+    const round = async (run) => {
+      const beforeUs = cpuUs(all);
+      const sent = await members[0].call('run', run);
+      if (call !== 'request') await members[1].call('received', sent);
+      return (cpuUs(all) - beforeUs) / times;
+    };
+    // Warms up the JIT compiler of both systems.
+    await round({ call, times: 10_000, atOnce: 4 });
+    await round(job);
+    const results = [];
+    for (let i = 0; i < rounds; i++) results.push(await round(job));
+    return median(results);
+  });
+}
