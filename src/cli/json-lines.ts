@@ -165,7 +165,7 @@ async function run(command: Command, cluster: Cluster, stop: () => void, dropped
       return { event: 'ok' };
     }
     case 'send': {
-      const reliable = optional(command, 'reliable', 'boolean') ?? false;
+      const reliable = optional(command, 'reliable', 'boolean');
       await cluster.send(idOf(command), defineMessage(typeOf(command)), fromJson(command.data), { reliable });
       return { event: 'ok' };
     }

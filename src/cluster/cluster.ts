@@ -236,11 +236,19 @@ export class Cluster implements AsyncDisposable {
   }
 
   /**
-   * Sends a message to one member. Awaiting the call is optional: a failure is also counted
-   * (`messagesNotSent`) and logged.
-   * @returns a promise that resolves when the transport has accepted the message. That does not prove
-   *   that it arrived; use {@link request} for that. At a leaf it behaves as for {@link broadcast}.
-   * @throws GossipError `ERR_UNKNOWN_MEMBER`, `ERR_UNREACHABLE`, `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_CLOSED`.
+   * Sends a message to one member, which may be this one. Messages from one sender arrive once and in
+   * order, or the `lost` event reports them. Await the call, so that a slow receiver slows you down.
+   * A call that rejects has sent nothing; it is also counted (`messagesNotSent`) and logged.
+   *
+   * @param options - `reliable: false` sends a small message as a UDP datagram, without order or
+   *   acknowledgement. That is also the default toward Go peers and older members, and on a path that
+   *   carries only UDP. `reliable: true` never uses UDP.
+   * @returns a promise that resolves when the message is accepted: at once, unless the receiver is
+   *   1,000 messages or 4 MiB behind. Use {@link request} to know that a message has arrived. At a leaf
+   *   it behaves as for {@link broadcast}.
+   * @throws GossipError `ERR_UNREACHABLE`: the receiver has left, was declared dead, or made no
+   *   progress for 30 s. `ERR_OVERLOADED`: `limits.sendQueueBytesMax` bytes are queued for it.
+   *   `ERR_UNKNOWN_MEMBER`, `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_CLOSED`.
    * @example
    * ```ts
    * const chat = defineMessage<{ text: string }>('chat');
@@ -268,17 +276,19 @@ export class Cluster implements AsyncDisposable {
     shell.inbox.definitions.use(message, 1);
     checkKnowsNames(shell, id, message);
     const payload = shell.encode(data, message.name);
-    const { reliable = false } = readOptions(options, { reliable: 'flag' });
+    const { reliable } = readOptions(options, { reliable: 'flag' });
     await shell.call((ref) => ({ type: 'send', to: id, messageType: message.type, payload, reliable, ref }));
     const room = shell.room(id);
     if (room) await room;
   }
 
   /**
-   * Sends a request to one member and waits for the response.
+   * Sends a request to one member, which may be this one, and waits for the response. The handler
+   * runs at most once, also if the connection breaks.
    * @param options - `timeoutMs` defaults to the `requestTimeoutMs` option. The remote handler is also
    *   limited by the `requestTimeoutMs` of its own member; a slower handler causes `ERR_HANDLER`.
    * @throws GossipError `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_NO_HANDLER`, `ERR_HANDLER`,
+   *   `ERR_OVERLOADED` (the handler did not run),
    *   `ERR_INVALID_DATA` (the request or the response does not match its schema), and the errors of
    *   {@link send}.
    * @example
@@ -378,11 +388,12 @@ export class Cluster implements AsyncDisposable {
    *    requests fail with `ERR_UNREACHABLE`. Stores, locks and elections keep working.
    * 2. The `closed` signal aborts. Stores, locks, elections and quorums close, newest first: data is
    *    saved, locks are released, and leadership is handed over.
-   * 3. The member announces that it leaves, and closes its transport.
+   * 3. The member waits until its messages are acknowledged, or reports them with the `lost` event.
+   *    Then it announces that it leaves, and closes its transport.
    *
-   * @param options - `timeoutMs`: how long steps 1 and 2 may take. The default is 25,000, because
+   * @param options - `timeoutMs`: how long it may wait. The default is 25,000, because
    *   Kubernetes kills a process after 30 s. Unanswered requests then fail with `ERR_UNREACHABLE`.
-   *   If step 1 uses up the time, step 2 gets up to 3 s more. With 0, both steps are skipped, even
+   *   If step 1 uses up the time, step 2 gets up to 3 s more. With 0, nothing is awaited, even
    *   if an earlier call is waiting for them; stores still get one second to save.
    * @example
    * ```ts

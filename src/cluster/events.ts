@@ -80,6 +80,22 @@ export type EventMap = {
   message: Message<unknown>;
   status: StatusEvent;
   /**
+   * Messages that `send()` had accepted may not have reached the handlers of the member `id`: it
+   * died, left, restarted or made no progress for 30 s, or this member closed. `member` is
+   * `undefined` if it was removed from the member table.
+   *
+   * @example
+   * ```ts
+   * cluster.on('lost', ({ id, messages, reason }) => console.warn(`${messages} messages to ${id}: ${reason}`));
+   * ```
+   */
+  lost: {
+    readonly id: MemberId;
+    readonly member: Member | undefined;
+    readonly messages: number;
+    readonly reason: string;
+  };
+  /**
    * `members()`, `self` or `status` has changed. Changes that happen together cause one event.
    *
    * @example
@@ -106,6 +122,7 @@ export const EVENTS: Record<keyof EventMap, 1> = {
   resumed: 1,
   message: 1,
   status: 1,
+  lost: 1,
   change: 1,
   conflict: 1,
 };

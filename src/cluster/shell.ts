@@ -10,7 +10,7 @@ import type { ResolvedLogger } from '../base/logger.js';
 import type { MemberId } from '../base/member-id.js';
 import { AsyncQueue, Subscribers } from '../base/subscribers.js';
 import type { Effect, LeafEffect, MembershipChange, NetworkEffect } from '../protocol/effect.js';
-import type { Input } from '../protocol/input.js';
+import type { Credit, Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
 import { isForApplication, withName } from '../protocol/message-types.js';
 import { encodeValue } from '../wire/env.js';
@@ -45,6 +45,8 @@ export interface Extension {
   drain?(): Promise<void> | undefined;
   /** Second step of `leave()`: closes modules, while the member can still send and receive. */
   finish?(): Promise<void> | undefined;
+  /** Third step of `leave()`: waits until other members have what was sent to them. */
+  flush?(): Promise<unknown> | undefined;
   /** Last step of `leave()` and `close()`: releases its resources. Nothing can be sent any more. */
   stop?(graceful: boolean): Promise<void>;
 }
@@ -101,6 +103,8 @@ export class Shell {
   /** Set when `leave()` has work to wait for. */
   #leaving: Promise<void> | undefined;
   #isLeaveCalled = false;
+  /** Credit of delivered messages and requests, which returns to the core in one input. */
+  #credits: Credit[] = [];
   #refusesCalls = false;
   #isChangeScheduled = false;
 
@@ -315,10 +319,15 @@ export class Shell {
     const untilMs = clock.now() + timeoutMs;
     const wait = (work: readonly unknown[], ms: number) =>
       work.some(Boolean) ? this.within(Promise.all(work), ms, this.closed) : undefined;
+    const flush = () => {
+      if (this.#refusesCalls) return undefined;
+      const flushing = Array.from(this.#extensions, (one) => one.flush?.());
+      return wait(flushing, Math.max(untilMs - clock.now(), Math.min(timeoutMs, FLUSH_MS)));
+    };
     const finish = () => {
       this.#closing.abort(closed());
       const finishing = Array.from(this.#extensions, (one) => one.finish?.());
-      return wait(finishing, Math.max(untilMs - clock.now(), Math.min(timeoutMs, FINISH_MS)));
+      return wait(finishing, Math.max(untilMs - clock.now(), Math.min(timeoutMs, FINISH_MS)))?.then(flush) ?? flush();
     };
     const draining = [
       this.answers.finish(),
@@ -339,9 +348,8 @@ export class Shell {
       const calls = this.backlog.clear();
       if (calls > 0) this.logger.warn('closed before all received messages were handled', { messages: calls });
       this.answers.close(closed(), graceful);
-      if (graceful) this.#driver.tell({ type: 'leave' });
-      // A broadcast that was accepted in this turn still waits for the others of the turn.
-      else if (this.#pressure) this.#driver.tell({ type: 'turn-over' });
+      this.#returnCredits();
+      this.#driver.tell({ type: graceful ? 'leave' : 'close' });
       this.#driver.stop();
       if (graceful) {
         // When a handler of the application calls this, the leave message is sent after it returns.
@@ -424,12 +432,26 @@ export class Shell {
 
   /** Calls the handlers of a message or request. Never throws. */
   #deliver(effect: Delivery, from: Member | undefined): void {
+    const { credit } = effect;
+    let checked: Promise<unknown> | undefined;
     try {
       if (effect.type === 'incoming-request') this.answers.answer(effect, from);
-      else if (from) void this.inbox.deliver(effect, from);
+      else if (from) checked = this.inbox.deliver(effect, from);
     } catch (error) {
       this.#effectFailed(error, effect);
     }
+    if (credit && checked) void checked.then(() => this.#consumed(credit));
+    else if (credit) this.#consumed(credit);
+  }
+
+  #consumed(credit: Credit): void {
+    if (this.#credits.push(credit) === 1) void Promise.resolve().then(() => this.#returnCredits());
+  }
+
+  #returnCredits(): void {
+    const credits = this.#credits;
+    this.#credits = [];
+    if (credits.length > 0) this.#driver.tell({ type: 'consumed', credits });
   }
 
   /** Schedules one `change` event for all changes of this moment. */

@@ -3,7 +3,7 @@ import type { GossipError } from '../base/errors.js';
 import type { MemberId } from '../base/member-id.js';
 import type { ByeWhy, MemberState, NativePacket } from '../wire/packet.js';
 import type { PartEffect } from './context.js';
-import type { Outgoing, Packet } from './input.js';
+import type { Credit, Outgoing, Packet } from './input.js';
 import type { KnownMember } from './membership/row.js';
 
 /** A member's state in events. `unknown` is the state before it was first seen, and `removed` means that it is no longer in the member table. */
@@ -30,9 +30,15 @@ export type Effect =
   | { type: 'change'; change: MembershipChange }
   /** Another living process, at this address, has our id. */
   | { type: 'conflict'; address: string }
-  /** `hops`: the number of links that a broadcast came along. */
-  | ({ type: 'message'; from: MemberId; tag: string; direct: boolean; hops: number } & Outgoing)
-  | ({ type: 'incoming-request'; exchange: number; from: MemberId } & Outgoing)
+  /** `hops`: the number of links that a broadcast came along. `credit` must return in a `consumed` input. */
+  | ({ type: 'message'; from: MemberId; tag: string; direct: boolean; hops: number; credit?: Credit } & Outgoing)
+  | ({ type: 'incoming-request'; exchange: number; from: MemberId; credit?: Credit } & Outgoing)
+  /** The accepted messages of these `send` inputs may not have reached a member's handlers. */
+  | { type: 'stream-lost'; id: MemberId; lane: number; refs: readonly number[]; reason: string }
+  /** A turn that must also end under a test's clock that is not advanced: callers await it. */
+  | { type: 'turn'; needsNoTimer: true }
+  /** A member has given up messages of one lane that were for us. */
+  | { type: 'stream-gap'; id: MemberId; lane: number }
   /** A `join` or `request` of the application is over. */
   | { type: 'settled'; ref: number; payload?: Uint8Array; joined?: number; error?: GossipError }
   /** A seed rejects this member, which therefore is not the first member. `undefined`: none does any more. */
@@ -55,5 +61,5 @@ export type LeafEffect =
 /** Effects on the network that only full members have. */
 export type NetworkEffect = Extract<
   Effect,
-  { type: 'exchange' | 'respond' | 'renew' | 'lookup' | 'turn' | 'conflict' }
+  { type: 'exchange' | 'respond' | 'renew' | 'lookup' | 'turn' | 'conflict' | 'stream-lost' | 'stream-gap' }
 >;

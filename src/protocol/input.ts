@@ -23,6 +23,11 @@ export interface Outgoing {
   payload: Uint8Array;
 }
 
+/** Stands for a message or request from a stream until its handlers were called. Only the stream reads it. */
+export interface Credit {
+  readonly lane: number;
+}
+
 export type Input =
   | { type: 'tick' }
   /** A frame arrived and was opened. */
@@ -46,9 +51,16 @@ export type Input =
   | { type: 'leave' }
   /** Only leaves have a `ref`: their gateway confirms a broadcast. */
   | ({ type: 'broadcast'; tag: string; reliable: boolean; ref?: number } & Outgoing)
-  | ({ type: 'send'; to: MemberId; reliable: boolean; ref: number } & Outgoing)
+  /** `reliable: undefined`: by a stream where there is one, and otherwise best effort. */
+  | ({ type: 'send'; to: MemberId; reliable: boolean | undefined; ref: number } & Outgoing)
   | ({ type: 'request'; to: MemberId; timeoutMs: number; ref: number } & Outgoing)
   | { type: 'cancel'; ref: number }
+  /** The handlers of messages and requests from streams were called. */
+  | { type: 'consumed'; credits: readonly Credit[] }
+  /** Settles when the streams have delivered what they hold now, or cannot. */
+  | { type: 'drain'; ref: number }
+  /** The last input of a member that closes without leaving. */
+  | { type: 'close' }
   /** The application's answer to an `incoming-request` effect. */
   | { type: 'reply'; exchange: number; status: ReplyStatus; payload: Uint8Array }
   /** `keys`: only these may have changed. */

@@ -52,7 +52,7 @@ export abstract class Machine {
   abstract readonly requests: Requests;
   readonly hlc: Hlc;
   readonly history: History;
-  readonly capacity: Record<'outgoing' | 'incoming', Capacity>;
+  readonly capacity: Record<'outgoing' | 'incoming' | 'refused', Capacity>;
   readonly incidents: Pick<Incidents, 'open'> = { open: [] };
   /** Monotonic time of the input being handled. */
   nowMs: number;
@@ -73,6 +73,7 @@ export abstract class Machine {
     this.capacity = {
       outgoing: new Capacity(config.limits, 'pendingRequestsMax'),
       incoming: new Capacity(config.limits, 'incomingRequestsMax'),
+      refused: new Capacity(config.limits, 'pendingRequestsMax'),
     };
   }
 
@@ -134,6 +135,11 @@ export abstract class Machine {
     const effects = this.#effects;
     this.#effects = [];
     return effects;
+  }
+
+  /** Takes a response as if it came from the application. */
+  respond(reply: Extract<Input, { type: 'reply' }>): void {
+    this.route(reply);
   }
 
   emit(effect: Effect): void {

@@ -5,7 +5,7 @@
 import { isRefused } from '../base/errors.js';
 import type { HlcTime } from '../base/hlc.js';
 import type { MemberId } from '../base/member-id.js';
-import type { MemberState, NativePacket } from '../wire/packet.js';
+import type { AddressedPacket, MemberState, NativePacket } from '../wire/packet.js';
 import { Broadcasts } from './broadcast/broadcasts.js';
 import { retainedBytes } from './broadcast/message-cache.js';
 import { Neighbours } from './broadcast/neighbours.js';
@@ -35,6 +35,9 @@ import { Seeds } from './membership/seeds.js';
 import { Sync } from './membership/sync.js';
 import { Random } from './random.js';
 import { MemberRequests } from './requests/member-requests.js';
+import type { OpenItem } from './stream/incoming.js';
+import { ITEM_BYTES } from './stream/lanes.js';
+import { Streams } from './stream/streams.js';
 import type { Timer } from './timers.js';
 import { UnknownSenders } from './unknown-senders.js';
 import { WallClock } from './wall-clock.js';
@@ -74,7 +77,7 @@ const INPUTS: Routes<Input> = {
     // Our own full queue, or a failed name lookup, says nothing about the member.
     const isEvidence = code === 'ERR_UNREACHABLE' && !(ping !== undefined && core.pings.unsent(ping, refused));
     for (const row of core.members.atAddress(address)) {
-      core.requests.unreachable(row, message);
+      if (!core.streams.interrupted(row, refused ? 'refused' : 'failed')) core.requests.unreachable(row, message);
       if (!isEvidence) continue;
       core.prober.ask(row, refused ? 'refused' : 'failed');
       core.paths.doubt(row, 'reliable');
@@ -83,7 +86,10 @@ const INPUTS: Routes<Input> = {
   disconnected: (core, { address }) => {
     core.neighbours.failed(address);
     core.contacts.unreachable(address, 'the peer closed the connection');
-    for (const row of core.members.atAddress(address)) core.prober.ask(row, 'closed');
+    for (const row of core.members.atAddress(address)) {
+      core.streams.interrupted(row);
+      core.prober.ask(row, 'closed');
+    }
   },
   moved: (core, { address }) => {
     core.emit({ type: 'log', level: 'info', message: `this member's address changed to ${address}` });
@@ -94,6 +100,7 @@ const INPUTS: Routes<Input> = {
   remember: ({ seeds }, { addresses }) => seeds.remember(addresses),
   leave: (core) => {
     core.tree.push();
+    core.streams.close();
     core.members.renewSelf('leaving');
     core.news.announceLeave();
     core.goRules?.leave();
@@ -101,7 +108,19 @@ const INPUTS: Routes<Input> = {
     core.left = true;
   },
   broadcast: ({ broadcasts }, input) => broadcasts.start(input),
-  'turn-over': ({ tree }) => tree.turnOver(),
+  'turn-over': ({ streams, tree }) => {
+    streams.turnOver();
+    tree.turnOver();
+  },
+  consumed: ({ streams }, { credits }) => {
+    for (const credit of credits) streams.consumed(credit as OpenItem);
+  },
+  drain: ({ streams }, { ref }) => streams.drain(ref),
+  close: ({ streams, tree }) => {
+    streams.close();
+    // A broadcast that was accepted in this turn still waits for the others of the turn.
+    tree.turnOver();
+  },
   send: ({ requests, tree }, input) => {
     // Broadcasts that the application sent before leave first.
     tree.push();
@@ -154,10 +173,16 @@ const FROM_MEMBERS: Routes<NativePacket, PacketSource, MemberRow> = {
     tree.onGraft(packet, sender);
   },
   prune: ({ tree }, packet) => tree.onPrune(packet),
+  stream: ({ streams }, packet, _, sender) => streams.receive(packet, sender),
   message: ({ requests }, packet) => requests.receive(packet),
   request: ({ requests }, packet) => requests.receive(packet),
   reply: ({ requests }, packet) => requests.receive(packet),
 };
+
+/** Whether a packet is another member's: a gateway passes it on, or responds in a leaf's name. */
+function isRelayed(packet: Packet, self: MemberId): packet is AddressedPacket {
+  return 'to' in packet && packet.from !== self;
+}
 
 export class Core extends Machine {
   declare readonly config: CoreConfig;
@@ -188,7 +213,10 @@ export class Core extends Machine {
   readonly broadcasts: Broadcasts = new Broadcasts(this);
   readonly unknownSenders: UnknownSenders = new UnknownSenders(this);
   readonly compression: Compression = new Compression(this);
+  readonly streams: Streams = new Streams(this);
   readonly goRules: GoRules | undefined;
+  /** The first incarnation of this process that another member may have seen. */
+  born = this.self.incarnation;
   pausedUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(config: CoreConfig, nowMs: number) {
@@ -247,6 +275,7 @@ export class Core extends Machine {
     if (this.self.incarnation < hlc.last) return;
     members.renewSelf(this.self.state);
     members.updateSelf();
+    this.born = this.self.incarnation;
     this.refutation = new Refutation(this);
   }
 
@@ -278,9 +307,27 @@ export class Core extends Machine {
     else if (type !== 'news') this.drop('packetsMisplaced', type);
   }
 
+  /** Takes a packet that a stream has delivered. @returns whether an effect will return the credit. */
+  streamed(packet: AddressedPacket, credit: OpenItem): boolean {
+    const { from, to, type, messageId } = packet;
+    if (from === credit.stream.from && to === this.self.id) {
+      // A message has an id only if a copy may come as a datagram.
+      return this.requests.receive(packet, credit, type === 'request' || messageId === 0n);
+    }
+    if (to === this.self.id && this.members.get(from)?.via) return this.requests.receive(packet, credit);
+    this.receive(packet, { reliable: true });
+    return false;
+  }
+
   /** The news of its sender's joining may be behind what the sender says. */
   #hold(packet: NativePacket, source: PacketSource): void {
     const { from, type } = packet;
+    if (type === 'stream' && packet.batch) {
+      const { stream, seq, segments } = packet.batch;
+      const bytes = segments.reduce((sum, { payload }) => sum + ITEM_BYTES + payload.length, 0);
+      this.unknownSenders.hold(from, stream + BigInt(seq), bytes, () => this.receive(packet, source));
+      return;
+    }
     const said = type === 'gossip' ? packet.messages : type === 'message' || type === 'request' ? [packet] : [];
     // Each further message in the packet counts with the memory that it takes beside its payload.
     const bytes = said.reduce(
@@ -337,6 +384,7 @@ export class Core extends Machine {
       this.emit({ type: 'send', to: [to], packet, reliable, ref });
       return;
     }
+    if ('id' in to && isRelayed(packet, this.self.id) && this.requests.relay(to, packet)) return;
     const rows = 'id' in to ? this.leaves.way(to, packet, ref) : to;
     const byConnection = reliable ? rows : rows.filter((row) => this.paths.losesDatagrams(row));
     const byDatagram = byConnection.length > 0 ? rows.filter((row) => !byConnection.includes(row)) : rows;
@@ -365,6 +413,7 @@ export class Core extends Machine {
   rowChanged(row: MemberRow, previous: MemberState | 'unknown'): void {
     if (!row.via) this.probeOrder.changed(row.id, isActive(row));
     if (previous !== row.state) this.requests.changed(row);
+    this.streams.changed(row);
     if (previous === 'unknown') {
       this.unknownSenders.met(row.id);
       if (row.state === 'suspect') this.suspicion.stateChanged(row, row.id);
@@ -392,6 +441,7 @@ export class Core extends Machine {
     this.leaves.host?.changed(id, true);
     this.emitState(row, 'removed', state, asked);
     row.state = 'dead';
+    this.streams.changed(row);
     this.neighbours.changed(row);
     this.leaves.changed(row);
   }
@@ -410,6 +460,8 @@ export class Core extends Machine {
       contactsPending: this.contacts.pending,
       seedAddresses: this.seeds.size,
       strangersWaiting: this.unknownSenders.size,
+      streams: this.streams.size,
+      streamItems: this.streams.items,
       neighbours: this.neighbours.size,
       broadcastsHeld: this.tree.cache.size,
       broadcastsHeldBytes: this.tree.cache.bytes,

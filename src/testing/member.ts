@@ -404,11 +404,13 @@ export class SimulatedMember implements EndOwner, Scheduled {
           direct,
           hops,
         });
+        this.#consumed(effect);
         return;
       }
       case 'incoming-request': {
         const { codec } = owner.wire.env;
         const data = this.answer(codec.decode(effect.payload), owner.indexOf(effect.from));
+        this.#consumed(effect);
         if (data === undefined) return;
         const { exchange } = effect;
         // The application answers later, not within the core's call.
@@ -452,6 +454,15 @@ export class SimulatedMember implements EndOwner, Scheduled {
         });
         return;
     }
+  }
+
+  /** Returns the credit of a message or request, after the core's present call. */
+  #consumed({ credit }: Extract<Effect, { type: 'message' | 'incoming-request' }>): void {
+    const { life } = this;
+    if (!credit) return;
+    this.owner.carrier.at(0, () => {
+      if (this.life === life) this.whenAwake(() => this.input({ type: 'consumed', credits: [credit] }));
+    });
   }
 
   #exchanged(exchange: number, asked: Packet, answer: Uint8Array | GossipError): void {

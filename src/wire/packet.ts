@@ -122,6 +122,71 @@ export interface MetadataChange {
 export type ReplyStatus = 'ok' | 'no-handler' | 'failed' | 'unreachable' | 'refused';
 
 /**
+ * One item of a lane, or a piece of one.
+ *
+ * - `message`, `request` and `reply` begin an item. It is complete if `payload` has `total` bytes.
+ * - `more` continues the lane's incomplete item.
+ * - `void` stands for an item that its sender has withdrawn, or for the rest of one.
+ * - `gap` is an item that reports that an earlier stream has lost items of this lane.
+ */
+export interface Segment {
+  readonly kind: 'message' | 'request' | 'reply' | 'more' | 'void' | 'gap';
+  readonly lane: number;
+  /** Present if the item is from or to a leaf. */
+  readonly route: { readonly from: MemberId; readonly to: MemberId } | undefined;
+  /** 0 for a message that only the stream deduplicates. */
+  readonly messageId: bigint;
+  /** The type of a message or request, the status of a reply, and otherwise 0. */
+  readonly code: number | ReplyStatus;
+  readonly total: number;
+  readonly payload: Uint8Array;
+}
+
+/** A numbered batch of segments. Without segments it is a poll: it takes no number and asks for an ack. */
+export interface Batch {
+  /** The id of the stream: the time at which its sender opened it. */
+  readonly stream: bigint;
+  readonly seq: number;
+  /** How often the sender has gone back to retransmit. */
+  readonly round: number;
+  /** The receiver's incarnation when the stream was opened. Absent once a batch was acknowledged. */
+  readonly opening: bigint | undefined;
+  /** The receiver must not delay its ack. */
+  readonly urgent: boolean;
+  readonly segments: readonly Segment[];
+}
+
+/** The state of a stream at its receiver. */
+export interface StreamAck {
+  readonly stream: bigint;
+  /**
+   * - `missing`: a later batch than `next` has arrived in the sender's round `round`.
+   * - `unknown`: the receiver does not have the stream, and has ignored the batch `next`.
+   * - `refused`: the receiver has ended the stream.
+   */
+  readonly status: 'ok' | 'missing' | 'unknown' | 'refused';
+  /** All batches before this one have arrived. */
+  readonly next: number;
+  readonly round: number;
+  /** Application messages that the receiver has consumed from all senders. Growth shows progress. */
+  readonly handled: number;
+  /** For each lane, how many items the receiver has consumed. */
+  readonly credits: readonly { readonly lane: number; readonly consumed: number }[];
+}
+
+/** A batch of the sender's stream, an ack for the receiver's stream, or both. */
+export interface StreamPacket {
+  type: 'stream';
+  from: MemberId;
+  receiver: MemberId;
+  batch: Batch | undefined;
+  ack: StreamAck | undefined;
+}
+
+/** Segments in one batch. */
+export const SEGMENTS_MAX = 1024;
+
+/**
  * Why a leaf and its gateway part. The gateway says `refused` (not admitted, or its version is not welcome), `moved` (the
  * leaf is at another gateway or on another connection), `closing` (the gateway goes, another will do), `slow` (it did not
  * take what was for it), `abusive` (it sent what it may not, again and again). The leaf says `left`.
@@ -193,6 +258,7 @@ export type NativePacket =
   | { type: 'ihave'; from: MemberId; messages: readonly (MessageName & { readonly hops: number })[] }
   /** Push to us, and send us these. */
   | { type: 'graft'; from: MemberId; messages: readonly MessageName[] }
+  | StreamPacket
   /** Do not push to us. */
   | { type: 'prune'; from: MemberId }
   | ({

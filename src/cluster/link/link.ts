@@ -243,6 +243,9 @@ export class Link extends OpenLink {
 
 /** Estimates the memory of a packet that is being encrypted. Only application data can be large. */
 function queuedBytes(packet: Packet): number {
+  if (packet.type === 'stream') {
+    return (packet.batch?.segments ?? []).reduce((sum, one) => sum + one.payload.length, QUEUED_OVERHEAD_BYTES);
+  }
   const parts = packet.dialect === 'v1' ? [packet.message] : packet.type === 'gossip' ? packet.messages : [packet];
   let bytes = QUEUED_OVERHEAD_BYTES;
   for (const part of parts) if ('payload' in part) bytes += part.payload.length;

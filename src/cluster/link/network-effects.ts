@@ -4,6 +4,8 @@
  */
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import type { LeafEffect, NetworkEffect } from '../../protocol/effect.js';
+import type { Core } from '../../protocol/member.js';
+import { APPLICATION_LANE } from '../../protocol/stream/lanes.js';
 import type { Extension, Shell } from '../shell.js';
 import type { Link } from './link.js';
 
@@ -43,11 +45,22 @@ export function networkOf(shell: Shell): Extension {
     else if (effect.type === 'lookup') void lookUp(effect.address);
     else if (effect.type === 'conflict') {
       subscribers.call('conflict', { member: shell.self, address: effect.address });
+    } else if (effect.type === 'stream-lost') {
+      const { id, lane, refs, reason } = effect;
+      const member = shell.member(id);
+      subscribers.call('stream-reset', { id, direction: 'to', lane });
+      if (lane === APPLICATION_LANE) subscribers.call('lost', { id, member, messages: refs.length, reason });
+    } else if (effect.type === 'stream-gap') {
+      subscribers.call('stream-reset', { id: effect.id, direction: 'from', lane: effect.lane });
     } else if (effect.type === 'turn') {
       // After a pause it is enough to wait for the present code of the application: the event loop would take 0.1 ms more.
-      if (clock.now() - turnedMs >= TURNS_APART_MS) void Promise.resolve().then(turnOver);
+      const sinceMs = clock.now() - turnedMs;
+      const isPaused = 'needsNoTimer' in effect && (sinceMs === 0 || !clock.afterTurn);
+      if (sinceMs >= TURNS_APART_MS || isPaused) void Promise.resolve().then(turnOver);
       else afterTurn(turnOver);
     } else if (effect.type === 'exchange' || effect.type === 'respond') link.exchanges?.perform(effect);
   };
-  return { perform };
+  const { streams } = shell.core as Core;
+  const flush = () => (streams.hasWork() ? shell.call((ref) => ({ type: 'drain', ref })) : undefined);
+  return { perform, flush };
 }

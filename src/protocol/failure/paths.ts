@@ -64,6 +64,18 @@ export class Paths {
     return this.#lost.has(id) || nowMs - this.datagramMs > timing.probeIntervalMs * SILENCE;
   }
 
+  /** Whether it is certain that only datagrams reach a member. */
+  losesConnections(id: MemberId): boolean {
+    return (this.#failed.reliable.get(id) ?? 0) >= CARRIERS.reliable.tries;
+  }
+
+  /** A member has acknowledged data that a connection carried. */
+  connected(row: MemberRow): void {
+    if (!this.losesConnections(row.id)) return;
+    this.#failed.reliable.set(row.id, 0);
+    this.context.incidents.end(CARRIERS.reliable.code, row.id);
+  }
+
   /** A carrier has failed toward a member that may live. */
   doubt(row: MemberRow, carrier: Carrier): void {
     if (row.dialect !== 'native' || row.via || !isActive(row) || this.#failed[carrier].has(row.id)) return;

@@ -1,6 +1,6 @@
 /**
- * Passes on what leaves say, and confirms it to them when the member that must pass it on or take it has it: the gateway sends a ping behind
- * the message, by the same connection, and the ack shows that all before it has arrived. Each member has one such ping at a time.
+ * Passes on what leaves say, and confirms it to them when the member that must pass it on or take it has it. A stream shows that by itself.
+ * Otherwise the gateway sends a ping behind the message, by the same connection, and the ack shows that all before it has arrived. Each member has one such ping at a time.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -40,10 +40,29 @@ export class Forwarding {
     if (packet.type === 'broadcast') {
       this.context.broadcasts.enter({ ...packet, origin: leaf.id, hops: 0 }, { reliable: true });
       this.#passed(leaf, 'all');
-    } else {
+    } else if (!this.#stream(leaf, packet)) {
       const { type, to, messageId } = packet;
       this.#passed(leaf, this.#forwardTo(leaf, packet), { type, to, messageId });
     }
+  }
+
+  /** Passes a packet on in a stream, whose credit confirms it. @returns false if no stream leads to its receiver. */
+  #stream(leaf: Leaf, packet: AddressedPacket): boolean {
+    const { members, requests, self } = this.context;
+    const { type, to, messageId } = packet;
+    const { receipts } = leaf;
+    const row = members.get(to);
+    if (!row || row === self || row.state === 'dead' || !requests.canRelay(row)) return false;
+    this.introduce(leaf, row.via ?? row.id);
+    const number = receipts ? ++receipts.said : 0;
+    receipts?.open.add(number);
+    return requests.relay(row, packet, (isConsumed) => {
+      // The connection of the leaf may have ended.
+      if (receipts && !receipts.open.delete(number)) return;
+      if (!isConsumed && type === 'request') this.#answer(leaf, { to, messageId }, 'unreachable');
+      else if (!isConsumed) this.#lost(leaf, { type, to, messageId });
+      this.#confirm(leaf);
+    });
   }
 
   /** @returns the member to which it was sent, if another than this one. */

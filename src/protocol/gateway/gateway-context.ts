@@ -27,7 +27,11 @@ export interface GatewayContext extends Context {
     since(sinceMs: number): Iterable<BroadcastMessage & { atMs: number }>;
     enter(message: BroadcastMessage, source: PacketSource): void;
   };
-  readonly requests: { receive(packet: AddressedPacket): void };
+  readonly requests: {
+    receive(packet: AddressedPacket): void;
+    canRelay(row: MemberRow): boolean;
+    relay(row: MemberRow, packet: AddressedPacket, done: (isConsumed: boolean) => void): boolean;
+  };
   readonly pings: { verify(row: MemberRow, done: (alive: boolean) => void): void };
   readonly tree: { readonly cache: { readonly lostMs: number }; push(): void; isEager(id: MemberId): boolean };
   readonly neighbours: { all(): Iterable<{ readonly id: MemberId }> };

@@ -130,9 +130,12 @@ export class LeafCore extends Machine {
       this.left = true;
     },
     broadcast: (call) => this.#outbox.add(call),
-    send: (call) => this.#outbox.add(call),
-    request: (call) => this.#outbox.add(call),
-    reply: (call) => this.#outbox.add(call),
+    send: (call) => (call.to === this.self.id ? this.requests.send(call) : this.#outbox.add(call)),
+    request: (call) => (call.to === this.self.id ? this.requests.request(call) : this.#outbox.add(call)),
+    reply: (call) => {
+      if (this.requests.isOwn(call.exchange)) this.requests.reply(call.exchange, call.status, call.payload);
+      else this.#outbox.add(call);
+    },
     cancel: ({ ref }) => {
       this.requests.cancel(ref);
       this.#outbox.cancel(ref);
@@ -211,9 +214,16 @@ export class LeafCore extends Machine {
     (this.#packets[packet.type] as ((one: NativePacket) => void) | undefined)?.(packet);
   }
 
-  /** Keeps the packet that `Requests` has made. The outbox sends it. */
-  send(_to: unknown, packet: Packet): void {
-    this.#outbox.made = packet;
+  /** Keeps the packet that `Requests` has made. The outbox sends it, unless it is for the leaf itself. */
+  send(to: unknown, packet: Packet, _reliable: boolean, ref?: number): void {
+    if (to !== this.self) this.#outbox.made = packet;
+    else {
+      // A timer without a delay would run the handler inside the call.
+      this.schedule(1, () => {
+        this.#take(packet as NativePacket);
+        if (ref !== undefined) this.emit({ type: 'settled', ref });
+      });
+    }
   }
 
   get lagMs(): number {

@@ -1,11 +1,24 @@
-/** Requests and messages of full members. The rules toward Go peers send those that are for a Go peer. */
+/**
+ * Chooses how a full member's messages, requests and responses travel: in a stream, by the rules
+ * toward Go peers, or as single packets for released members and for `reliable: false`.
+ */
 
 import type { MemberId } from '../../base/member-id.js';
+import type { AddressedPacket } from '../../wire/packet.js';
 import type { Answer, Input, Outgoing } from '../input.js';
-import type { KnownMember } from '../membership/row.js';
+import type { KnownMember, MemberRow } from '../membership/row.js';
 import { type RequestContext, type RequestInput, Requests } from './requests.js';
 
 interface MemberRequestContext extends RequestContext {
+  readonly streams: {
+    hopTo(to: KnownMember): MemberRow | undefined;
+    diverts(hop: MemberRow, payloadBytes: number): boolean;
+    add(
+      hop: MemberRow,
+      packet: AddressedPacket,
+      options?: { ref?: number; done?: (isConsumed: boolean) => void; allowsDatagram?: boolean; requestType?: number },
+    ): boolean;
+  };
   readonly goRules:
     | {
         send(row: KnownMember, message: Outgoing, reliable: boolean, ref: number): void;
@@ -13,6 +26,8 @@ interface MemberRequestContext extends RequestContext {
       }
     | undefined;
 }
+
+const queueFull = (id: MemberId): string => `the queue for ${id} is full (limits.sendQueueBytesMax)`;
 
 export class MemberRequests extends Requests {
   constructor(private readonly context: MemberRequestContext) {
@@ -27,8 +42,17 @@ export class MemberRequests extends Requests {
   }
 
   protected override pass(row: KnownMember, input: Extract<Input, { type: 'send' }>): void {
-    if (row.dialect === 'v1') this.context.goRules?.send(row, input, input.reliable, input.ref);
-    else super.pass(row, input);
+    const { goRules, self, streams } = this.context;
+    const { reliable, ref, payload } = input;
+    const hop = reliable === false && row !== self ? undefined : streams.hopTo(row);
+    if (row.dialect === 'v1') goRules?.send(row, input, reliable === true, ref);
+    else if (!hop || (!reliable && streams.diverts(hop, payload.length))) super.pass(row, input);
+    else {
+      // A leaf may get a message from two gateways, and needs the id to notice that.
+      const packet = this.addressed('message', row, input, row.via ? this.context.mint() : 0n);
+      if (streams.add(hop, packet, { ref, allowsDatagram: !reliable })) return;
+      this.fail(ref, 'ERR_OVERLOADED', `${queueFull(hop.id)}; await send()`);
+    }
   }
 
   protected override ask(row: KnownMember, input: RequestInput, messageId: bigint): object | undefined {
@@ -38,5 +62,40 @@ export class MemberRequests extends Requests {
       if (pending) this.context.emit({ type: 'settled', ref: pending.ref, ...answer });
     });
     return undefined;
+  }
+
+  protected override transmit(row: KnownMember, packet: AddressedPacket, messageType: number): void {
+    const { streams } = this.context;
+    const hop = streams.hopTo(row);
+    if (!hop) super.transmit(row, packet, messageType);
+    else if (packet.type !== 'reply') {
+      if (streams.add(hop, packet)) return;
+      this.context.count('requestsOverLimit');
+      this.end(packet.messageId, 'ERR_OVERLOADED', queueFull(hop.id));
+    } else if (!streams.add(hop, packet, { requestType: messageType })) {
+      this.context.drop('responsesOverLimit', queueFull(hop.id));
+      // The caller need not wait for its timeout.
+      const failure = { ...packet, status: 'failed', payload: new Uint8Array() } as const;
+      streams.add(hop, failure, { requestType: messageType });
+    }
+  }
+
+  canRelay(row: KnownMember): boolean {
+    return this.context.streams.hopTo(row) !== undefined;
+  }
+
+  /**
+   * Passes on a packet from or to a leaf, if a stream can carry it.
+   * @param done - called once if this returns true: with whether the next member has consumed it.
+   */
+  relay(row: KnownMember, packet: AddressedPacket, done?: (isConsumed: boolean) => void): boolean {
+    const { streams } = this.context;
+    const hop = streams.hopTo(row);
+    if (!hop) return false;
+    if (!streams.add(hop, packet, { done })) {
+      this.context.drop('relayedMessagesLost', queueFull(hop.id));
+      done?.(false);
+    }
+    return true;
   }
 }

@@ -3,7 +3,7 @@ import { GossipError, type GossipErrorCode } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
 import type { AddressedPacket, NativePacket, ReplyStatus } from '../../wire/packet.js';
 import type { Context } from '../context.js';
-import type { Input, Outgoing } from '../input.js';
+import type { Credit, Input, Outgoing } from '../input.js';
 import type { KnownMember } from '../membership/row.js';
 
 /** A request of the application. */
@@ -26,15 +26,17 @@ export interface RequestContext extends Pick<Context, 'limits' | 'nowMs' | 'coun
   readonly timing: { readonly probeTimeoutMs: number };
   readonly history: { accept(sender: MemberId, messageId: bigint, direct: boolean): boolean };
   readonly capacity: Record<
-    'outgoing' | 'incoming',
+    'outgoing' | 'incoming' | 'refused',
     { reserve(type: number, bytes: number): (() => void) | undefined }
   >;
   mint(): bigint;
+  /** Takes a response as if it came from the application. */
+  respond(reply: Extract<Input, { type: 'reply' }>): void;
   send(to: KnownMember, packet: NativePacket, reliable: boolean, ref?: number): void;
   emit(
     effect:
-      | ({ type: 'message'; from: MemberId; tag: ''; direct: true; hops: 0 } & Outgoing)
-      | ({ type: 'incoming-request'; exchange: number; from: MemberId } & Outgoing)
+      | ({ type: 'message'; from: MemberId; tag: ''; direct: true; hops: 0; credit?: Credit } & Outgoing)
+      | ({ type: 'incoming-request'; exchange: number; from: MemberId; credit?: Credit } & Outgoing)
       | { type: 'settled'; ref: number; payload?: Uint8Array; error?: GossipError },
   ): void;
 }
@@ -50,9 +52,12 @@ export const FAILURES: Record<Exclude<ReplyStatus, 'ok'>, [GossipErrorCode, stri
   refused: ['ERR_REFUSED', 'cannot be reached: the gateway does not allow it'],
 };
 
+/** The payload of a failed response to a request that found no capacity. No codec decodes it, so older callers ignore it. */
+const OVERLOADED = 0xc1;
+
 export class Requests {
   readonly #pending = new Map<bigint, PendingRequest>();
-  #incoming = new Map<number, { asker: Asker; free: () => void }>();
+  #incoming = new Map<number, { from: MemberId; asker: Asker; free: () => void }>();
   #exchange = 0;
 
   constructor(private readonly core: RequestContext) {}
@@ -63,6 +68,17 @@ export class Requests {
 
   isOpen({ messageId }: { messageId: bigint }): boolean {
     return this.#pending.has(messageId);
+  }
+
+  /** Whether a request to a member, or to one of its leaves, is open. */
+  waitsFor(id: MemberId): boolean {
+    for (const { to, via } of this.#pending.values()) if (to === id || via === id) return true;
+    return false;
+  }
+
+  /** Whether this member has sent the request that it is handling. */
+  isOwn(exchange: number): boolean {
+    return this.#incoming.get(exchange)?.from === this.core.self.id;
   }
 
   get incoming(): number {
@@ -77,11 +93,21 @@ export class Requests {
   }
 
   protected pass(row: KnownMember, input: Extract<Input, { type: 'send' }>): void {
-    this.core.send(row, { type: 'message', ...this.#addressed(row, input) }, input.reliable, input.ref);
+    this.core.send(row, this.addressed('message', row, input), input.reliable === true, input.ref);
   }
 
-  #addressed(row: KnownMember, { messageType, payload }: Outgoing, messageId = this.core.mint()) {
-    return { from: this.core.self.id, to: row.id, messageId, messageType, payload };
+  /** Sends a request, or the response to a request of this type. */
+  protected transmit(row: KnownMember, packet: AddressedPacket, _messageType: number): void {
+    this.core.send(row, packet, true);
+  }
+
+  protected addressed(
+    type: 'message' | 'request',
+    row: KnownMember,
+    { messageType, payload }: Outgoing,
+    messageId = this.core.mint(),
+  ): AddressedPacket {
+    return { type, from: this.core.self.id, to: row.id, messageId, messageType, payload };
   }
 
   /** A request of the application; always ends in one `settled` effect. */
@@ -107,20 +133,21 @@ export class Requests {
 
   /** @returns the timer of the deadline; `undefined` when the rules toward Go peers have one. */
   protected ask(row: KnownMember, input: RequestInput, messageId: bigint): object | undefined {
-    this.core.send(row, { type: 'request', ...this.#addressed(row, input, messageId) }, true);
+    this.transmit(row, this.addressed('request', row, input, messageId), input.messageType);
+    if (!this.#pending.has(messageId)) return undefined;
     // Not `input`, whose payload the timer would keep in memory.
     const { timeoutMs } = input;
     return this.core.schedule(timeoutMs, () => {
-      this.#end(messageId, 'ERR_TIMEOUT', `${row.id} did not respond within ${timeoutMs} ms`);
+      this.end(messageId, 'ERR_TIMEOUT', `${row.id} did not respond within ${timeoutMs} ms`);
     });
   }
 
   /** The member that a call is for. Without one the call has failed. */
   protected target(to: MemberId, ref: number): KnownMember | undefined {
     const row = this.core.members.get(to);
-    if (!row || row === this.core.self || row.state === 'dead') {
-      this.fail(ref, 'ERR_UNKNOWN_MEMBER', `${to} is not a live member, or is this member itself`);
-    } else if (row.state === 'leaving') this.fail(ref, 'ERR_UNREACHABLE', `${to} has left`);
+    if (row === this.core.self) return row;
+    if (!row || row.state === 'dead') this.fail(ref, 'ERR_UNKNOWN_MEMBER', `${to} is not a live member`);
+    else if (row.state === 'leaving') this.fail(ref, 'ERR_UNREACHABLE', `${to} has left`);
     else return row;
     return undefined;
   }
@@ -138,7 +165,7 @@ export class Requests {
     return pending;
   }
 
-  #end(messageId: bigint, code: 'ERR_TIMEOUT' | 'ERR_UNREACHABLE', text: string): void {
+  protected end(messageId: bigint, code: GossipErrorCode, text: string): void {
     const pending = this.take(messageId);
     if (pending) this.fail(pending.ref, code, text);
   }
@@ -158,49 +185,80 @@ export class Requests {
     });
   }
 
-  /** A member is gone or cannot be reached: its open requests fail. */
-  unreachable(row: KnownMember, why: string): void {
+  /** A member is gone or cannot be reached: its open requests fail, except those with these ids. */
+  unreachable(row: KnownMember, why: string, except?: ReadonlySet<bigint>): void {
+    const { members, self } = this.core;
     for (const [messageId, { to, via }] of this.#pending) {
+      if (to === self.id || except?.has(messageId)) continue;
       // A leaf that has moved to another gateway answers through that one.
-      if (to === row.id || (via === row.id && this.core.members.get(to)?.via === via))
-        this.#end(messageId, 'ERR_UNREACHABLE', `${row.id} at ${row.address}: ${why}`);
+      if (to === row.id || (via === row.id && members.get(to)?.via === via))
+        this.end(messageId, 'ERR_UNREACHABLE', `${row.id} at ${row.address}: ${why}`);
     }
   }
 
-  receive(packet: AddressedPacket): void {
+  /**
+   * @param credit - of the stream that has brought the packet.
+   * @param isUnique - the stream has deduplicated it, so the history need not.
+   * @returns whether an effect has taken the credit.
+   */
+  receive(packet: AddressedPacket, credit?: Credit, isUnique = false): boolean {
     const { from, messageId } = packet;
-    if (packet.type === 'message') this.deliver(from, messageId, packet);
-    else if (packet.type === 'reply') this.onReply(packet);
-    else {
-      this.hear(from, messageId, packet, (status, payload) => {
-        const { members, self } = this.core;
-        const row = members.get(from);
-        if (row) this.core.send(row, { type: 'reply', from: self.id, to: from, messageId, status, payload }, true);
-      });
+    if (packet.type === 'reply') {
+      this.onReply(packet);
+      return false;
     }
+    if (!isUnique && !this.core.history.accept(from, messageId, true)) return false;
+    if (packet.type === 'message') {
+      this.#deliver(from, packet, credit);
+      return true;
+    }
+    const { messageType } = packet;
+    const asker = this.#asker(from, messageId, messageType);
+    if (this.#handle(from, packet, asker, credit)) return true;
+    const free = this.core.capacity.refused.reserve(messageType, 0);
+    if (!free) return false;
+    const exchange = ++this.#exchange;
+    this.#incoming.set(exchange, { from, asker, free });
+    this.core.respond({ type: 'reply', exchange, status: 'failed', payload: Uint8Array.of(OVERLOADED) });
+    return false;
   }
 
-  /** Delivers a message to the application, once. */
-  deliver(from: MemberId, messageId: bigint, { messageType, payload }: Outgoing): void {
-    if (!this.core.history.accept(from, messageId, true)) return;
+  #asker(to: MemberId, messageId: bigint, messageType: number): Asker {
+    return (status, payload) => {
+      const { members, self } = this.core;
+      const row = members.get(to);
+      if (row) this.transmit(row, { type: 'reply', from: self.id, to, messageId, status, payload }, messageType);
+    };
+  }
+
+  /** Delivers a Go peer's message to the application, once. */
+  deliver(from: MemberId, messageId: bigint, message: Outgoing): void {
+    if (this.core.history.accept(from, messageId, true)) this.#deliver(from, message);
+  }
+
+  #deliver(from: MemberId, { messageType, payload }: Outgoing, credit?: Credit): void {
     this.core.members.heard(from);
     this.core.count('messagesDelivered');
-    this.core.emit({ type: 'message', from, messageType, payload, tag: '', direct: true, hops: 0 });
+    this.core.emit({ type: 'message', from, messageType, payload, tag: '', direct: true, hops: 0, credit });
   }
 
-  /** Passes a request to the application, once. @returns whether it will be answered. */
-  hear(from: MemberId, messageId: bigint, { messageType, payload }: Outgoing, asker: Asker): boolean {
+  /** Passes a Go peer's request to the application, once. @returns whether it will be answered. */
+  hear(from: MemberId, messageId: bigint, request: Outgoing, asker: Asker): boolean {
+    return this.core.history.accept(from, messageId, true) && this.#handle(from, request, asker);
+  }
+
+  /** @returns false if too many requests are being handled. */
+  #handle(from: MemberId, { messageType, payload }: Outgoing, asker: Asker, credit?: Credit): boolean {
     const free = this.core.capacity.incoming.reserve(messageType, payload.length);
-    if (!free) this.core.drop('incomingRequestsOverLimit', from);
-    if (!free || !this.core.history.accept(from, messageId, true)) {
-      free?.();
+    if (!free) {
+      this.core.drop('incomingRequestsOverLimit', from);
       return false;
     }
     this.core.members.heard(from);
     this.core.count('requestsReceived');
     const exchange = ++this.#exchange;
-    this.#incoming.set(exchange, { asker, free });
-    this.core.emit({ type: 'incoming-request', exchange, from, messageType, payload });
+    this.#incoming.set(exchange, { from, asker, free });
+    this.core.emit({ type: 'incoming-request', exchange, from, messageType, payload, credit });
     return true;
   }
 
@@ -223,6 +281,11 @@ export class Requests {
     this.core.members.heard(packet.from);
     if (packet.status === 'ok') {
       this.core.emit({ type: 'settled', ref: pending.ref, payload: packet.payload });
+      return;
+    }
+    if (packet.status === 'failed' && packet.payload.length === 1 && packet.payload[0] === OVERLOADED) {
+      const why = 'is handling too many requests (limits.incomingRequestsMax), and did not run this one';
+      this.fail(pending.ref, 'ERR_OVERLOADED', `${packet.from} ${why}`);
       return;
     }
     const [code, why] = FAILURES[packet.status];

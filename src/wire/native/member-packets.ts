@@ -37,6 +37,7 @@ import {
   varint,
 } from './fields.js';
 import { extensionsOf, joinRecord, readMetadata, sharedPackets, state } from './packet-codec.js';
+import { streamFields } from './stream-packet.js';
 
 /**
  * The type of an application's message, or 0 for several in one: `protocol/broadcast/bundle.ts`. Those come in small packets only: what is
@@ -150,6 +151,7 @@ export const OWN_PACKETS: Table<'type', Exclude<NativePacket, LeafPacket | Share
     members: list(struct<MemberSummary>({ id, incarnation: hlc, state, version: hlc }), IDS_MAX, 33),
     more: bool,
   },
+  stream: streamFields(),
 }))();
 
 const metadata: Field<Metadata> = {

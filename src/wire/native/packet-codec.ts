@@ -201,7 +201,7 @@ export function readMetadata(bytes: Uint8Array, env: WireEnv): Metadata {
   return NO_METADATA;
 }
 
-const STATUSES: readonly ReplyStatus[] = ['ok', 'no-handler', 'failed', 'unreachable', 'refused'];
+export const replyStatus = oneOf<ReplyStatus>(['ok', 'no-handler', 'failed', 'unreachable', 'refused']);
 const addressed = { from: id, to: id, messageId: hlc, messageType, payload };
 
 /** Ids of members. */
@@ -230,7 +230,7 @@ export function sharedPackets(change: Partial<Table<'kind', News>> = {}): Table<
     pull: { from: id, ids },
     message: addressed,
     request: addressed,
-    reply: { from: id, to: id, messageId: hlc, status: oneOf(STATUSES), payload },
+    reply: { from: id, to: id, messageId: hlc, status: replyStatus, payload },
   };
 }
 

@@ -134,13 +134,13 @@ describe('broadcast', () => {
 });
 
 describe('send', () => {
-  test('and request refuse whom they cannot reach: strangers, ourselves, the dead, and what is no id', async () => {
+  test('and request refuse whom they cannot reach: strangers, the dead, and what is no id', async () => {
     const [h, a, b] = await pair();
     const id = b.id;
     await b.close();
     await h.until(() => a.member(id)?.state === 'dead', 60_000);
     const before = a.stats().framesSent;
-    for (const to of ['01900000-0000-7000-8000-00000000000f', a.id, id, 'm1', '']) {
+    for (const to of ['01900000-0000-7000-8000-00000000000f', id, 'm1', '']) {
       await expect(a.send(to, chat, { text: '' })).rejects.toEqual(code('ERR_UNKNOWN_MEMBER'));
       await expect(a.request(to, add, { a: 1, b: 1 })).rejects.toEqual(code('ERR_UNKNOWN_MEMBER'));
     }
@@ -155,7 +155,8 @@ describe('send', () => {
     const { transport } = a.shell.link;
     const { send } = transport;
     transport.send = fail;
-    await expect(a.send(b.id, chat, { text: '' })).rejects.toEqual(code('ERR_UNREACHABLE', 'no route'));
+    const unreliable = a.send(b.id, chat, { text: '' }, { reliable: false });
+    await expect(unreliable).rejects.toEqual(code('ERR_UNREACHABLE', 'no route'));
     await expect(a.request(b.id, add, { a: 1, b: 1 })).rejects.toEqual(code('ERR_UNREACHABLE'));
     a.broadcast(chat, { text: '' });
     await h.clock.advance(2);
@@ -163,7 +164,7 @@ describe('send', () => {
     transport.send = send;
     const heard = heardBy(b);
     await a.send(b.id, chat, { text: 'again' });
-    await h.clock.advance(2);
+    await h.clock.advance(100);
     expect(heard).toEqual([{ text: 'again' }]);
   });
 });
@@ -515,13 +516,13 @@ describe('requests', () => {
     const codes: string[] = [];
     for (let n = 0; n < 4; n++) {
       a.request(b.id, add, { a: n, b: n }, { timeoutMs: 1000 }).catch((error) => codes.push(error.code));
-      await h.clock.advance(2);
     }
-    expect(codes).toEqual(['ERR_OVERLOADED']);
-    expect(a.stats()).toMatchObject({ requestsOverLimit: 1, requestsPending: 3 });
+    await h.clock.advance(2);
+    expect(codes).toEqual(['ERR_OVERLOADED', 'ERR_OVERLOADED']);
+    expect(a.stats()).toMatchObject({ requestsOverLimit: 1, requestsPending: 2 });
     expect(b.stats()).toMatchObject({ incomingRequestsOverLimit: 1, requestsIncoming: 2 });
     await h.clock.advance(1000);
-    expect(codes).toEqual(['ERR_OVERLOADED', 'ERR_TIMEOUT', 'ERR_TIMEOUT', 'ERR_TIMEOUT']);
+    expect(codes).toEqual(['ERR_OVERLOADED', 'ERR_OVERLOADED', 'ERR_TIMEOUT', 'ERR_TIMEOUT']);
   });
 });
 

@@ -223,7 +223,6 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     assert.deepEqual(small, { type: 129, data: { text: 'one' }, from: b.member(a.id), tag: '', direct: true });
     assert.equal(atC.length, 0);
     await rejects(a.send('01900000-0000-7000-8000-00000000000f', chat, { text: '' }), 'ERR_UNKNOWN_MEMBER');
-    await rejects(a.send(a.id, chat, { text: '' }), 'ERR_UNKNOWN_MEMBER');
     await rejects(a.send(b.id, chat, { text: 'z'.repeat(5_000_000) }), 'ERR_TOO_LARGE');
   });
 

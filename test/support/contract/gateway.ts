@@ -198,7 +198,6 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     const heard = (await cast.tell(a, { do: 'heard', count: 1 })) as Heard[];
     assert.deepEqual(heard, [{ text: 'to the puppet', tag: '', direct: true }]);
     await rejects(a.send('01900000-0000-7000-8000-00000000000f', chat, ''), 'ERR_UNKNOWN_MEMBER');
-    await rejects(a.send(a.id, chat, ''), 'ERR_UNKNOWN_MEMBER');
     await rejects(a.send(b.id, chat, 'z'.repeat(5_000_000)), 'ERR_TOO_LARGE');
   });
 

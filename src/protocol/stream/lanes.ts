@@ -1,0 +1,45 @@
+/**
+ * The lanes of a stream. Each lane keeps its own order and has its own credit, so that a slow
+ * handler or a large message in one lane does not delay the others.
+ */
+import type { Limits } from '../../base/limits.js';
+import { isForApplication, isModuleType } from '../message-types.js';
+
+export const APPLICATION_LANE = 0;
+/** Added to a lane's number for the responses to its requests. */
+const RESPONSES = 128;
+
+/**
+ * Items of one lane that the receiver has not consumed. Source: the default `incomingRequestsMax`,
+ * so that one caller cannot overload a handler that responds at once.
+ */
+export const CREDIT_ITEMS = 1000;
+/** Bytes of these items; the last item may exceed it. Source: the default maximum of Linux's TCP send buffer. */
+export const CREDIT_BYTES = 4 * 1024 * 1024;
+/** The memory of a queued item beside its payload. Source: estimate for V8. */
+export const ITEM_BYTES = 256;
+
+/** The lane of messages and requests of one type. */
+export function laneOf(messageType: number): number {
+  return isModuleType(messageType) ? messageType : APPLICATION_LANE;
+}
+
+/** The lane of responses to requests of one type. */
+export function responseLaneOf(messageType: number): number {
+  return laneOf(messageType) + RESPONSES;
+}
+
+/** Whether a number from the network names a lane. */
+export function isLane(lane: number): boolean {
+  return laneOf(lane % RESPONSES) === lane % RESPONSES;
+}
+
+/** Whether a lane carries the application's data: its messages, requests, responses or channels. */
+export function isApplicationLane(lane: number): boolean {
+  return isForApplication(lane % RESPONSES);
+}
+
+/** The credit in bytes that a sender uses. A small send queue makes it smaller. */
+export function creditBytes({ sendQueueBytesMax }: Limits): number {
+  return Math.min(CREDIT_BYTES, sendQueueBytesMax / 4);
+}

@@ -1,0 +1,388 @@
+/**
+ * The sending half of a stream. An item waits until its lane has credit, is then accepted, is cut
+ * into numbered batches as the window allows, and is kept until the receiver has consumed it.
+ *
+ * The transport delivers in order or not at all. So nothing is retransmitted on a timeout: the sender
+ * polls, and retransmits when the receiver reports that a batch is missing.
+ */
+import type { Limits } from '../../base/limits.js';
+import type { AddressedPacket, Batch, Segment, StreamAck } from '../../wire/packet.js';
+import { fitting, PACKET_BYTES_MAX } from '../packet-bytes.js';
+import { CREDIT_ITEMS, creditBytes, ITEM_BYTES } from './lanes.js';
+import { Queue } from './queue.js';
+import { SendWindow } from './window.js';
+
+/** The most that a segment needs beside its payload, without and with a route. */
+const HEAD_BYTES = 20;
+const ROUTE_BYTES = 32;
+/** An item that is not longer than this is never cut. */
+const PIECE_BYTES_MIN = 256;
+/** Source: the most that a packet may have. */
+const SEGMENTS_MAX = 1024;
+const EMPTY = new Uint8Array();
+
+/** A message, request or response in a stream. */
+export class Item {
+  /** The call that ends when the item is accepted. */
+  ref: number | undefined;
+  /** Called when the receiver has consumed the item, or when the stream has given it up. */
+  done: ((isConsumed: boolean) => void) | undefined;
+  /** A datagram may replace it if the path carries no connections. */
+  allowsDatagram = false;
+  /** A datagram has replaced it. */
+  isDiverted = false;
+  isAccepted = false;
+  /** Bytes of the payload that were put into batches. */
+  offset = 0;
+  /** The batches with its first and its last piece; -1 until they exist. */
+  firstSeq = -1;
+  lastSeq = -1;
+  /** When the batch with its last piece was acknowledged. */
+  arrivedMs: number | undefined;
+  readonly bytes: number;
+
+  /**
+   * @param packet - `undefined` for the mark of a gap.
+   * @param order - grows with each item of this member.
+   */
+  constructor(
+    public packet: AddressedPacket | undefined,
+    readonly lane: number,
+    readonly route: Segment['route'],
+    readonly order: number,
+  ) {
+    this.bytes = ITEM_BYTES + (packet?.payload.length ?? 0);
+  }
+
+  /** Prepares the item for another stream. */
+  rewound(): this {
+    this.offset = 0;
+    this.firstSeq = this.lastSeq = -1;
+    this.arrivedMs = undefined;
+    return this;
+  }
+}
+
+class Lane {
+  /** Items without credit. */
+  readonly waiting = new Queue<Item>();
+  /** Accepted items that are not completely in batches. */
+  readonly ready = new Queue<Item>();
+  /** Items in batches that the receiver has not consumed. */
+  readonly sent = new Queue<Item>();
+  waitingBytes = 0;
+  /** Of `ready` and `sent`. */
+  acceptedBytes = 0;
+  consumed = 0;
+  consumedMs = Number.NEGATIVE_INFINITY;
+}
+
+interface Piece {
+  readonly item: Item;
+  readonly segment: Segment;
+  readonly isLast: boolean;
+}
+
+/** A batch without an ack. */
+interface InFlight {
+  readonly seq: number;
+  readonly pieces: readonly Piece[];
+  readonly bytes: number;
+  readonly sentMs: number;
+  readonly flightBytes: number;
+  readonly windowBytes: number;
+  readonly urgent: boolean;
+  isRepeated: boolean;
+}
+
+export interface OutgoingOwner {
+  readonly limits: Limits;
+  readonly nowMs: number;
+  mint(): bigint;
+  /** The item has credit. */
+  accepted(item: Item): void;
+  /** False for a request that has ended, and for a message that a datagram has replaced. */
+  isWanted(item: Item): boolean;
+}
+
+export class Outgoing {
+  readonly id: bigint;
+  readonly #lanes = new Map<number, Lane>();
+  /** Lanes with ready items, in the order of their turns. */
+  readonly #turns = new Set<Lane>();
+  /** The lane that has filled the latest batch. */
+  #filler: Lane | undefined;
+  readonly #flight = new Queue<InFlight>();
+  readonly #window: SendWindow;
+  readonly #creditBytes: number;
+  #flightBytes = 0;
+  #nextSeq = 0;
+  #acked = 0;
+  #round = 0;
+  #mustRepeat = false;
+  /** When the poll was sent that measures the round trip of a new stream. */
+  #measuringMs: number | undefined;
+  #handled = 0;
+  #handledMs = Number.NEGATIVE_INFINITY;
+  /** Items in all lanes. */
+  size = 0;
+  /** When a batch was last acknowledged, or when the wait for that began. */
+  #ackedMs: number;
+
+  /** @param incarnation - of the receiver, as far as it is known now. */
+  constructor(
+    private readonly owner: OutgoingOwner,
+    private readonly incarnation: bigint,
+  ) {
+    this.id = owner.mint();
+    this.#creditBytes = creditBytes(owner.limits);
+    this.#window = new SendWindow(this.#creditBytes);
+    this.#ackedMs = owner.nowMs;
+  }
+
+  /** Whether the receiver has acknowledged a batch. */
+  get isEstablished(): boolean {
+    return this.#acked > 0;
+  }
+
+  /** Since when a batch has waited for an ack; `Infinity` if none does. */
+  get unacknowledgedSinceMs(): number {
+    return this.#flight.size > 0 ? this.#ackedMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** Since when the receiver has owed an ack or credit without making progress; `Infinity` if it owes none. */
+  get stalledSinceMs(): number {
+    let sinceMs = this.unacknowledgedSinceMs;
+    for (const { sent, consumedMs } of this.#lanes.values()) {
+      const arrivedMs = sent.first?.arrivedMs;
+      // The messages of other senders may be ahead of ours at the receiver.
+      if (arrivedMs !== undefined) sinceMs = Math.min(sinceMs, Math.max(arrivedMs, consumedMs, this.#handledMs));
+    }
+    return sinceMs;
+  }
+
+  /** Bytes of the items in one lane. */
+  queuedBytes(number: number): number {
+    const lane = this.#lanes.get(number);
+    return lane ? lane.waitingBytes + lane.acceptedBytes : 0;
+  }
+
+  /** All items, in order within each lane. */
+  items(): Item[] {
+    return [...this.#lanes.values()].flatMap(({ sent, ready, waiting }) =>
+      sent.toArray().concat(ready.toArray(), waiting.toArray()),
+    );
+  }
+
+  /** Whether an item up to this `order` remains in a lane that `counts`. */
+  has(order: number, counts: (lane: number) => boolean): boolean {
+    for (const [number, { sent, ready, waiting }] of this.#lanes) {
+      const oldest = sent.first ?? ready.first ?? waiting.first;
+      if (oldest && oldest.order <= order && counts(number)) return true;
+    }
+    return false;
+  }
+
+  /** Whether a batch has no ack and was transmitted only once. */
+  wasSentOnce(seq: number): boolean {
+    return this.#flight.toArray().some((batch) => batch.seq === seq && !batch.isRepeated);
+  }
+
+  add(item: Item): void {
+    let lane = this.#lanes.get(item.lane);
+    if (!lane) {
+      lane = new Lane();
+      this.#lanes.set(item.lane, lane);
+    }
+    this.size++;
+    if (lane.waiting.size === 0 && this.#hasCredit(lane)) this.#accept(lane, item);
+    else {
+      lane.waiting.push(item);
+      lane.waitingBytes += item.bytes;
+    }
+  }
+
+  #hasCredit(lane: Lane): boolean {
+    return lane.ready.size + lane.sent.size < CREDIT_ITEMS && lane.acceptedBytes < this.#creditBytes;
+  }
+
+  #accept(lane: Lane, item: Item): void {
+    lane.ready.push(item);
+    lane.acceptedBytes += item.bytes;
+    this.#turns.add(lane);
+    if (item.isAccepted) return;
+    item.isAccepted = true;
+    this.owner.accepted(item);
+  }
+
+  #admit(lane: Lane): void {
+    while (lane.waiting.size > 0 && this.#hasCredit(lane)) {
+      const item = lane.waiting.shift() as Item;
+      lane.waitingBytes -= item.bytes;
+      this.#accept(lane, item);
+    }
+  }
+
+  /** Whether {@link take} has something to return. */
+  get canSend(): boolean {
+    return this.#mustRepeat || (this.#turns.size > 0 && this.#flightBytes < this.#window.bytes);
+  }
+
+  /**
+   * Returns the batches to transmit now.
+   * @param isFinal - ignores the window, because no ack will be read any more.
+   */
+  take(isFinal = false): Batch[] {
+    const batches = this.#mustRepeat ? this.#flight.toArray().map((batch) => this.#repeat(batch)) : [];
+    this.#mustRepeat = false;
+    const { limits, nowMs } = this.owner;
+    if (this.#nextSeq === 0 && [...this.#turns].some((lane) => lane.acceptedBytes > this.#window.bytes)) {
+      // Full batches would show the bandwidth and not the length of the path.
+      this.#measuringMs = nowMs;
+      batches.push(this.poll());
+    }
+    const windowBytes = isFinal ? Number.POSITIVE_INFINITY : this.#window.bytes;
+    const roomMax = Math.floor(Math.min(windowBytes / 2, fitting(PACKET_BYTES_MAX, limits)));
+    while (this.#turns.size > 0 && this.#flightBytes < windowBytes) {
+      const pieces: Piece[] = [];
+      const bytes = this.#fill(pieces, roomMax);
+      if (pieces.length === 0) break;
+      if (this.#flight.size === 0) this.#ackedMs = nowMs;
+      this.#flightBytes += bytes;
+      const flightBytes = this.#flightBytes;
+      const urgent = flightBytes >= windowBytes / 2 || this.#turns.size > 0 || !this.isEstablished;
+      const seq = this.#nextSeq++;
+      this.#flight.push({ seq, pieces, bytes, sentMs: nowMs, flightBytes, windowBytes, urgent, isRepeated: false });
+      const segments = pieces.map(({ segment }) => segment);
+      batches.push(this.#batch(seq, urgent, segments));
+    }
+    return batches;
+  }
+
+  /** A batch that only asks for an ack. */
+  poll(): Batch {
+    return this.#batch(this.#nextSeq, true, []);
+  }
+
+  #batch(seq: number, urgent: boolean, segments: Segment[]): Batch {
+    const opening = this.isEstablished ? undefined : this.incarnation;
+    return { stream: this.id, seq, round: this.#round, opening, urgent, segments };
+  }
+
+  /** A request that has failed meanwhile must not run, so it is withdrawn. */
+  #repeat(batch: InFlight): Batch {
+    batch.isRepeated = true;
+    const segments = batch.pieces.map(({ item, segment, isLast }) =>
+      isLast && !this.owner.isWanted(item) ? bare('void', item.lane) : segment,
+    );
+    return this.#batch(batch.seq, true, segments);
+  }
+
+  /** Cuts pieces for one batch. The lane that fills it is the last one for the next. @returns their bytes. */
+  #fill(pieces: Piece[], roomMax: number): number {
+    let bytes = 0;
+    const isMixed = this.#turns.size > 1;
+    if (this.#filler && this.#turns.delete(this.#filler)) this.#turns.add(this.#filler);
+    this.#filler = undefined;
+    for (const lane of this.#turns) {
+      for (let item = lane.ready.first; item; item = lane.ready.first) {
+        if (item.firstSeq < 0 && !this.owner.isWanted(item)) {
+          this.#remove(lane, lane.ready);
+          this.#admit(lane);
+          continue;
+        }
+        const headBytes = item.route ? HEAD_BYTES + ROUTE_BYTES : HEAD_BYTES;
+        const room = roomMax - bytes - headBytes;
+        const left = item.bytes - ITEM_BYTES - item.offset;
+        if (pieces.length >= SEGMENTS_MAX || (pieces.length > 0 && room < Math.min(left, PIECE_BYTES_MIN))) break;
+        const piece = this.#cut(item, Math.min(left, Math.max(room, PIECE_BYTES_MIN)));
+        pieces.push(piece);
+        bytes += headBytes + piece.segment.payload.length;
+        if (!piece.isLast) break;
+        item.lastSeq = this.#nextSeq;
+        lane.sent.push(lane.ready.shift() as Item);
+      }
+      if (lane.ready.size > 0) {
+        this.#filler = lane;
+        break;
+      }
+      this.#turns.delete(lane);
+    }
+    // Items of different lanes keep their order as long as they fit into one batch.
+    if (isMixed) pieces.sort((a, b) => a.item.order - b.item.order);
+    return bytes;
+  }
+
+  #cut(item: Item, bytes: number): Piece {
+    const { lane, offset, route } = item;
+    let { packet } = item;
+    const isFirst = item.firstSeq < 0;
+    if (isFirst) item.firstSeq = this.#nextSeq;
+    if (!packet) return { item, segment: bare('gap', lane), isLast: true };
+    if (!isFirst && !this.owner.isWanted(item)) return { item, segment: bare('void', lane), isLast: true };
+    const total = packet.payload.length;
+    const payload = bytes === total ? packet.payload : packet.payload.subarray(offset, offset + bytes);
+    item.offset += bytes;
+    const isLast = item.offset === total;
+    if (!isFirst) return { item, segment: { ...bare('more', lane), total: bytes, payload }, isLast };
+    // Until the path is known to work, a datagram may follow. The id shows the receiver that it is a copy.
+    if (item.allowsDatagram && !this.isEstablished && !packet.messageId) {
+      packet = item.packet = { ...packet, messageId: this.owner.mint() };
+    }
+    const code = packet.type === 'reply' ? packet.status : packet.messageType;
+    const { type: kind, messageId } = packet;
+    return { item, segment: { kind, lane, route, messageId, code, total, payload }, isLast };
+  }
+
+  #remove(lane: Lane, queue: Queue<Item>): void {
+    const item = queue.shift() as Item;
+    lane.acceptedBytes -= item.bytes;
+    this.size--;
+    item.done?.(true);
+  }
+
+  /** Takes an ack whose status is `ok` or `missing`. @returns whether it acknowledges a batch or an item. */
+  acknowledge({ status, next, round, handled, credits }: StreamAck): boolean {
+    if (next > this.#nextSeq) return false;
+    const { nowMs } = this.owner;
+    const { size } = this;
+    if (this.#measuringMs !== undefined) this.#window.measured(nowMs - this.#measuringMs, 0, 0);
+    this.#measuringMs = undefined;
+    const advances = next > this.#acked;
+    if (advances) this.#release(next);
+    if (status === 'missing' && round === this.#round && next === this.#acked && next < this.#nextSeq) {
+      this.#round++;
+      this.#mustRepeat = true;
+    }
+    if (handled !== this.#handled) this.#handledMs = nowMs;
+    this.#handled = handled;
+    for (const { lane: number, consumed } of credits) {
+      const lane = this.#lanes.get(number);
+      if (!lane) continue;
+      for (; lane.consumed < consumed && lane.sent.size > 0; lane.consumed++) {
+        this.#remove(lane, lane.sent);
+        lane.consumedMs = nowMs;
+      }
+      this.#admit(lane);
+    }
+    return advances || this.size < size;
+  }
+
+  #release(next: number): void {
+    const { nowMs } = this.owner;
+    let measured: InFlight | undefined;
+    for (; this.#acked < next; this.#acked++) {
+      const batch = this.#flight.shift() as InFlight;
+      this.#flightBytes -= batch.bytes;
+      for (const { item, isLast } of batch.pieces) if (isLast) item.arrivedMs = nowMs;
+      // The ack of another batch may have been delayed, or may be that of an earlier transmission.
+      if (batch.urgent && !batch.isRepeated) measured = batch;
+    }
+    if (measured) this.#window.measured(nowMs - measured.sentMs, measured.flightBytes, measured.windowBytes);
+    this.#ackedMs = nowMs;
+  }
+}
+
+function bare(kind: Segment['kind'], lane: number): Segment {
+  return { kind, lane, route: undefined, messageId: 0n, code: 0, total: 0, payload: EMPTY };
+}

@@ -1,0 +1,94 @@
+/** The `stream` packet as bytes. `docs/protocol.md` shows the layout. */
+import { GossipError } from '../../base/errors.js';
+import {
+  type Batch,
+  type ReplyStatus,
+  SEGMENTS_MAX,
+  type Segment,
+  type StreamAck,
+  type StreamPacket,
+} from '../packet.js';
+import { bool, type Field, type Fields, hlc, id, list, messageType, oneOf, struct, u8, varint } from './fields.js';
+import { replyStatus } from './packet-codec.js';
+
+const KINDS: readonly Segment['kind'][] = ['message', 'request', 'reply', 'more', 'void', 'gap'];
+/** Bits of a segment's first byte, above the three of its kind. */
+const HAS_ROUTE = 8;
+const HAS_ID = 16;
+const IS_SPLIT = 32;
+/** A lane's number is one byte. */
+const LANES_MAX = 256;
+const LOW = 2 ** 28;
+
+/** A number that never wraps around: a busy stream would exceed 32 bits within hours. */
+const counter: Field<number> = {
+  write(w, value) {
+    w.varint(value % LOW);
+    w.varint(Math.floor(value / LOW));
+  },
+  read: (r) => r.varint() + r.varint() * LOW,
+};
+
+function optional<T>(field: Field<T>): Field<T | undefined> {
+  return {
+    write(w, value, env) {
+      w.u8(value === undefined ? 0 : 1);
+      if (value !== undefined) field.write(w, value, env);
+    },
+    read: (r, env) => (r.u8() === 1 ? field.read(r, env) : undefined),
+  };
+}
+
+/** Written out instead of as a table, because every message passes here. */
+const segment: Field<Segment> = {
+  write(w, { kind, lane, route, messageId, code, total, payload }, env) {
+    const isSplit = total !== payload.length;
+    w.u8(KINDS.indexOf(kind) | (route ? HAS_ROUTE : 0) | (messageId ? HAS_ID : 0) | (isSplit ? IS_SPLIT : 0));
+    w.u8(lane);
+    if (route) {
+      w.id(route.from);
+      w.id(route.to);
+    }
+    if (messageId) w.u64(messageId);
+    if (kind === 'reply') replyStatus.write(w, code as ReplyStatus, env);
+    else if (kind === 'message' || kind === 'request') w.varint(code as number);
+    if (isSplit) w.varint(total);
+    w.bytes(payload);
+  },
+  read(r, env) {
+    const bits = r.u8();
+    const kind = KINDS[bits & 7];
+    if (!kind) throw new GossipError('ERR_PACKET', `unknown segment kind ${bits & 7}`);
+    const lane = r.u8();
+    const route = bits & HAS_ROUTE ? { from: r.id(), to: r.id() } : undefined;
+    const messageId = bits & HAS_ID ? r.u64() : 0n;
+    let code: Segment['code'] = 0;
+    if (kind === 'reply') code = replyStatus.read(r, env);
+    else if (kind === 'message' || kind === 'request') code = messageType.read(r, env);
+    const total = bits & IS_SPLIT ? r.varint() : undefined;
+    // A copy, so that a message that waits for its handler does not retain the frame.
+    const payload = r.bytes(r.left, 'slice');
+    return { kind, lane, route, messageId, code, total: total ?? payload.length, payload };
+  },
+};
+
+/** The fields of the packet. A function, so that bundlers can leave this file out of a leaf. */
+export function streamFields(): Fields<Omit<StreamPacket, 'type'>> {
+  const batch = struct<Batch>({
+    stream: hlc,
+    seq: counter,
+    round: varint,
+    opening: optional(hlc),
+    urgent: bool,
+    segments: list(segment, SEGMENTS_MAX, 3),
+  });
+  const ack = struct<StreamAck>({
+    stream: hlc,
+    status: oneOf(['ok', 'missing', 'unknown', 'refused'] as const),
+    next: counter,
+    round: varint,
+    handled: varint,
+    credits: list(struct({ lane: u8, consumed: counter }), LANES_MAX, 3),
+  });
+  return { from: id, receiver: id, batch: optional(batch), ack: optional(ack) };
+}
