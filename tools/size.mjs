@@ -13,8 +13,11 @@ import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
 import { entries, singleFile } from './entries.mjs';
 
-/** Limit for a leaf in a page, gzipped, with its libraries. Other sizes are only reported. */
+/** Limit for a leaf in a page, gzipped, with its libraries. */
 const LEAF_BYTES_MAX = 40_000;
+
+/** Limit for a client in a page, likewise. */
+const CLIENT_BYTES_MAX = 25_000;
 
 /** What is loaded only where it is wanted, such as the leaf, is not in the bundle of those who do not want it. */
 const loadedLater = {
@@ -79,6 +82,10 @@ const FORBIDDEN_IN_CORE =
 /** Full members, gateways, and what a page need not load because the browser has it. */
 const FORBIDDEN_IN_LEAF =
   /\/(v1|go)\/|^src\/(v1|cluster\/(link\/go-exchanges|create-cluster)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync)|transport\/(deadline|retry-kept)|wire\/native\/(frame|member-packets))\.ts|^src\/(gateway|protocol\/gateway|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|isomorphic-ws/;
+/** A client is no member, and needs none of their code. */
+const FORBIDDEN_IN_CLIENT =
+  /^src\/(cluster\/(cluster|shell)|protocol\/(machine|leaf\/leaf-core)|wire\/native\/packet-codec)\.ts|^src\/(gateway|modules)\/|isomorphic-ws/;
+const CLIENT = 'client in a page';
 const CORE = 'core + msgpack + AES';
 const LEAF = 'leaf in a page';
 const wanted = [
@@ -94,6 +101,7 @@ const wanted = [
     isomorphic: true,
     forbidden: FORBIDDEN_IN_LEAF,
   },
+  { name: CLIENT, files: ['src/client/index.browser.ts'], isomorphic: true, forbidden: FORBIDDEN_IN_CLIENT },
   ...entries.flatMap(({ subpath, source, browserSource, isomorphic }) =>
     [source, browserSource].filter(Boolean).map((file) => ({
       name: subpath.replace('.', 'isogossip') + (file === browserSource ? ' in a browser' : ''),
@@ -117,21 +125,24 @@ for (const { name, minified, own, library, libraries } of rows) {
 
 const core = rows.find(({ name }) => name === CORE);
 const leaf = rows.find(({ name }) => name === LEAF);
+const client = rows.find(({ name }) => name === CLIENT);
 const single = rows.find(({ name }) => name === 'isogossip/browser');
 const peers = JSON.parse(readFileSync(new URL('peer-sizes.json', import.meta.url), 'utf8'));
 console.log('\na page that chats, with its libraries (gzip bytes)');
 const line = (name, bytes, does) => console.log(`${name.padEnd(32)}${number(bytes)}  ${does}`);
 line('isogossip', leaf.whole, 'members, their metadata, broadcasts and requests, through any gateway of a cluster');
 line('isogossip, as the single file', single.whole, 'the same, without a bundler');
+line('isogossip/client', client.whole, 'channels, presence and requests, through any gateway of a cluster');
 for (const { name, gzip, does } of peers.rows) line(name, gzip ?? '-', does);
 console.log(`the others: versions in tools/peer-sizes.json, measured on ${peers.measured} by tools/peer-sizes.mjs`);
 
 const problems = rows.flatMap(({ name, wrong }) => wrong.map((what) => `${name} ${what}`));
-const budget = (name, bytes) => {
-  if (bytes > LEAF_BYTES_MAX) problems.push(`${name} is ${bytes - LEAF_BYTES_MAX} bytes above ${LEAF_BYTES_MAX}`);
+const budget = (name, bytes, max = LEAF_BYTES_MAX) => {
+  if (bytes > max) problems.push(`${name} is ${bytes - max} bytes above ${max}`);
 };
 budget(`${LEAF}, with its libraries,`, leaf.whole);
 budget('the single file', single.whole);
+budget(`${CLIENT}, with its libraries,`, client.whole, CLIENT_BYTES_MAX);
 const before = await sizesBefore();
 const growth = ({ name, own }) => {
   const grown = before && own - before.sizes.get(name);

@@ -58,6 +58,8 @@ export async function createLeaf(
   };
   cluster.shell.extend({
     perform(effect) {
+      if (effect.type === 'attach') link.gateway = { url: effect.to };
+      if (effect.type === 'disconnect' && effect.address === link.gateway?.url) link.gateway = undefined;
       if (effect.type === 'ticket') void askForTicket(effect.attempt);
       else if (effect.type === 'attach') link.send([effect.to], effect.packet, true);
       else if (effect.type === 'disconnect') own.transport.disconnect?.(effect.address);

@@ -163,6 +163,7 @@ const own = {
   'gateway.running': gauge('gateway', '1 while this member is a gateway'),
   'gateway.exposeSet': gauge('gateway', '1 if this gateway has the option expose'),
   'gateway.connections': gauge('connection', 'Connections to this gateway, including those not admitted yet'),
+  'gateway.clients': gauge('client', 'Clients connected to this gateway'),
   'gateway.leaves': gauge('leaf', 'Leaf members of this gateway'),
   leavesAttached: count('leaf', 'Leaf members that this gateway admitted'),
   leavesRefused: count('leaf', 'Leaf members that this gateway refused'),

@@ -113,7 +113,14 @@ export interface LeafLimits {
    * quorums, and types 128 and above from Go peers.
    */
   receiveTypes?: readonly (number | string)[] | undefined;
+  /** Channel subscriptions that one leaf or client may have at a time. Default: 128. */
+  channelsMax?: number;
+  /** New subscriptions per second, after a first burst of `channelsMax`. Default: 20. */
+  subscribesPerS?: number;
 }
+
+/** The defaults of the limits for channels. */
+export const CHANNEL_LIMITS = { channelsMax: 128, subscribesPerS: 20 } as const;
 
 /** The default limits for each leaf. */
 export const LEAF_LIMITS: LeafLimits = {
@@ -131,7 +138,7 @@ export const LEAF_LIMITS: LeafLimits = {
  * must therefore be `{}` or have one of the fields.
  * @throws GossipError `ERR_OPTION`
  */
-function readRules<T extends object>(value: T | undefined, kinds: Kinds<T>, subject: string, group = ''): T {
+export function readRules<T extends object>(value: T | undefined, kinds: Kinds<T>, subject: string, group = ''): T {
   if (value == null) return {} as T;
   if (Object.prototype.toString.call(value) === '[object Object]' && !(value instanceof Error)) {
     const read = readOptions(value, kinds, group);
@@ -157,6 +164,8 @@ export function readLeafLimits(limits: Partial<LeafLimits> | undefined): Partial
       queueBytesMax: 'positive',
       types: 'list',
       receiveTypes: 'list',
+      channelsMax: 'positive',
+      subscribesPerS: 'positive',
     },
     'option limits',
     'limits.',

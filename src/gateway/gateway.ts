@@ -27,6 +27,7 @@ import {
   readLeafLimits,
   readOrigins,
 } from './admission.js';
+import { type AuthorizeChannel, type GatewayChannels, type OnPublish, readChannelOptions } from './clients/options.js';
 import { type Exposed, readExpose } from './exposure.js';
 import { GatewayPeers } from './gateway-peers.js';
 import { Sessions } from './sessions.js';
@@ -34,6 +35,14 @@ import { Sessions } from './sessions.js';
 export type { WebSocketAcceptor } from '../transport/websocket/pushed.js';
 export type { Admission, Authorize, LeafLimits, LeafMessage, LeafPolicy, LeafRequest, Verdict } from './admission.js';
 export { LEAF_LIMITS } from './admission.js';
+export type {
+  AuthorizeChannel,
+  ChannelAccess,
+  ChannelUser,
+  GatewayChannels,
+  OnPublish,
+  PublishEvent,
+} from './clients/options.js';
 export type {
   Exposed,
   ExposedElection,
@@ -68,19 +77,25 @@ export interface GatewayOptions {
    * that a server can, and the gateway logs a warning.
    */
   expose?: readonly Exposed[];
+  /** The result of `createChannels(cluster)`. It lets clients and leaves use channels. */
+  channels?: GatewayChannels;
+  /** Decides who may read, write and be present in a channel. Default: nobody. */
+  authorizeChannel?: AuthorizeChannel;
+  /** Sees each channel message from a browser before it is delivered, and may save or reject it. */
+  onPublish?: OnPublish;
   /** The origins whose pages may connect, or `*` for all. Default: only the gateway's own host. */
   origins?: readonly string[] | '*';
-  /** Limits for each leaf. They override those in {@link LEAF_LIMITS}. */
+  /** Limits for each leaf and client. They override those in {@link LEAF_LIMITS}. */
   limits?: Partial<LeafLimits>;
   /**
    * Further restricts the messages that leaves may send and the members they see.
    */
   policy?: LeafPolicy;
-  /** The maximum number of connected leaves, including those not admitted yet. Default: 20,000. */
+  /** The maximum number of connected leaves and clients, including those not admitted yet. Default: 20,000. */
   leavesMax?: number;
   /**
    * Interval between pings. A leaf that is gone is declared dead within twice this time. Default:
-   * 5,000 ms.
+   * 5,000 ms. Clients are pinged every 10,000 ms, or at this interval if it is set lower.
    */
   pingIntervalMs?: number;
   /**
@@ -140,6 +155,9 @@ const KINDS: Kinds<GatewayOptions> = {
   listen: 'function',
   authorize: 'function',
   expose: 'list',
+  channels: 'object',
+  authorizeChannel: 'function',
+  onPublish: 'function',
   origins: 'any',
   limits: 'object',
   policy: 'object',
@@ -167,7 +185,7 @@ const KINDS: Kinds<GatewayOptions> = {
  * ```
  */
 export async function createGateway(cluster: Cluster, given: GatewayOptions = {}): Promise<Gateway> {
-  const { url, listen, timing, ...admission } = readGatewayOptions(given);
+  const { url, listen, timing, ...admission } = readGatewayOptions(cluster, given);
   const { shell, logger } = cluster;
   const { closed } = shell;
   const { core } = shell;
@@ -220,7 +238,7 @@ export async function createGateway(cluster: Cluster, given: GatewayOptions = {}
 }
 
 /** Validates the options and applies the defaults. @throws GossipError `ERR_OPTION`, `ERR_ADDRESS` */
-function readGatewayOptions(given: GatewayOptions) {
+function readGatewayOptions(cluster: Cluster, given: GatewayOptions) {
   const options = readOptions(given, KINDS);
   const { url, listen, authorize, policy = {}, leavesMax = 20_000 } = options;
   const { pingIntervalMs = 5000, batchMs = 100, resumeMs = RESUME_MAX_MS } = options;
@@ -237,6 +255,7 @@ function readGatewayOptions(given: GatewayOptions) {
     listen,
     authorize,
     exposure,
+    channels: readChannelOptions(cluster, options, exposure),
     policy,
     leavesMax,
     limits,
@@ -281,6 +300,7 @@ function run(
     'gateway.running': 1,
     'gateway.exposeSet': Number(sessions.filter !== undefined),
     'gateway.connections': sessions.size,
+    'gateway.clients': sessions.clients,
     'gateway.leaves': rules.rows().length,
   });
   const detach = shell.extend({

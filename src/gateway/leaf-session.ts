@@ -8,6 +8,7 @@ import type { Clock } from '../base/clock.js';
 import { errorMessage, type GossipError } from '../base/errors.js';
 import { isMemberId, type MemberId } from '../base/member-id.js';
 import { codecMismatch, type Metadata, NO_METADATA } from '../base/metadata.js';
+import { isClientFrame } from '../channel/packets.js';
 import type { Member } from '../cluster/events.js';
 import { idOfProof } from '../cluster/uuid.js';
 import type { LeafEvent } from '../protocol/gateway/leaf-host.js';
@@ -30,6 +31,8 @@ import {
   tagsOf,
 } from './admission.js';
 import { Allowance } from './allowance.js';
+import type { Clients } from './clients/clients.js';
+import { LeafChannels } from './clients/leaf-channels.js';
 import { LeafAccess } from './leaf-access.js';
 import type { LeafFilter } from './leaf-filter.js';
 import { LeafOrder } from './leaf-order.js';
@@ -84,6 +87,9 @@ export interface GatewayShell {
   member(id: MemberId): Member | undefined;
   drop(name: string, detail: string): void;
   ended(session: LeafSession): void;
+  readonly clients: Clients;
+  /** The first frame of a session shows that it is a client. The session has no further part. */
+  foundClient(session: LeafSession, hello: Uint8Array, info: AcceptedInfo): void;
 }
 
 export class LeafSession {
@@ -96,6 +102,7 @@ export class LeafSession {
   /** Set when the leaf is admitted. */
   #access: LeafAccess | undefined;
   #grant: Grant | undefined;
+  #channels: LeafChannels | undefined;
   #saidBye = false;
   /** A call of `authorize` is running. It counts against `leavesMax` even after the client is gone. */
   #isAuthorizing = false;
@@ -157,6 +164,7 @@ export class LeafSession {
         if (this.#phase === 'admitted') gateway.event({ kind: 'closed', session: number, away });
         this.#phase = 'ended';
         this.#grant?.close();
+        this.#channels?.end(true);
         this.#cancelTaken();
         this.#cancelMetadata();
         if (!this.#isAuthorizing) gateway.ended(this);
@@ -233,6 +241,7 @@ export class LeafSession {
   close(why: ByeWhy, reason: string): void {
     this.#phase = 'ended';
     this.connection.close(CODE[why], reason);
+    this.#channels?.end(why !== 'refused' && why !== 'abusive');
   }
 
   #setSlow(slow: boolean): void {
@@ -256,6 +265,11 @@ export class LeafSession {
   #frame(frame: Uint8Array): void {
     const { gateway } = this;
     if (this.#phase === 'ended') return;
+    if (this.#phase !== 'asked' && isClientFrame(frame)) {
+      if (this.#channels) this.#channels.frame(frame);
+      else gateway.foundClient(this, frame, this.info);
+      return;
+    }
     let packet: NativePacket;
     try {
       packet = decodeOpenFrame(frame, gateway.env);
@@ -308,6 +322,7 @@ export class LeafSession {
 
   #endAccess(reason: string, isExpired: boolean): void {
     if (this.#phase !== 'admitted') return;
+    this.#channels?.end(isExpired);
     if (isExpired) this.gateway.event({ kind: 'expired', session: this.number, reason });
     else this.#expel('refused', reason);
     // The rules no longer know a connection that the leaf has replaced.
@@ -352,6 +367,8 @@ export class LeafSession {
     this.#limits = limits;
     this.#allowance = new Allowance(limits, gateway.clock.now());
     this.#access = access;
+    const expel = this.#expel.bind(this);
+    this.#channels = new LeafChannels(gateway.clients, this.connection, { id, user, tags }, limits, expel);
     this.#order = extensions && new LeafOrder();
     this.#phase = 'admitted';
     this.#isSilent = version === 0n;

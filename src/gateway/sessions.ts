@@ -20,6 +20,9 @@ import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import { encodeOpenFrame } from '../wire/native/open-frame.js';
 import { AccessControl } from './access-control.js';
 import { allowsOrigin, type Origins } from './admission.js';
+import { ClientConnection, type ClientGateway } from './clients/client-connection.js';
+import { Clients } from './clients/clients.js';
+import type { ClientsOptions } from './clients/options.js';
 import type { Exposure } from './exposure.js';
 import { LeafFilter } from './leaf-filter.js';
 import { LeafPressure } from './leaf-pressure.js';
@@ -30,6 +33,7 @@ export interface SessionsOptions extends Pick<GatewayShell, 'limits' | 'policy' 
   readonly origins: Origins;
   readonly leavesMax: number;
   readonly exposure: Exposure | undefined;
+  readonly channels: ClientsOptions;
 }
 
 const CHECK_MS = 1000;
@@ -39,6 +43,7 @@ export class Sessions {
   readonly access: AccessControl;
   readonly filter: LeafFilter | undefined;
   readonly #sessions = new Map<number, LeafSession>();
+  readonly #clients = new Set<ClientConnection>();
   readonly #gateway: GatewayShell;
   readonly #onEmpty = new Set<() => void>();
   #last = 0;
@@ -56,7 +61,26 @@ export class Sessions {
     this.access = new AccessControl(clock);
     const filter = options.exposure && new LeafFilter(options.exposure, env);
     this.filter = filter;
+    const clients = new Clients(member, options.channels);
+    const forClients: ClientGateway = {
+      clients,
+      limits: options.limits,
+      authorize: options.authorize,
+      access: this.access,
+      count: this.count,
+      ended: (client) => {
+        this.#clients.delete(client);
+        this.#checkEmpty();
+      },
+    };
     this.#gateway = {
+      clients,
+      foundClient: ({ number, connection }, hello, info) => {
+        const client = new ClientConnection(connection, forClients);
+        this.#sessions.delete(number);
+        this.#clients.add(client);
+        void client.hello(hello, info);
+      },
       pressure: this.pressure,
       id: member.self.id,
       env,
@@ -72,13 +96,18 @@ export class Sessions {
       drop: (name, detail) => member.drop(name, detail),
       ended: ({ number }) => {
         this.#sessions.delete(number);
-        if (this.#sessions.size === 0) for (const resolve of this.#onEmpty) resolve();
+        this.#checkEmpty();
       },
     };
   }
 
   get size(): number {
-    return this.#sessions.size;
+    return this.#sessions.size + this.#clients.size;
+  }
+
+  /** The number of connected clients, including those that wait for `authorize`. */
+  get clients(): number {
+    return this.#clients.size;
   }
 
   /** Counts an event of a leaf's connection. */
@@ -108,14 +137,16 @@ export class Sessions {
     this.#tick = setInterval(() => {
       const nowMs = performance.now();
       for (const session of this.#sessions.values()) session.check(nowMs);
+      for (const client of this.#clients) client.check(nowMs);
     }, CHECK_MS);
     // A number in workers.
     (this.#tick as { unref?(): void }).unref?.();
   }
 
-  /** Refuses new leaves from now on. */
+  /** Refuses new connections from now on, and asks those that use channels to move. */
   stopAccepting(): void {
     this.#isOpen = false;
+    this.#gateway.clients.handOver();
   }
 
   perform(effect: LeafEffect | NetworkEffect): void {
@@ -138,7 +169,7 @@ export class Sessions {
 
   /** Resolves when no session is left, or after the timeout. */
   async emptied(timeoutMs: number): Promise<void> {
-    if (this.#sessions.size === 0) return;
+    if (this.size === 0) return;
     const deadline = createDeadline(timeoutMs, 'leaves did not disconnect');
     await deadline.race(new Promise<void>((resolve) => this.#onEmpty.add(resolve))).catch(() => {});
     deadline.done();
@@ -147,7 +178,12 @@ export class Sessions {
   /** Terminates all remaining connections. */
   destroy(): void {
     clearInterval(this.#tick);
-    for (const session of this.#sessions.values()) session.connection.destroy('the gateway was closed');
+    for (const { connection } of [...this.#sessions.values(), ...this.#clients])
+      connection.destroy('the gateway was closed');
+  }
+
+  #checkEmpty(): void {
+    if (this.size === 0) for (const resolve of this.#onEmpty) resolve();
   }
 
   #add(socket: WebSocketLike, request: AcceptedRequest): void {
@@ -155,7 +191,7 @@ export class Sessions {
     if (!this.#isOpen || this.member.closed.aborted) {
       this.member.drop('leavesRefused', 'the gateway is not open');
       refuseSocket(socket, CLOSE.going, 'the gateway is not open');
-    } else if (this.#sessions.size >= leavesMax) {
+    } else if (this.size >= leavesMax) {
       this.member.drop('leavesOverLimit', `the gateway is full: option leavesMax is ${leavesMax}`);
       refuseSocket(socket, CLOSE.full, 'the gateway is full');
     } else {

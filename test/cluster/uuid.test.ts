@@ -18,8 +18,8 @@ test('a UUIDv7 carries its time, version and variant, and never comes twice', ()
   expect(wrong).toEqual([]);
 });
 
-test('sha256 matches Node for every supported length', () => {
-  for (let length = 0; length <= 55; length++) {
+test('sha256 matches Node for inputs of up to four blocks', () => {
+  for (let length = 0; length <= 200; length++) {
     const input = Uint8Array.from({ length }, (_, at) => at * 37 + length * 101);
     expect(Buffer.from(sha256(input))).toEqual(createHash('sha256').update(input).digest());
   }

@@ -29,6 +29,10 @@ export interface LinkOwner {
 }
 
 export class OpenLink {
+  /** At a leaf: the connection of its latest attempt, while it lasts. */
+  gateway: { readonly url: string; isAdmitted?: true } | undefined;
+  /** Sees each frame first. @returns whether it has taken it: the channels of a leaf have their own. */
+  divert: ((frame: Uint8Array, source: FrameSource) => boolean) | undefined;
   /** Frames that the carrier has not taken yet. A leaving member waits for them. */
   #unsettled = 0;
   #onSettled = () => {};
@@ -158,11 +162,14 @@ export class OpenLink {
     this.owner?.count('framesReceived');
     let packet: Packet;
     try {
+      if (this.divert?.(frame, source)) return undefined;
       packet = this.wire.decode(frame, false) as Packet;
     } catch (error) {
       this.dropFrame(error, source.address);
       return undefined;
     }
+    if (packet.type === 'welcome' && this.gateway && this.gateway.url === source.address)
+      this.gateway.isAdmitted = true;
     return this.deliver(packet, source);
   }
 

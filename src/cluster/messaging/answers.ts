@@ -42,6 +42,11 @@ interface Entry {
 
 type Incoming = Extract<Effect, { type: 'incoming-request' }>;
 
+interface Response {
+  readonly status: ReplyStatus;
+  readonly payload: Uint8Array;
+}
+
 const EMPTY = new Uint8Array();
 
 export class Answers {
@@ -53,6 +58,9 @@ export class Answers {
   #working = new Map<number, (why: GossipError) => void>();
   /** How many of those belong to the application and not to modules. */
   #applicationRequests = 0;
+  /** The callers of {@link call}, by their exchanges, which are negative. */
+  readonly #callers = new Map<number, (response: Response) => void>();
+  #lastCall = 0;
   #closed: GossipError | undefined;
   /** Set by `finish()`, and called when the application's last running handler has responded. */
   #onIdle: (() => void) | undefined;
@@ -114,7 +122,17 @@ export class Answers {
   }
 
   #reply(exchange: number, status: ReplyStatus, payload: Uint8Array = EMPTY): void {
-    this.owner.input({ type: 'reply', exchange, status, payload });
+    if (exchange >= 0) this.owner.input({ type: 'reply', exchange, status, payload });
+    this.#callers.get(exchange)?.({ status, payload });
+    this.#callers.delete(exchange);
+  }
+
+  /** Runs a handler for a caller that is not a member, such as a client of this gateway. */
+  call(messageType: number, payload: Uint8Array, from: Member): Promise<Response> {
+    return new Promise((resolve) => {
+      this.#callers.set(--this.#lastCall, resolve);
+      this.answer({ type: 'incoming-request', exchange: this.#lastCall, messageType, payload, from: from.id }, from);
+    });
   }
 
   /** Runs the handler of a request and sends its response. */

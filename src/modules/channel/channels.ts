@@ -9,9 +9,8 @@ import { perMember } from '../../cluster/module-host.js';
 import type { Cluster, MessageType } from '../../index.js';
 import { keyOf } from '../../protocol/message-types.js';
 import type { Backend, SubscribeOptions } from './backend.js';
-import { ServerBackend } from './server-backend.js';
 
-/** Options of {@link createChannels}. */
+/** Options of `createChannels`. */
 export interface ChannelsOptions {
   /**
    * Channels that browsers can never use, whatever a gateway's `authorizeChannel` returns: names, or
@@ -20,13 +19,13 @@ export interface ChannelsOptions {
   readonly serverOnly?: readonly string[];
 }
 
-/** Publishes and subscribes by channel name. Created by {@link createChannels}. */
+/** Publishes and subscribes by channel name. Created by `createChannels`. */
 export class Channels implements AsyncDisposable {
   readonly #backend: Backend;
   readonly #subscriptions = new Set<Subscription>();
   #isClosed = false;
 
-  /** @internal Use {@link createChannels}. */
+  /** @internal Use `createChannels`. */
   constructor(
     /** @internal */
     readonly cluster: Cluster,
@@ -117,16 +116,12 @@ export class Channels implements AsyncDisposable {
   }
 }
 
-/**
- * Gives a member channels. Several libraries in one process may each call it; they share the connections
- * to other servers. `cluster.leave()` hands recent messages to another server, so a restart causes no gap.
- * @throws GossipError `ERR_OPTION`, `ERR_CLOSED`
- * @example
- * ```ts
- * const channels = createChannels(cluster, { serverOnly: ['jobs', 'internal:*'] });
- * ```
- */
-export function createChannels(cluster: Cluster, options: ChannelsOptions = {}): Channels {
+/** `createChannels`, with the backend that the platform has for this member. */
+export function openChannels(
+  cluster: Cluster,
+  options: ChannelsOptions | undefined,
+  createBackend: () => Backend,
+): Channels {
   if (!cluster?.shell)
     throw new GossipError('ERR_OPTION', 'createChannels needs a cluster; await createCluster() first');
   const { serverOnly = [] } = readOptions(options, { serverOnly: 'texts' });
@@ -137,13 +132,7 @@ export function createChannels(cluster: Cluster, options: ChannelsOptions = {}):
     }
   }
   if (cluster.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
-  const backend = perMember(cluster, 'channels', () => createBackend(cluster));
+  const backend = perMember(cluster, 'channels', createBackend);
   for (const pattern of serverOnly) backend.declareServerOnly(pattern);
   return new Channels(cluster, backend);
-}
-
-function createBackend(cluster: Cluster): Backend {
-  if (cluster.shell.options.transport.gateways)
-    throw new GossipError('ERR_OPTION', 'createChannels needs a full member');
-  return new ServerBackend(cluster);
 }

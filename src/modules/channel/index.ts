@@ -1,4 +1,25 @@
 /** `isogossip/channels`: publish and subscribe by name, with resume and presence. */
+import type { Cluster } from '../../index.js';
+import { type Channels, type ChannelsOptions, openChannels } from './channels.js';
+import { LeafBackend } from './leaf-backend.js';
+import { ServerBackend } from './server-backend.js';
+
 export type { Publication, Subscription, SubscriptionEvents } from '../../channel/subscription.js';
 export type { SubscribeOptions } from './backend.js';
-export { Channels, type ChannelsOptions, createChannels } from './channels.js';
+export { Channels, type ChannelsOptions } from './channels.js';
+
+/**
+ * Gives a member channels. Several libraries in one process may each call it; they share the connections
+ * to other servers. `cluster.leave()` hands recent messages to another server, so a restart causes no gap.
+ * A leaf uses the channels that its gateway's `authorizeChannel` allows.
+ * @throws GossipError `ERR_OPTION`, `ERR_CLOSED`
+ * @example
+ * ```ts
+ * const channels = createChannels(cluster, { serverOnly: ['jobs', 'internal:*'] });
+ * ```
+ */
+export function createChannels(cluster: Cluster, options?: ChannelsOptions): Channels {
+  return openChannels(cluster, options, () =>
+    cluster.shell.options.transport.gateways ? new LeafBackend(cluster) : new ServerBackend(cluster),
+  );
+}

@@ -115,7 +115,7 @@ export interface WebSocketConnectionOptions {
 /** A socket that carries frames. */
 export class WebSocketConnection {
   readonly #socket: WebSocketLike;
-  readonly #options: WebSocketConnectionOptions;
+  #options: WebSocketConnectionOptions;
   /** Shared by all writes that wait for the queue to drain. */
   #waiting: { drained: Promise<void>; resolve(): void; reject(error: GossipError): void } | undefined;
   readonly #frames = new BufferedFrames();
@@ -242,6 +242,11 @@ export class WebSocketConnection {
     this.#waiting = { drained, ...settle };
     this.#drain();
     return drained;
+  }
+
+  /** Gives the connection to another owner, whose limits and callbacks apply from now on. */
+  handOver(options: WebSocketConnectionOptions): void {
+    this.#options = options;
   }
 
   /** Closes after what has been sent. */

@@ -9,6 +9,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/full': /check that it can reach this member at/,
   'isogossip/gateway': /the member is a gateway already/,
   'isogossip/channels': /createChannels needs a cluster/,
+  'isogossip/client': /it does not support isogossip\/client/,
   'isogossip/group': /no other member is in the group/,
   'isogossip/ring': /the key has no owner/,
   'isogossip/schedule': /matches no future date/,

@@ -40,7 +40,7 @@ afterEach(async () => {
 export const after = (cleanup: () => Promise<unknown> | unknown) => void cleanups.push(cleanup);
 
 /** Bundles our code into a folder beside `dist`, so that libraries are found by the runtime itself. */
-async function bundleForProcess(name: string): Promise<string> {
+export async function bundleForProcess(name: string): Promise<string> {
   const outfile = `${ROOT}dist.members/${name}.js`;
   await build({
     entryPoints: [`${ROOT}test/system/runtime/${name}.ts`],
@@ -74,7 +74,7 @@ export interface Running {
   interrupt(): void;
 }
 
-async function startProcess(command: string, args: string[]): Promise<Running> {
+export async function startProcess(command: string, args: string[]): Promise<Running> {
   const child = spawnMember(command, args);
   let errors = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -218,7 +218,7 @@ export async function runEdgeExample(port: number, variables: Record<string, str
 }
 
 /** A worker of this folder, until the test ends. */
-async function workerdForTest(file: string, bindings: Record<string, string>, port: number): Promise<URL> {
+export async function workerdForTest(file: string, bindings: Record<string, string>, port: number): Promise<URL> {
   const miniflare = await startWorkerd({ entryPoints: [`${ROOT}test/system/runtime/${file}`] }, bindings, port);
   after(() => miniflare.dispose());
   return miniflare.ready;

@@ -1,0 +1,198 @@
+/**
+ * The packets between a gateway and a client: `[type u8][fields]`, one in each frame. A leaf that uses
+ * channels sends the same frames on its own connection. Bytes after the last known field are ignored.
+ */
+import { GossipError } from '../base/errors.js';
+import type { TypeKey } from '../protocol/message-types.js';
+import type { WireEnv } from '../wire/env.js';
+import { Reader, type Writer } from '../wire/native/bytes.js';
+import { bool, type Field, oneOf, struct, type Table, union, varint } from '../wire/native/fields.js';
+import { ticket } from '../wire/native/ticket.js';
+import type { ChannelMessage, Position, PresenceChange } from './port.js';
+
+/** What a gateway allows on one connection. */
+export interface Terms {
+  /** How many calls, and how many bytes of them, may wait for their results. */
+  readonly messages: number;
+  readonly bytes: number;
+  readonly payloadBytesMax: number;
+}
+
+/** A packet that gets a result. Clients number their calls and their subscriptions from 1. */
+export type CallPacket = { readonly call: number } & (
+  | {
+      readonly kind: 'subscribe';
+      readonly subscription: number;
+      readonly channel: string;
+      readonly position: Position | undefined;
+      readonly presence: Uint8Array | undefined;
+    }
+  | {
+      readonly kind: 'publish';
+      readonly subscription: number;
+      readonly seq: number;
+      readonly type: TypeKey;
+      readonly payload: Uint8Array;
+    }
+  | { readonly kind: 'request'; readonly type: TypeKey; readonly payload: Uint8Array }
+);
+
+/** From a client. */
+export type ToGateway =
+  | CallPacket
+  /** `secret` is random, and the same on every connection of a client. */
+  | { readonly kind: 'hello'; readonly secret: Uint8Array; readonly codec: string; readonly ticket: string }
+  | { readonly kind: 'presence'; readonly subscription: number; readonly state: Uint8Array | undefined }
+  | { readonly kind: 'unsubscribe'; readonly subscription: number }
+  | { readonly kind: 'ping' }
+  | { readonly kind: 'pong' }
+  | { readonly kind: 'leave' };
+
+/** An error on the wire. `custom` is a `RequestError`. `temporary` may not happen again. */
+export interface Failure {
+  readonly cause: 'final' | 'temporary' | 'custom';
+  readonly code: string;
+  readonly message: string;
+}
+
+/** From a gateway. */
+export type ToClient =
+  | {
+      readonly kind: 'welcome';
+      readonly id: string;
+      readonly user: string | undefined;
+      readonly pingIntervalMs: number;
+      readonly terms: Terms;
+    }
+  | { readonly kind: 'done'; readonly call: number; readonly payload: Uint8Array | undefined }
+  | { readonly kind: 'failed'; readonly call: number; readonly failure: Failure }
+  /** Names the subscription of the following five kinds, so that their frames can go to many clients. */
+  | { readonly kind: 'select'; readonly subscription: number }
+  | {
+      readonly kind: 'ready';
+      readonly call: number;
+      readonly position: Position;
+      readonly hasPresence: boolean;
+      readonly changes: readonly PresenceChange[];
+    }
+  | ({ readonly kind: 'message' } & Omit<ChannelMessage, 'channel'>)
+  | { readonly kind: 'presence'; readonly changes: readonly PresenceChange[] }
+  | { readonly kind: 'gap' }
+  | { readonly kind: 'ended'; readonly failure: Failure }
+  | { readonly kind: 'position'; readonly position: Position | undefined }
+  /** Asks the client to connect anew. Only requests up to `lastRequest` still get their results here. */
+  | { readonly kind: 'move'; readonly lastRequest: number }
+  | { readonly kind: 'refused'; readonly reason: string };
+
+const ANY_LENGTH = Number.POSITIVE_INFINITY;
+const bytes: Field<Uint8Array> = { write: (w, value) => w.bytes(value), read: (r) => r.bytes(ANY_LENGTH, 'slice') };
+const text: Field<string> = { write: (w, value) => w.string(value), read: (r) => r.string(ANY_LENGTH) };
+const name: Field<string> = { write: text.write, read: (r) => r.string(255) };
+
+function optional<T>(field: Field<T>): Field<T | undefined> {
+  return {
+    write(w, value, env) {
+      w.u8(Number(value !== undefined));
+      if (value !== undefined) field.write(w, value, env);
+    },
+    read: (r, env) => (r.u8() ? field.read(r, env) : undefined),
+  };
+}
+
+/** A number, or 0 and a name. */
+const type: Field<TypeKey> = {
+  write(w, value) {
+    w.varint(typeof value === 'number' ? value : 0);
+    if (typeof value === 'string') w.string(value);
+  },
+  read: (r, env) => r.varint() || name.read(r, env),
+};
+
+/** An integer below 2^53. */
+const long: Field<number> = {
+  write(w, value) {
+    w.varint(value / 2 ** 32);
+    w.varint(value);
+  },
+  read(r) {
+    const value = r.varint() * 2 ** 32 + r.varint();
+    if (Number.isSafeInteger(value)) return value;
+    throw new GossipError('ERR_PACKET', 'a number is too large');
+  },
+};
+
+const position = struct<Position>({ epoch: varint, time: long });
+const failure = struct<Failure>({ cause: oneOf(['final', 'temporary', 'custom']), code: text, message: text });
+const change = struct<PresenceChange>({ key: text, user: text, state: optional(bytes) });
+const changes: Field<readonly PresenceChange[]> = {
+  write(w, values, env) {
+    w.varint(values.length);
+    for (const value of values) change.write(w, value, env);
+  },
+  read: (r, env) => Array.from({ length: r.count(ANY_LENGTH, 3) }, () => change.read(r, env)),
+};
+
+/** Encodes and decodes the packets of one direction. */
+interface Packets<Packet> {
+  encode(packet: Packet, writer: Writer): Uint8Array<ArrayBuffer>;
+  /** @throws GossipError `ERR_PACKET` */
+  decode(frame: Uint8Array): Packet;
+}
+
+/** The types are 48 to 63, in the order of the table. Never reorder it. */
+function packets<Packet extends { readonly kind: string }>(table: Table<'kind', Packet>): Packets<Packet> {
+  const field = union<'kind', Packet>('kind', {}, {}, {}, table);
+  // None of these fields reads it.
+  const env = {} as WireEnv;
+  return {
+    encode(packet, writer) {
+      writer.begin();
+      field.write(writer, packet, env);
+      return writer.finish() as Uint8Array<ArrayBuffer>;
+    },
+    decode: (frame) => field.read(new Reader(frame), env),
+  };
+}
+
+/** Tells these frames from those of members, whose first byte is the version of their format. */
+export function isClientFrame(frame: Uint8Array): boolean {
+  return (frame[0] ?? 0) >> 4 === 3;
+}
+
+export const TO_GATEWAY = /* @__PURE__ */ packets<ToGateway>({
+  hello: { secret: bytes, codec: name, ticket },
+  subscribe: {
+    call: long,
+    subscription: varint,
+    channel: name,
+    position: optional(position),
+    presence: optional(bytes),
+  },
+  publish: { call: long, subscription: varint, seq: long, type, payload: bytes },
+  request: { call: long, type, payload: bytes },
+  presence: { subscription: varint, state: optional(bytes) },
+  unsubscribe: { subscription: varint },
+  ping: {},
+  pong: {},
+  leave: {},
+});
+
+export const TO_CLIENT = /* @__PURE__ */ packets<ToClient>({
+  welcome: {
+    id: text,
+    user: optional(text),
+    pingIntervalMs: varint,
+    terms: struct<Terms>({ messages: varint, bytes: varint, payloadBytesMax: varint }),
+  },
+  done: { call: long, payload: optional(bytes) },
+  failed: { call: long, failure },
+  select: { subscription: varint },
+  ready: { call: long, position, hasPresence: bool, changes },
+  message: { type, sender: text, seq: long, user: optional(text), payload: bytes },
+  presence: { changes },
+  gap: {},
+  ended: { failure },
+  position: { position: optional(position) },
+  move: { lastRequest: long },
+  refused: { reason: text },
+});

@@ -1,0 +1,261 @@
+/** The public API of a client: its options, its status, and its calls. */
+import { type Clock, plainClock } from '../base/clock.js';
+import { errorMessage, GossipError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
+import { checkKind, checkKnown, type Kinds, readAddresses, readOptions } from '../base/read-options.js';
+import { Subscribers } from '../base/subscribers.js';
+import type { Subscription } from '../channel/subscription.js';
+import { checkType, type RequestType, validate } from '../cluster/messaging/message.js';
+import { followPage } from '../cluster/page-lifecycle.js';
+import type { Codec } from '../codec/codec.js';
+import { baseMsgpack } from '../codec/msgpack-base.js';
+import { keyOf } from '../protocol/message-types.js';
+import type { WebSocketConstructor } from '../transport/websocket/client.js';
+import { checkUrl } from '../transport/websocket/links.js';
+import { Connector, type ConnectorOptions } from './connector.js';
+import { type SubscribeOptions, Subscriptions } from './subscriptions.js';
+
+/** Options of `connect`. */
+export interface ClientOptions {
+  /** Gateway URLs, in order of preference. In a browser, a URL may be a path such as `/gossip`. */
+  gateways: string | readonly string[];
+  /** A credential for the gateway's `authorize`. A function is called before each connection attempt. */
+  ticket?: string | (() => string | Promise<string>);
+  /** The default timeout of `request`. Default: 10,000 ms. */
+  requestTimeoutMs?: number;
+  /** The codec of the cluster. Default: MessagePack. */
+  codec?: Codec;
+  /** Receives refusals, and the errors of your handlers and of `publish`. Default: `console`. */
+  logger?: Partial<Logger>;
+  /** Subprotocols to offer. Default: none. */
+  protocols?: string[];
+  /** The WebSocket class. Default: the platform's, or `ws` on Node.js. */
+  WebSocket?: WebSocketConstructor;
+  /** The source of time and timers, for tests. */
+  clock?: Clock;
+  /** Returns a number in [0, 1), for the jitter of reconnect delays. Default: `Math.random`. */
+  random?: () => number;
+}
+
+/**
+ * The state of a client's connection.
+ *
+ * - `idle`: the client has not been used yet.
+ * - `connecting`, `reconnecting`: it is trying its gateways. Calls wait.
+ * - `connected`: a gateway serves it.
+ * - `refused`: its gateways have refused it. It tries again within a minute, and at the next call.
+ * - `closed`: `close()` was called, or the page was unloaded.
+ */
+export type ClientStatus = 'idle' | 'connecting' | 'connected' | 'reconnecting' | 'refused' | 'closed';
+
+/** A change of a client's status. */
+export interface ClientStatusEvent {
+  readonly status: ClientStatus;
+  readonly previous: ClientStatus;
+  /** Why the client is not connected. */
+  readonly error: GossipError | undefined;
+}
+
+/** A connection to a cluster for channels, presence and requests. It is not a member of the cluster. */
+export interface Client {
+  readonly status: ClientStatus;
+  /** Why the last connection or attempt ended; `undefined` while connected. */
+  readonly error: GossipError | undefined;
+  /** The id by which servers know this client, once it was admitted. It survives reconnects. */
+  readonly id: string | undefined;
+  /** The user that the gateway's `authorize` returned. */
+  readonly user: string | undefined;
+  /** Adds a handler. @returns a function that removes it. */
+  on(event: 'status', handler: (event: ClientStatusEvent) => unknown): () => void;
+  /**
+   * Connects, and resolves when a gateway has admitted the client. Other calls connect by themselves.
+   * @throws GossipError `ERR_REFUSED` or `ERR_UNREACHABLE` when every gateway was tried. The client keeps trying.
+   */
+  ready(): Promise<void>;
+  /**
+   * Subscribes to a channel. The subscription resumes after every reconnect.
+   * @throws GossipError `ERR_REFUSED`, `ERR_OVERLOADED`, `ERR_TOO_LARGE`, `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_CLOSED`
+   */
+  subscribe<State = unknown>(channel: string, options?: SubscribeOptions<State>): Promise<Subscription<State>>;
+  /**
+   * Sends a request to the `cluster.handle` of the gateway. It runs at most once.
+   * @throws RequestError from the handler; GossipError `ERR_REFUSED`, `ERR_NO_HANDLER`, `ERR_HANDLER`,
+   *   `ERR_INVALID_DATA`, `ERR_TIMEOUT`, or `ERR_UNREACHABLE` if the connection breaks after it was sent.
+   */
+  request<Q, A, Input = Q>(
+    request: RequestType<Q, A, Input, unknown>,
+    data: Input,
+    options?: { timeoutMs?: number; signal?: AbortSignal },
+  ): Promise<A>;
+  /** Waits up to 2 s for published messages to be confirmed, then ends everything. Idempotent. */
+  close(): Promise<void>;
+}
+
+const KINDS: Kinds<ClientOptions> = {
+  gateways: 'any',
+  ticket: 'any',
+  requestTimeoutMs: 'positive',
+  codec: 'object',
+  logger: 'object',
+  protocols: 'texts',
+  WebSocket: 'function',
+  clock: 'object',
+  random: 'function',
+};
+
+const FLUSH_MS = 2000;
+
+/** Resolves a path against the page. Server rendering has no page, and never connects. */
+function toUrl(gateway: string): string {
+  if (!gateway.startsWith('/')) {
+    checkUrl(gateway);
+    return gateway;
+  }
+  const base = globalThis.location?.href;
+  return base?.startsWith('http') ? new URL(gateway, base).href.replace('http', 'ws') : gateway;
+}
+
+/** @param platform - returns the WebSocket class to use if the options name none. */
+export function createClient(given: ClientOptions, platform: ConnectorOptions['webSocket']): Client {
+  const options = readOptions(given, KINDS);
+  const { ticket, requestTimeoutMs = 10_000, codec = baseMsgpack(), clock = plainClock(), logger = console } = options;
+  const gateways = readAddresses(options.gateways).map(toUrl);
+  if (gateways.length === 0) throw new GossipError('ERR_OPTION', 'option gateways must be a non-empty array of URLs');
+  if (ticket !== undefined && typeof ticket !== 'function') checkKind('ticket', ticket, 'text');
+
+  const log = (level: 'warn' | 'error', message: string) => {
+    // A logger that throws or rejects has nowhere to be reported.
+    (async () => logger[level]?.(`isogossip: ${message}`))().catch(() => {});
+  };
+  const failed = (error: unknown, what: string | number) => {
+    const stack = error instanceof Error && !(error instanceof GossipError) && error.stack;
+    log('error', `${what} failed: ${errorMessage(error)}${stack ? `\n${stack}` : ''}`);
+  };
+  const host = { clock, codec, failed };
+  const subscriptions = new Subscriptions(host);
+  const { calls } = subscriptions;
+  const events = new Subscribers({ failed: (error) => failed(error, 'a handler of status') });
+  const page = new AbortController();
+  const closedError = () => new GossipError('ERR_CLOSED', 'the client is closed');
+  let status: ClientStatus = 'idle';
+  let identity: { id: string; user: string | undefined } | undefined;
+  let connector: Connector | undefined;
+  let closing: Promise<void> | undefined;
+  let waiting: ((error?: GossipError) => void)[] = [];
+
+  const settleWaiting = (error?: GossipError) => {
+    for (const settle of waiting) settle(error);
+    waiting = [];
+  };
+  const setStatus = (next: ClientStatus) => {
+    const event = { status: next, previous: status, error: calls.problem };
+    status = next;
+    // Later, so that a handler finds the client in a consistent state.
+    if (next !== event.previous) void Promise.resolve().then(() => events.call('status', event));
+  };
+  const admitted: ConnectorOptions['admitted'] = (welcome) => {
+    if (identity && identity.user !== welcome.user) {
+      const error = new GossipError('ERR_REFUSED', 'the user changed before the call was confirmed');
+      calls.fail(error, ({ kind }) => kind !== 'subscribe');
+    }
+    identity = welcome;
+    calls.problem = undefined;
+    setStatus('connected');
+    settleWaiting();
+  };
+  const lost: ConnectorOptions['lost'] = (error, isLast) => {
+    const isRefused = isLast && error.code === 'ERR_REFUSED';
+    if (isRefused && error.message !== calls.problem?.message) log('warn', error.message);
+    calls.problem = error;
+    setStatus(isRefused ? 'refused' : identity ? 'reconnecting' : 'connecting');
+    if (isLast) settleWaiting(error);
+    if (isRefused) subscriptions.refused(error);
+  };
+  const end = async () => {
+    if (status === 'closed') return;
+    setStatus('closed');
+    page.abort();
+    settleWaiting(closedError());
+    subscriptions.close(closedError());
+    await connector?.close();
+  };
+  /** Connects at the first call. */
+  const use = () => {
+    if (closing || status === 'closed') throw closedError();
+    if (status === 'refused') connector?.wake();
+    if (connector) return;
+    const started = new Connector(subscriptions, {
+      ...host,
+      gateways,
+      protocols: options.protocols,
+      ticket: () => (typeof ticket === 'function' ? ticket() : ticket),
+      webSocket: (frameBytesMax) => options.WebSocket ?? platform(frameBytesMax),
+      random: options.random ?? Math.random,
+      admitted,
+      lost,
+    });
+    connector = started;
+    setStatus('connecting');
+    started.wake();
+    followPage(
+      { changed: ({ hidden, look, asleep }) => started.pageChanged(hidden, look, asleep), unloaded: end },
+      page.signal,
+    );
+  };
+  const flush = () =>
+    new Promise<void>((resolve) => {
+      const cancel = clock.schedule(FLUSH_MS, resolve);
+      void subscriptions.flushed().then(cancel).then(resolve);
+    });
+
+  return {
+    get status() {
+      return status;
+    },
+    get error() {
+      return calls.problem;
+    },
+    get id() {
+      return identity?.id;
+    },
+    get user() {
+      return identity?.user;
+    },
+    on(event, handler) {
+      checkKnown(`event ${event}`, event, { status: 1 });
+      checkKind('handler', handler, 'function');
+      return events.add(event, handler);
+    },
+    ready: () =>
+      new Promise((resolve, reject) => {
+        use();
+        if (status === 'connected') resolve();
+        else waiting.push((error) => (error ? reject(error) : resolve()));
+      }),
+    async subscribe(channel, subscribeOptions) {
+      use();
+      return subscriptions.subscribe(channel, subscribeOptions);
+    },
+    async request(request, data, requestOptions) {
+      checkType(request?.type, 0);
+      const { timeoutMs = requestTimeoutMs, signal } = readOptions(requestOptions, {
+        timeoutMs: 'positive',
+        signal: 'signal',
+      });
+      const payload = subscriptions.encode(data);
+      use();
+      const response = await new Promise<Uint8Array>((resolve, reject) => {
+        calls.add(
+          { kind: 'request', call: calls.nextNumber, type: keyOf(request), payload },
+          (error, bytes) => (error ? reject(error) : resolve(bytes as Uint8Array)),
+          { timeoutMs, signal },
+        );
+      });
+      return validate(request.answerSchema, subscriptions.decode(response));
+    },
+    close() {
+      closing ??= connector ? flush().then(end) : end();
+      return closing;
+    },
+  };
+}

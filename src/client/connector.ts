@@ -1,0 +1,274 @@
+/**
+ * Keeps a client connected to one of its gateways. It gets tickets, notices a connection that has gone
+ * silent, and moves when a gateway asks for that. The old connection serves until the new one does.
+ */
+import { errorMessage, GossipError } from '../base/errors.js';
+import { DEFAULT_LIMITS } from '../base/limits.js';
+import { isClientFrame, TO_CLIENT, TO_GATEWAY, type ToClient, type ToGateway } from '../channel/packets.js';
+import { Reconnect, TICKET_TIMEOUT_MS } from '../protocol/leaf/reconnect.js';
+import type { WebSocketConstructor } from '../transport/websocket/client.js';
+import { CLOSE, WebSocketConnection } from '../transport/websocket/connection.js';
+import { Writer } from '../wire/native/bytes.js';
+import { getTicket } from '../wire/native/ticket.js';
+import type { Host, Subscriptions } from './subscriptions.js';
+
+type Welcome = Extract<ToClient, { kind: 'welcome' }>;
+
+/** The settings of a connector, and whom it tells. */
+export interface ConnectorOptions extends Host {
+  readonly gateways: string[];
+  readonly protocols: string[] | undefined;
+  ticket(): unknown;
+  webSocket(frameBytesMax: number): WebSocketConstructor | Promise<WebSocketConstructor>;
+  random(): number;
+  /** A gateway has admitted the client, which has sent it no call yet. */
+  admitted(welcome: Welcome): void;
+  /** No gateway serves the client. @param isLast - every gateway was tried. */
+  lost(error: GossipError, isLast: boolean): void;
+}
+
+/** The time for the first attempt to be admitted. */
+const CONNECT_MS = 10_000;
+/** The connection is checked this often. Checks are counted, as a page that was frozen runs timers first. */
+const CHECK_MS = 1000;
+/** A gateway that owes a result, or is late with its position, is pinged after so many silent checks. */
+const SILENT_CHECKS = 2;
+/** It has so many checks to respond, plus the time that connecting took. */
+const PING_CHECKS = 3;
+/** How long a closing connection waits for the gateway to close it too. */
+const CLOSE_MS = 1000;
+
+/**
+ * A valid packet of a leaf (`hidden`), which follows the hello. A gateway that knows no clients ignores
+ * the hello, but closes the connection at once for this packet, with {@link OLD_REASON}.
+ */
+const PROBE = /* @__PURE__ */ Uint8Array.of(1, 0, 35, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0);
+const OLD_REASON = 'the first packet must be';
+
+export class Connector {
+  readonly #reconnect: Reconnect;
+  readonly #secret = crypto.getRandomValues(new Uint8Array(16));
+  readonly #writer = new Writer();
+  /** The connection that is in use or being opened. */
+  #current: WebSocketConnection | undefined;
+  /** A connection whose gateway has asked us to move. */
+  #former: WebSocketConnection | undefined;
+  #phase: 'paused' | 'connecting' | 'admitted' | 'closed' = 'paused';
+  #wasAdmitted = false;
+  /** Identifies the attempt, so that a late ticket does not start an old one. */
+  #attempts = 0;
+  #startedMs = 0;
+  #stopTimer = () => {};
+  #silentChecks = 0;
+  /** The silent check at which the gateway was pinged, or 0. */
+  #pingedAt = 0;
+  /** Whether anything was sent since the gateway's last position. */
+  #hasSent = false;
+  #isHidden = false;
+  #onClosed = () => {};
+
+  constructor(
+    private readonly subscriptions: Subscriptions,
+    private readonly options: ConnectorOptions,
+  ) {
+    this.#reconnect = new Reconnect(options.gateways);
+  }
+
+  /** Connects now if it is waiting to retry, or tests the connection. */
+  wake(): void {
+    if (this.#phase === 'admitted') this.#ping();
+    else if (this.#phase === 'paused') {
+      this.#reconnect.failures = 0;
+      void this.#connect();
+    }
+  }
+
+  /** Follows the state of the page. Browsers cache no page that has an open connection. */
+  pageChanged(hidden: boolean, look: boolean, asleep: boolean): void {
+    this.#isHidden = hidden;
+    if (look || !hidden) this.wake();
+    else if (asleep && this.#phase !== 'closed') {
+      this.#dropFormer('the page was hidden');
+      this.#lost('the page was hidden');
+      this.#stopTimer();
+    }
+  }
+
+  /** Says goodbye, which ends the client's presence at once. */
+  async close(): Promise<void> {
+    const connection = this.#phase === 'admitted' ? this.#current : this.#former;
+    const all = [this.#current, this.#former];
+    this.#phase = 'closed';
+    this.#attempts++;
+    if (connection) {
+      this.#send(connection, { kind: 'leave' });
+      await new Promise<void>((resolve) => {
+        this.#onClosed = resolve;
+        this.#later(CLOSE_MS, resolve);
+        connection.close();
+      });
+    }
+    this.#stopTimer();
+    for (const one of all) one?.destroy('the client was closed');
+  }
+
+  #later(delayMs: number, run: () => void): void {
+    this.#stopTimer();
+    this.#stopTimer = this.options.clock.schedule(delayMs, run);
+  }
+
+  async #connect(): Promise<void> {
+    const { options } = this;
+    const attempt = ++this.#attempts;
+    this.#phase = 'connecting';
+    this.#later(TICKET_TIMEOUT_MS, () => this.#lost(`the ticket function took longer than ${TICKET_TIMEOUT_MS} ms`));
+    try {
+      const ticket = await getTicket(options.ticket);
+      if (typeof ticket !== 'string') throw ticket;
+      const Socket = await options.webSocket(DEFAULT_LIMITS.frameBytesMax);
+      if (attempt === this.#attempts) this.#open(Socket, ticket);
+    } catch (error) {
+      if (attempt === this.#attempts) this.#lost(errorMessage(error));
+    }
+  }
+
+  #open(Socket: WebSocketConstructor, ticket: string): void {
+    const { clock, codec, protocols } = this.options;
+    const timeoutMs = this.#reconnect.timeoutMs(CONNECT_MS, this.#wasAdmitted);
+    this.#startedMs = clock.now();
+    this.#later(timeoutMs, () => this.#lost(`no response within ${timeoutMs} ms`));
+    const socket = new Socket(this.#reconnect.gateway as string, protocols);
+    const connection: WebSocketConnection = new WebSocketConnection(socket, {
+      // The gateway's terms bound what is queued, and the gateway is trusted with the size of frames.
+      limits: { ...DEFAULT_LIMITS, sendQueueBytesMax: Infinity, frameBytesMax: Infinity },
+      timeoutMs,
+      idleTimeoutMs: Infinity,
+      role: 'dialled',
+      ownAddress: '-',
+      count() {},
+      onHello: () => {
+        this.#send(connection, { kind: 'hello', secret: this.#secret, codec: codec.name, ticket });
+        connection.write(PROBE).catch(() => {});
+      },
+      onFrame: (frame) => isClientFrame(frame) && this.#receive(connection, TO_CLIENT.decode(frame)),
+      onProgress: () => {
+        if (connection === this.#current) this.#silentChecks = this.#pingedAt = 0;
+      },
+      onClose: (_quietly, reason, code) => {
+        if (this.#phase === 'closed') this.#onClosed();
+        else if (connection === this.#former) this.#dropFormer(reason);
+        else if (connection === this.#current) {
+          const isOld = reason.includes(OLD_REASON);
+          const why = isOld ? 'it does not support isogossip/client; upgrade isogossip on the server' : reason;
+          this.#lost(why, code === CLOSE.refused || code === CLOSE.abusive);
+        }
+      },
+    });
+    this.#current = connection;
+  }
+
+  #send(connection: WebSocketConnection | undefined, packet: ToGateway): void {
+    this.#hasSent = true;
+    // A write fails only when the connection ends, which `onClose` reports.
+    connection?.write(TO_GATEWAY.encode(packet, this.#writer)).catch(() => {});
+  }
+
+  #receive(connection: WebSocketConnection, packet: ToClient): void {
+    const { subscriptions } = this;
+    if (this.#phase === 'closed') return;
+    if (connection === this.#former) {
+      const isResult = packet.kind === 'done' || packet.kind === 'failed';
+      if (isResult || this.#phase !== 'admitted') subscriptions.receive(packet);
+      this.#releaseFormer();
+      return;
+    }
+    this.#silentChecks = this.#pingedAt = 0;
+    if (packet.kind === 'welcome') this.#welcome(connection, packet);
+    else if (packet.kind === 'refused') this.#lost(packet.reason, true);
+    else if (packet.kind === 'move') this.#move(packet.lastRequest);
+    else subscriptions.receive(packet);
+    if (packet.kind === 'position' && packet.position) {
+      // Timers may be suspended in a hidden page, so the gateway's packets trigger our sign of life.
+      if (this.#hasSent) this.#hasSent = false;
+      else this.#send(connection, { kind: 'pong' });
+    }
+  }
+
+  #welcome(connection: WebSocketConnection, welcome: Welcome): void {
+    const tookMs = this.options.clock.now() - this.#startedMs;
+    this.#phase = 'admitted';
+    this.#wasAdmitted = true;
+    this.#reconnect.failures = 0;
+    this.#watch(welcome.pingIntervalMs / CHECK_MS, PING_CHECKS + tookMs / CHECK_MS);
+    this.options.admitted(welcome);
+    if (this.#phase !== 'admitted') return;
+    this.subscriptions.begin({ terms: welcome.terms, send: (packet) => this.#send(connection, packet) });
+    this.#releaseFormer();
+  }
+
+  #watch(intervalChecks: number, pingChecks: number): void {
+    this.#later(CHECK_MS, () => {
+      const checks = ++this.#silentChecks;
+      if (this.#pingedAt && checks > this.#pingedAt + pingChecks) return this.#lost('no response to a ping');
+      this.#watch(intervalChecks, pingChecks);
+      if (checks >= SILENT_CHECKS + (this.subscriptions.calls.isWaiting ? 0 : intervalChecks)) this.#ping();
+    });
+  }
+
+  #ping(): void {
+    if (this.#pingedAt) return;
+    this.#pingedAt = ++this.#silentChecks;
+    this.#send(this.#current, { kind: 'ping' });
+  }
+
+  #move(lastRequest: number): void {
+    this.#dropFormer('the gateway has closed');
+    this.subscriptions.calls.pause(lastRequest);
+    this.#former = this.#current;
+    this.#current = undefined;
+    this.#reconnect.advance(false);
+    this.#pause(false);
+  }
+
+  /** Ends the former connection once it has nothing more to give. */
+  #releaseFormer(): void {
+    if (this.#phase === 'admitted' && !this.subscriptions.calls.hasFormer) this.#dropFormer('');
+  }
+
+  #dropFormer(why: string): void {
+    const former = this.#former;
+    if (!former) return;
+    this.#former = undefined;
+    former.destroy(why);
+    this.subscriptions.calls.abandon(why);
+    if (this.#phase !== 'admitted') this.options.lost(new GossipError('ERR_UNREACHABLE', why), false);
+  }
+
+  /** Gives up the connection or the attempt. */
+  #lost(why: string, refused = false): void {
+    const reconnect = this.#reconnect;
+    const { calls } = this.subscriptions;
+    const error = new GossipError(refused ? 'ERR_REFUSED' : 'ERR_UNREACHABLE', `gateway ${reconnect.gateway}: ${why}`);
+    const wasAdmitted = this.#phase === 'admitted';
+    const connection = this.#current;
+    this.#current = undefined;
+    connection?.destroy(why);
+    reconnect.advance(refused || !wasAdmitted);
+    if (wasAdmitted || reconnect.hasTriedAll) this.#dropFormer(why);
+    this.#pause(refused);
+    if (wasAdmitted) {
+      calls.pause(Infinity);
+      calls.abandon(why);
+    }
+    if (!this.#former) this.options.lost(error, reconnect.hasTriedAll);
+  }
+
+  #pause(refused: boolean): void {
+    const reconnect = this.#reconnect;
+    this.#phase = 'paused';
+    this.#attempts++;
+    // The timers of a hidden page may be late by a minute.
+    const share = this.#isHidden && reconnect.failures === 0 ? 0 : this.options.random();
+    this.#later(share * reconnect.pauseMaxMs(refused), () => void this.#connect());
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * What the channel sessions of one gateway share: the hub, the application's callbacks, one timer, and
+ * the frames that go to many of them, each of which is encoded once.
+ */
+import { isolate } from '../../base/async-context.js';
+import type { Clock } from '../../base/clock.js';
+import { GossipError } from '../../base/errors.js';
+import type { Limits } from '../../base/limits.js';
+import { TO_CLIENT, type ToClient } from '../../channel/packets.js';
+import type { ChannelMessage, PresenceChange } from '../../channel/port.js';
+import type { Shell } from '../../cluster/shell.js';
+import { Writer } from '../../wire/native/bytes.js';
+import type { Exposure } from '../exposure.js';
+import type { ClientsOptions } from './options.js';
+
+/** A frame that may be sent to many clients, and must not be changed. */
+export type Frame = Uint8Array<ArrayBuffer>;
+
+/** The message and request types that a connection may use. */
+export type Types = Pick<Exposure, 'mayPublish' | 'mayReceive' | 'mayRequest'>;
+
+interface Session {
+  tick(nowMs: number): void;
+  handOver(): void;
+  /** The same client has connected again. */
+  replaced(): void;
+}
+
+/** A subscription that waits for `authorizeChannel`. */
+interface Undecided {
+  readonly user: string;
+  readonly channel: string;
+  ended(error: GossipError): void;
+}
+
+/** The time for one call of `authorizeChannel`, `onPublish` or a schema. */
+const CALLBACK_MS = 10_000;
+const TICK_MS = 1000;
+
+export class Clients {
+  readonly clock: Clock;
+  /** Each client enforces its own queue limit. */
+  readonly connectionLimits: Limits;
+  readonly undecided = new Set<Undecided>();
+  /** Requests of all clients that are running. */
+  requests = 0;
+  isHandingOver = false;
+  readonly #sessions = new Set<Session>();
+  readonly #latest = new Map<string, Session>();
+  readonly #writer = new Writer();
+  /** The hub passes the same object to all subscribers, one after the other. */
+  #source: object | undefined;
+  #frame: Frame = new Uint8Array();
+  #position: Frame | undefined;
+  #stopTimer: (() => void) | undefined;
+  #stopRevokes: (() => void) | undefined;
+
+  constructor(
+    readonly shell: Shell,
+    readonly options: ClientsOptions,
+  ) {
+    this.clock = shell.options.clock;
+    this.connectionLimits = { ...shell.options.limits, sendQueueBytesMax: 2 ** 30 };
+  }
+
+  /** @param key - the same for all connections of one client. */
+  add(key: string, session: Session): void {
+    this.#latest.get(key)?.replaced();
+    this.#latest.set(key, session);
+    this.#sessions.add(session);
+    if (this.#stopTimer) return;
+    this.#schedule();
+    // An answer that is still on its way may be older than the revocation.
+    this.#stopRevokes = this.options.port?.onRevoke((user, channel) => {
+      for (const one of this.undecided) {
+        if (one.user === user && one.channel === channel)
+          one.ended(new GossipError('ERR_REFUSED', 'access was revoked'));
+      }
+    });
+  }
+
+  remove(key: string, session: Session): void {
+    if (this.#latest.get(key) === session) this.#latest.delete(key);
+    this.#sessions.delete(session);
+    if (this.#sessions.size > 0) return;
+    this.#stopTimer?.();
+    this.#stopTimer = undefined;
+    this.#stopRevokes?.();
+  }
+
+  /** Asks all clients to move to another gateway. */
+  handOver(): void {
+    this.isHandingOver = true;
+    for (const session of this.#sessions) session.handOver();
+  }
+
+  encode(packet: ToClient): Frame {
+    return TO_CLIENT.encode(packet, this.#writer);
+  }
+
+  messageFrame(message: ChannelMessage): Frame {
+    return message === this.#source ? this.#frame : this.#keep(message, { ...message, kind: 'message' });
+  }
+
+  presenceFrame(changes: readonly PresenceChange[]): Frame {
+    return changes === this.#source ? this.#frame : this.#keep(changes, { kind: 'presence', changes });
+  }
+
+  /** The hub's position, which is also the ping. It is cached during a tick. */
+  positionFrame(): Frame {
+    return this.#position ?? this.encode({ kind: 'position', position: this.options.port?.position() ?? NOWHERE });
+  }
+
+  /** Runs a callback of the application with a deadline. @throws what it throws, or `ERR_TIMEOUT`. */
+  call<T>(name: string, run: () => T | Promise<T>): T | Promise<T> {
+    const result = run();
+    if (typeof (result as PromiseLike<T> | undefined)?.then !== 'function') return result;
+    return new Promise((resolve, reject) => {
+      const cancel = this.clock.schedule(CALLBACK_MS, () =>
+        reject(new GossipError('ERR_TIMEOUT', `${name} took longer than ${CALLBACK_MS} ms`)),
+      );
+      Promise.resolve(result).then(resolve, reject).then(cancel);
+    });
+  }
+
+  #keep(source: object, packet: ToClient): Frame {
+    this.#frame = this.encode(packet);
+    this.#source = source;
+    return this.#frame;
+  }
+
+  #schedule(): void {
+    const tick = () => {
+      this.#schedule();
+      const nowMs = this.clock.now();
+      this.#position = this.positionFrame();
+      for (const session of this.#sessions) session.tick(nowMs);
+      this.#position = undefined;
+    };
+    this.#stopTimer = isolate(() => this.clock.schedule(Math.min(TICK_MS, this.options.pingIntervalMs), tick));
+  }
+}
+
+/** The position of a gateway without channels. */
+const NOWHERE = { epoch: 0, time: 0 };

@@ -1,0 +1,115 @@
+/** The application's rules for channels at a gateway: who may use a channel, and what may be published. */
+import { errorMessage, GossipError } from '../../base/errors.js';
+import type { MemberId } from '../../base/member-id.js';
+import type { ChannelPort } from '../../channel/port.js';
+import type { Cluster } from '../../cluster/cluster.js';
+import { readRules } from '../admission.js';
+import { Exposure } from '../exposure.js';
+
+/** The result of `createChannels` of `isogossip/channels`. */
+export interface GatewayChannels {
+  revoke(user: string, channel: string): Promise<void>;
+  /** @internal */
+  readonly cluster?: Cluster;
+  /** @internal */
+  readonly port?: ChannelPort | undefined;
+}
+
+/** A client or leaf that uses channels, as `authorize` admitted it. */
+export interface ChannelUser {
+  /** The id of the client or leaf, for `gateway.disconnect`. */
+  readonly id: MemberId;
+  /** The `user` that `authorize` returned. Without one, other subscribers see the `id` as the user. */
+  readonly user: string | undefined;
+  /** The `tags` that `authorize` returned. */
+  readonly tags: readonly string[];
+}
+
+/** What a user may do in a channel. Everything is denied unless it is `true`. */
+export interface ChannelAccess {
+  /** Receive messages. */
+  read?: boolean;
+  /** Publish messages. */
+  write?: boolean;
+  /** See who is present, and be seen. */
+  presence?: boolean;
+}
+
+/**
+ * Decides access to a channel, at each `subscribe` and again after each reconnect. `true` grants
+ * everything. Any other result except a {@link ChannelAccess} denies, and so does an exception.
+ */
+export type AuthorizeChannel = (
+  from: ChannelUser,
+  channel: string,
+) => ChannelAccess | boolean | undefined | Promise<ChannelAccess | boolean | undefined>;
+
+/** A message from a browser, before it is delivered. */
+export interface PublishEvent {
+  /** The same if the message is repeated after a failover. No other user can produce it. */
+  readonly id: string;
+  readonly channel: string;
+  /** The name or number given to `defineMessage`. */
+  readonly type: string | number;
+  /** The data, validated by the schema of the exposed type. Subscribers receive it as it was sent. */
+  readonly data: unknown;
+  readonly from: ChannelUser;
+}
+
+/**
+ * Sees each message from a browser before it is delivered. The sender's next message waits for it. Throw to
+ * reject the message; only a `RequestError` is shown to the sender. The result is ignored.
+ */
+export type OnPublish = (message: PublishEvent) => unknown;
+
+/** The gateway's validated options for clients. */
+export interface ClientsOptions {
+  readonly port: ChannelPort | undefined;
+  readonly authorizeChannel: AuthorizeChannel | undefined;
+  readonly onPublish: OnPublish | undefined;
+  /** Empty if the option `expose` is not set. */
+  readonly exposure: Exposure;
+  readonly hasExpose: boolean;
+  readonly pingIntervalMs: number;
+}
+
+/** A ping carries the position to resume from, which must not be older. */
+const PING_MS_MAX = 10_000;
+
+/** @throws GossipError `ERR_OPTION` */
+export function readChannelOptions(
+  cluster: Cluster,
+  options: {
+    channels?: GatewayChannels;
+    authorizeChannel?: AuthorizeChannel;
+    onPublish?: OnPublish;
+    pingIntervalMs?: number;
+  },
+  exposure: Exposure | undefined,
+): ClientsOptions {
+  const { channels, authorizeChannel, onPublish, pingIntervalMs = PING_MS_MAX } = options;
+  if (channels ? channels.cluster !== cluster : authorizeChannel || onPublish) {
+    throw new GossipError(
+      'ERR_OPTION',
+      "option channels must be the result of createChannels() for the gateway's cluster",
+    );
+  }
+  return {
+    port: channels?.port,
+    authorizeChannel,
+    onPublish,
+    exposure: exposure ?? new Exposure([]),
+    hasExpose: exposure !== undefined,
+    pingIntervalMs: Math.min(pingIntervalMs, PING_MS_MAX),
+  };
+}
+
+/** @throws GossipError for a result that is neither a grant nor a denial. */
+export function readAccess(result: unknown): ChannelAccess {
+  if (!result || result === true) return { read: !!result, write: !!result, presence: !!result };
+  try {
+    return readRules(result as ChannelAccess, { read: 'flag', write: 'flag', presence: 'flag' }, 'it');
+  } catch (error) {
+    throw new GossipError('ERR_OPTION', `its result is invalid: ${errorMessage(error)}`);
+  }
+}

@@ -1,0 +1,395 @@
+/**
+ * The channels and requests of one admitted connection, a client's or a leaf's. Packets above the rate
+ * limit wait instead of being dropped. The client's window bounds how many can wait.
+ */
+import { errorMessage, GossipError, type GossipErrorCode } from '../../base/errors.js';
+import { type CallPacket, type Failure, TO_GATEWAY, type ToClient, type ToGateway } from '../../channel/packets.js';
+import { checkChannelName, PRESENCE_BYTES_MAX } from '../../channel/port.js';
+import { RequestError } from '../../cluster/messaging/request-error.js';
+import { sha256 } from '../../cluster/sha256.js';
+import type { TypeKey } from '../../protocol/message-types.js';
+import { decodeValue } from '../../wire/env.js';
+import { CHANNEL_LIMITS, type LeafLimits } from '../admission.js';
+import { Allowance } from '../allowance.js';
+import type { Clients, Frame, Types } from './clients.js';
+import type { ChannelUser } from './options.js';
+import { runRequest } from './requests.js';
+import { ClientSubscriber, type SubscriberSession, toFailure } from './subscriber.js';
+
+type Of<Kind> = Extract<ToGateway, { kind: Kind }>;
+
+/** The connection of a session. */
+export interface SessionLine {
+  send(frame: Frame): void;
+  /** Ends the connection, which then calls {@link ClientSession.end}. */
+  expel(why: 'abusive' | 'refused', reason: string): void;
+  /** Called about once a second. */
+  tick?(nowMs: number): void;
+}
+
+/** The length of the secret in a hello. */
+export const SECRET_BYTES = 16;
+/** How long running publishes may delay a move to another gateway, or the end after a goodbye. */
+const FINISH_MS = 3000;
+/** Requests that each client may have running, even when all together are above the member's limit. */
+const REQUESTS_MIN = 4;
+const UTF8 = /* @__PURE__ */ new TextEncoder();
+
+/** 96 bits of a hash, as 16 characters. */
+function digest(parts: unknown[]): string {
+  const hash = sha256(UTF8.encode(JSON.stringify(parts))).subarray(0, 12);
+  return btoa(String.fromCharCode(...hash))
+    .replaceAll('+', '-')
+    .replaceAll('/', '_');
+}
+
+function payloadBytes(packet: ToGateway): number {
+  return 'payload' in packet ? packet.payload.length : 0;
+}
+
+export class ClientSession implements SubscriberSession {
+  /** Secret, and bound to the user, so that nobody else can derive the same senders. */
+  readonly #key: string;
+  readonly #allowance: Allowance;
+  readonly #subscribers = new Map<number, ClientSubscriber>();
+  /** Packets that wait for the rate limit, with the sizes of their frames. */
+  #queue: [packet: ToGateway, bytes: number][] = [];
+  /** Packets that wait or have no result yet, and the bytes of their payloads. */
+  #open = 0;
+  #openBytes = 0;
+  /** `leaving` still finishes the calls that it has. `moving` starts none. */
+  #phase: 'open' | 'leaving' | 'moving' | 'ended' = 'open';
+  #selected = 0;
+  #subscribes: number;
+  #replayBytes = 0;
+  #requests = 0;
+  #lastRequest = 0;
+  /** Settles when the last message has been passed to the hub, and when it is confirmed. */
+  #checked: Promise<unknown> | undefined;
+  #confirmed: Promise<unknown> | undefined;
+  #tickedMs: number;
+  #pingedMs: number;
+  #stopPacing: (() => void) | undefined;
+  #stopFinishing: (() => void) | undefined;
+
+  constructor(
+    readonly clients: Clients,
+    private readonly line: SessionLine,
+    readonly from: ChannelUser,
+    private readonly limits: LeafLimits,
+    private readonly types: Types,
+    secret: Uint8Array,
+  ) {
+    const nowMs = clients.clock.now();
+    this.#key = digest([from.user ?? from.id, String.fromCharCode(...secret)]);
+    this.#allowance = new Allowance(limits, nowMs);
+    this.#subscribes = this.#subscribesMax;
+    this.#tickedMs = this.#pingedMs = nowMs;
+    clients.add(this.#key, this);
+    const { pingIntervalMs } = clients.options;
+    this.#send({ kind: 'welcome', id: from.id, user: from.user, pingIntervalMs, terms: this.#allowance.terms });
+    if (clients.isHandingOver) this.handOver();
+  }
+
+  get #channelsMax(): number {
+    return this.limits.channelsMax ?? CHANNEL_LIMITS.channelsMax;
+  }
+
+  get #subscribesPerS(): number {
+    return this.limits.subscribesPerS ?? CHANNEL_LIMITS.subscribesPerS;
+  }
+
+  /** A client that reconnects subscribes to all its channels at once. */
+  get #subscribesMax(): number {
+    return this.#channelsMax + this.#subscribesPerS;
+  }
+
+  /** Takes a frame from the client. */
+  frame(frame: Uint8Array): void {
+    if (this.#phase === 'ended' || this.#phase === 'leaving') return;
+    let packet: ToGateway;
+    try {
+      packet = TO_GATEWAY.decode(frame);
+      const state = packet.kind === 'subscribe' ? packet.presence : packet.kind === 'presence' && packet.state;
+      if (packet.kind === 'publish' && packet.seq < 1) throw new Error('messages are numbered from 1');
+      if (state && state.length > PRESENCE_BYTES_MAX) throw new Error('a presence state is too large');
+    } catch (error) {
+      this.#expel('leafFramesMalformed', errorMessage(error));
+      return;
+    }
+    const { messages, bytes } = this.#allowance.terms;
+    // Beside the calls of its window, a client sends presence, pings and unsubscribes.
+    if (++this.#open > 4 * messages + 2 * this.#channelsMax || this.#openBytes > 2 * bytes) {
+      this.#expel('leafOverRate', 'exceeded limits.messagesPerS or limits.bytesPerS');
+      return;
+    }
+    this.#openBytes += payloadBytes(packet);
+    if (packet.kind === 'ping') this.#send({ kind: 'position', position: undefined });
+    if (packet.kind === 'leave') this.#leave();
+    else if (this.#queue.push([packet, Math.min(frame.length, bytes)]) === 1) this.#run();
+  }
+
+  tick(nowMs: number): void {
+    const earned = ((nowMs - this.#tickedMs) / 1000) * this.#subscribesPerS;
+    this.#subscribes = Math.min(this.#subscribesMax, this.#subscribes + (earned || 0));
+    this.#tickedMs = nowMs;
+    this.#replayBytes = 0;
+    if (nowMs - this.#pingedMs >= this.clients.options.pingIntervalMs) {
+      this.#pingedMs = nowMs;
+      this.#sendPosition();
+    }
+    this.line.tick?.(nowMs);
+  }
+
+  /** Asks the client to connect anew, once the messages that it has started are confirmed. */
+  handOver(): void {
+    if (this.#phase !== 'open') return;
+    this.#phase = 'moving';
+    this.#finish(() => {
+      this.#sendPosition();
+      this.#send({ kind: 'move', lastRequest: this.#lastRequest });
+    });
+  }
+
+  replaced(): void {
+    this.#phase = 'moving';
+    this.#detach(true);
+  }
+
+  /**
+   * The connection has ended.
+   * @param mayReturn - it broke or moved, so the client's presence stays for a while.
+   */
+  end(mayReturn: boolean): void {
+    if (this.#phase === 'ended' || (mayReturn && this.#phase === 'leaving')) return;
+    this.#phase = 'ended';
+    this.#queue = [];
+    this.#stopPacing?.();
+    this.#stopFinishing?.();
+    this.#detach(mayReturn);
+    this.clients.remove(this.#key, this);
+  }
+
+  deliver(subscription: number, frame: Frame): void {
+    if (subscription !== this.#selected) this.#send({ kind: 'select', subscription });
+    this.#selected = subscription;
+    this.line.send(frame);
+  }
+
+  answer(packet: ToClient, subscription = this.#selected): void {
+    this.#open--;
+    this.deliver(subscription, this.clients.encode(packet));
+  }
+
+  mayReceive(type: TypeKey): boolean {
+    return this.types.mayReceive(type) && this.limits.receiveTypes?.includes(type) !== false;
+  }
+
+  mayReplay(bytes: number): boolean {
+    /** What a queued frame retains beside its payload. */
+    const OVERHEAD_BYTES = 512;
+    this.#replayBytes += bytes + OVERHEAD_BYTES;
+    return this.#replayBytes <= this.limits.queueBytesMax / 2;
+  }
+
+  forget(subscription: number): void {
+    this.#subscribers.delete(subscription);
+  }
+
+  sendAway(): void {
+    // A hub that closes with its member is no reason to stay away.
+    if (!this.clients.isHandingOver) this.line.expel('refused', 'this gateway has no open channels');
+  }
+
+  #send(packet: ToClient): void {
+    this.line.send(this.clients.encode(packet));
+  }
+
+  #sendPosition(): void {
+    this.line.send(this.clients.positionFrame());
+  }
+
+  #detach(linger: boolean): void {
+    for (const subscriber of this.#subscribers.values()) subscriber.stop(linger);
+    this.#subscribers.clear();
+  }
+
+  #expel(counter: string, reason: string): void {
+    this.clients.shell.drop(counter, `client ${this.from.id}: ${reason}`);
+    this.line.expel('abusive', reason);
+    this.end(false);
+  }
+
+  /** A page that closes cannot repeat its last messages, so they are still published. */
+  #leave(): void {
+    if (this.#phase === 'moving') this.end(false);
+    else {
+      this.#phase = 'leaving';
+      this.#finish(() => this.end(false));
+    }
+  }
+
+  /** Calls `then` when the messages so far are confirmed, or when that takes too long. */
+  #finish(then: () => void): void {
+    let isDone = false;
+    const done = () => {
+      if (isDone || this.#phase === 'ended') return;
+      isDone = true;
+      this.#stopFinishing?.();
+      then();
+    };
+    this.#stopFinishing = this.clients.clock.schedule(FINISH_MS, done);
+    if (this.#phase === 'moving' || this.#queue.length === 0) void Promise.resolve(this.#confirmed).then(done);
+  }
+
+  /** Starts the packets that the rate limit allows now. */
+  #run(): void {
+    const { clock } = this.clients;
+    for (let [next] = this.#queue; next; [next] = this.#queue) {
+      if (!this.#allowance.take(next[1], clock.now())) {
+        this.#stopPacing = clock.schedule(Math.max(5, 1000 / this.limits.messagesPerS), () => this.#run());
+        return;
+      }
+      this.#queue.shift();
+      this.#start(next[0]);
+    }
+  }
+
+  #start(packet: ToGateway): void {
+    if (!('call' in packet)) {
+      this.#open--;
+      if (packet.kind === 'unsubscribe') {
+        this.#subscribers.get(packet.subscription)?.unsubscribe();
+        this.forget(packet.subscription);
+      } else if (packet.kind === 'presence' && this.#isDecodable(packet.state)) {
+        this.#subscribers.get(packet.subscription)?.setPresence(packet.state);
+      }
+    } else if (this.#phase === 'moving') {
+      // The client repeats it at its next gateway.
+    } else if (packet.kind === 'subscribe') this.#subscribe(packet);
+    else if (this.#maySend(packet)) {
+      if (packet.kind === 'publish') this.#publish(packet);
+      else void this.#request(packet);
+    }
+  }
+
+  /** A state that cannot be decoded would fail at every subscriber. */
+  #isDecodable(state: Uint8Array | undefined): boolean {
+    try {
+      if (state) decodeValue(state, this.clients.shell.options);
+      return true;
+    } catch (error) {
+      this.#expel('payloadsNotDecoded', `invalid presence state: ${errorMessage(error)}`);
+      return false;
+    }
+  }
+
+  #result(packet: CallPacket, result?: Uint8Array | GossipError, cause?: Failure['cause']): void {
+    const { call } = packet;
+    this.#openBytes -= payloadBytes(packet);
+    if (result instanceof GossipError) this.answer({ kind: 'failed', call, failure: toFailure(result, cause) });
+    else this.answer({ kind: 'done', call, payload: result });
+  }
+
+  #refuse(packet: CallPacket, counter: string, code: GossipErrorCode, message: string, cause?: Failure['cause']): void {
+    this.clients.shell.drop(counter, `client ${this.from.id}: ${message}`);
+    this.#result(packet, new GossipError(code, message), cause);
+  }
+
+  #maySend(packet: Of<'publish' | 'request'>): boolean {
+    const { kind, type, payload } = packet;
+    const { payloadBytesMax, types } = this.limits;
+    const denied = `the gateway does not allow browsers to ${kind} type ${JSON.stringify(type)}`;
+    if (!(kind === 'publish' ? this.types.mayPublish(type) : this.types.mayRequest(type))) {
+      this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its option expose`);
+    } else if (types?.includes(type) === false) {
+      this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its limits.types`);
+    } else if (payload.length > payloadBytesMax) {
+      const message = `data of ${payload.length} bytes exceeds the gateway's limits.payloadBytesMax (${payloadBytesMax})`;
+      this.#refuse(packet, 'leafOverSize', 'ERR_TOO_LARGE', message);
+    } else return true;
+    return false;
+  }
+
+  #subscribe(packet: Of<'subscribe'>): void {
+    const { port } = this.clients.options;
+    const { subscription, channel } = packet;
+    try {
+      checkChannelName(channel);
+      if (this.#subscribers.has(subscription)) throw new Error('a subscription number was used twice');
+    } catch (error) {
+      this.#expel('leafFramesMalformed', errorMessage(error));
+      return;
+    }
+    if (!this.#isDecodable(packet.presence)) return;
+    if (!port) {
+      const message = 'the gateway has no channels; pass createChannels(cluster) as its option channels';
+      // Another gateway has served this subscription before.
+      if (packet.position) this.sendAway();
+      else this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', message);
+    } else if (this.#subscribers.size >= this.#channelsMax) {
+      const message = `a connection may have ${this.#channelsMax} subscriptions (the gateway's limits.channelsMax)`;
+      this.#refuse(packet, 'leafOverSize', 'ERR_OVERLOADED', message);
+    } else if (this.#subscribes < 1) {
+      const message = `subscribing exceeds the gateway's limits.subscribesPerS (${this.#subscribesPerS})`;
+      this.#refuse(packet, 'leafOverRate', 'ERR_OVERLOADED', message, 'temporary');
+    } else {
+      this.#subscribes--;
+      const subscriber = new ClientSubscriber(this, port, digest([this.#key, subscription, channel]), packet);
+      this.#subscribers.set(subscription, subscriber);
+      void subscriber.start(packet);
+    }
+  }
+
+  /** Messages are checked one at a time, and confirmed in order. */
+  #publish(packet: Of<'publish'>): void {
+    const subscriber = this.#subscribers.get(packet.subscription);
+    const previous = this.#checked;
+    const previousResult = this.#confirmed;
+    /** `undefined`: the message gets no result here, and the client repeats it at its next gateway. */
+    const pass = async (): Promise<Promise<void>[] | GossipError | undefined> => {
+      await previous;
+      await subscriber?.starting;
+      if (this.#phase === 'moving' || this.#phase === 'ended') return undefined;
+      if (!subscriber) return new GossipError('ERR_REFUSED', 'the subscription is not active at this gateway');
+      try {
+        await subscriber.check(packet);
+        let confirm = () => {};
+        const confirmed = new Promise<void>((resolve) => {
+          confirm = resolve;
+        });
+        subscriber.publish(packet, confirm);
+        return [confirmed];
+      } catch (error) {
+        const isGone = (error as GossipError).code === 'ERR_CLOSED' && !(error instanceof RequestError);
+        return isGone ? undefined : (error as GossipError);
+      }
+    };
+    const checked = pass();
+    this.#checked = checked;
+    const confirmed = checked.then(async (outcome) => {
+      if (Array.isArray(outcome)) await outcome[0];
+      await previousResult;
+      if (outcome) this.#result(packet, Array.isArray(outcome) ? undefined : outcome);
+      if (this.#confirmed === confirmed) this.#checked = this.#confirmed = undefined;
+    });
+    this.#confirmed = confirmed;
+  }
+
+  async #request(packet: Of<'request'>): Promise<void> {
+    const { clients } = this;
+    const { incomingRequestsMax } = clients.shell.options.limits;
+    this.#lastRequest = packet.call;
+    if (clients.requests >= incomingRequestsMax && this.#requests >= REQUESTS_MIN) {
+      const message = `the gateway is running limits.incomingRequestsMax (${incomingRequestsMax}) requests`;
+      this.#refuse(packet, 'leafOverRate', 'ERR_OVERLOADED', message);
+      return;
+    }
+    clients.requests++;
+    this.#requests++;
+    const response = await runRequest(clients, packet, this.from);
+    clients.requests--;
+    this.#requests--;
+    this.#result(packet, response);
+  }
+}
