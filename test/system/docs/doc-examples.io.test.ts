@@ -20,6 +20,7 @@ test('each public function has an example', () => {
 /** What the examples use without making it: a member beside another one, and what is built on it. All of it is closed after the example. */
 const AROUND = `
   import * as isogossip from 'isogossip';
+  import { createChannels } from 'isogossip/channels';
   import { createLocks } from 'isogossip/lock';
   import { createSimulation } from 'isogossip/testing';
   import { createMemoryNetwork } from 'isogossip/transport/memory';
@@ -45,7 +46,7 @@ const AROUND = `
     let saved = { id: 'a#1', term: 1, snapshot: { index: 0, term: 0, configuration: { voters: [] }, state: null }, entries: [] };
     const storage = { load: () => saved, save: (state) => void (saved = state) };
     const locks = await createLocks(cluster, { name: 'given', voters: [cluster.address] });
-    const ended = example({ cluster, locks, storage, sim: createSimulation({ seed: 1, members: 3 }), transport: network.transport() });
+    const ended = example({ channels: createChannels(cluster), cluster, locks, storage, sim: createSimulation({ seed: 1, members: 3 }), transport: network.transport() });
     // An example that reads all events ends with its cluster.
     if (String(example).includes('for await')) setImmediate(() => cluster.close());
     await ended;
@@ -58,7 +59,7 @@ test('the examples run', { timeout: 60_000 }, () => {
   expect(examples.length).toBeGreaterThan(40);
   const functions = examples.map(({ name, example = '' }) => {
     const code = example.replace(/^import \{ (.*) \} from ('.*');$/gm, 'const { $1 } = await load($2);');
-    const given = 'async ({ cluster, locks, storage, sim, transport }: any) =>';
+    const given = 'async ({ channels, cluster, locks, storage, sim, transport }: any) =>';
     return `examples[${JSON.stringify(name)}] = ${given} {{\n${code}\n}};`;
   });
   const { outputText } = ts.transpileModule(`const examples: any = {};\n${functions.join('\n')}`, {

@@ -14,6 +14,7 @@ import { documented } from '../docs/doc-examples.js';
 const GIVEN = `
   import type { Server } from 'node:http';
   import type { Cluster } from 'isogossip';
+  import type { Channels } from 'isogossip/channels';
   import type * as gateways from 'isogossip/gateway';
   import type * as listeners from 'isogossip/transport/websocket-listener';
   import type { Locks } from 'isogossip/lock';
@@ -22,6 +23,7 @@ const GIVEN = `
   import type { HibernationContext } from 'isogossip/transport/websocket-hibernation';
   import type { Transport } from 'isogossip';
   declare global {
+    var channels: Channels;
     var cluster: Cluster;
     var context: HibernationContext;
     var locks: Locks;
