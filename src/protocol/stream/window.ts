@@ -6,8 +6,8 @@
  * @source BBR (Cardwell et al., 2016): a window of rate × minimum round-trip time, plus headroom.
  */
 
-/** The first and smallest window. It takes a quarter of a second at 128 kbit/s. */
-const WINDOW_BYTES_MIN = 4096;
+/** The first and smallest window. It takes an eighth of a second at 128 kbit/s. */
+const WINDOW_BYTES_MIN = 2048;
 /** The queueing delay that is allowed on top of the headroom. Source: LEDBAT's target, RFC 6817. */
 const QUEUE_MS = 100;
 /** Multiplies the minimum round-trip time, so that the window can grow on a long path. Source: guess. */
@@ -34,6 +34,6 @@ export class SendWindow {
     }
     this.bytes = Math.max(WINDOW_BYTES_MIN, Math.min(this.bytes, fitting));
     // The smallest window does not cause this delay alone, so the path may have become longer.
-    if (windowBytes === WINDOW_BYTES_MIN) this.#roundTripMsMin = Math.max(this.#roundTripMsMin, roundTripMs / 2);
+    if (windowBytes === WINDOW_BYTES_MIN) this.#roundTripMsMin = Math.max(this.#roundTripMsMin, roundTripMs / HEADROOM);
   }
 }

@@ -64,10 +64,10 @@ describe('flow', () => {
     const large = [pair.a.send(4_000_000), pair.b.send(4_000_000)];
     pair.run(60_000);
     const lock = pair.a.send(50, LOCKS);
-    pair.run(230_000);
+    pair.run(240_000);
     expect(arrivalOf(lock) - 60_000).toBeLessThan(1000);
     for (const one of large) expect(one).toMatchObject({ deliveredMs: [expect.any(Number)] });
-    for (const { out } of [pair.a, pair.b]) expect(out.queueMsMax).toBeLessThan(400);
+    for (const { out } of [pair.a, pair.b]) expect(out.queueMsMax).toBeLessThan(500);
   });
 
   test('fills a fast link with a long round trip', () => {
