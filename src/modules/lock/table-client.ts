@@ -23,7 +23,8 @@ export type Firing =
   | { readonly outcome: 'granted'; readonly lock: Lock }
   /**
    * `taken`: another call got this firing or a later one. `overlap`: this call got it, but the lock
-   * is held. `skipped`: it was planned before the quorum was founded or recovered.
+   * is held. `skipped`: it was planned before the quorum was founded or recovered, or this call got
+   * it and a later firing has overtaken it.
    */
   | { readonly outcome: 'taken' | 'overlap' | 'skipped' };
 
@@ -92,7 +93,7 @@ export class TableClient {
       const second = await fire();
       if (second === 'yours') return { outcome: 'granted', lock };
       void lock.release();
-      return { outcome: second };
+      return { outcome: 'skipped' };
     } catch (error) {
       void lock.release();
       throw error;

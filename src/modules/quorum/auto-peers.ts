@@ -1,6 +1,6 @@
 /** The latest statuses of the other members of a quorum with automatic voters, and the voters that follow from them. */
 import { type Candidate, chooseVoters } from './auto-choice.js';
-import { type Origin, replicaId, type Status } from './auto-status.js';
+import { isLater, type Origin, replicaId, type Status, type View } from './auto-status.js';
 import { type Configuration, isQuorum, nameOf, votersOf } from './log.js';
 import type { Replica } from './replica.js';
 
@@ -40,9 +40,22 @@ export class Peers {
     return peer && nowMs - peer.atMs < ABSENT * this.leaseMs ? peer.status : undefined;
   }
 
-  /** Whether a member has recently offered to vote. */
-  hasCandidate(nowMs: number): boolean {
-    return this.names.some((name) => this.#present(name, nowMs)?.role === 'candidate');
+  /** Whether a member has recently offered to vote. It must be tagged, or have done so since a time. */
+  hasCandidate(tagged: readonly string[], sinceMs: number, nowMs: number): boolean {
+    return [...this.#peers].some(
+      ([name, { atMs }]) =>
+        this.#present(name, nowMs)?.role === 'candidate' && (atMs >= sinceMs || tagged.includes(name)),
+    );
+  }
+
+  /** The most up-to-date log among the members that were heard recently, and this one. */
+  latestLog(origin: Origin, own: View | undefined, nowMs: number): View | undefined {
+    let latest = own;
+    for (const name of this.#peers.keys()) {
+      const status = this.#present(name, nowMs);
+      if (status?.origin?.id === origin.id && isLater(status.own, latest)) latest = status.own;
+    }
+    return latest;
   }
 
   /** The voters that a leading replica should have. Empty if every replica leaves. */

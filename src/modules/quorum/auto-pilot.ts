@@ -12,7 +12,7 @@ import { Peers } from './auto-peers.js';
 import { isLater, type Origin, outranks, type Reply, replicaId, type Status, type View } from './auto-status.js';
 import { SKEW_MS, termAt } from './clock.js';
 import type { ReplicaInput } from './input.js';
-import { nameOf, votersOf } from './log.js';
+import { type Configuration, nameOf, votersOf } from './log.js';
 import type { SavedState } from './messages.js';
 import type { Replica } from './replica.js';
 
@@ -115,6 +115,14 @@ export class Pilot {
     return next.map(nameOf);
   }
 
+  /** Why nothing is granted, including the wait after a recovery. */
+  reason(nowMs: number): string | undefined {
+    const waits = this.origin && nowMs < this.#holdUntilMs;
+    return (
+      this.problem ?? (waits ? 'nothing is granted until the leases of the previous voters have expired' : undefined)
+    );
+  }
+
   /** Changes whenever the replica has changed in a way that needs a tick. */
   get replicaState(): string {
     const replica = this.options.replica();
@@ -159,6 +167,8 @@ export class Pilot {
   handle(input: PilotInput, nowMs: number): PilotEffect[] {
     if (this.#hasLeft) return [];
     this.nowMs = nowMs;
+    // A process that was paused has heard nobody, which says nothing about the others.
+    if (nowMs > this.wakeAtMs + this.options.leaseMs && this.problem === undefined) this.#ledAtMs = nowMs;
     this.#effects = [];
     this.#isReplacing = false;
     if (input.type === 'request') this.#requested(input.from, input.status);
@@ -206,11 +216,16 @@ export class Pilot {
       this.#founding.challenged(from, this.nowMs);
     }
     // A request may be old. Only a response shows that its quorum still exists.
-    if (this.#isBetter(status.origin)) this.#ask(from);
+    if (this.#follows(status, false)) this.#ask(from);
   }
 
-  #isBetter(origin: Origin | undefined): origin is Origin {
-    return origin !== undefined && origin.id !== this.#ended && (!this.origin || outranks(origin, this.origin));
+  /** Whether this member should take the quorum of another member in place of its own. */
+  #follows({ origin, role, leader }: Status, isFounding: boolean): boolean {
+    if (!origin || origin.id === this.#ended || origin.id === this.origin?.id) return false;
+    // A client may remember a quorum whose replicas are all gone. It counts only if `join` resolves to it.
+    if (role === 'client') return isFounding && !this.origin;
+    if (!this.origin || outranks(origin, this.origin)) return true;
+    return !this.options.isCandidate && this.leader === undefined && leader !== undefined;
   }
 
   #replied({ to, pass, promises, leaving }: Ask, reply: Reply): void {
@@ -221,7 +236,7 @@ export class Pilot {
       return;
     }
     this.#heard(to, reply);
-    if (this.#isBetter(reply.origin)) {
+    if (reply.origin && this.#follows(reply, pass !== undefined)) {
       // The quorum of a leaving member may end. Only its leader would wait for this member.
       if (!this.origin && reply.role === 'leaving' && reply.leader !== to) this.#ask(reply.leader);
       // A founder may rely on what this member has told it since the request was sent.
@@ -247,6 +262,7 @@ export class Pilot {
   /** Takes what counts equally from requests and responses. */
   #heard(from: string, status: Status): void {
     const { origin } = this;
+    const isReplica = this.options.isCandidate && status.role !== 'client';
     this.#peers.heard(from, status, this.nowMs);
     if (origin && status.ended === origin.id) {
       this.#end();
@@ -255,7 +271,7 @@ export class Pilot {
     } else if (origin && status.origin?.id === origin.id) {
       this.#floor = Math.max(this.#floor, status.floor);
       if (isLater(status.view, this.#view)) this.#view = status.view;
-    } else if (origin && status.origin && status.origin.id !== this.#ended)
+    } else if (origin && status.origin && status.origin.id !== this.#ended && isReplica)
       this.#met(origin, status.origin, from, status);
   }
 
@@ -298,7 +314,7 @@ export class Pilot {
   }
 
   #adopt(origin: Origin, { holdMs, floor, view }: Status): void {
-    const hadTokens = this.origin !== undefined && floor <= this.#term;
+    const hadTokens = this.options.isCandidate && this.origin !== undefined && floor <= this.#term;
     const isRecovery = this.origin?.root === origin.root && this.origin.generation < origin.generation;
     // The tokens of the quorum that stops must not be above those that follow.
     const above = Math.max(this.#term + 1, termAt(this.options.wallMs() + SKEW_MS));
@@ -366,13 +382,18 @@ export class Pilot {
     this.wakeAtMs = Math.min(this.#polledAtMs + everyMs, ...deadlines);
   }
 
+  /** The voters that the next leader needs: those in the latest log of a member that responds. */
+  #electorate(origin: Origin): Configuration {
+    const latest = this.#peers.latestLog(origin, this.#ownView(), this.nowMs) ?? this.#view;
+    return latest?.configuration ?? { voters: [] };
+  }
+
   /** Asks the leader, or else one voter. Also asks one tagged member, which may know another quorum. */
   #poll(): void {
     const turn = this.#polls++;
     const next = (names: readonly string[]) => names[turn % names.length];
     this.#polledAtMs = this.nowMs;
-    const voters = votersOf(this.#latestView()?.configuration ?? { voters: [] });
-    this.#ask(this.leader ?? next(voters.map(nameOf)));
+    if (this.origin) this.#ask(this.leader ?? next(votersOf(this.#electorate(this.origin)).map(nameOf)));
     if (this.options.isCandidate || this.leader === undefined) this.#ask(next(this.options.tagged()));
   }
 
@@ -409,7 +430,7 @@ export class Pilot {
     const peers = this.#peers;
     // An empty replica has confirmed nothing, so no leader can have made it a voter.
     if (!replica || replica.fresh) this.#exit(replica && this.leader ? [this.leader] : []);
-    else if (replica.leader?.needs?.length === 1 && !peers.hasCandidate(this.nowMs)) {
+    else if (replica.leader?.needs?.length === 1 && !peers.hasCandidate(tagged(), this.nowMs - forMs, this.nowMs)) {
       const unknown = tagged().filter((name) => !peers.isLeaving(name));
       for (const name of unknown) this.#ask(name);
       if (unknown.length === 0 || forMs >= SETTLE * leaseMs) {
@@ -426,7 +447,6 @@ export class Pilot {
     const { nowMs, origin, problem: before } = this;
     const { name, boot, leaseMs, tag, isCandidate } = this.options;
     const waitedMs = nowMs - this.#ledAtMs;
-    const { configuration = { voters: [] } } = this.#latestView() ?? {};
     if (!origin) {
       const why = isCandidate ? this.#founding.problem : `no member with the tag "${tag}" reports one`;
       this.problem = `no quorum has been founded yet: ${why}`;
@@ -436,7 +456,8 @@ export class Pilot {
       return;
     }
     const ownId = replicaId(name, boot, origin);
-    const missing = waitedMs >= LOST * leaseMs ? this.#peers.missing(configuration, origin, ownId, nowMs) : undefined;
+    const missing =
+      waitedMs >= LOST * leaseMs ? this.#peers.missing(this.#electorate(origin), origin, ownId, nowMs) : undefined;
     this.problem =
       missing &&
       `the majority of the voters is lost, so nothing is granted: no response from ${missing.join(', ')}. ` +

@@ -165,7 +165,8 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
 
   get absence(): string {
     if (!this.pilot) return absentVoters(this.cluster, this.voters);
-    return this.pilot.problem === undefined ? '' : `; ${this.pilot.problem}`;
+    const reason = this.pilot.reason(this.clock.now());
+    return reason === undefined ? '' : `; ${reason}`;
   }
 
   start(saved: ReplicaOptions['saved']): void {
@@ -175,7 +176,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     const timeoutMs = Math.max(REQUEST_MS, 4 * this.#leaseMs);
     host.onRequest(ASK, timeoutMs, ({ m }, from, signal) => this.#asked(m, from, signal));
     const lists = new OtherLists(this, this.#leaseMs);
-    showToOperators(this, () => (this.#automatic ? (this.#automatic.pilot.problem ?? []) : lists.problems), this.use);
+    showToOperators(this, () => this.pilot?.reason(this.clock.now()) ?? lists.problems, this.use);
     const own = saved ? nameOf(saved.id) : this.#listed.find((name) => this.isOurs(name));
     if (own !== undefined) this.#vote(own, saved);
     if (options.watches ?? true) void this.#watch.run(this.#closing.signal);

@@ -90,7 +90,9 @@ export class Replica {
     this.votedFor = saved?.votedFor;
     this.#recovers = saved?.recovers ?? false;
     this.committed = this.applied = this.log.snapshot.index;
-    if (this.applied > 0) options.machine.restore(this.log.snapshot.state);
+    // The snapshot with which a quorum is founded was just taken from this machine.
+    const isFounding = options.automatic && this.log.entries.length === 0;
+    if (this.applied > 0 && !isFounding) options.machine.restore(this.log.snapshot.state);
     this.electionMs = leaseMs * ELECTION_PER_LEASE;
     // Before the restart, this replica may have promised a leader not to vote.
     const isRestart = saved && !options.automatic;

@@ -92,6 +92,24 @@ describe('founding', () => {
     await settled([pod]);
   });
 
+  test('recognizes members that advertise other addresses than the lookup', async () => {
+    const { harness, common, member, settled } = deployment();
+    const pods = [];
+    for (const n of [0, 1]) {
+      const transport = harness.network.transport({ address: `name${n}` });
+      const { send } = transport;
+      transport.lookup = async () => ['ip0', 'ip1'];
+      transport.send = (to, ...rest) => send.call(transport, to.replace('ip', 'name'), ...rest);
+      const { cluster } = await member({ transport });
+      const options = { voters: { tag: 'api', expect: 2 }, ...common };
+      pods.push({
+        election: await createElection(cluster, { name: 'e', ...options }),
+        locks: await createLocks(cluster, options),
+      });
+    }
+    await settled(pods);
+  });
+
   test('refuses a name that has fixed voters', async () => {
     const { harness, common, member, start } = deployment();
     const fixed = await member();
@@ -159,6 +177,19 @@ describe('scaling', () => {
     expect(second.locks.voters).toEqual([]);
     await settled([second]);
     expect((await harness.within(client.locks.acquire('a'), TTL_MS)).token).toBeGreaterThan(before.token);
+  });
+
+  test('a client outside of join follows a quorum founded after a crash', async () => {
+    const { harness, start, settled } = deployment();
+    const [first, client] = [await start(), await start({ tags: [] }, false)];
+    await settled([first]);
+    await harness.until(() => client.election.leader !== undefined, 2000);
+    await first.stop('close');
+    const second = await start();
+    await harness.within(client.cluster.join('api'), 5000);
+    await harness.until(() => client.election.leader?.name === second.cluster.id, 5000);
+    await harness.within(client.locks.acquire('a'), 2000);
+    expect(second.logger.lines.filter((line) => line.startsWith('error'))).toEqual([]);
   });
 
   test('a leaf with the tag is a client', async () => {
