@@ -11,7 +11,7 @@ import { createStore, type StorePersistence } from '../../src/modules/store/stor
 import { LEASE_MS, stage, TTL_MS, VOTERS, watch } from '../modules/lock/members.js';
 import { alone, code, failing, Harness, pair, recorder, settled } from '../support/cluster-harness.js';
 
-const NOTE = { type: 120, schema: undefined, nameField: 'to' };
+const NOTE = { type: 126, schema: undefined, nameField: 'to' };
 const CALL = { type: 121, schema: undefined, answerSchema: undefined, nameField: 'to' };
 const slow = defineRequest(130);
 const never = () => new Promise(() => {});

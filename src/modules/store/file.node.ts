@@ -4,12 +4,12 @@
  * most of the file is obsolete, it is compacted into a new file that replaces the old one.
  */
 import { createHash } from 'node:crypto';
-import { type FileHandle, mkdir, open, readFile, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { checkPath, readOptions } from '../../base/read-options.js';
 import { msgpack } from '../../codec/msgpack.js';
 import { GossipError } from '../../index.js';
+import { followLinks, renameWithRetries, syncFolder } from '../files.node.js';
 import { lockFile } from './file-lock.node.js';
 import type { StoredCell, StoredChange, StoreOwner, StorePersistence } from './persistence.js';
 
@@ -34,8 +34,6 @@ const MAGIC = Buffer.from('isogossip store 1\n');
 const HEAD_BYTES = 16;
 /** A smaller file is not compacted. Source: guess. */
 const SMALL_BYTES = 1024 * 1024;
-/** Delays between attempts to rename. Windows refuses while a virus scanner reads the file. */
-const RENAME_DELAYS_MS = [10, 40, 150];
 
 const codec = msgpack({ expansionBytesMax: Number.POSITIVE_INFINITY });
 
@@ -199,29 +197,6 @@ export function fileStorage(options: FileStorageOptions): StorePersistence {
   };
 }
 
-/** Resolves symbolic links, including one whose target does not exist yet. */
-async function followLinks(path: string): Promise<string> {
-  try {
-    return await realpath(path);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ELOOP') throw error;
-    const link = await readlink(path).catch(() => undefined);
-    return link === undefined ? resolve(path) : followLinks(resolve(await realpath(dirname(path)), link));
-  }
-}
-
-async function renameWithRetries(from: string, to: string): Promise<void> {
-  for (const delayMs of RENAME_DELAYS_MS) {
-    try {
-      return await rename(from, to);
-    } catch (error) {
-      if (!['EPERM', 'EACCES', 'EBUSY'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-      await sleep(delayMs);
-    }
-  }
-  await rename(from, to);
-}
-
 function recordOf({ put, drop, floor }: StoredChange): Buffer {
   const payload = codec.encode([[...put], drop, floor]);
   const head = Buffer.alloc(HEAD_BYTES);
@@ -280,15 +255,4 @@ function recordAt(kept: Buffer, at: number): { whole: boolean; to: number } {
 
 function checksum(payload: Uint8Array): Buffer {
   return createHash('sha256').update(payload).digest().subarray(0, 8);
-}
-
-/** The new name is safe only when the folder is on the disk. */
-async function syncFolder(path: string): Promise<void> {
-  if (process.platform === 'win32') return;
-  const folder = await open(dirname(path), 'r');
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
-  }
 }
