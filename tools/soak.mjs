@@ -15,6 +15,7 @@ if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes)) || extra.length > 0) {
 const seed = randomInt(1_000, 900_000_000);
 const steps = [
   { env: { FROM: seed }, command: 'npx vitest run --project unit --project sim' },
+  { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
   { env: { FROM: seed }, command: 'npm run test:field' },
   { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
 ];

@@ -21,6 +21,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/store/indexed-db': /isogossip store /,
   'isogossip/election': /the leadership is over/,
   'isogossip/election/go': /heartbeatsMalformed/,
+  'isogossip/quorum/file': /not a voter file/,
   'isogossip/quorum': /the operation may or may not have been applied/,
   'isogossip/lock': /did not become free before the timeout/,
   'isogossip/testing': /a simulation needs a wire/,
