@@ -43,7 +43,8 @@ export interface ClientOptions {
  * - `idle`: the client has not been used yet.
  * - `connecting`, `reconnecting`: it is trying its gateways. Calls wait.
  * - `connected`: a gateway serves it.
- * - `refused`: its gateways have refused it. It tries again within a minute, and at the next call.
+ * - `refused`: its gateways have refused it. It tries again within a minute, and at the next
+ *   `ready`, `subscribe` or `request`.
  * - `closed`: `close()` was called, or the page was unloaded.
  */
 export type ClientStatus = 'idle' | 'connecting' | 'connected' | 'reconnecting' | 'refused' | 'closed';

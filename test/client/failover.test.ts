@@ -205,3 +205,30 @@ test('a client that cannot renew is disconnected at expiry', async () => {
   }
   expect([seen, ada.status, ada.error]).toEqual([['in time'], 'reconnecting', code('ERR_UNREACHABLE', /expired/)]);
 });
+
+test('a client moves at once when its server closes abruptly', async () => {
+  const w = await clientWorld(2);
+  const ada = w.client('ada', 0, { random: () => 0.99 });
+  const room = await w.wait(ada.subscribe('room'));
+  const statuses: string[] = [];
+  ada.on('status', ({ status }) => statuses.push(status));
+  w.servers[0].isUp = false;
+  await w.servers[0].cluster.close();
+  await w.wait(room.publish(chat, 1), 10_000);
+  expect(statuses).toEqual(['reconnecting', 'connected']);
+});
+
+test('two absences in a row do not add up', async () => {
+  const w = await clientWorld(1);
+  const ada = w.client('ada', 0, { random: () => 0.05 });
+  const seen = record(await w.wait(ada.subscribe('room')));
+  for (const data of [1, 2]) {
+    ada.route.to = undefined;
+    ada.route.socket.terminate();
+    await w.wait(w.servers[0].channels.publish('room', chat, data));
+    await w.h.clock.advance(45_000);
+    ada.route.to = 0;
+    await w.h.clock.advance(2500);
+  }
+  expect(seen).toEqual([1, 2]);
+});

@@ -59,6 +59,8 @@ export class ClientSession implements SubscriberSession {
   #openBytes = 0;
   /** `leaving` still finishes the calls that it has. `moving` starts none. */
   #phase: 'open' | 'leaving' | 'moving' | 'ended' = 'open';
+  /** Its subscribers are detached, so a position would cover messages that were not sent. */
+  #isReplaced = false;
   #selected = 0;
   #subscribes: number;
   #replayBytes = 0;
@@ -152,7 +154,8 @@ export class ClientSession implements SubscriberSession {
   }
 
   replaced(): void {
-    this.#phase = 'moving';
+    if (this.#phase === 'open') this.#phase = 'moving';
+    this.#isReplaced = true;
     this.#detach(true);
   }
 
@@ -196,9 +199,9 @@ export class ClientSession implements SubscriberSession {
     this.#subscribers.delete(subscription);
   }
 
-  sendAway(): void {
-    // A hub that closes with its member is no reason to stay away.
-    if (!this.clients.isHandingOver) this.line.expel('refused', 'this gateway has no open channels');
+  /** Without a newer position, the next absence would count from the start of this one. */
+  resumed(): void {
+    this.#pingedMs = Number.NEGATIVE_INFINITY;
   }
 
   #send(packet: ToClient): void {
@@ -206,7 +209,7 @@ export class ClientSession implements SubscriberSession {
   }
 
   #sendPosition(): void {
-    this.line.send(this.clients.positionFrame());
+    if (!this.#isReplaced) this.line.send(this.clients.positionFrame());
   }
 
   #detach(linger: boolean): void {
@@ -325,7 +328,7 @@ export class ClientSession implements SubscriberSession {
     if (!port) {
       const message = 'the gateway has no channels; pass createChannels(cluster) as its option channels';
       // Another gateway has served this subscription before.
-      if (packet.position) this.sendAway();
+      if (packet.position) this.line.expel('refused', message);
       else this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', message);
     } else if (this.#subscribers.size >= this.#channelsMax) {
       const message = `a connection may have ${this.#channelsMax} subscriptions (the gateway's limits.channelsMax)`;

@@ -24,8 +24,9 @@ export interface SubscriberSession {
   /** Whether a missed message of this size still fits the send queue. */
   mayReplay(bytes: number): boolean;
   forget(subscription: number): void;
-  /** This gateway has no channels, or no longer. */
-  sendAway(): void;
+  /** Sends a position soon. */
+  resumed(): void;
+  end(mayReturn: boolean): void;
 }
 
 /** An error as its client may see it. */
@@ -43,6 +44,7 @@ export class ClientSubscriber implements Subscriber {
   readonly #number: number;
   #writes = false;
   #isEnded = false;
+  #isResuming = false;
   /** The call that subscribes, until it is answered. */
   #call: number | undefined;
   #started: (() => void) | undefined;
@@ -87,6 +89,7 @@ export class ClientSubscriber implements Subscriber {
       // A subscription that resumes goes on with the rights that it still has.
       if (presence && !this.watches && !position) throw this.#denial('presence');
       this.port.attach(this, { position, presence: this.watches ? presence : undefined });
+      this.#isResuming = position !== undefined;
     } catch (error) {
       this.ended(error as GossipError, (error as GossipError).code === 'ERR_OVERLOADED' ? 'temporary' : 'final');
     }
@@ -187,6 +190,7 @@ export class ClientSubscriber implements Subscriber {
     void Promise.resolve().then(() => {
       if (this.#replay === 'overflowing' && !this.#isEnded) this.gap();
       this.#replay = undefined;
+      if (this.#isResuming) session.resumed();
     });
     this.#endStart();
   }
@@ -214,7 +218,8 @@ export class ClientSubscriber implements Subscriber {
     this.#isEnded = true;
     this.#endStart();
     session.forget(this.#number);
-    if (error.code === 'ERR_CLOSED') session.sendAway();
+    // The member is closing, and the client will resume at another gateway.
+    if (error.code === 'ERR_CLOSED') session.end(true);
     else if (call !== undefined) session.answer({ kind: 'failed', call, failure });
     else session.deliver(this.#number, session.clients.encode({ kind: 'ended', failure }));
   }
