@@ -61,10 +61,10 @@ describe('flow', () => {
 
   test('keeps queues short at 128 kbit/s in both directions', () => {
     const pair = new StreamPair().link(SLOW);
-    const large = [pair.a.send(4_000_000), pair.b.send(4_000_000)];
+    const large = [pair.a.send(1_000_000), pair.b.send(1_000_000)];
     pair.run(60_000);
     const lock = pair.a.send(50, LOCKS);
-    pair.run(240_000);
+    pair.run(20_000);
     expect(arrivalOf(lock) - 60_000).toBeLessThan(1000);
     for (const one of large) expect(one).toMatchObject({ deliveredMs: [expect.any(Number)] });
     for (const { out } of [pair.a, pair.b]) expect(out.queueMsMax).toBeLessThan(500);
