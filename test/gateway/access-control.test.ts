@@ -90,6 +90,8 @@ describe('expiresAt', () => {
     leaf.on(chat, ({ data }) => down.push(data));
     b.on(chat, ({ data }) => up.push(data));
     leaf.on('status', ({ status }) => statuses.push(status));
+    leaf.on('resumed', ({ type }) => statuses.push(type));
+    b.on('state', ({ member }) => statuses.push(member.state));
     const numbers = Array.from({ length: 200 }, (_, n) => n);
     for (const n of numbers) {
       link.to = gateways[at && calls.count % 2];
