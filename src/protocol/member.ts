@@ -34,6 +34,7 @@ import { isActive, type KnownMember, MemberRow } from './membership/row.js';
 import { Seeds } from './membership/seeds.js';
 import { Sync } from './membership/sync.js';
 import { Random } from './random.js';
+import { KeptReplies } from './requests/kept-replies.js';
 import { MemberRequests } from './requests/member-requests.js';
 import type { OpenItem } from './stream/incoming.js';
 import { ITEM_BYTES } from './stream/lanes.js';
@@ -188,6 +189,7 @@ export class Core extends Machine {
   declare readonly config: CoreConfig;
   #putOff: Timer[] = [];
   readonly wall = new WallClock(this.hlc);
+  readonly keptReplies = new KeptReplies(this);
   readonly requests: MemberRequests = new MemberRequests(this);
   override readonly incidents = new Incidents((effect) => this.emit(effect));
   readonly random = new Random(this.config.seed);
@@ -426,6 +428,7 @@ export class Core extends Machine {
     if (row.dialect !== 'native') this.goRules?.changed(row);
     this.neighbours.changed(row);
     this.leaves.changed(row);
+    if (row.via && row.state === 'alive') this.keptReplies.moved(row.id, row.via);
     this.refutation.recover();
   }
 

@@ -14,8 +14,9 @@ const renew = { ...defineRequest<number, number>(130), type: 97 };
 
 afterEach(() => void vi.restoreAllMocks());
 
+const PATTERN = Uint8Array.from({ length: 251 }, (_, at) => at);
 /** Data that shows a piece in the wrong place. */
-const bytes = (length: number) => new Uint8Array(length).map((_, at) => at % 251);
+const bytes = (length: number) => Buffer.alloc(length, PATTERN);
 
 async function world(...rates: number[]) {
   const h = new Harness();
@@ -24,7 +25,7 @@ async function world(...rates: number[]) {
   const gateway = await createGateway(server, { url: 'wss://a/' });
   const received = (member: typeof server) => {
     const sizes: number[] = [];
-    member.on(file, ({ data }) => sizes.push(data.every((byte, at) => byte === at % 251) ? data.length : -1));
+    member.on(file, ({ data }) => sizes.push(bytes(data.length).equals(data) ? data.length : -1));
     return sizes;
   };
   const addLeaf = async (link: SlowLink) => {
@@ -126,6 +127,21 @@ describe('a server with leaves', () => {
     await h.within(burst(), 20_000);
     await h.until(() => atLeaf.length === 8, 2000);
     expect(link.connections).toBe(1);
+  });
+
+  test('is told of messages that the gateway of a slow leaf has dropped', async () => {
+    const { h, server, leaf, atLeaf } = await world(KBIT_128);
+    const far = await h.member({ preset: 'lan' });
+    await h.within(far.join(server.address), 5000);
+    await h.until(() => far.member(leaf.id) !== undefined, 5000);
+    let lost = 0;
+    far.on('lost', ({ id, messages }) => {
+      if (id === leaf.id) lost += messages;
+    });
+    const data = new Uint8Array(1_500_000);
+    for (let n = 0; n < 6; n++) await h.within(far.send(leaf.id, file, data), 5000);
+    await h.clock.advance(3000);
+    expect([atLeaf, lost]).toEqual([[], 6]);
   });
 
   test('is told when the leaf goes away while send() waits', async () => {

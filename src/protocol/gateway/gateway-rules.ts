@@ -405,6 +405,7 @@ export class GatewayRules implements LeafHost {
     for (const leaf of this.#leaves.values()) {
       // The next gateway may have a longer `resumeMs`, so packets are kept for as long as any gateway repeats.
       leaf.inbox.lostMs = Math.max(leaf.inbox.lostMs, leaf.inbox.drop(core.nowMs - keptMs));
+      if (leaf.session === undefined) this.#transfer.reportLoss(leaf);
       if (leaf.session === undefined && leaf.isOver) continue;
       const state = asleep ? 'alive' : this.#judge(leaf);
       if (leaf.goes && !asleep && core.nowMs - leaf.heardMs >= REST_MS) this.#part(leaf, 'left', '');
@@ -519,6 +520,7 @@ export class GatewayRules implements LeafHost {
     // Otherwise `review` would never forget the leaf.
     leaf.minted = undefined;
     leaf.receipts?.open.clear();
+    this.#transfer.reportLoss(leaf);
     if (leaf.goes) this.#end(leaf, 'leaving');
   }
 

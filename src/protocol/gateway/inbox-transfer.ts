@@ -25,7 +25,7 @@ interface Moving {
 export class InboxTransfer<Leaf extends Moving> {
   /** @param hand - sends a packet to a leaf. @param missed - tells a leaf that it has missed something in the last `ms`. */
   constructor(
-    private readonly core: Pick<GatewayContext, 'nowMs' | 'schedule' | 'send'>,
+    private readonly core: Pick<GatewayContext, 'nowMs' | 'schedule' | 'send' | 'members' | 'self' | 'requests'>,
     private readonly leaves: ReadonlyMap<MemberId, Leaf>,
     private readonly hand: (leaf: Leaf, packet: AddressedPacket) => void,
     private readonly missed: (leaf: Leaf, ms: number) => void,
@@ -54,6 +54,20 @@ export class InboxTransfer<Leaf extends Moving> {
     if (whole || transfer.bornId !== undefined) return;
     inbox.lostMs = this.core.nowMs;
     this.missed(leaf, this.core.nowMs - transfer.heardMs);
+  }
+
+  /** A leaf has no connection: the servers whose messages its inbox has dropped are told of the loss. */
+  reportLoss({ id, inbox }: Leaf): void {
+    const { core } = this;
+    for (const [to, { before, after }] of inbox.dropped ?? []) {
+      const row = core.members.get(to);
+      const count = Math.min(before + after, 0xffff);
+      const payload = Uint8Array.of(count, count >> 8);
+      const notice = { type: 'reply', from: id, to, messageId: 1n, status: 'unreachable', payload } as const;
+      if (row === core.self) core.requests.receive(notice);
+      else if (row?.revision2 && !row.via) core.send(row, notice, true);
+    }
+    inbox.dropped = undefined;
   }
 
   /** Sends the inbox of a leaf that has gone to another gateway there. */

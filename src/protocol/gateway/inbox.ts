@@ -3,8 +3,10 @@
  * connection that breaks loses what is on its way. Packets that are too old are lost, and the oldest ones when there is no room. When the leaf
  * goes to another gateway, that one gets the inbox.
  */
+import type { MemberId } from '../../base/member-id.js';
 import type { AddressedPacket } from '../../wire/packet.js';
 import type { Context } from '../context.js';
+import { isModuleType } from '../message-types.js';
 
 /** Packets and bytes for one leaf, and bytes for all. Source: guess, room for what a busy leaf gets in a ping interval. */
 const COUNT_MAX = 1024;
@@ -34,6 +36,11 @@ export class Inbox {
   /** Some packets may never reach the leaf. This is when the latest of them was sent. */
   lostMs = Number.NEGATIVE_INFINITY;
   transfer: Transfer | undefined;
+  /**
+   * By sender, the messages that were dropped for lack of room, before and after the latest
+   * confirmation. They are lost if the connection ends before the next one covers them.
+   */
+  dropped: Map<MemberId, { before: number; after: number }> | undefined;
 
   /** @param all - the bytes in all inboxes of the gateway. @param bornMs - when the leaf began, if it began here. */
   constructor(
@@ -70,6 +77,10 @@ export class Inbox {
       this.#delete(oldest, packet);
       this.lostMs = atMs;
       context.count('leafMessagesLost');
+      if (packet.type !== 'message' || isModuleType(packet.messageType)) continue;
+      this.dropped ??= new Map();
+      const { before = 0, after = 0 } = this.dropped.get(packet.from) ?? {};
+      this.dropped.set(packet.from, { before, after: after + 1 });
     }
     return transfer?.holds && packet.type === 'message' ? [] : [...released, packet];
   }
@@ -89,7 +100,14 @@ export class Inbox {
   confirm(beforeMs: number): void {
     if (this.transfer?.holds) return;
     this.drop(beforeMs);
-    if (this.lostMs < beforeMs) this.lostMs = Number.NEGATIVE_INFINITY;
+    if (this.lostMs < beforeMs) {
+      this.lostMs = Number.NEGATIVE_INFINITY;
+      this.dropped = undefined;
+    }
+    for (const [from, { after }] of this.dropped ?? []) {
+      if (after === 0) this.dropped?.delete(from);
+      else this.dropped?.set(from, { before: after, after: 0 });
+    }
   }
 
   /** Drops what was sent before a moment. @returns when the latest of it was sent. */

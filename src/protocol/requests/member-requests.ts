@@ -12,6 +12,7 @@ import { type RequestContext, type RequestInput, Requests } from './requests.js'
 interface MemberRequestContext extends RequestContext {
   readonly streams: {
     hopTo(to: KnownMember): MemberRow | undefined;
+    lostAtGateway(id: MemberId, messages: number): void;
     diverts(hop: MemberRow, payloadBytes: number): boolean;
     add(
       hop: MemberRow,
@@ -19,6 +20,7 @@ interface MemberRequestContext extends RequestContext {
       options?: { ref?: number; done?: (isConsumed: boolean) => void; allowsDatagram?: boolean; requestType?: number },
     ): boolean;
   };
+  readonly keptReplies: { add(to: MemberId, via: MemberId, payloadBytes: number, resend: () => void): void };
   readonly goRules:
     | {
         send(row: KnownMember, message: Outgoing, reliable: boolean, ref: number): void;
@@ -32,6 +34,13 @@ const queueFull = (id: MemberId): string => `the queue for ${id} is full (limits
 export class MemberRequests extends Requests {
   constructor(private readonly context: MemberRequestContext) {
     super(context);
+  }
+
+  override onReply(packet: Extract<AddressedPacket, { type: 'reply' }>): void {
+    const { messageId, from, payload } = packet;
+    // No request has this id: a gateway reports messages that it has dropped (`inbox-transfer.ts`).
+    if (messageId !== 1n || payload.length !== 2) super.onReply(packet);
+    else this.context.streams.lostAtGateway(from, ((payload[1] as number) << 8) | (payload[0] as number));
   }
 
   protected override target(to: MemberId, ref: number): KnownMember | undefined {
@@ -65,6 +74,17 @@ export class MemberRequests extends Requests {
   }
 
   protected override transmit(row: KnownMember, packet: AddressedPacket, messageType: number): void {
+    const { members, self } = this.context;
+    if (packet.type === 'reply' && row.via && row.via !== self.id) {
+      this.context.keptReplies.add(row.id, row.via, packet.payload.length, () => {
+        const now = members.get(packet.to);
+        if (now) this.#transmit(now, packet, messageType);
+      });
+    }
+    this.#transmit(row, packet, messageType);
+  }
+
+  #transmit(row: KnownMember, packet: AddressedPacket, messageType: number): void {
     const { streams } = this.context;
     const hop = streams.hopTo(row);
     if (!hop) super.transmit(row, packet, messageType);

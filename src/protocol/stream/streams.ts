@@ -474,6 +474,11 @@ export class Streams {
     this.#gaps.set(row, (this.#gaps.get(row) ?? new Set<number>()).add(lane));
   }
 
+  /** A leaf's gateway has dropped messages that it had acknowledged. Their `ref`s are forgotten by now. */
+  lostAtGateway(id: MemberId, messages: number): void {
+    this.#report(id, APPLICATION_LANE, Array(messages).fill(0), "the leaf's gateway had no room for them", false);
+  }
+
   #report(id: MemberId, lane: number, refs: number[], reason: string, isClosing: boolean): void {
     const { context } = this;
     const messages = refs.length;
