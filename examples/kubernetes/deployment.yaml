@@ -1,4 +1,4 @@
-# Interchangeable replicas, without stable names.
+# Identical replicas, without stable names or disks. The image runs service.mjs of this folder.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   # A headless service: its name resolves to the address of every pod.
   clusterIP: None
-  # Lets members find each other before they are ready.
+  # Automatic voters need the name to resolve to every running pod, ready or not.
   publishNotReadyAddresses: true
   selector:
     app: shop
@@ -23,7 +23,12 @@ kind: Deployment
 metadata:
   name: shop
 spec:
+  # Three replicas keep their leader and locks when one crashes. Two do not.
   replicas: 3
+  strategy:
+    rollingUpdate:
+      maxUnavailable: 0
+      maxSurge: 1
   selector:
     matchLabels:
       app: shop
@@ -32,8 +37,8 @@ spec:
       labels:
         app: shop
     spec:
-      # Longer than preStop (5 s) plus the 25 s that a leaving member waits for work in flight.
-      terminationGracePeriodSeconds: 40
+      # Longer than preStop (5 s), 5 s for HTTP requests, and the 29 s that leave() may take.
+      terminationGracePeriodSeconds: 45
       containers:
         - name: shop
           image: registry.example/shop:1
@@ -47,15 +52,20 @@ spec:
             - name: http
               containerPort: 8080
           env:
-            - name: ADVERTISE
+            # The first start waits for this many replicas. It must not exceed the smallest number that you deploy.
+            - name: EXPECT
+              value: "3"
+            - name: ISOGOSSIP_BIND
+              value: ":8000"
+            - name: ISOGOSSIP_ADVERTISE
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
-            - name: SEEDS
+            - name: ISOGOSSIP_JOIN
               value: shop-members:8000
-            - name: CLUSTER_NAME
+            - name: ISOGOSSIP_CLUSTER_NAME
               value: shop-production
-            - name: KEY_FILE
+            - name: ISOGOSSIP_KEY_FILE
               value: /run/secrets/shop/cluster-key
           volumeMounts:
             - name: key
@@ -79,3 +89,14 @@ spec:
         - name: key
           secret:
             secretName: shop-cluster-key
+---
+# Draining nodes evicts only one replica at a time.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: shop
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app: shop

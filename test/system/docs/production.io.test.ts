@@ -13,6 +13,7 @@ import type { Deployment, StatefulSet } from 'kubernetes-types/apps/v1';
 import type { Service } from 'kubernetes-types/core/v1';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
+import { VARIABLES as SERVER_VARIABLES } from '../../../src/server/environment.node.js';
 import { ROOT } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
@@ -22,9 +23,11 @@ const run = promisify(execFile);
 const SERVICE = 'examples/docker/service.mjs';
 const textOf = (path: string) => readFileSync(ROOT + path, 'utf8');
 /** The variables that the service reads. */
-const VARIABLES = [...textOf(SERVICE).matchAll(/const \{(.*)\} = process\.env/g)].flatMap(([, names]) =>
-  names?.match(/\b[A-Z_]{3,}\b/g),
-);
+const variablesOf = (path: string) =>
+  [...textOf(path).matchAll(/const \{(.*)\} = process\.env/g)].flatMap(([, names]) => names?.match(/\b[A-Z_]{3,}\b/g));
+const VARIABLES = variablesOf(SERVICE);
+/** The Deployment's service also reads the variables of `startCluster`. */
+const REPLICA_VARIABLES = [...variablesOf('examples/kubernetes/service.mjs'), ...Object.values(SERVER_VARIABLES)];
 
 const manifests = ['deployment', 'statefulset'].map((name) => {
   const documents = parseAllDocuments(textOf(`examples/kubernetes/${name}.yaml`));
@@ -72,16 +75,16 @@ describe.each(manifests)('the manifest of a $name', ({ objects }) => {
     for (const port of ports ?? []) {
       expect(container?.ports?.map(({ containerPort, protocol }) => `${containerPort} ${protocol}`)).toContain(port);
     }
-    const seeds = container?.env?.find((one) => one.name === 'SEEDS')?.value;
+    const seeds = container?.env?.find((one) => /^(SEEDS|ISOGOSSIP_JOIN)$/.test(one.name))?.value;
     expect(seeds).toBe(`${service.metadata?.name}:8000`);
   });
 
   test('the pod gives the service what it reads', () => {
     const names = container?.env?.map((one) => one.name).filter((one) => one !== 'POD_NAME') ?? [];
-    expect(VARIABLES).toEqual(expect.arrayContaining(names));
+    expect(workload.kind === 'Deployment' ? REPLICA_VARIABLES : VARIABLES).toEqual(expect.arrayContaining(names));
     const [mount] = container?.volumeMounts ?? [];
     expect(pod?.volumes?.map((volume) => volume.name)).toEqual([mount?.name]);
-    expect(container?.env?.find((one) => one.name === 'KEY_FILE')?.value).toBe(`${mount?.mountPath}/cluster-key`);
+    expect(container?.env?.find((one) => one.name.endsWith('KEY_FILE'))?.value).toBe(`${mount?.mountPath}/cluster-key`);
     expect(container?.readinessProbe?.httpGet?.path).toBe('/health/ready');
     expect(container?.livenessProbe?.httpGet?.path).toBe('/health/live');
     expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(
@@ -110,6 +113,17 @@ test.runIf(existsSync(VERIFIER))('the unit of systemd has only settings that sys
 
 describe('the service', () => {
   afterEach(endAll);
+
+  test('the service of the Deployment runs alone without settings', { timeout: 60_000 }, async () => {
+    const port = await freePort();
+    const env = { PORT: `${port}`, SWEEP_MS: '100', REPORT_CRON: '* * * * * *' };
+    const program = new Program(process.execPath, ['examples/kubernetes/service.mjs'], env);
+    await program.prints(/"sweep"/);
+    await program.prints(/"report"/);
+    expect(await (await fetch(`http://127.0.0.1:${port}/prices/tea`)).json()).toMatchObject({ price: 300 });
+    program.kill('SIGTERM');
+    expect(await program.ended, program.printed).toBe(0);
+  });
 
   test('three replicas meet, are ready and leave', { timeout: 60_000 }, async () => {
     const folder = await mkdtemp(join(tmpdir(), 'isogossip-'));
