@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
-import { entries, singleFile } from './entries.mjs';
+import { entries, frameworks, singleFile } from './entries.mjs';
 
 /** Limit for a leaf in a page, gzipped, with its libraries. */
 const LEAF_BYTES_MAX = 40_000;
@@ -40,7 +40,7 @@ async function bundle(files, isomorphic, withLibraries, folder = root) {
     format: 'esm',
     target: 'es2022',
     platform: isomorphic ? 'browser' : 'node',
-    external: ['node:*'],
+    external: ['node:*', ...frameworks],
     plugins: [loadedLater],
     ...(withLibraries ? {} : { packages: 'external' }),
   });

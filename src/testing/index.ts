@@ -1,6 +1,6 @@
 /**
- * `isogossip/testing`: simulates whole clusters in one process and in virtual time, for testing
- * applications and the protocol.
+ * `isogossip/testing`: clusters in one process. `createTestCluster` tests applications with real
+ * members, and `createSimulation` tests the protocol in virtual time.
  */
 export type { Packet, PacketSource } from '../protocol/input.js';
 export type { Random } from '../protocol/random.js';
@@ -18,4 +18,5 @@ export type {
   SimulationOptions,
 } from './options.js';
 export { createSimulation, type Simulation } from './simulation.js';
+export { createTestCluster, type TestClientOptions, type TestCluster, type TestMemberOptions } from './test-cluster.js';
 export type { Traffic } from './traffic.js';

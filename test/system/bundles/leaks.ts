@@ -24,6 +24,8 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/quorum/file': /not a voter file/,
   'isogossip/quorum': /the operation may or may not have been applied/,
   'isogossip/lock': /did not become free before the timeout/,
+  'isogossip/server': /refusing to listen on/,
+  'isogossip/socket.io': /Socket\.IO adapter: /,
   'isogossip/testing': /a simulation needs a wire/,
   'isogossip/codec/msgpack-raw': /msgpack-raw/,
   'isogossip/codec/json': /outside the years 0 to 9999 in JSON/,

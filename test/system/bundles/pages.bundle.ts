@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { entries } from '../../../tools/entries.mjs';
+import { entries, frameworks } from '../../../tools/entries.mjs';
 import { bundlers, scripts } from './bundlers.js';
 import { leaks, UNWANTED } from './leaks.js';
 import { installPacked, type Project } from './packed.js';
@@ -70,7 +70,7 @@ describe('the leak check finds', () => {
       splitting: true,
       format: 'esm',
       platform,
-      external: ['node:*'],
+      external: ['node:*', ...frameworks],
       logLevel: 'silent',
     });
     return leaks((await scripts(join(folder, 'out'))).values());

@@ -1,0 +1,172 @@
+/** A cluster of real members in one process, with faults that a test controls. */
+import { type Clock, plainClock } from '../base/clock.js';
+import { GossipError } from '../base/errors.js';
+import { checkKind } from '../base/read-options.js';
+import { type Client, type ClientOptions, connect } from '../client/index.js';
+import type { Cluster } from '../cluster/cluster.js';
+import { createCluster } from '../cluster/create-cluster.js';
+import type { ClusterOptions } from '../cluster/options.js';
+import { createMemoryNetwork } from '../transport/memory.js';
+import type { Transport } from '../transport/transport.js';
+import type { WebSocketAcceptor } from '../transport/websocket/pushed.js';
+import { TestSockets } from './test-sockets.js';
+
+/** The options of a member in a test cluster: those of `createCluster` that do not concern the network. */
+export type TestMemberOptions = Omit<ClusterOptions, 'transport' | 'join'>;
+
+/** The options of {@link TestCluster.connect}: those of `connect` that do not concern the network, and `headers`. */
+export interface TestClientOptions extends Omit<ClientOptions, 'gateways' | 'WebSocket'> {
+  /** The HTTP headers that the gateway's `authorize` sees, such as `cookie`. */
+  headers?: Readonly<Record<string, string>>;
+}
+
+/** Members that are connected in memory. Created by {@link createTestCluster}. */
+export interface TestCluster extends AsyncDisposable {
+  /** All members in the order of their start, including those that have crashed or left. */
+  readonly members: readonly Cluster[];
+  /** Starts one more member, and joins it to those that it can reach. */
+  add(options?: TestMemberOptions): Promise<Cluster>;
+  /**
+   * Splits the network. Members reach only those in their own group, and all unlisted members form one
+   * more group. A listed client is offline. This replaces the previous partition.
+   */
+  partition(...groups: (Cluster | Client | readonly (Cluster | Client)[])[]): void;
+  /** Ends the partition. Members find each other again within a few seconds. */
+  heal(): void;
+  /** Stops a member without a leave message. The others detect the failure within a few seconds. */
+  crash(member: Cluster): Promise<void>;
+  /** Creates a client of these gateways, which need no listener: pass any `url` to `createGateway`. */
+  connect(gateways: WebSocketAcceptor | readonly WebSocketAcceptor[], options?: TestClientOptions): Client;
+  /** Closes all clients and members at once. */
+  close(): Promise<void>;
+}
+
+/**
+ * Starts `size` members that know each other and use no sockets. They work with real and fake timers:
+ * messages arrive without a timer, and advancing the timers runs failure detection and elections.
+ * Install fake timers before this call.
+ *
+ * @param options - for all members, or a function that returns them for each index.
+ * @throws GossipError `ERR_OPTION`, and the errors of `createCluster`.
+ * @example
+ * ```ts
+ * import { createTestCluster } from 'isogossip/testing';
+ *
+ * const test = await createTestCluster(3, { tags: ['api'] });
+ * test.partition(test.members.slice(0, 1));
+ * test.heal();
+ * await test.close();
+ * ```
+ */
+export async function createTestCluster(
+  size: number,
+  options: TestMemberOptions | ((index: number) => TestMemberOptions) = {},
+): Promise<TestCluster> {
+  if (!Number.isInteger(size) || size < 1)
+    throw new GossipError('ERR_OPTION', `createTestCluster needs the number of members, such as 3, not ${size}`);
+  const test = new MemoryCluster(typeof options === 'function' ? options : () => options);
+  try {
+    await test.start(size, {});
+  } catch (error) {
+    await test.close();
+    throw error;
+  }
+  return test;
+}
+
+class MemoryCluster implements TestCluster {
+  readonly members: Cluster[] = [];
+  readonly #network = createMemoryNetwork();
+  readonly #clients = new Map<Client, TestSockets>();
+  /** The group of each listed member, by address. */
+  #groups = new Map<string, number>();
+  #started = 0;
+  /** Ends each turn without a timer, so that messages arrive while fake timers stand still. */
+  readonly #clock: Clock = Object.assign(plainClock(), {
+    afterTurn: (run: () => void) => void Promise.resolve().then(run),
+  });
+
+  constructor(private readonly optionsOf: (index: number) => TestMemberOptions) {}
+
+  async start(count: number, own: TestMemberOptions): Promise<Cluster[]> {
+    const indexes = Array.from({ length: count }, () => this.#started++);
+    const addressOf = (index: number) => `member-${index + 1}`;
+    // As behind a DNS name, `join` lists every running member, including the new one.
+    const join = [...this.#running().map(({ address }) => address), ...indexes.map(addressOf)];
+    const results = await Promise.allSettled(
+      indexes.map(async (index) => {
+        const transport = this.#transport(addressOf(index));
+        return createCluster({ clock: this.#clock, ...this.optionsOf(index), ...own, transport, join });
+      }),
+    );
+    const started = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    this.members.push(...started);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    // Each pair meets directly, because gossip would need timers.
+    for (const member of started) {
+      for (const { address } of this.#running()) {
+        if (address !== member.address && this.#reaches(member.address, address)) await member.join(address);
+      }
+    }
+    return started;
+  }
+
+  #running(): Cluster[] {
+    return this.members.filter(({ closed }) => !closed.aborted);
+  }
+
+  #reaches(from: string, to: string): boolean {
+    return this.#groups.get(from) === this.#groups.get(to);
+  }
+
+  #transport(own: string): Transport {
+    const transport = this.#network.transport({ address: own });
+    const cut = (address: string) => new GossipError('ERR_UNREACHABLE', `a partition separates ${own} from ${address}`);
+    return {
+      ...transport,
+      // As on a real network, the sender does not learn that its frames are lost.
+      send: async (address, ...rest) => (this.#reaches(own, address) ? transport.send(address, ...rest) : undefined),
+      request: (address, ...rest) =>
+        this.#reaches(own, address) ? transport.request(address, ...rest) : Promise.reject(cut(address)),
+    };
+  }
+
+  add = async (options: TestMemberOptions = {}): Promise<Cluster> => (await this.start(1, options))[0] as Cluster;
+
+  partition: TestCluster['partition'] = (...groups) => {
+    const listed = groups.flatMap((group, index) => [group].flat().map((one) => ({ one, index })));
+    for (const { one } of listed) if (!this.#clients.has(one as Client)) this.#check(one);
+    const members = listed.filter(({ one }) => !this.#clients.has(one as Client));
+    this.#groups = new Map(members.map(({ one, index }) => [(one as Cluster).address, index]));
+    for (const [client, sockets] of this.#clients) sockets.setOnline(!listed.some(({ one }) => one === client));
+  };
+
+  heal = (): void => this.partition();
+
+  crash = async (member: Cluster): Promise<void> => {
+    this.#check(member);
+    await member.close();
+  };
+
+  #check(member: unknown): void {
+    if (!this.members.includes(member as Cluster))
+      throw new GossipError('ERR_OPTION', 'that is not a member of this test cluster; pass one of its members');
+  }
+
+  connect: TestCluster['connect'] = (gateways, { headers, ...options } = {}) => {
+    const list = [gateways].flat();
+    for (const gateway of list) checkKind('gateway.accept', gateway?.accept, 'function');
+    const sockets = new TestSockets(list, headers);
+    const client = connect({ clock: this.#clock, ...options, gateways: sockets.urls, WebSocket: sockets.WebSocket });
+    this.#clients.set(client, sockets);
+    return client;
+  };
+
+  close = async (): Promise<void> => {
+    await Promise.all([...this.#clients.keys(), ...this.members].map((one) => one.close()));
+  };
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
