@@ -207,7 +207,7 @@ describe('who may import whom', () => {
 describe('walls, for which an import of types counts as well', () => {
   /** What puts parts together, and so knows them: a member, a leaf, the half that they share, streams, and the rules of gateways and toward Go peers. */
   const WHOLE =
-    /^src\/protocol\/(machine|member|go\/rules|gateway\/gateway-rules|leaf\/leaf-core|stream\/streams)\.ts$/;
+    /^src\/protocol\/(machine|member|broadcast\/plumtree|go\/rules|gateway\/gateway-rules|leaf\/leaf-core|stream\/streams)\.ts$/;
   const SEEN_MAX = 12;
 
   /** All files that a file imports, and those that these import, and so on; itself only when it is in a circle. */

@@ -10,7 +10,7 @@ import { idReader } from './link/ids.js';
 import { watchKey } from './link/key-use.js';
 import { Link } from './link/link.js';
 import { networkOf } from './link/network-effects.js';
-import { RelayPressure } from './messaging/relay-pressure.js';
+import { Pressure } from './messaging/pressure.js';
 import { metrics } from './metrics.js';
 import type { ClusterOptions, ResolvedClusterOptions } from './options.js';
 import { checkPeers } from './peers/check-peers.js';
@@ -80,7 +80,7 @@ const FULL_MEMBER: Parts = {
   stats: metrics,
   codec: msgpack,
   extension: networkOf,
-  pressure: ({ limits, clock }) => new RelayPressure(limits.broadcastQueueBytesMax, clock),
+  pressure: ({ limits, clock }, core) => new Pressure((core as Core).tree.feeds, limits.broadcastQueueBytesMax, clock),
 };
 
 /** Asks the application's `acceptVersion`. @returns why the joiner is refused; a check that throws refuses it. */

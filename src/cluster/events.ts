@@ -110,6 +110,17 @@ export type EventMap = {
    * new id. The event is emitted at most once a minute.
    */
   conflict: { readonly member: Member; readonly address: string };
+  /**
+   * This member has missed broadcasts that no neighbor has cached any more. `member` is their sender.
+   * It is `undefined` at a leaf that was offline for too long. The
+   * missed broadcasts may have had any type or tag.
+   *
+   * @example
+   * ```ts
+   * cluster.on('gap', () => cache.clear());
+   * ```
+   */
+  gap: { readonly member: Member | undefined };
 };
 
 /** The names of all events. */
@@ -125,4 +136,5 @@ export const EVENTS: Record<keyof EventMap, 1> = {
   lost: 1,
   change: 1,
   conflict: 1,
+  gap: 1,
 };

@@ -21,7 +21,7 @@ import { Answers } from './messaging/answers.js';
 import { Backlog } from './messaging/backlog.js';
 import { Inbox } from './messaging/inbox.js';
 import { PendingCalls } from './messaging/pending-calls.js';
-import type { RelayPressure } from './messaging/relay-pressure.js';
+import type { Pressure } from './messaging/pressure.js';
 import { readFailure } from './messaging/request-error.js';
 import type { ResolvedClusterOptions } from './options.js';
 import { MemberView } from './peers/member-view.js';
@@ -58,7 +58,7 @@ export interface ShellParts {
   readonly core: Machine;
   readonly log: ResolvedLogger;
   /** Absent at a leaf, whose broadcasts are confirmed one by one. */
-  readonly pressure: RelayPressure | undefined;
+  readonly pressure: Pressure | undefined;
   /** The names of all counters; empty in browsers. */
   readonly counterNames: readonly string[];
 }
@@ -88,7 +88,7 @@ export class Shell {
   readonly inbox: Inbox;
   readonly answers: Answers;
   readonly backlog: Backlog;
-  readonly #pressure: RelayPressure | undefined;
+  readonly #pressure: Pressure | undefined;
   readonly #counterNames: readonly string[];
   readonly #extensions = new Set<Extension>();
   readonly #queues = new Set<AsyncQueue<ClusterEvent>>();
@@ -225,7 +225,7 @@ export class Shell {
     const taken = input.type === 'packet' ? this.#driver.ask(input) : this.#driver.tell(input);
     if (!taken) return undefined;
     const mayWait = input.type === 'packet' && input.source.mayWait;
-    return (mayWait && (this.backlog.below(BACKLOG_BYTES) ?? this.room())) || this.#pressure?.after(input);
+    return mayWait ? (this.backlog.below(BACKLOG_BYTES) ?? this.room()) : undefined;
   }
 
   /** Passes an input of the application to the core. @throws GossipError `ERR_CLOSED`, and the core's errors. */
@@ -391,12 +391,8 @@ export class Shell {
     switch (effect.type) {
       case 'send': {
         const { to, packet, ref } = effect;
-        const taken = this.#pressure?.sending(packet, to.length);
-        const done = (error?: GossipError) => {
-          taken?.();
-          this.#calls.settle(ref, undefined, error);
-        };
-        this.link.send(to, packet, effect.reliable, taken || ref !== undefined ? done : undefined, effect.alone);
+        const done = (error?: GossipError) => this.#calls.settle(ref, undefined, error);
+        this.link.send(to, packet, effect.reliable, ref === undefined ? undefined : done, effect.alone);
         return;
       }
       case 'change':
@@ -416,6 +412,15 @@ export class Shell {
         // `ref` 0 is the option `join`, which no call waits for.
         if (ref === 0) this.status.joining(error ?? 'answered');
         else this.#calls.settle(ref, payload ?? joined, error && (readFailure(payload, this.options) ?? error));
+        return;
+      }
+      case 'room':
+        this.#pressure?.free();
+        return;
+      case 'missed': {
+        const member = effect.origin === undefined ? undefined : this.member(effect.origin);
+        // Behind the messages that came before the gap.
+        this.backlog.add(0, () => this.subscribers.call('gap', { member }));
         return;
       }
       case 'rejected':

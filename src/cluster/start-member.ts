@@ -14,7 +14,7 @@ import type { MachineConfig } from '../protocol/config.js';
 import type { Machine } from '../protocol/machine.js';
 import { Cluster } from './cluster.js';
 import type { OpenLink } from './link/open-link.js';
-import type { RelayPressure } from './messaging/relay-pressure.js';
+import type { Pressure } from './messaging/pressure.js';
 import { type ClusterOptions, type ResolvedClusterOptions, resolveMetadata, resolveOptions } from './options.js';
 import type { MemoryOf } from './peers/peer-memory.js';
 import { type Extension, Shell } from './shell.js';
@@ -32,7 +32,7 @@ export interface Parts {
   /** Performs the effects that only this kind of member has. */
   extension?(shell: Shell): Extension;
   /** Only members that relay broadcasts have this. */
-  pressure?(options: ResolvedClusterOptions): RelayPressure;
+  pressure?(options: ResolvedClusterOptions, core: Machine): Pressure;
 }
 
 /**
@@ -65,7 +65,7 @@ export async function startMember(
   const config = { ...resolved, ...ownMetadata, address, epochMs: clock.epochMs };
   try {
     const core = parts.machine(config, clock.now(), resolved);
-    const pressure = parts.pressure?.(resolved);
+    const pressure = parts.pressure?.(resolved, core);
     const shell = isolate(
       () => new Shell({ options: resolved, link, core, log, pressure, counterNames: Object.keys(parts.stats ?? {}) }),
     );

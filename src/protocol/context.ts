@@ -49,7 +49,11 @@ export type PartEffect =
   /** Use a new connection to an address from now on: the old one may be dead. */
   | { type: 'renew'; address: string }
   /** Tell us when this turn of the event loop is over; ends in a `turn-over` input. */
-  | { type: 'turn' };
+  | { type: 'turn' }
+  /** Callers that await `broadcast()` may continue. */
+  | { type: 'room' }
+  /** Broadcasts of this origin, or at a leaf of any, were missed and cannot be repaired. */
+  | { type: 'missed'; origin: MemberId | undefined };
 
 /** How a packet arrived. */
 export interface PacketSource {

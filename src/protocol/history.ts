@@ -37,8 +37,8 @@ export class History {
    */
   accept(sender: MemberId, messageId: bigint, direct = false): boolean {
     if (this.core.tooFarAhead(messageId)) return false;
-    const { hlc, limits, nowMs, lagMs = 0 } = this.core;
-    if (messageId <= this.#floor || hlc.aheadMs(messageId, nowMs) < -limits.historyAgeMs - lagMs) {
+    const { nowMs, lagMs = 0 } = this.core;
+    if (this.isTooOld(messageId)) {
       this.core.drop('messagesTooOld', sender);
       return false;
     }
@@ -54,6 +54,12 @@ export class History {
     this.#order.push({ sender, messageId, atMs: nowMs });
     this.#prune(nowMs - lagMs);
     return true;
+  }
+
+  /** Whether a message is older than the memory. */
+  isTooOld(messageId: bigint): boolean {
+    const { hlc, limits, nowMs, lagMs = 0 } = this.core;
+    return messageId <= this.#floor || hlc.aheadMs(messageId, nowMs) < -limits.historyAgeMs - lagMs;
   }
 
   /** Whether a message was seen, or may have been forgotten. */

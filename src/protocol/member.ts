@@ -100,7 +100,7 @@ const INPUTS: Routes<Input> = {
   found: ({ seeds }, { address, addresses, error }) => seeds.found(address, addresses, error),
   remember: ({ seeds }, { addresses }) => seeds.remember(addresses),
   leave: (core) => {
-    core.tree.push();
+    core.tree.flush();
     core.streams.close();
     core.members.renewSelf('leaving');
     core.news.announceLeave();
@@ -165,6 +165,12 @@ const FROM_MEMBERS: Routes<NativePacket, PacketSource, MemberRow> = {
     neighbours.met(packet.from);
     tree.onGossip(packet, source);
   },
+  relay: ({ neighbours, tree }, packet, source) => {
+    neighbours.met(packet.from);
+    tree.onRelay(packet, source);
+  },
+  receipt: ({ tree }, packet) => tree.feeds.onReceipt(packet),
+  gone: ({ tree }, packet) => tree.onGone(packet),
   ihave: ({ neighbours, tree }, packet) => {
     neighbours.met(packet.from);
     tree.onIHave(packet);
@@ -330,7 +336,12 @@ export class Core extends Machine {
       this.unknownSenders.hold(from, stream + BigInt(seq), bytes, () => this.receive(packet, source));
       return;
     }
-    const said = type === 'gossip' ? packet.messages : type === 'message' || type === 'request' ? [packet] : [];
+    const said =
+      type === 'gossip' || type === 'relay'
+        ? packet.messages
+        : type === 'message' || type === 'request'
+          ? [packet]
+          : [];
     // Each further message in the packet counts with the memory that it takes beside its payload.
     const bytes = said.reduce(
       (sum, one, i) => sum + (i > 0 && 'tag' in one ? retainedBytes(one) : one.payload.length),
@@ -440,6 +451,7 @@ export class Core extends Machine {
   rowRemoved(row: MemberRow, asked?: boolean): void {
     const { id, state } = row;
     this.suspicion.end(id);
+    this.broadcasts.forget(id);
     this.probeOrder.changed(id, false);
     this.leaves.host?.changed(id, true);
     this.emitState(row, 'removed', state, asked);

@@ -31,6 +31,8 @@ export class Carrier {
   readonly #silent = new Map<number, Silence>();
   /** Directions in which the next frame opens a new connection. */
   readonly #renewed = new Set<number>();
+  /** By place: until when its proxy is or was down. */
+  readonly #proxies = new Map<number, number>();
   /** The connections of leaves. */
   readonly #lines = new Set<Line>();
 
@@ -106,7 +108,13 @@ export class Carrier {
       done?.();
       return;
     }
+    const sentMs = this.nowMs;
     const deliver = (place: Place) => {
+      if (this.#isProxyDown(from, place, sentMs)) {
+        const { life } = from;
+        this.at(this.network.delayMs(place.index, from.index), () => from.life === life && from.disconnected(to));
+        return;
+      }
       const pair = pairBetween(from, place);
       if ((this.#connections.get(pair) ?? 0) <= this.nowMs) countConnection(from.traffic, place.traffic);
       this.#connections.set(pair, this.nowMs + IDLE_CLOSE_MS, this.nowMs);
@@ -119,7 +127,14 @@ export class Carrier {
       const ignore = () => {};
       const place = this.#places.get(to);
       if (place && this.#isSilent(from, place, frame.length)) this.sent(from, place.index, frame);
-      else this.#connect(from, to, frame, ignore, (one) => this.#take(from, one, frame));
+      else
+        this.#connect(
+          from,
+          to,
+          frame,
+          ignore,
+          (one) => this.#isProxyDown(from, one, sentMs) || this.#take(from, one, frame),
+        );
       return;
     }
     /** An open connection takes a frame even when the path is cut. */
@@ -144,10 +159,34 @@ export class Carrier {
       failed,
       (place) => {
         deliver(place);
-        done?.();
+        if (done && place.whenAccepted) place.whenAccepted(done);
+        else done?.();
       },
       held,
     );
+  }
+
+  /**
+   * Restarts the proxy in front of a place. It closes all connections, with the frames in them. For
+   * `forMs` it accepts new ones, discards their frames and closes them. Datagrams pass.
+   */
+  restartProxy(place: Place, address: string, forMs: number): void {
+    const untilMs = Math.max(this.nowMs + forMs, this.#proxies.get(place.index) ?? 0);
+    this.#proxies.set(place.index, untilMs);
+    for (const [pair, idleMs, peer] of this.#connectionsOf(place)) {
+      this.#connections.delete(pair);
+      if (peer?.process !== 'running' || this.nowMs > idleMs) continue;
+      const [peerAddress] = [...this.#places].find(([, one]) => one === peer) ?? [];
+      this.at(this.network.delayMs(place.index, peer.index), () => {
+        peer.disconnected(address);
+        if (peerAddress !== undefined) place.disconnected(peerAddress);
+      });
+    }
+  }
+
+  /** Whether a proxy at either end has been down since a frame was sent. */
+  #isProxyDown(from: Place, to: Place, sentMs: number): boolean {
+    return this.#proxies.size > 0 && [from, to].some(({ index }) => sentMs <= (this.#proxies.get(index) ?? -1));
   }
 
   #take(from: Place, place: Place, frame: Uint8Array): void {

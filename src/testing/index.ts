@@ -9,6 +9,7 @@ export type { Firewall, FlipFlop, Network, NetworkOptions } from './network.js';
 export type {
   Answer,
   Delivery,
+  Loss,
   Outcome,
   SeenMember,
   SimulatedGatewayOptions,

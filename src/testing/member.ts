@@ -13,13 +13,17 @@ import { Core, type CoreConfig } from '../protocol/member.js';
 import type { KnownMember } from '../protocol/membership/row.js';
 import type { NativePacket } from '../wire/packet.js';
 import { peekFrame, type Wire } from '../wire/wire.js';
+import { Buffers } from './buffers.js';
 import type { Carrier } from './carrier.js';
 import type { Scheduled } from './event-queue.js';
+import { decodeFrame, encodeFrame } from './frames.js';
+import { Handlers } from './handlers.js';
 import { type EndOwner, GatewayEnd, LeafEnd } from './leaf-ends.js';
 import type { Line, LineEnd } from './line.js';
 import type {
   Answer,
   Delivery,
+  Loss,
   Outcome,
   SimulatedGatewayOptions,
   SimulationEvent,
@@ -38,11 +42,7 @@ export interface MemberOwner {
   readonly options: Pick<SimulationOptions, 'lookUp'>;
   changed(event: SimulationEvent): void;
   delivered(delivery: Delivery): void;
-}
-
-/** A frame. One for many receivers is decoded once and shared, so nobody may change its packet. */
-interface Frame extends Uint8Array {
-  opened?: Packet | null;
+  lost(loss: Loss): void;
 }
 
 /** A drifting clock may be too low by this, because of rounding. */
@@ -72,6 +72,13 @@ export class SimulatedMember implements EndOwner, Scheduled {
   /** While suspended, only network traffic waits. */
   #timersRun = false;
   readonly #inbox: (() => void)[] = [];
+  readonly #buffers = new Buffers();
+  readonly handlers = new Handlers((delayMs, run) =>
+    this.#later(delayMs, () => {
+      run();
+      this.#read();
+    }),
+  );
   #ref = 0;
   readonly #outcomes = new Map<number, Outcome>();
   #exchange = 0;
@@ -174,6 +181,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
     this.#inbox.length = 0;
     this.#outcomes.clear();
     this.#answers.clear();
+    this.handlers.clear();
+    this.#buffers.clear();
     carrier.broken(this.address, this);
   }
 
@@ -208,6 +217,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
       this.#suspended = false;
       // Timers run before sockets are read, as in Node's event loop.
       this.input(TICK);
+      this.#read();
       for (const run of this.#inbox.splice(0)) run();
     });
   }
@@ -230,6 +240,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   ask(input: (ref: number) => Input): Outcome {
     const ref = ++this.#ref;
     const outcome: Outcome = {
+      id: ref,
       settled: false,
       cancel: () => {
         this.#outcomes.delete(ref);
@@ -242,9 +253,31 @@ export class SimulatedMember implements EndOwner, Scheduled {
   }
 
   receive(frame: Uint8Array, source: PacketSource, answer?: (frame: Uint8Array | undefined) => void): void {
-    if (this.#suspended && this.#inbox.length >= INBOX_MAX && !source.reliable) return;
-    if (this.#suspended) this.#inbox.push(() => this.#take(frame, source, answer));
-    else this.#take(frame, source, answer);
+    const take = () => this.#take(frame, source, answer);
+    if (!source.reliable) {
+      if (!this.#suspended || this.#inbox.length < INBOX_MAX) this.whenAwake(take);
+    } else if (this.#canRead() && !this.#buffers.hasUnread) take();
+    else this.#buffers.keep(frame.length, take);
+  }
+
+  whenAccepted(run: () => void): void {
+    this.#buffers.whenAccepted(this.carrier.network.receiveBufferBytes, run);
+  }
+
+  #canRead(): boolean {
+    return !this.#suspended && !this.handlers.isFull;
+  }
+
+  #read(): void {
+    this.#buffers.read(() => this.#canRead());
+  }
+
+  /** Calls a function after a delay, when the process is not suspended, unless it has ended. */
+  #later(delayMs: number, run: () => void): void {
+    const { life } = this;
+    this.carrier.at(delayMs, () => {
+      if (this.life === life) this.whenAwake(run);
+    });
   }
 
   #take(frame: Uint8Array, source: PacketSource, answer?: (frame: Uint8Array | undefined) => void): void {
@@ -303,10 +336,11 @@ export class SimulatedMember implements EndOwner, Scheduled {
   }
 
   encode(packet: Packet): Uint8Array {
-    const frame = this.#wire.encode(packet, false);
-    if (frame instanceof Promise)
-      throw new GossipError('ERR_OPTION', 'a simulation needs a wire format that encodes and decodes synchronously');
-    return frame;
+    return encodeFrame(this.#wire, packet, false);
+  }
+
+  encodeForMany(packet: Packet): Uint8Array {
+    return encodeFrame(this.#wire, packet, true);
   }
 
   open(frame: Uint8Array): NativePacket | undefined {
@@ -314,26 +348,14 @@ export class SimulatedMember implements EndOwner, Scheduled {
   }
 
   /** Decodes a frame. Every error must be a GossipError. */
-  #open(frame: Frame, replyTo?: number): Packet | undefined {
-    if (frame.opened) return frame.opened;
+  #open(frame: Uint8Array, replyTo?: number): Packet | undefined {
     try {
-      const packet = this.#wire.decode(frame, false, replyTo);
-      if (packet instanceof Promise)
-        throw new Error('a simulation needs a wire format that encodes and decodes synchronously');
-      if (frame.opened === null) frame.opened = packet;
-      return packet;
+      return decodeFrame(this.#wire, frame, replyTo);
     } catch (error) {
       if (!(error instanceof GossipError)) throw error;
       this.refused.set(error.code, (this.refused.get(error.code) ?? 0) + 1);
       return undefined;
     }
-  }
-
-  /** Encodes a frame for many receivers. */
-  encodeForMany(packet: Packet): Uint8Array {
-    const frame: Frame = this.encode(packet);
-    frame.opened = null;
-    return frame;
   }
 
   #lookUp(address: string): void {
@@ -367,22 +389,13 @@ export class SimulatedMember implements EndOwner, Scheduled {
       case 'renew':
         carrier.renew(this, effect.address);
         return;
-      case 'lookup': {
-        const { address } = effect;
-        const { life } = this;
-        carrier.at(0, () => {
-          if (this.life === life) this.whenAwake(() => this.#lookUp(address));
-        });
+      case 'lookup':
+        this.#later(0, () => this.#lookUp(effect.address));
         return;
-      }
-      case 'turn': {
-        const { life } = this;
+      case 'turn':
         // After everything else of this moment, which is one turn of the event loop.
-        carrier.at(0, () => {
-          if (this.life === life) this.whenAwake(() => this.input({ type: 'turn-over' }));
-        });
+        this.#later(0, () => this.input({ type: 'turn-over' }));
         return;
-      }
       case 'change': {
         const { change } = effect;
         const { row, kind } = change;
@@ -391,42 +404,23 @@ export class SimulatedMember implements EndOwner, Scheduled {
         owner.changed({ atMs: carrier.nowMs, at: index, about: owner.indexOf(row.id), kind, state, previous });
         return;
       }
-      case 'message': {
-        const { from, messageType, tag, direct, hops, payload } = effect;
-        const data = owner.wire.env.codec.decode(payload);
-        owner.delivered({
-          atMs: carrier.nowMs,
-          to: index,
-          from: owner.indexOf(from),
-          messageType,
-          data,
-          tag,
-          direct,
-          hops,
-        });
-        this.#consumed(effect);
+      case 'message':
+      case 'incoming-request':
+        this.handlers.add(effect.payload.length, () => this.#handle(effect));
+        return;
+      case 'stream-lost': {
+        const member = owner.indexOf(effect.id);
+        owner.lost({ atMs: carrier.nowMs, at: index, kind: 'lost', member, sends: effect.refs });
         return;
       }
-      case 'incoming-request': {
-        const { codec } = owner.wire.env;
-        const data = this.answer(codec.decode(effect.payload), owner.indexOf(effect.from));
-        this.#consumed(effect);
-        if (data === undefined) return;
-        const { exchange } = effect;
-        // The application answers later, not within the core's call.
-        const { life } = this;
-        carrier.at(0, () => {
-          if (this.life === life) this.input({ type: 'reply', exchange, status: 'ok', payload: codec.encode(data) });
-        });
+      case 'missed': {
+        const member = effect.origin === undefined ? undefined : owner.indexOf(effect.origin);
+        owner.lost({ atMs: carrier.nowMs, at: index, kind: 'gap', member });
         return;
       }
       case 'settled': {
-        const outcome = this.#outcomes.get(effect.ref);
-        this.#settle(
-          outcome,
-          effect.payload ? owner.wire.env.codec.decode(effect.payload) : effect.joined,
-          effect.error,
-        );
+        const value = effect.payload ? owner.wire.env.codec.decode(effect.payload) : effect.joined;
+        this.#settle(this.#outcomes.get(effect.ref), value, effect.error);
         this.#outcomes.delete(effect.ref);
         return;
       }
@@ -446,23 +440,28 @@ export class SimulatedMember implements EndOwner, Scheduled {
         this.log.push(effect);
         return;
       case 'resumed':
-        this.log.push({
-          type: 'log',
-          level: 'info',
-          message: 'resumed',
-          fields: { ...effect, atMs: this.owner.carrier.nowMs },
-        });
+        this.log.push({ type: 'log', level: 'info', message: 'resumed', fields: { ...effect, atMs: carrier.nowMs } });
         return;
     }
   }
 
-  /** Returns the credit of a message or request, after the core's present call. */
-  #consumed({ credit }: Extract<Effect, { type: 'message' | 'incoming-request' }>): void {
-    const { life } = this;
-    if (!credit) return;
-    this.owner.carrier.at(0, () => {
-      if (this.life === life) this.whenAwake(() => this.input({ type: 'consumed', credits: [credit] }));
-    });
+  /** Calls the application's handler. */
+  #handle(effect: Extract<Effect, { type: 'message' | 'incoming-request' }>): void {
+    const { owner } = this;
+    const { codec } = owner.wire.env;
+    const [from, data] = [owner.indexOf(effect.from), codec.decode(effect.payload)];
+    const { credit } = effect;
+    if (credit) this.#later(0, () => this.input({ type: 'consumed', credits: [credit] }));
+    if (effect.type === 'message') {
+      const { messageType, tag, direct, hops } = effect;
+      owner.delivered({ atMs: this.carrier.nowMs, to: this.index, from, messageType, data, tag, direct, hops });
+      return;
+    }
+    const response = this.answer(data, from);
+    if (response === undefined) return;
+    const reply = { type: 'reply', exchange: effect.exchange, status: 'ok', payload: codec.encode(response) } as const;
+    // The application responds later, not within the core's call.
+    this.#later(this.handlers.callMs, () => this.input(reply));
   }
 
   #exchanged(exchange: number, asked: Packet, answer: Uint8Array | GossipError): void {
@@ -482,16 +481,23 @@ export class SimulatedMember implements EndOwner, Scheduled {
       if (effect.ref !== undefined) this.#settle(this.#outcomes.get(effect.ref), undefined, undefined);
       return;
     }
-    const { datagramBytesMax } = this.config.limits;
+    const { datagramBytesMax, sendQueueBytesMax } = this.config.limits;
     const many = effect.to.length > 1 && effect.packet.dialect !== 'v1';
     const frame = many ? this.encodeForMany(effect.packet) : this.encode(effect.packet);
     const outcome = effect.ref === undefined ? undefined : this.#outcomes.get(effect.ref);
     for (const address of effect.to) {
-      const done =
-        outcome || effect.reliable || frame.length >= datagramBytesMax
-          ? this.#taken(outcome, address, effect)
-          : undefined;
-      this.owner.carrier.send(this, this.address, address, frame, effect.reliable, done, effect.alone);
+      const isQueued = !effect.alone && (effect.reliable || frame.length >= datagramBytesMax);
+      const taken = outcome || isQueued ? this.#taken(outcome, address, effect) : undefined;
+      const dequeue = isQueued ? this.#buffers.enqueue(address, frame.length, sendQueueBytesMax) : undefined;
+      if (isQueued && !dequeue) {
+        this.#later(0, () => taken?.(new GossipError('ERR_OVERLOADED', `the send queue for ${address} is full`)));
+        continue;
+      }
+      const done = (error?: GossipError) => {
+        dequeue?.();
+        taken?.(error);
+      };
+      this.owner.carrier.send(this, this.address, address, frame, effect.reliable, taken && done, effect.alone);
     }
   }
 

@@ -33,6 +33,11 @@ export interface NetworkOptions {
    * reliable frames wait. Default 256 KiB.
    */
   queueBytes?: number;
+  /**
+   * The bytes that a member's host accepts on connections while the process does not read them.
+   * Further frames wait at their senders, up to `limits.sendQueueBytesMax`. Default 256 KiB.
+   */
+  receiveBufferBytes?: number;
 }
 
 /**
@@ -70,6 +75,7 @@ export const NETWORK_DEFAULTS = {
   bandwidthBytesPerS: Number.POSITIVE_INFINITY,
   /** The buffer size of a usual router or socket. */
   queueBytes: 256 * 1024,
+  receiveBufferBytes: 256 * 1024,
 } as const satisfies Required<NetworkOptions>;
 
 const KINDS: Kinds<NetworkOptions> = {
@@ -81,6 +87,7 @@ const KINDS: Kinds<NetworkOptions> = {
   corrupt: 'number',
   bandwidthBytesPerS: 'number',
   queueBytes: 'number',
+  receiveBufferBytes: 'number',
 };
 
 /** The longest delay of a reordered datagram. Source: guess, the time of several probes. */
@@ -143,6 +150,8 @@ export class Network {
   readonly #reliableAtMs = new Deadlines();
   /** By uplink, or by link with a bandwidth of its own: when its queue will be empty. */
   readonly #freeAtMs = new Deadlines();
+  /** By place: the bandwidth of its access link, and when the queue of each direction will be empty. */
+  readonly #throttles = new Map<number, { readonly bytesPerS: number; in: number; out: number }>();
   /** By place: when all of its queues will be empty. */
   readonly #busyUntilMs = new Map<number, number>();
 
@@ -164,6 +173,21 @@ export class Network {
     const own = readOptions(options, KINDS);
     if (options) this.#links.set(pairOf(from, to), { own, whole: { ...this.#options, ...own } });
     else this.#links.delete(pairOf(from, to));
+  }
+
+  /** @internal */
+  get receiveBufferBytes(): number {
+    return this.#options.receiveBufferBytes;
+  }
+
+  /**
+   * Limits a member's bandwidth in each direction. All its traffic shares that bandwidth.
+   * `undefined` removes the limit.
+   */
+  throttle(place: number, bytesPerS: number | undefined): void {
+    readOptions({ bytesPerS }, { bytesPerS: 'positive' });
+    if (bytesPerS) this.#throttles.set(place, { in: 0, out: 0, ...this.#throttles.get(place), bytesPerS });
+    else this.#throttles.delete(place);
   }
 
   /** Blocks traffic from one member to another, in that direction only. */
@@ -262,6 +286,24 @@ export class Network {
     dropped: boolean,
     nowMs: number,
   ): [waitMs: number, queued: number] | undefined {
+    const waiting = this.#uplink(from, to, bytes, dropped, nowMs);
+    if (!waiting || this.#throttles.size === 0) return waiting;
+    let atMs = nowMs + waiting[0];
+    for (const [place, way] of [
+      [from, 'out'],
+      [to, 'in'],
+    ] as const) {
+      const throttle = this.#throttles.get(place);
+      if (!throttle) continue;
+      const beginMs = Math.max(atMs, throttle[way]);
+      if (dropped && ((beginMs - atMs) * throttle.bytesPerS) / 1000 > this.#options.queueBytes) return undefined;
+      atMs = throttle[way] = beginMs + (bytes / throttle.bytesPerS) * 1000;
+      this.#busyUntilMs.set(place, Math.max(this.#busyUntilMs.get(place) ?? 0, atMs));
+    }
+    return [atMs - nowMs, waiting[1]];
+  }
+
+  #uplink(from: number, to: number, bytes: number, dropped: boolean, nowMs: number): [number, number] | undefined {
     const { bandwidthBytesPerS, queueBytes } = this.#of(from, to);
     if (bandwidthBytesPerS === Number.POSITIVE_INFINITY) return NO_WAIT;
     const own = this.#links.get(pairOf(from, to))?.own.bandwidthBytesPerS !== undefined;

@@ -37,8 +37,10 @@ export interface SimulationOptions {
   onEvent?: (event: SimulationEvent) => void;
   /** Called for every application message that arrives. */
   onDelivery?: (delivery: Delivery) => void;
+  /** Called whenever a member reports that messages may be lost. */
+  onLoss?: (loss: Loss) => void;
   /**
-   * Whether to record `events` and `deliveries`. Turn it off for long, large runs. Default true.
+   * Whether to record `events`, `deliveries` and `losses`. Turn it off for long, large runs. Default true.
    */
   record?: boolean;
 }
@@ -114,6 +116,7 @@ export const SIMULATION_KINDS: Kinds<SimulationOptions> = {
   lookUp: 'function',
   onEvent: 'function',
   onDelivery: 'function',
+  onLoss: 'function',
   record: 'flag',
 };
 
@@ -158,8 +161,10 @@ export interface SeenMember {
   metadata: Metadata | undefined;
 }
 
-/** The result of a join, message or request. `settled` is false while it is pending. */
+/** The result of a join, broadcast, message or request. `settled` is false while it is pending. */
 export interface Outcome {
+  /** Identifies the call among those of its member. */
+  readonly id: number;
   settled: boolean;
   /** For a request, the decoded response. For a join, the number of addresses joined. */
   value?: unknown;
@@ -180,6 +185,18 @@ export interface Delivery {
   direct: boolean;
   /** For a broadcast, the number of links it crossed, if known. */
   hops?: number;
+}
+
+/** A member's report that messages may be lost. */
+export interface Loss {
+  atMs: number;
+  /** The number of the member that reports it. */
+  at: number;
+  /** The name of the event: `gap` for broadcasts of `member`, `lost` for messages sent to it. */
+  kind: 'gap' | 'lost';
+  member: number | undefined;
+  /** For `lost`: the `id` of the {@link Outcome} of each affected message. */
+  sends?: readonly number[];
 }
 
 /** A membership change seen by one member. */

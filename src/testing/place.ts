@@ -12,6 +12,8 @@ export interface Place {
   life: number;
   /** Takes one frame. `answer` is there when the sender waits on the same connection; it is called once. */
   receive(frame: Uint8Array, source: PacketSource, answer?: (frame: Uint8Array | undefined) => void): void;
+  /** Calls `run` when the receive buffer has accepted the frames so far. Absent: the buffer has no limit. */
+  whenAccepted?(run: () => void): void;
   /** Takes a frame that the network has damaged. The member must refuse it. */
   refuse(frame: Uint8Array): void;
   disconnected(address: string): void;

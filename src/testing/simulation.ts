@@ -21,12 +21,14 @@ import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import type { MemberRecord, MemberState } from '../wire/packet.js';
 import { Wire } from '../wire/wire.js';
 import { Carrier } from './carrier.js';
+import { encodeFrame } from './frames.js';
 import { SimulatedMember } from './member.js';
 import { type FlipFlop, Network } from './network.js';
 import {
   type Delivery,
   GATEWAY_KINDS,
   LEAF_KINDS,
+  type Loss,
   MEMBER_KINDS,
   type Named,
   type Outcome,
@@ -54,6 +56,8 @@ export class Simulation {
   readonly deliveries: Delivery[] = [];
   /** All membership changes seen by any member, in order. Empty with `record: false`. */
   readonly events: SimulationEvent[] = [];
+  /** All reports of possibly lost messages, in order. Empty with `record: false`. */
+  readonly losses: Loss[] = [];
   /** The simulated network. Its loss, delay and blocked links can be changed at any time. */
   readonly network: Network;
   /** @internal */
@@ -148,6 +152,12 @@ export class Simulation {
   delivered(delivery: Delivery): void {
     if (this.options.record ?? true) this.deliveries.push(delivery);
     this.options.onDelivery?.(delivery);
+  }
+
+  /** @internal */
+  lost(loss: Loss): void {
+    if (this.options.record ?? true) this.losses.push(loss);
+    this.options.onLoss?.(loss);
   }
 
   #add(member: SimulatedMember): void {
@@ -340,16 +350,21 @@ export class Simulation {
     member: number,
     data: unknown,
     options: { tag?: string; reliable?: boolean; messageType?: number } = {},
-  ): void {
+  ): Outcome {
     const kinds = { tag: 'text', reliable: 'flag', messageType: 'number' } as const;
     const { tag = '', reliable = false, messageType = MESSAGE_TYPE } = readOptions(options, kinds);
-    this.at(member).input({
-      type: 'broadcast',
-      messageType,
-      payload: this.wire.env.codec.encode(data),
-      tag,
-      reliable,
-    });
+    const input = { type: 'broadcast', messageType, payload: this.wire.env.codec.encode(data), tag, reliable } as const;
+    const one = this.at(member);
+    // Only a leaf waits for a confirmation.
+    if (!(one.core instanceof Core)) return one.ask((ref) => ({ ...input, ref }));
+    one.input(input);
+    return { id: 0, settled: true, cancel() {} };
+  }
+
+  /** Returns true while a member's application would wait in `await broadcast()`. */
+  isBroadcastWaiting(member: number): boolean {
+    const { core } = this.at(member);
+    return core instanceof Core && core.tree.feeds.isFull;
   }
 
   send(member: number, to: number, data: unknown, options: { reliable?: boolean; messageType?: number } = {}): Outcome {
@@ -432,6 +447,19 @@ export class Simulation {
     this.at(member).lateMs = lateMs;
   }
 
+  /** Makes each call of a member's message and request handlers take `ms`. Other messages wait meanwhile. */
+  handlerTime(member: number, ms: number): void {
+    this.at(member).handlers.callMs = ms;
+  }
+
+  /**
+   * Restarts a TCP proxy in front of a member, such as a sidecar. It closes the member's connections.
+   * For `forMs` it accepts new ones, discards their data and closes them. UDP is not affected.
+   */
+  restartProxy(member: number, forMs: number): void {
+    this.carrier.restartProxy(this.at(member), this.address(member), forMs);
+  }
+
   /** Blocks traffic between two members, in both directions or only from `a` to `b`. */
   cut(a: number, b: number, ways: 'both' | 'one' = 'both'): void {
     this.network.cut(a, b);
@@ -460,10 +488,7 @@ export class Simulation {
    * Delivers a packet to a member from outside the simulation, encoding and decoding it on the way.
    */
   inject(member: number, packet: Packet, source: PacketSource = { reliable: false }): void {
-    const frame = this.wire.encode(packet, false);
-    if (frame instanceof Promise)
-      throw new GossipError('ERR_OPTION', 'a simulation needs a wire format that encodes and decodes synchronously');
-    this.injectFrame(member, frame, source);
+    this.injectFrame(member, encodeFrame(this.wire, packet, false), source);
   }
 
   /** Delivers a raw frame to a member. */

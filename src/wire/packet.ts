@@ -210,6 +210,17 @@ export interface BroadcastMessage extends MessageName {
   readonly payload: Uint8Array;
 }
 
+/** A broadcast between members of this version. */
+export interface ChainedMessage extends BroadcastMessage {
+  /** The id of the origin's broadcast before this one, or 0 if there is none or it is unknown. */
+  readonly previous: bigint;
+}
+
+/** A broadcast that a member has. */
+export interface Announcement extends MessageName {
+  readonly hops: number;
+}
+
 /** A packet of the native dialect. `from` is the member that sent this packet, not necessarily its origin. */
 export type NativePacket =
   | { type: 'ping'; seq: number; from: MemberId; news: readonly News[] }
@@ -246,8 +257,14 @@ export type NativePacket =
   /** `whole`: up to the last of these packets they are all that the sender knows. */
   | { type: 'state'; from: MemberId; records: readonly MemberRecord[]; last: boolean; whole: boolean }
   | { type: 'pull'; from: MemberId; ids: readonly MemberId[] }
-  /** Broadcasts, pushed along the tree. Their own `from`, who had pushed each to us, does not travel. */
-  | { type: 'gossip'; from: MemberId; messages: readonly (BroadcastMessage & { from?: MemberId | undefined })[] }
+  /** Broadcasts, pushed along the tree to or from a released member. */
+  | { type: 'gossip'; from: MemberId; messages: readonly BroadcastMessage[] }
+  /** Broadcasts, pushed along the tree. If `total` is not 0, it has one piece of a payload of that size. */
+  | { type: 'relay'; from: MemberId; offset: number; total: number; messages: readonly ChainedMessage[] }
+  /** The number of `relay` and `ihave` packets since the last request: sent, or in the response received. */
+  | { type: 'receipt'; from: MemberId; isRequest: boolean; number: number; packets: number }
+  /** We no longer have these broadcasts, which a graft asked for. */
+  | { type: 'gone'; from: MemberId; messages: readonly MessageName[] }
   | { type: 'message'; from: MemberId; to: MemberId; messageId: bigint; messageType: number; payload: Uint8Array }
   | { type: 'request'; from: MemberId; to: MemberId; messageId: bigint; messageType: number; payload: Uint8Array }
   | { type: 'reply'; from: MemberId; to: MemberId; messageId: bigint; status: ReplyStatus; payload: Uint8Array }
@@ -255,7 +272,7 @@ export type NativePacket =
   /** We are neighbours, or no longer. */
   | { type: 'neighbour'; from: MemberId; on: boolean }
   /** Broadcasts that we have. */
-  | { type: 'ihave'; from: MemberId; messages: readonly (MessageName & { readonly hops: number })[] }
+  | { type: 'ihave'; from: MemberId; messages: readonly Announcement[] }
   /** Push to us, and send us these. */
   | { type: 'graft'; from: MemberId; messages: readonly MessageName[] }
   | StreamPacket
@@ -283,13 +300,15 @@ export type NativePacket =
   | { type: 'forgotten'; from: MemberId; ids: readonly MemberId[] }
   /** One broadcast, from a leaf or to it. */
   | ({ type: 'broadcast'; from: MemberId } & BroadcastMessage)
+  /** The gateway has missed broadcasts of this origin, and so has the leaf. */
+  | { type: 'gap'; from: MemberId; origin: MemberId }
   /** Of what the leaf has said by this connection, another member has so many, and it may say as much again. */
   | { type: 'taken'; from: MemberId; count: number };
 
 /** What only a gateway and its leaves say to each other. */
 export type LeafPacket = Extract<
   NativePacket,
-  { type: 'attach' | 'welcome' | 'bye' | 'hidden' | 'forgotten' | 'broadcast' | 'taken' }
+  { type: 'attach' | 'welcome' | 'bye' | 'hidden' | 'forgotten' | 'broadcast' | 'taken' | 'gap' }
 >;
 
 /** What full members, gateways and leaves all say. */

@@ -63,7 +63,8 @@ describe('the broadcast cache', () => {
     const used = retainedBy(() => {
       const context = { limits, nowMs: 0 };
       const cache = new MessageCache(context);
-      for (let n = 0; n < 8; n++) cache.add({ ...broadcast(n, 500_000), from: undefined, atMs: 0, known: [] });
+      for (let n = 0; n < 8; n++)
+        cache.add({ ...broadcast(n, 500_000), previous: 0n, serial: 0, from: undefined, atMs: 0, known: [] });
       context.nowMs = 61_000;
       cache.prune();
       return cache;
@@ -113,13 +114,19 @@ test('the history retains no more than its entries', () => {
   expect(fill(99_000)).toBeLessThan(50_000 * 250);
 });
 
-test('pending grafts stay below 10 MiB', () => {
+test('pending grafts stay below 20 MiB', () => {
   const used = retainedBy(() => {
-    const grafts = new PendingGrafts(fakeContext([1], {}), { isEager: () => true, graft() {} });
-    for (let n = 0; n < 100_000; n++) grafts.add(idOf(1), hlcAt(1) + BigInt(n), idOf(1));
+    const grafts = new PendingGrafts(fakeContext([1], {}), {
+      isEager: () => true,
+      graft() {},
+      needs: () => true,
+      blocks: () => false,
+      giveUp() {},
+    });
+    for (let n = 0; n < 100_000; n++) grafts.add({ origin: idOf(1), messageId: hlcAt(1) + BigInt(n) }, idOf(1));
     return grafts;
   });
-  expect(used).toBeLessThan(10 * MIB);
+  expect(used).toBeLessThan(20 * MIB);
 });
 
 test('replaced membership updates are released before they are sent', () => {

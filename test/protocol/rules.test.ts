@@ -217,7 +217,7 @@ test('where a link of the tree has just ended, what is announced is asked for so
   expect(core.nowMs - fromMs).toBeLessThanOrEqual(core.timing.gossipIntervalMs * 0.3 + 1);
 });
 
-test('what is announced and is behind what still comes by a slow link is not asked for; a gap is, and all when nothing comes', () => {
+test('behind a slow link, another peer is tried ever more rarely', () => {
   const core = coreWith(1, 2, 3);
   const name = (atMs: number) => ({ origin: idOf(3), messageId: hlcAt(atMs), hops: 1 });
   const rest = { tag: '', reliable: true, messageType: 200, payload: new Uint8Array(1) };
@@ -232,20 +232,17 @@ test('what is announced and is behind what still comes by a slow link is not ask
     }
   };
   const { gossipIntervalMs } = core.timing;
-  // It is a second behind, and 20 ms are lost.
-  const late = (nowMs: number) => nowMs - 1000 + (nowMs > 3005 ? 20 : 0);
-  pass(2000, late);
-  give(core, { type: 'ihave', from: idOf(2), messages: [name(1991), name(2001)] }, core.nowMs);
-  pass(2900, late);
-  expect(asked).toEqual([]);
-  give(core, { type: 'ihave', from: idOf(2), messages: [name(2005)] }, core.nowMs);
-  pass(4000, late);
-  expect(asked).toEqual([[name(2005).messageId]]);
-  give(core, { type: 'ihave', from: idOf(2), messages: [name(4000)] }, core.nowMs);
-  pass(4900, late);
-  expect(asked).toHaveLength(1);
-  pass(4900 + 2 * gossipIntervalMs);
-  expect(asked.slice(1)).toEqual([[name(4000).messageId]]);
+  const triedMs: number[] = [];
+  // It stays a second behind, and the other peer keeps announcing.
+  for (let untilMs = 2000; untilMs <= 12_000; untilMs += gossipIntervalMs) {
+    pass(untilMs, (nowMs) => nowMs - 1000);
+    if (asked.splice(0).length > 0) triedMs.push(untilMs);
+    give(core, { type: 'ihave', from: idOf(2), messages: [name(core.nowMs)] }, core.nowMs);
+  }
+  expect(triedMs).toEqual([2600]);
+  // Nothing arrives any more.
+  pass(15_000);
+  expect(asked.flat()).toContain(name(12_001).messageId);
 });
 
 test('after a link has ended nothing is asked for that another one goes on bringing; what came before it ended does not count', () => {

@@ -82,7 +82,7 @@ const SIZES_MAX = Object.entries({
   broadcastsHeld: 65_536,
   // What came in one packet stays until the next has come.
   broadcastsHeldBytes: DEFAULT_LIMITS.broadcastCacheBytesMax + DEFAULT_LIMITS.frameBytesMax,
-  broadcastsMissing: 16_384,
+  broadcastsMissing: 2 * 32_768,
 });
 
 interface Message {

@@ -246,7 +246,12 @@ function queuedBytes(packet: Packet): number {
   if (packet.type === 'stream') {
     return (packet.batch?.segments ?? []).reduce((sum, one) => sum + one.payload.length, QUEUED_OVERHEAD_BYTES);
   }
-  const parts = packet.dialect === 'v1' ? [packet.message] : packet.type === 'gossip' ? packet.messages : [packet];
+  const parts =
+    packet.dialect === 'v1'
+      ? [packet.message]
+      : packet.type === 'gossip' || packet.type === 'relay'
+        ? packet.messages
+        : [packet];
   let bytes = QUEUED_OVERHEAD_BYTES;
   for (const part of parts) if ('payload' in part) bytes += part.payload.length;
   return bytes;

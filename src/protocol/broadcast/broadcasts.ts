@@ -1,14 +1,15 @@
 /**
  * Broadcasts between the application and the tree (`plumtree.ts`). Our own messages leave in bundles. Each message that arrives is
- * delivered once: to the application, and to members outside the tree, which are leaves and Go peers.
+ * delivered once and in the order of its origin: to the application, and to members outside the tree, which are leaves and Go peers.
  */
 
 import type { MemberId } from '../../base/member-id.js';
-import type { BroadcastMessage, MessageName } from '../../wire/packet.js';
+import type { BroadcastMessage, ChainedMessage, MessageName } from '../../wire/packet.js';
 import type { Context, PacketSource, PartEffect } from '../context.js';
 import { PACKET_BYTES_MAX } from '../packet-bytes.js';
 import { PART_BYTES, type Part, pack, unpack } from './bundle.js';
 import type { Held } from './message-cache.js';
+import { Order } from './order.js';
 
 type OwnMessage = Part & Pick<BroadcastMessage, 'tag' | 'reliable'>;
 
@@ -20,31 +21,42 @@ interface BroadcastContext extends Context {
   readonly history: {
     accept(origin: MemberId, messageId: bigint): boolean;
     knows(origin: MemberId, id: bigint): boolean;
+    isTooOld(id: bigint): boolean;
   };
+  tooFarAhead(time: bigint): boolean;
   readonly unknownSenders: { hold(from: MemberId, messageId: bigint, bytes: number, retry: () => void): void };
   readonly sync: { pull(from: MemberId, ids: readonly MemberId[]): void };
   readonly tree: {
-    broadcast(message: BroadcastMessage): void;
+    broadcast(message: BroadcastMessage, previous: bigint): void;
     push(): void;
     pushSoon(own?: boolean): void;
     readonly packetBytesMax: number;
-    readonly cache: { since(sinceMs: number): Iterable<Held> };
+    readonly cache: { lostMs: number; since(sinceMs: number): Iterable<Held> };
   };
   /** The rules toward Go peers, if there are any; and at a gateway those of its leaves. */
   readonly goRules: { broadcast(message: BroadcastMessage, source: PacketSource | undefined): void } | undefined;
-  readonly leaves: { readonly host: { broadcast(message: BroadcastMessage): void } | undefined };
+  readonly leaves: {
+    readonly host: { broadcast(message: BroadcastMessage): void; missed(origin: MemberId): void } | undefined;
+  };
   emit(
     effect: PartEffect | ({ type: 'message'; from: MemberId; tag: string; direct: false; hops: number } & Part),
   ): void;
 }
 
+/** A member that started longer ago than this has finished its joins. Source: guess. */
+const STARTED_MS = 5000;
+/** Neighbors offer their caches within this time after a join. Source: guess. */
+const OFFERED_MS = 1000;
+
 export class Broadcasts {
+  readonly order = new Order();
   /** Our own messages since the last push. They leave as one bundle. */
   #own: OwnMessage[] = [];
   #ownBytes = 0;
   /** We ask for no older message: it was sent before we took part. */
   #sinceId: bigint;
-  /** When that was. What others had said before has not come to us. */
+  #joinedMs = Number.NEGATIVE_INFINITY;
+  /** When we last ceased to be alone. What others had said before has not come to us. */
   begunMs = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly context: BroadcastContext) {
@@ -54,14 +66,16 @@ export class Broadcasts {
   /**
    * We have met the first other member, and take part from now on. Members that know us mint later ids than our incarnation. Our clock
    * may run ahead of theirs, so the present time would hide their next messages.
+   * @param isReunion - we knew one of these members before we were alone, and want what we missed meanwhile.
    */
-  begin(): void {
-    /** A member that started longer ago was alone all that time, and begins now. Source: guess, a start with its joins. */
-    const STARTED_MS = 5000;
+  begin(isReunion: boolean): void {
     const { hlc, nowMs, self } = this.context;
     const { incarnation } = self;
-    this.#sinceId = hlc.aheadMs(incarnation, nowMs) > -STARTED_MS ? incarnation : this.context.mint();
     this.begunMs = nowMs;
+    if (isReunion) return;
+    this.#joinedMs = nowMs;
+    // A member that started long ago was alone all that time, and begins now.
+    this.#sinceId = hlc.aheadMs(incarnation, nowMs) > -STARTED_MS ? incarnation : this.context.mint();
   }
 
   /** The messages that arrived since a moment, one by one, the latest first. */
@@ -79,7 +93,7 @@ export class Broadcasts {
       this.#ownBytes + bytes > tree.packetBytesMax
     ) {
       const bundle = this.takeOwn();
-      if (bundle) tree.broadcast(bundle);
+      if (bundle) tree.broadcast(bundle, bundle.previous);
     }
     this.context.count('broadcastsSent');
     this.#own.push(message);
@@ -93,7 +107,7 @@ export class Broadcasts {
   }
 
   /** Makes one bundle of our own messages, and serves them to members outside the tree. */
-  takeOwn(): BroadcastMessage | undefined {
+  takeOwn(): ChainedMessage | undefined {
     const { context } = this;
     const own = this.#own;
     const first = own[0];
@@ -105,26 +119,29 @@ export class Broadcasts {
     context.hlc.observe(messageId + BigInt(own.length));
     const { tag, reliable } = first;
     const { messageType, payload } = pack(own);
-    const bundle = { origin: context.self.id, messageId, messageType, hops: 0, reliable, tag, payload };
+    const bundle = { origin: context.self.id, messageId, previous: 0n, messageType, hops: 0, reliable, tag, payload };
+    bundle.previous = this.order.delivered(bundle);
     this.#serve(bundle, own, undefined);
     return bundle;
   }
 
   /** Takes a broadcast from outside the tree, of a Go peer or of a leaf of ours. If it is new, the tree carries it on. */
   enter(message: BroadcastMessage, source: PacketSource): void {
-    if (this.#accept(message, [message], source)) this.context.tree.broadcast(message);
+    const previous = this.#accept(message, [message], source, false);
+    if (previous !== undefined) this.context.tree.broadcast(message, previous);
   }
 
   /**
    * Delivers a message that a peer pushed. `retry` takes the message again when its origin is known.
-   * @returns `ignored`: it is malformed, or its origin is not known yet.
+   * @returns `early`: it waits for an earlier one, and {@link next} delivers it. `ignored`: it is
+   *   malformed, or its origin is not known yet.
    */
-  deliver(message: Held, source: PacketSource, retry: () => void): 'new' | 'duplicate' | 'ignored' {
+  deliver(message: Held, source: PacketSource, retry: () => void): 'new' | 'early' | 'duplicate' | 'ignored' {
     const { context } = this;
     const { origin, messageId, payload, from } = message;
     const parts = unpack(message);
-    if (parts.length === 0) {
-      context.drop('packetsMalformed', 'invalid bundle of broadcasts');
+    if (parts.length === 0 || message.previous >= messageId) {
+      context.drop('packetsMalformed', 'invalid broadcast');
       return 'ignored';
     }
     if (!context.members.get(origin)) {
@@ -135,18 +152,110 @@ export class Broadcasts {
       return 'ignored';
     }
     context.count('broadcastsReceived', parts.length);
-    return this.#accept(message, parts, source) ? 'new' : 'duplicate';
+    if (this.order.isWaiting(message)) {
+      context.count('duplicates');
+      return 'duplicate';
+    }
+    if (!this.#isEarly(message)) return this.#acceptHeld(message, parts, source) ? 'new' : 'duplicate';
+    if (context.tooFarAhead(messageId)) return 'duplicate';
+    this.order.hold(message);
+    return 'early';
   }
 
-  #accept(message: BroadcastMessage, parts: readonly Part[], source: PacketSource): boolean {
-    const { context } = this;
-    const { origin, tag, hops } = message;
-    if (origin === context.self.id) return false;
-    if (!context.members.get(origin)) {
-      context.drop('unknownSenders', origin);
-      return false;
+  #isEarly({ origin, previous }: Held): boolean {
+    const { history, self } = this.context;
+    if (previous <= this.#sinceId || this.order.hasPassed(origin, previous) || origin === self.id) return false;
+    // The history outlasts a member that the application has forgotten.
+    return history.isTooOld(previous) || !history.knows(origin, previous);
+  }
+
+  /** Delivers the next message of an origin that no longer has to wait. @returns it, for the tree. */
+  next(origin: MemberId): Held | undefined {
+    const { context, order } = this;
+    while (order.waitingBytes > 0) {
+      const held = order.next(origin);
+      if (held) {
+        if (this.#acceptHeld(held, unpack(held), { reliable: true })) return held;
+        continue;
+      }
+      const first = order.first(origin);
+      if (!first || order.waitingBytes <= context.limits.broadcastCacheBytesMax) break;
+      this.giveUp({ origin, messageId: first.previous }, first.atMs);
     }
-    if (!context.history.accept(origin, message.messageId)) return false;
+    return undefined;
+  }
+
+  /**
+   * Reports a message as lost, and stops waiting for it and for earlier ones.
+   * @param sinceMs - when we learned that it exists.
+   */
+  giveUp(name: MessageName, sinceMs: number): void {
+    const { origin } = name;
+    if (!this.context.members.get(origin)) return;
+    // Clocks differ, so an id does not prove that a message was sent after we joined.
+    const isBeforeJoin = sinceMs < this.#joinedMs + (this.order.last(origin) === 0n ? STARTED_MS : OFFERED_MS);
+    this.order.giveUp(name, this.context.nowMs);
+    if (!isBeforeJoin) this.#reportGap(origin);
+  }
+
+  /** A peer has a message of ours. If an earlier process sent it, our next one follows it. */
+  continueAfter(name: MessageName): void {
+    if (name.messageId < this.context.self.incarnation) this.order.delivered(name);
+  }
+
+  /** A member is being removed from the table. */
+  forget(origin: MemberId): void {
+    if (this.order.first(origin)) this.#reportGap(origin);
+    this.order.forget(origin);
+  }
+
+  #reportGap(origin: MemberId): void {
+    const { context } = this;
+    context.drop('broadcastGaps', `this member missed broadcasts of ${origin} that its neighbors no longer have`);
+    context.emit({ type: 'missed', origin });
+    // Leaves that are away now learn of it when they resume.
+    context.tree.cache.lostMs = context.nowMs;
+    context.leaves.host?.missed(origin);
+  }
+
+  #acceptHeld(held: Held, parts: readonly Part[], source: PacketSource): boolean {
+    const previous = this.#accept(held, parts, source, true);
+    if (previous === undefined) return false;
+    // A message from a released member continues the order in which we delivered.
+    if (held.previous === 0n) held.previous = previous;
+    return true;
+  }
+
+  /**
+   * Delivers a message, unless it is a duplicate.
+   * @param mayBeOld - it may have spent longer on a slow link than the history remembers.
+   * @returns the id of the message before it, or 0; `undefined` if it was not delivered.
+   */
+  #accept(
+    message: BroadcastMessage,
+    parts: readonly Part[],
+    source: PacketSource,
+    mayBeOld: boolean,
+  ): bigint | undefined {
+    const { context, order } = this;
+    const { origin, messageId, tag, hops } = message;
+    if (origin === context.self.id) return undefined;
+    const row = context.members.get(origin);
+    if (!row) {
+      context.drop('unknownSenders', origin);
+      return undefined;
+    }
+    const isLatest = messageId > order.last(origin);
+    // It was reported as lost, and would now be out of order.
+    if (!isLatest && order.isLost(message)) return undefined;
+    // The order remembers every delivery since the origin entered the table.
+    const isSurelyNew =
+      mayBeOld &&
+      isLatest &&
+      context.history.isTooOld(messageId) &&
+      messageId > this.#sinceId &&
+      (order.last(origin) > 0n || context.aheadMs(messageId) > row.sinceMs - context.nowMs);
+    if (!isSurelyNew && !context.history.accept(origin, messageId)) return undefined;
     if (tag === '' || context.self.tags.includes(tag)) {
       context.count('broadcastsDelivered', parts.length);
       for (const { messageType, payload } of parts) {
@@ -154,7 +263,7 @@ export class Broadcasts {
       }
     }
     this.#serve(message, parts, source);
-    return true;
+    return order.delivered(message);
   }
 
   /** Sends a message to the members outside the tree that are ours to serve, one by one. */
@@ -167,12 +276,13 @@ export class Broadcasts {
     }
   }
 
-  /** Whether we lack an announced message: it is new to us, and neither from before our memory nor from the future. */
-  needs({ origin, messageId }: MessageName): boolean {
-    const { apartMaxMs, history, limits, self } = this.context;
-    if (messageId <= this.#sinceId || origin === self.id) return false;
-    const aheadMs = this.context.aheadMs(messageId);
-    return aheadMs >= -limits.historyAgeMs && aheadMs <= apartMaxMs && !history.knows(origin, messageId);
+  /** Whether we lack an announced message: it is new to us, and neither from before we took part nor from the future. */
+  needs(name: MessageName): boolean {
+    const { apartMaxMs, history, self } = this.context;
+    const { origin, messageId } = name;
+    if (messageId <= this.#sinceId || origin === self.id || this.context.aheadMs(messageId) > apartMaxMs) return false;
+    if (this.order.isLost(name) || this.order.isWaiting(name)) return false;
+    return history.isTooOld(messageId) ? messageId > this.order.last(origin) : !history.knows(origin, messageId);
   }
 }
 

@@ -1,16 +1,19 @@
 /** Keeps the broadcasts of the last minute for members that missed them, up to a count and a number of bytes. The oldest go first. */
 
 import type { MemberId } from '../../base/member-id.js';
-import type { BroadcastMessage } from '../../wire/packet.js';
+import type { BroadcastMessage, ChainedMessage } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 
 /** How long a message is kept. Source: guess, several times as long as it takes to find a dead relay and another way. */
-const AGE_MS = 60_000;
+export const AGE_MS = 60_000;
 /** Messages kept at most. Source: guess, some seconds of what one member can send. */
 const COUNT_MAX = 65_536;
 
 /** The memory of an entry beside its payload and tag. Source: measured in 64-bit V8, with a margin. */
-const ENTRY_BYTES = 512;
+export const ENTRY_BYTES = 512;
+
+/** Most messages start with no peer noted; they share one empty list. */
+export const NOBODY = [] as const;
 
 /** Estimates the memory that a stored broadcast takes. */
 export function retainedBytes({ payload, tag }: Pick<BroadcastMessage, 'payload' | 'tag'>): number {
@@ -18,7 +21,10 @@ export function retainedBytes({ payload, tag }: Pick<BroadcastMessage, 'payload'
 }
 
 /** A broadcast that we have, and who has it. */
-export interface Held extends BroadcastMessage {
+export interface Held extends ChainedMessage {
+  previous: bigint;
+  /** Its position in the order of delivery. */
+  serial: number;
   /** Who pushed it to us; absent: it entered the tree here. */
   from: MemberId | undefined;
   atMs: number;
@@ -32,6 +38,7 @@ export class MessageCache {
   #order: (Held | undefined)[] = [];
   #first = 0;
   #bytes = 0;
+  #serial = 0;
   /** When the latest one came that is not here any more, or could not come as we had not begun. */
   lostMs: number;
 
@@ -57,15 +64,16 @@ export class MessageCache {
       ofOrigin = new Map();
       this.#byOrigin.set(held.origin, ofOrigin);
     }
+    held.serial = this.#serial++;
     ofOrigin.set(held.messageId, held);
     this.#order.push(held);
     this.#bytes += retainedBytes(held);
     this.prune();
   }
 
-  /** The youngest, at most so many, oldest first. */
-  latest(count: number): Held[] {
-    return this.#order.slice(Math.max(this.#first, this.#order.length - count)) as Held[];
+  /** All messages, oldest first. */
+  all(): Held[] {
+    return this.#order.slice(this.#first) as Held[];
   }
 
   /** Those that came since a moment, the latest first. */
@@ -83,7 +91,7 @@ export class MessageCache {
     for (let oldest = this.#order[this.#first]; oldest; oldest = this.#order[this.#first]) {
       if (oldest.atMs > before && this.#bytes <= bytesMax && this.size <= COUNT_MAX) break;
       this.#order[this.#first++] = undefined;
-      this.lostMs = oldest.atMs;
+      this.lostMs = Math.max(this.lostMs, oldest.atMs);
       this.#bytes -= retainedBytes(oldest);
       const ofOrigin = this.#byOrigin.get(oldest.origin);
       ofOrigin?.delete(oldest.messageId);

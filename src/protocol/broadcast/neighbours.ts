@@ -31,12 +31,13 @@ const GUEST_MS = KEEP_MS * 2.5;
 
 interface NeighbourContext extends Context {
   readonly tree: {
+    isBusy(id: MemberId): boolean;
     linkUp(id: MemberId): void;
     linkDown(id: MemberId): void;
     linkFailed(id: MemberId): void;
     readonly cache: { prune(): void };
   };
-  readonly broadcasts: { begin(): void };
+  readonly broadcasts: { begin(isReunion: boolean): void };
   readonly pings: { verify(row: MemberRow): void };
 }
 
@@ -48,8 +49,6 @@ export interface Neighbour {
   untilMs: number;
   /** When it was last told that it is our neighbour. */
   toldMs: number;
-  /** Its connection has failed since. */
-  broken: boolean;
 }
 
 export class Neighbours {
@@ -57,7 +56,8 @@ export class Neighbours {
   /** On each ring how far it is to whom we want before and after us: whoever is nearer changes the view. */
   #reach: number[] = [];
   #searching = false;
-  #alone = true;
+  /** Since when we know no other active member. */
+  #aloneMs: number | undefined = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly context: NeighbourContext) {
     context.every(
@@ -105,7 +105,7 @@ export class Neighbours {
       const met = this.met(from);
       if (met) met.untilMs = this.context.nowMs + GUEST_MS;
     } else if (link?.wanted) this.#tell(link, true);
-    else if (link) this.#remove(link);
+    else if (link && !this.#lingers(link)) this.#remove(link);
   }
 
   /** A connection has failed: what was under way may be lost, and the member may be gone. */
@@ -114,7 +114,6 @@ export class Neighbours {
       const row = this.context.members.get(link.id);
       if (!row || !sharesPart(row.address, address)) continue;
       link.toldMs = this.context.nowMs - KEEP_MS + RETRY_MS;
-      link.broken = true;
       this.context.tree.linkFailed(link.id);
     }
   }
@@ -133,8 +132,11 @@ export class Neighbours {
     this.#searching = false;
     const { context } = this;
     const natives = context.members.natives();
-    if (this.#alone && natives.length > 0) context.broadcasts.begin();
-    this.#alone = natives.length === 0;
+    const aloneMs = this.#aloneMs;
+    if (aloneMs !== undefined && natives.length > 0) {
+      context.broadcasts.begin(natives.some(({ sinceMs }) => sinceMs <= aloneMs));
+    }
+    this.#aloneMs = natives.length > 0 ? undefined : (aloneMs ?? context.nowMs);
     const alive = natives.filter(({ state }) => state === 'alive');
     const rings = Math.max(RINGS_MIN, Math.ceil(log(alive.length, RING_GROWTH)));
     const own = idHash(context.self.id);
@@ -169,14 +171,22 @@ export class Neighbours {
   #add(id: MemberId, wanted: boolean, toldAgoMs?: number): Neighbour {
     const { nowMs } = this.context;
     const toldMs = nowMs - (toldAgoMs ?? 0);
-    const link = { id, wanted, untilMs: nowMs + GUEST_MS, toldMs, broken: false };
+    const link = { id, wanted, untilMs: nowMs + GUEST_MS, toldMs };
     this.#view.set(id, link);
     if (wanted && toldAgoMs === undefined) this.#tell(link, true);
     this.context.tree.linkUp(link.id);
     return link;
   }
 
+  /** Keeps an unwanted link until its transfer is over. On a slow link, that would otherwise start over at each suspicion. */
+  #lingers(link: Neighbour): boolean {
+    if (!this.context.tree.isBusy(link.id)) return false;
+    Object.assign(link, { wanted: false, untilMs: this.context.nowMs });
+    return true;
+  }
+
   #end(link: Neighbour): void {
+    if (this.#lingers(link)) return;
     this.#tell(link, false);
     this.#remove(link);
   }
@@ -189,7 +199,6 @@ export class Neighbours {
   #tell(link: Neighbour, on: boolean): void {
     const row = this.context.members.get(link.id);
     link.toldMs = this.context.nowMs;
-    link.broken = false;
     if (row) this.context.send(row, { type: 'neighbour', from: this.context.self.id, on }, true);
   }
 
@@ -199,9 +208,7 @@ export class Neighbours {
       if (!link.wanted && link.untilMs <= nowMs) {
         this.#end(link);
       } else if (link.wanted && nowMs - link.toldMs >= KEEP_MS) {
-        const { broken } = link;
         this.#tell(link, true);
-        if (broken) this.context.tree.linkUp(link.id);
       } else if (link.wanted && link.untilMs <= nowMs) {
         // Its own words do not come any more: its connection may be cut, which nobody notices who has nothing to say.
         link.untilMs = nowMs + GUEST_MS;

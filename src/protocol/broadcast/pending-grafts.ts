@@ -1,14 +1,16 @@
 /**
- * Pending grafts: messages that peers announced and that have not arrived. When the time of a message is over, the tree grafts a peer that
- * announced it, then the next one. @source Plumtree (2007) §3.5, algorithm 2
+ * Pending grafts: messages that peers have and that have not arrived. When the time of a message is
+ * over, the tree grafts a peer that has it, then the next one. When none can provide it, it is given
+ * up. @source Plumtree (2007) §3.5, algorithm 2
  */
 
 import type { MemberId } from '../../base/member-id.js';
 import type { MessageName } from '../../wire/packet.js';
 import type { Context } from '../context.js';
+import { AGE_MS, NOBODY } from './message-cache.js';
 
-/** Pending messages at most. Source: guess. */
-const PENDING_MAX = 16_384;
+/** Pending messages at most. Source: what a cache of the default size holds. Further ones are found by the order. */
+const PENDING_MAX = 32_768;
 /**
  * A message has so many gossip intervals. Source: simulation, 30 members with 200 kB/s each and messages of 5 kB; each is carried 1.03 times, and
  * 1.35 times with one.
@@ -22,12 +24,41 @@ const HURRY_SHARE = 0.1;
 const HURRY_MS = 60_000;
 /** Peers remembered for one message. Source: guess, more than there are links. */
 const SOURCES_MAX = 16;
+/** Messages of an origin are still arriving if the last one, or a piece of it, is younger. Source: several pieces at 128 kbit/s. */
+const FLOWING_MS = 2000;
+/**
+ * While older messages arrive, either the relay is slow or our own link is. Another peer is tried
+ * after so many gossip intervals, and after this many times as long each time that does not help.
+ */
+const TRIAL_INTERVALS = 3;
+const TRIAL_GROWTH = 4;
+/** A peer that has neither sent a message nor refused it is asked again after this time. Source: guess. */
+const ASK_AGAIN_MS = 2000;
+/** How long later messages wait for one whose peers are silent. Source: guess, about the time to declare them dead. */
+const BLOCKING_MS = 10_000;
 
 interface PendingGraft extends MessageName {
-  /** The peers that announced the message and that we have not asked yet. */
+  /** The peers that have the message and that we have not asked yet. */
   readonly sources: MemberId[];
-  /** When we ask the next of them. */
+  /** The peers that we have asked and that have not refused. */
+  asked: MemberId[];
+  /** A peer no longer has it. */
+  isRefused: boolean;
+  readonly sinceMs: number;
+  /** When we last asked, and when we last saw that the message may still come. */
+  askedMs: number;
+  hopeMs: number;
   dueMs: number;
+}
+
+interface Tree {
+  isEager(id: MemberId): boolean;
+  /** Asks a peer for all that {@link PendingGrafts.take} returns. */
+  graft(source: MemberId): void;
+  needs(name: MessageName): boolean;
+  /** Whether later messages of this origin wait. */
+  blocks(origin: MemberId): boolean;
+  giveUp(name: MessageName, sinceMs: number): void;
 }
 
 export class PendingGrafts {
@@ -35,38 +66,42 @@ export class PendingGrafts {
   #armedMs = Number.POSITIVE_INFINITY;
   /** When one of our links last ended. */
   #brokenMs = Number.NEGATIVE_INFINITY;
-  /** The new message that arrived last, and when. */
-  #origin: MemberId = '';
-  #messageId = 0n;
-  #arrivedMs = Number.NEGATIVE_INFINITY;
+  /** While anything is pending: the latest arrival of each origin, and when each peer last sent a message. */
+  readonly #flows = new Map<MemberId, { readonly messageId: bigint; readonly from: MemberId; readonly atMs: number }>();
+  readonly #sendingMs = new Map<MemberId, number>();
+  #trialMs = Number.NEGATIVE_INFINITY;
+  #trialIntervals = TRIAL_INTERVALS;
 
   constructor(
     private readonly context: Context,
-    /** `graft` asks a peer for all that {@link take} returns. */
-    private readonly tree: { isEager(id: MemberId): boolean; graft(source: MemberId): void },
+    private readonly tree: Tree,
   ) {}
 
   get size(): number {
     return this.#pending.size;
   }
 
-  /** A peer announced a message that we lack. */
-  add(origin: MemberId, messageId: bigint, source: MemberId): void {
+  /**
+   * A peer has a message that we lack.
+   * @param isBlocking - a later message has arrived and waits for it.
+   */
+  add({ origin, messageId }: MessageName, source: MemberId, isBlocking = false): void {
     const key = `${origin}${messageId}`;
+    const { nowMs, timing } = this.context;
+    const isUrgent = isBlocking || nowMs - this.#brokenMs < HURRY_MS;
+    const dueMs = nowMs + timing.gossipIntervalMs * WAIT_INTERVALS * (isUrgent ? HURRY_SHARE : 1);
     const pending = this.#pending.get(key);
     if (pending) {
-      if (pending.sources.length < SOURCES_MAX && !pending.sources.includes(source)) pending.sources.push(source);
-      return;
+      const { sources } = pending;
+      if (sources.length < SOURCES_MAX && !sources.includes(source)) sources.push(source);
+      if (isBlocking && pending.asked.length === 0) pending.dueMs = Math.min(pending.dueMs, dueMs);
+      this.#arm(pending.dueMs);
+    } else if (this.#pending.size >= PENDING_MAX && !isBlocking) this.context.drop('missingOverLimit', source);
+    else {
+      const times = { sinceMs: nowMs, askedMs: nowMs, hopeMs: nowMs, dueMs };
+      this.#pending.set(key, { origin, messageId, sources: [source], asked: [], isRefused: false, ...times });
+      this.#arm(dueMs);
     }
-    if (this.#pending.size >= PENDING_MAX) {
-      this.context.drop('missingOverLimit', source);
-      return;
-    }
-    const { nowMs, timing } = this.context;
-    const dueMs =
-      nowMs + timing.gossipIntervalMs * WAIT_INTERVALS * (nowMs - this.#brokenMs < HURRY_MS ? HURRY_SHARE : 1);
-    this.#pending.set(key, { origin, messageId, sources: [source], dueMs });
-    this.#arm(dueMs);
   }
 
   /** Shortens the time of the next messages, because one of our links ended. */
@@ -74,11 +109,31 @@ export class PendingGrafts {
     this.#brokenMs = this.context.nowMs;
   }
 
-  arrived(origin: MemberId, messageId: bigint): void {
-    if (this.#pending.size > 0) this.#pending.delete(`${origin}${messageId}`);
-    this.#arrivedMs = this.context.nowMs;
-    this.#origin = origin;
-    this.#messageId = messageId;
+  /** A new message, or a piece of one, has arrived from a peer. @returns the peers that had announced it. */
+  arrived({ origin, messageId }: MessageName, from: MemberId, isWhole: boolean): readonly MemberId[] {
+    if (this.#pending.size === 0) return NOBODY;
+    const key = `${origin}${messageId}`;
+    const pending = this.#pending.get(key);
+    const { nowMs: atMs } = this.context;
+    if (isWhole) this.#pending.delete(key);
+    if (this.context.members.get(origin)) this.#flows.set(origin, { messageId, from, atMs });
+    this.#sendingMs.set(from, atMs);
+    if (this.#pending.size === 0) this.#rest();
+    return pending ? [...pending.asked, ...pending.sources] : NOBODY;
+  }
+
+  /** A peer no longer has a message that we asked for. */
+  refused({ origin, messageId }: MessageName, by: MemberId): void {
+    const pending = this.#pending.get(`${origin}${messageId}`);
+    if (!pending?.asked.includes(by)) return;
+    pending.asked = pending.asked.filter((id) => id !== by);
+    pending.isRefused = true;
+  }
+
+  #rest(): void {
+    this.#flows.clear();
+    this.#sendingMs.clear();
+    this.#trialIntervals = TRIAL_INTERVALS;
   }
 
   /** Arms one timer for the message that is due first. A timer that was armed for a later time does nothing. */
@@ -88,42 +143,75 @@ export class PendingGrafts {
     this.context.schedule(dueMs - this.context.nowMs, () => {
       if (this.#armedMs !== dueMs) return;
       this.#armedMs = Number.POSITIVE_INFINITY;
-      this.#graftDue();
-      this.#arm(Math.min(...[...this.#pending.values()].map((pending) => pending.dueMs)));
+      const lost = new Map<MemberId, PendingGraft>();
+      let nextMs = Number.POSITIVE_INFINITY;
+      for (const [key, pending] of this.#pending) {
+        const isDue = pending.dueMs <= this.context.nowMs;
+        if (isDue && !this.tree.needs(pending)) this.#pending.delete(key);
+        else if (isDue && !this.#pursue(pending)) {
+          this.#pending.delete(key);
+          this.context.count('broadcastsMissed');
+          if (pending.messageId > (lost.get(pending.origin)?.messageId ?? 0n)) lost.set(pending.origin, pending);
+        } else nextMs = Math.min(nextMs, pending.dueMs);
+      }
+      for (const pending of lost.values()) this.tree.giveUp(pending, pending.sinceMs);
+      if (this.#pending.size === 0) this.#rest();
+      this.#arm(nextMs);
     });
   }
 
-  #graftDue(): void {
-    const { nowMs, timing } = this.context;
-    const flowing = nowMs - this.#arrivedMs < timing.gossipIntervalMs && this.#arrivedMs > this.#brokenMs;
-    for (const [key, pending] of this.#pending) {
-      const { origin, messageId, sources, dueMs } = pending;
-      if (dueMs > nowMs) continue;
-      // A link keeps the order of messages. While older ones of this origin arrive, a slow link still carries this one. Source: measured,
-      // ten busy processes carry a flood 1.06 to 1.3 times, and 1.16 to 1.7 times without this rule.
-      if (flowing && origin === this.#origin && messageId > this.#messageId) {
-        pending.dueMs = nowMs + timing.gossipIntervalMs;
-        continue;
-      }
-      const source = sources.find((one) => this.tree.isEager(one)) ?? sources[0];
-      if (source === undefined) {
-        this.#pending.delete(key);
-        this.context.count('broadcastsMissed');
-        continue;
+  /** Asks the next peer for a message, or waits. @returns false if the message is lost. */
+  #pursue(pending: PendingGraft): boolean {
+    const { members, nowMs, pausedUntilMs, timing } = this.context;
+    const { origin, messageId, sources, asked } = pending;
+    pending.dueMs = nowMs + timing.gossipIntervalMs;
+    // A link keeps the order of messages. While older ones of this origin arrive, a slow link still carries this one. Source: measured,
+    // ten busy processes carry a flood 1.06 to 1.3 times, and 1.16 to 1.7 times without this rule.
+    const flow = this.#flows.get(origin);
+    const isFlowing = flow !== undefined && messageId >= flow.messageId && nowMs - flow.atMs < FLOWING_MS;
+    const isComing = isFlowing || asked.some((id) => nowMs - (this.#sendingMs.get(id) ?? -FLOWING_MS) < FLOWING_MS);
+    if (isComing || nowMs < pausedUntilMs) pending.hopeMs = nowMs;
+    // If messages arrive too slowly, their sender is the wrong peer to ask.
+    const isBetter = (id: MemberId) => (isFlowing ? id !== flow.from : this.tree.isEager(id));
+    const source = sources.find(isBetter) ?? sources[0];
+    if (source !== undefined) {
+      if (isFlowing && (flow.atMs > this.#brokenMs || this.#trialIntervals > TRIAL_INTERVALS)) {
+        const trialMs = Math.max(pending.sinceMs, this.#trialMs) + this.#trialIntervals * timing.gossipIntervalMs;
+        pending.dueMs = Math.min(pending.dueMs, trialMs);
+        if (nowMs < trialMs) return true;
+        this.#trialMs = nowMs;
+        this.#trialIntervals *= TRIAL_GROWTH;
       }
       this.tree.graft(source);
+      return true;
     }
+    const isBlocking = this.tree.blocks(origin);
+    // The news of an unknown origin may be on its way, and the report of a loss names the origin.
+    const isHopeless = pending.isRefused && (asked.length === 0 || isBlocking) && members.get(origin) !== undefined;
+    const patienceMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
+    if (nowMs - pending.hopeMs >= patienceMs) return false;
+    // Our graft may have been lost. A released member would send the message again although it is on its way.
+    if (nowMs - pending.askedMs >= (isFlowing ? BLOCKING_MS : ASK_AGAIN_MS)) {
+      sources.push(...asked.filter((id) => members.get(id)?.revision2 && members.get(id)?.state !== 'dead'));
+    }
+    return true;
   }
 
-  /** Takes every message that a peer announced: one graft asks for them all, because one link is to mend the tree. */
+  /** Takes every message that a peer has: one graft asks for them all, because one link is to repair the tree. */
   take(source: MemberId): MessageName[] {
+    const { nowMs, timing } = this.context;
     const taken: PendingGraft[] = [];
     for (const pending of this.#pending.values()) {
       const at = pending.sources.indexOf(source);
       if (at < 0) continue;
       pending.sources.splice(at, 1);
-      // The peer gets this long to answer before we ask the next one.
-      pending.dueMs = this.context.nowMs + this.context.timing.probeTimeoutMs;
+      if (!pending.asked.includes(source) && pending.asked.length < SOURCES_MAX) {
+        pending.asked.push(source);
+        pending.hopeMs = nowMs;
+      }
+      pending.askedMs = nowMs;
+      // The peer gets this long to respond before we ask the next one.
+      pending.dueMs = nowMs + timing.probeTimeoutMs;
       taken.push(pending);
     }
     return taken;

@@ -11,25 +11,18 @@
  */
 
 import type { MemberId } from '../../base/member-id.js';
-import type { BroadcastMessage, NativePacket } from '../../wire/packet.js';
-import type { Context, PacketSource } from '../context.js';
+import type { Announcement, BroadcastMessage, MessageName, NativePacket } from '../../wire/packet.js';
+import type { PacketSource } from '../context.js';
 import type { MemberRow } from '../membership/row.js';
 import { fitting, PACKET_BYTES_MAX } from '../packet-bytes.js';
 import type { Broadcasts } from './broadcasts.js';
-import { type Held, MessageCache, retainedBytes } from './message-cache.js';
+import { type Feed, NAME_BYTES } from './feed.js';
+import { Feeds } from './feeds.js';
+import { type Held, MessageCache, NOBODY, retainedBytes } from './message-cache.js';
 import { PendingGrafts } from './pending-grafts.js';
+import { Pieces } from './pieces.js';
+import type { ReceiptContext } from './receipts.js';
 
-/** Names of messages in one packet at most. Source: what the wire takes. */
-const NAMES_MAX = 2048;
-/** Bytes of a name, rounded up. */
-const NAME_BYTES = 32;
-/** Each message counts this much beside its payload, so that a packet holds no more messages than the wire takes. */
-const HEAD_BYTES = 64;
-/**
- * One graft moves at most this share of what may be queued towards one peer, each way; the peer asks again for the rest. Source:
- * measured, half a second of a flood; with less, a slow peer never catches up.
- */
-const GRAFT_SHARE = 0.25;
 /** A lazy link replaces the link to the parent when its way is shorter by more hops than this. Source: guess; the paper's is 3. */
 const HOPS_WORTH = 3;
 /** A root that has broadcast nothing for this long loses its role. Source: guess. */
@@ -40,22 +33,28 @@ const HOPS_MAX = 255;
 const COALESCE_MS = 1;
 /** Above so many bytes in one turn there is a flood: they wait as long again. Source: simulation; less than half as many packets leave. */
 const FLOOD_BYTES = 4096;
-/** Most messages start with no peer noted; they share one empty list. */
-const NOBODY = [] as const;
 
-interface TreeContext extends Context {
-  readonly broadcasts: Pick<Broadcasts, 'deliver' | 'needs' | 'takeOwn' | 'ownBytes'>;
+interface TreeContext extends ReceiptContext {
+  readonly broadcasts: Pick<
+    Broadcasts,
+    'continueAfter' | 'deliver' | 'next' | 'giveUp' | 'needs' | 'order' | 'takeOwn' | 'ownBytes'
+  >;
 }
 
 type Incoming<T extends NativePacket['type']> = Extract<NativePacket, { type: T }>;
 
+/** A message as a peer pushes it. Those of released members lack `previous`. */
+type Pushed = BroadcastMessage & { readonly previous?: bigint };
+
 export class Plumtree {
   /** `neighbours.ts` chooses the peers. The tree decides which links are eager. */
-  readonly #links = new Map<MemberId, 'eager' | 'lazy'>();
+  readonly feeds: Feeds;
+  readonly packetBytesMax: number;
+  readonly #pieces: Pieces;
   readonly cache: MessageCache;
   readonly pendingGrafts: PendingGrafts;
-  /** Messages that wait for the next push, by the peer that pushed them to us. */
-  readonly #outbox = new Map<MemberId | undefined, Held[]>();
+  /** Messages that wait for the next push, in order. Each run came from one peer. */
+  #outbox: { readonly from: MemberId | undefined; readonly queue: Held[] }[] = [];
   #outboxBytes = 0;
   #pushedMs = Number.NEGATIVE_INFINITY;
   #pushArmed = false;
@@ -76,50 +75,99 @@ export class Plumtree {
    */
   #parent: MemberId | undefined;
   #newestId = 0n;
+  /** The peer that we last asked for missing messages. Its link stays eager until it has had time to overtake a slow one. */
+  #trial: { readonly id: MemberId; readonly untilMs: number } | undefined;
 
   constructor(private readonly context: TreeContext) {
     this.cache = new MessageCache(context);
     this.pendingGrafts = new PendingGrafts(context, this);
+    this.packetBytesMax = fitting(PACKET_BYTES_MAX, context.limits);
+    this.feeds = new Feeds(context, this.packetBytesMax, (id) => this.#offer(id));
+    this.#pieces = new Pieces(context);
   }
 
   isEager(id: MemberId): boolean {
-    return this.#links.get(id) === 'eager';
+    return this.feeds.get(id)?.isEager === true;
   }
 
-  /** Adds or repairs a link, and tells the peer what we have. Source: simulation, refused connections; without this 1 message in 400 is lost. */
+  /** Whether a long transfer is under way on a link, in either direction. */
+  isBusy(id: MemberId): boolean {
+    return this.feeds.get(id)?.isMoving === true || this.#pieces.isReceiving(id);
+  }
+
+  /** Adds a link, and tells the peer what we have. */
   linkUp(id: MemberId): void {
-    this.#links.set(id, 'eager');
-    this.#announce(id, this.cache.latest(NAMES_MAX), true);
+    this.feeds.open(id);
   }
 
   /** Removes a link. If it was eager, a graft must replace it soon. */
   linkDown(id: MemberId): void {
-    this.#links.delete(id);
+    this.feeds.close(id);
+    this.#pieces.drop(id);
     this.pendingGrafts.hurry();
   }
 
-  /** Its connection failed: messages may be lost. Source: simulation, the same; the last hears after 0.6 s, and after 47 s if it stays eager. */
+  /** Its connection failed: messages may be lost in both directions. */
   linkFailed(id: MemberId): void {
     this.pendingGrafts.hurry();
-    this.#turn(id, 'lazy');
+    this.feeds.get(id)?.fail();
+  }
+
+  /** The cache, and the latest message of each other origin: a peer that lacks that one reports a gap. */
+  #offer(id: MemberId): Announcement[] {
+    const { broadcasts, members } = this.context;
+    this.cache.prune();
+    const heads = members.get(id)?.revision2 ? [...broadcasts.order.heads()] : [];
+    const owed = this.feeds.get(id)?.owed;
+    return [
+      ...heads.filter(({ origin, messageId }) => !this.cache.get(origin, messageId)),
+      ...this.cache.all().filter((held) => held.from !== id && !owed?.has(held)),
+    ];
   }
 
   #turn(id: MemberId, kind: 'eager' | 'lazy'): void {
-    if (this.#links.has(id)) this.#links.set(id, kind);
+    const feed = this.feeds.get(id);
+    if (!feed) return;
+    feed.isEager = kind === 'eager';
+    if (!feed.isEager) feed.announce(feed.withdraw((held) => this.cache.get(held.origin, held.messageId) === held));
+    this.feeds.changed();
   }
 
   /** Relays a message that no peer pushed to us: our own, a leaf's or a Go peer's. */
-  broadcast(message: BroadcastMessage): void {
-    this.#relay(this.#held(message, message.hops, undefined));
+  broadcast(message: BroadcastMessage, previous: bigint): void {
+    this.#relay(this.#held(message, previous, message.hops, undefined));
+    this.#release(message.origin);
     this.#pushOutboxSoon();
   }
 
-  onGossip({ from, messages }: Incoming<'gossip'>, source: PacketSource): void {
+  onRelay({ from, messages, offset, total }: Incoming<'relay'>, source: PacketSource): void {
+    const [piece] = messages;
+    this.feeds.received(from);
+    if (total === 0 || !piece) this.onGossip({ from, messages }, source);
+    else if (!this.feeds.get(from)) this.context.drop('packetsMisplaced', 'relay');
+    else if (this.cache.get(piece.origin, piece.messageId) || this.context.broadcasts.order.isWaiting(piece)) {
+      // The announcement stops the remaining pieces.
+      if (!this.#pieces.drop(from) && offset > 0) return;
+      this.feeds.get(from)?.announce([piece]);
+      if (!this.#isNeeded(from) && this.#showsCircle(piece, from)) this.#prune(from);
+    } else {
+      const payload = this.#pieces.add(from, piece, offset, total);
+      const winner = this.#pieces.winnerOver(from);
+      this.pendingGrafts.arrived(piece, from, false);
+      if (payload) this.onGossip({ from, messages: [{ ...piece, payload }] }, source);
+      if (winner === undefined) return;
+      if (this.#parent === from) this.#parent = winner;
+      this.#pieces.drop(from);
+      this.#prune(from);
+    }
+  }
+
+  onGossip({ from, messages }: { from: MemberId; messages: readonly Pushed[] }, source: PacketSource): void {
     let duplicate = false;
     for (const message of messages) if (this.#receive(message, from, source)) duplicate = true;
     if (from !== this.#parent) {
-      if (duplicate) this.#prune(from);
-    } else if (this.#links.get(from) === 'lazy') {
+      if (duplicate && !this.#isNeeded(from)) this.#prune(from);
+    } else if (this.feeds.get(from)?.isEager === false) {
       // Our prune crossed this packet, and the packet makes the peer our parent. Source: simulation; while trees of 3 to 30 members take
       // their shape, the slowest message takes 47 ms with this rule, and 405 ms without it (288 runs).
       this.graft(from);
@@ -127,28 +175,81 @@ export class Plumtree {
     this.#pushOutboxSoon();
   }
 
-  /** @returns whether the message is a duplicate that shows a circle: the root's, and first pushed by another peer. */
-  #receive(message: BroadcastMessage, from: MemberId, source: PacketSource): boolean {
-    const { origin, messageId } = message;
-    const arrived = this.#held(message, Math.min(HOPS_MAX, message.hops + 1), from);
+  /** @returns whether the message is a duplicate that shows a circle. */
+  #receive(message: Pushed, from: MemberId, source: PacketSource): boolean {
+    const { origin, previous = 0n } = message;
+    const arrived = this.#held(message, previous, Math.min(HOPS_MAX, message.hops + 1), from);
     const delivery = this.context.broadcasts.deliver(arrived, source, () => {
       this.#receive(message, from, source);
       this.#pushOutboxSoon();
     });
-    if (delivery === 'new') {
-      this.pendingGrafts.arrived(origin, messageId);
-      this.#relay(arrived);
+    if (delivery === 'duplicate') return this.#showsCircle(message, from);
+    if (delivery === 'ignored') {
+      if (this.needs(message)) this.pendingGrafts.add(message, from);
+      return false;
     }
-    if (delivery !== 'duplicate') return false;
+    arrived.known = this.pendingGrafts.arrived(message, from, true);
+    if (delivery === 'new') this.#relay(arrived);
+    else {
+      const before = { origin, messageId: previous };
+      if (this.needs(before)) this.pendingGrafts.add(before, from, true);
+    }
+    this.#release(origin);
+    return false;
+  }
+
+  #isNeeded(id: MemberId): boolean {
+    return id === this.#parent || (id === this.#trial?.id && this.context.nowMs < this.#trial.untilMs);
+  }
+
+  /** Whether a message is the root's, and was first pushed by another peer. */
+  #showsCircle({ origin, messageId }: MessageName, from: MemberId): boolean {
     const first = this.cache.get(origin, messageId);
     return origin === this.#root && first !== undefined && first.from !== from;
   }
 
-  #held(message: BroadcastMessage, hops: number, from: MemberId | undefined): Held {
+  /** Relays the messages of an origin that no longer wait for an earlier one. */
+  #release(origin: MemberId): void {
+    const { broadcasts, nowMs } = this.context;
+    for (let held = broadcasts.next(origin); held; held = broadcasts.next(origin)) {
+      held.atMs = nowMs;
+      this.#relay(held);
+    }
+  }
+
+  needs(name: MessageName): boolean {
+    const { broadcasts } = this.context;
+    return broadcasts.needs(name) || broadcasts.order.first(name.origin)?.previous === name.messageId;
+  }
+
+  blocks(origin: MemberId): boolean {
+    return this.context.broadcasts.order.first(origin) !== undefined;
+  }
+
+  giveUp(name: MessageName, sinceMs: number): void {
+    this.context.broadcasts.giveUp(name, sinceMs);
+    this.#release(name.origin);
+    this.#pushOutboxSoon();
+  }
+
+  #held(message: BroadcastMessage, previous: bigint, hops: number, from: MemberId | undefined): Held {
     const { origin, messageId, messageType, reliable, tag, payload } = message;
     const { nowMs: atMs } = this.context;
     // V8 needs many times as long for a spread: it was the dearest line on the way of a broadcast.
-    return { origin, messageId, messageType, hops, reliable, tag, payload, from, atMs, known: NOBODY };
+    return {
+      origin,
+      messageId,
+      previous,
+      messageType,
+      hops,
+      reliable,
+      tag,
+      payload,
+      from,
+      atMs,
+      serial: 0,
+      known: NOBODY,
+    };
   }
 
   /** Keeps a new message, and queues it for the next push. */
@@ -166,15 +267,15 @@ export class Plumtree {
         this.#rootMs = atMs;
       }
     }
-    const queue = this.#outbox.get(from);
-    if (queue) queue.push(held);
-    else this.#outbox.set(from, [held]);
+    const run = this.#outbox.at(-1);
+    if (run && run.from === from) run.queue.push(held);
+    else this.#outbox.push({ from, queue: [held] });
     this.#outboxBytes += payload.length;
     if (this.#outboxBytes >= PACKET_BYTES_MAX) this.push();
   }
 
   #pushOutboxSoon(): void {
-    if (this.#outbox.size > 0) this.pushSoon();
+    if (this.#outbox.length > 0) this.pushSoon();
   }
 
   /**
@@ -207,61 +308,32 @@ export class Plumtree {
   /** Pushes all that waits, our own messages included. */
   push(): void {
     const own = this.context.broadcasts.takeOwn();
-    if (own) this.#relay(this.#held(own, own.hops, undefined));
-    if (this.#outbox.size === 0) return;
+    if (own) this.#relay(this.#held(own, own.previous, own.hops, undefined));
+    if (this.#outbox.length === 0) return;
     this.#pushedMs = this.context.nowMs;
-    for (const [from, queue] of this.#outbox) {
-      const to = this.#eagerPeers(from);
+    for (const { queue } of this.#outbox) {
+      const to: Feed[] = [];
+      for (const feed of this.feeds.all())
+        if (feed.isEager && !queue.every((held) => has(held, feed.id))) to.push(feed);
       const pushed = to.map(({ id }) => id);
       for (const held of queue) {
         held.known = held.known.length > 0 ? [...held.known, ...pushed] : pushed;
         this.#unannounced.push(held);
         this.#unannouncedBytes += retainedBytes(held);
       }
-      this.#send(to, queue);
+      this.feeds.push(to, queue);
     }
-    this.#outbox.clear();
+    this.#outbox = [];
     this.#outboxBytes = 0;
-    // Waiting longer would retain messages that the cache has dropped, and that no peer can ask for.
-    if (this.#unannouncedBytes > this.context.limits.broadcastCacheBytesMax / 2) this.#announceAll();
+    // In a flood, peers must learn of messages long before the cache drops them.
+    if (this.#unannouncedBytes > this.context.limits.broadcastCacheBytesMax / 8) this.#announceAll();
     else this.#announceSoon();
   }
 
-  #eagerPeers(except: MemberId | undefined): MemberRow[] {
-    const rows: MemberRow[] = [];
-    for (const [id, kind] of this.#links) {
-      const row = kind === 'eager' && id !== except && this.context.members.get(id);
-      if (row) rows.push(row);
-    }
-    return rows;
-  }
-
-  /** Sends messages in as many packets as their bytes need. */
-  #send(to: readonly MemberRow[], messages: readonly Held[]): void {
-    if (to.length === 0) return;
-    this.context.count('broadcastsRelayed', to.length * messages.length);
-    let packet: Held[] = [];
-    let room = this.packetBytesMax;
-    const send = () => this.context.send(to, { type: 'gossip', from: this.context.self.id, messages: packet }, true);
-    for (const held of messages) {
-      const bytes = HEAD_BYTES + held.payload.length;
-      if (bytes > room && packet.length > 0) {
-        send();
-        packet = [];
-        room = this.packetBytesMax;
-      }
-      packet.push(held);
-      room -= bytes;
-    }
-    if (packet.length > 0) send();
-  }
-
-  get packetBytesMax(): number {
-    return fitting(PACKET_BYTES_MAX, this.context.limits);
-  }
-
-  get #namesMax(): number {
-    return Math.min(NAMES_MAX, Math.floor(this.packetBytesMax / NAME_BYTES));
+  /** Sends all that waits, because this member leaves. */
+  flush(): void {
+    this.push();
+    for (const feed of this.feeds.all()) feed.flush();
   }
 
   /** Announces pushed messages after a delay, which gives the pushed copies a head start. */
@@ -279,36 +351,25 @@ export class Plumtree {
     const messages = this.#unannounced;
     this.#unannounced = [];
     this.#unannouncedBytes = 0;
-    for (const id of this.#links.keys()) this.#announce(id, messages);
-  }
-
-  /**
-   * Announces messages to a peer that may lack them.
-   * @param again - includes messages that we pushed to the peer before: its connection was down, and they may be lost.
-   */
-  #announce(id: MemberId, messages: readonly Held[], again = false): void {
-    const { context } = this;
-    const row = context.members.get(id);
-    const news = messages.filter((held) => (again ? held.from !== id : !has(held, id)));
-    if (!row) return;
-    while (news.length > 0) {
-      context.count('ihavesSent');
-      context.send(row, { type: 'ihave', from: context.self.id, messages: news.splice(0, this.#namesMax) }, true);
-    }
+    for (const feed of this.feeds.all()) feed.announce(messages.filter((held) => !has(held, feed.id)));
   }
 
   onIHave({ from, messages }: Incoming<'ihave'>): void {
     const { context } = this;
+    const feed = this.feeds.get(from);
+    this.feeds.received(from);
     let shorter = false;
     for (const name of messages) {
       const held = this.cache.get(name.origin, name.messageId);
       if (held) {
         note(held, from);
+        feed?.skip(held);
         const fromParent = name.origin === this.#root && held.from === this.#parent;
         shorter ||= fromParent && held.hops > name.hops + 1 + HOPS_WORTH;
-      } else if (context.broadcasts.needs(name)) this.pendingGrafts.add(name.origin, name.messageId, from);
+      } else if (name.origin === context.self.id) context.broadcasts.continueAfter(name);
+      else if (this.needs(name)) this.pendingGrafts.add(name, from);
     }
-    if (shorter && this.#links.get(from) === 'lazy' && this.#parent) {
+    if (shorter && feed?.isEager === false && this.#parent) {
       context.count('shortened');
       this.#prune(this.#parent);
       this.#parent = from;
@@ -324,37 +385,51 @@ export class Plumtree {
     this.#turn(to, 'eager');
     if (!row) return;
     context.count('grafts');
-    do context.send(row, { type: 'graft', from: context.self.id, messages: messages.splice(0, this.#namesMax) }, true);
-    while (messages.length > 0);
-    this.#catchUp(row, []);
+    if (messages.length > 0) this.#trial = { id: to, untilMs: context.nowMs + context.timing.probeTimeoutMs };
+    this.#sendNames(row, 'graft', messages);
+    this.#catchUp(to, []);
+  }
+
+  /** Sends at least one packet. */
+  #sendNames(to: MemberRow, type: 'graft' | 'gone', names: MessageName[]): void {
+    const { context } = this;
+    const count = Math.floor(this.packetBytesMax / NAME_BYTES);
+    do context.send(to, { type, from: context.self.id, messages: names.splice(0, count) }, true);
+    while (names.length > 0);
   }
 
   onGraft({ from, messages }: Incoming<'graft'>, sender: MemberRow): void {
+    const asked: Held[] = [];
+    let gone: MessageName[] = [];
+    for (const name of messages) {
+      const held = this.cache.get(name.origin, name.messageId);
+      if (held) asked.push(held);
+      else gone.push(name);
+    }
     this.#turn(from, 'eager');
-    this.#catchUp(
-      sender,
-      messages.flatMap(({ origin, messageId }) => this.cache.get(origin, messageId) ?? []),
-    );
+    this.#catchUp(from, asked);
+    if (gone.length === 0 || !sender.revision2) return;
+    const owed = new Set(Array.from(this.feeds.get(from)?.owed ?? [], ({ messageId }) => messageId));
+    gone = gone.filter(({ messageId }) => !owed.has(messageId));
+    if (gone.length > 0) this.#sendNames(sender, 'gone', gone);
+  }
+
+  onGone({ from, messages }: Incoming<'gone'>): void {
+    for (const name of messages) this.pendingGrafts.refused(name, from);
   }
 
   /**
    * A link has become eager: pushes to the peer what it asked for, and what the next announcement would have named to it. Source:
    * simulation, relays of 30 members die; with the latter 0.5 % of the messages are more than 0.1 s late, without it 1.1 %.
    */
-  #catchUp(to: MemberRow, asked: readonly Held[]): void {
-    const bytesMax = this.context.limits.sendQueueBytesMax * GRAFT_SHARE;
-    const sent: Held[] = [];
-    let bytes = 0;
-    const all = [...new Set([...asked, ...this.#unannounced.filter((one) => !has(one, to.id))])];
-    for (const held of all) {
-      if (bytes > bytesMax) break;
-      note(held, to.id);
-      sent.push(held);
-      bytes += held.payload.length;
-    }
-    this.#send([to], sent);
-    // The peer asks nobody twice for a message that was announced once: without this the rest is lost when it has no other peer to ask.
-    this.#announce(to.id, all.slice(sent.length), true);
+  #catchUp(to: MemberId, asked: readonly Held[]): void {
+    const feed = this.feeds.get(to);
+    if (!feed) return;
+    const all = new Set([...asked, ...this.#unannounced.filter((one) => !has(one, to))]);
+    const messages = [...all].filter((held) => !feed.owed.has(held));
+    for (const held of messages) note(held, to);
+    this.context.count('broadcastsRelayed', messages.length);
+    feed.repair(messages);
   }
 
   /** Makes the link to a peer lazy on both sides. */
@@ -369,7 +444,7 @@ export class Plumtree {
 
   /** Source: simulation, the same runs; the slowest message takes 781 ms without the graft, and 210 ms without a prune of our own. */
   onPrune({ from }: Incoming<'prune'>): void {
-    if (from === this.#parent) this.graft(from);
+    if (this.#isNeeded(from)) this.graft(from);
     // A graft of ours may have crossed this prune, and then the peer takes the link for eager.
     else if (this.isEager(from)) this.#prune(from);
   }

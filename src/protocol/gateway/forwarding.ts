@@ -155,10 +155,10 @@ export class Forwarding {
   }
 
   #ping(row: MemberRow, all: readonly Open[]): void {
-    const { pings, tree } = this.context;
+    const { pings, timing, tree } = this.context;
     this.#next.set(row.id, []);
     tree.push();
-    pings.verify(row, (alive) => {
+    const done = (alive: boolean) => {
       const next = this.#next.get(row.id) ?? [];
       this.#next.delete(row.id);
       if (next.length > 0) this.#ping(row, next);
@@ -169,7 +169,11 @@ export class Forwarding {
       }
       for (const { receipts, number } of all) receipts.open.delete(number);
       for (const leaf of new Set(all.map((open) => open.leaf))) this.#confirm(leaf);
-    });
+    };
+    // Broadcasts may still be queued for this neighbor, and the ping must not overtake them.
+    const feed = all.some(({ at }) => at === 'all') ? tree.feeds.get(row.id) : undefined;
+    if (feed) feed.whenSent(timing.probeIntervalMs, (isSent) => (isSent ? pings.verify(row, done) : done(false)));
+    else pings.verify(row, done);
   }
 
   /** Tells a leaf how much was received without a gap. */

@@ -33,7 +33,14 @@ export interface GatewayContext extends Context {
     relay(row: MemberRow, packet: AddressedPacket, done: (isConsumed: boolean) => void): boolean;
   };
   readonly pings: { verify(row: MemberRow, done: (alive: boolean) => void): void };
-  readonly tree: { readonly cache: { readonly lostMs: number }; push(): void; isEager(id: MemberId): boolean };
+  readonly tree: {
+    readonly cache: { readonly lostMs: number };
+    push(): void;
+    isEager(id: MemberId): boolean;
+    readonly feeds: {
+      get(id: MemberId): { whenSent(timeoutMs: number, done: (isSent: boolean) => void): void } | undefined;
+    };
+  };
   readonly neighbours: { all(): Iterable<{ readonly id: MemberId }> };
   readonly goRules:
     | {

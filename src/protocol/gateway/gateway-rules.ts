@@ -21,6 +21,7 @@ import { Inbox } from './inbox.js';
 import { InboxTransfer, REPEATED_MS } from './inbox-transfer.js';
 import type { LeafEvent, LeafHost, LeafRecord, NotHandedOver } from './leaf-host.js';
 import { LeafNews } from './leaf-news.js';
+import { judge } from './liveness.js';
 import { missedBy } from './missed.js';
 import { type LeafScope, Views } from './views.js';
 
@@ -42,11 +43,6 @@ export interface GatewayConfig {
 
 /** The gateway looks for silent leaves so many times in a ping interval. Source: guess; a leaf's death is noticed up to one look late. */
 const LOOKS_PER_INTERVAL = 20;
-/** A leaf is suspect after so many ping intervals of silence, and dead after so many: then all members know within two intervals. */
-const SUSPECT_INTERVALS = 1.4;
-const DEAD_INTERVALS = 1.7;
-/** The page of a leaf may be hidden, and run once a minute only. Source: Chromium's intensive throttling, and some seconds. */
-const HIDDEN_MS = 75_000;
 /** Others that claim a leaf are contradicted once in this time. Source: guess; else two pages with one id cause 47 a minute. */
 const CLAIM_AGAIN_MS = 60_000;
 /** A leaf has left when nothing came for so long after its goodbye. Source: guess, a round trip of a slow connection. */
@@ -389,6 +385,14 @@ export class GatewayRules implements LeafHost {
     if (to.length > 0) this.#send(to, { ...message, type: 'broadcast', from: core.self.id });
   }
 
+  missed(origin: MemberId): void {
+    for (const leaf of this.#sessions.values()) {
+      if (!leaf.record.revision2 || leaf.id === origin || leaf.sees?.(origin) === false) continue;
+      this.#news.introduce(origin, leaf);
+      this.#sendTo(leaf, { type: 'gap', from: this.core.self.id, origin });
+    }
+  }
+
   /** Pings the leaves whose turn it is, and judges those that are silent. One timer serves all. */
   #look(): void {
     const { core } = this;
@@ -407,7 +411,7 @@ export class GatewayRules implements LeafHost {
       leaf.inbox.lostMs = Math.max(leaf.inbox.lostMs, leaf.inbox.drop(core.nowMs - keptMs));
       if (leaf.session === undefined) this.#transfer.reportLoss(leaf);
       if (leaf.session === undefined && leaf.isOver) continue;
-      const state = asleep ? 'alive' : this.#judge(leaf);
+      const state = asleep ? 'alive' : judge(leaf, core.nowMs, pingIntervalMs);
       if (leaf.goes && !asleep && core.nowMs - leaf.heardMs >= REST_MS) this.#part(leaf, 'left', '');
       else if (state === 'dead') {
         this.#part(leaf, 'slow', 'the leaf did not respond to pings');
@@ -421,14 +425,6 @@ export class GatewayRules implements LeafHost {
     }
     const seq = this.#seqAt(core.nowMs);
     if (ping.length > 0) this.#send(ping, { type: 'ping', seq, from: core.self.id, news: [] });
-  }
-
-  #judge({ heardMs, hidden }: Leaf): 'alive' | 'suspect' | 'dead' {
-    const { pingIntervalMs } = this.config;
-    const silentMs = this.core.nowMs - heardMs;
-    const suspectMs = hidden ? Math.max(HIDDEN_MS, pingIntervalMs) : pingIntervalMs * SUSPECT_INTERVALS;
-    if (silentMs < suspectMs) return 'alive';
-    return silentMs < suspectMs + pingIntervalMs * (DEAD_INTERVALS - SUSPECT_INTERVALS) ? 'suspect' : 'dead';
   }
 
   /** The number of a ping is the gateway's time, in milliseconds modulo 2^32. */
@@ -457,7 +453,7 @@ export class GatewayRules implements LeafHost {
     if (!leaf || leaf.minted) return false;
     if (row.via === core.self.id && core.members.get(row.id)) {
       // Others suspect the leaves of a gateway that was silent. Only the gateway knows that a page is hidden and well.
-      if (row.state === 'suspect' && leaf.hidden && this.#judge(leaf) === 'alive') {
+      if (row.state === 'suspect' && leaf.hidden && judge(leaf, core.nowMs, this.config.pingIntervalMs) === 'alive') {
         core.schedule(0, () => this.#setState(leaf, 'alive'));
       }
       return true;

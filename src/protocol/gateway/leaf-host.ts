@@ -75,6 +75,8 @@ export interface LeafHost {
   send(packet: AddressedPacket): NotHandedOver | undefined;
   /** Passes a broadcast on to the leaves it is for. */
   broadcast(message: BroadcastMessage): void;
+  /** Tells the leaves that this member has missed broadcasts of an origin. */
+  missed(origin: MemberId): void;
   /** A row appeared, changed or was removed. @param whole - more than its state did. */
   changed(id: MemberId, whole: boolean): void;
   /** The row of a leaf has changed or was removed: keeps the leaf, or lets it go. @returns whether it is kept. */

@@ -200,6 +200,7 @@ export class LeafCore extends Machine {
         this.emit({ type: 'message', from: origin, messageType, payload, tag, direct: false, hops: hops + 1 });
       }
     },
+    gap: ({ origin }) => this.#missed(origin),
     message: (packet) => this.requests.receive(packet),
     request: (packet) => this.requests.receive(packet),
     reply: (packet) => this.#outbox.failed(packet) || this.requests.receive(packet),
@@ -459,8 +460,16 @@ export class LeafCore extends Machine {
     // Measures the round trip: to be admitted may have taken longer.
     this.#ping(this.#pingIntervalMs * PATIENT_INTERVALS);
     this.#outbox.flow();
+    const { gapMs } = this.#absence;
+    // A released gateway does not say what was missed.
+    if (this.#isAway && gapMs > 0 && gapMs < Infinity) this.#missed(undefined);
     if (this.#isAway) this.#resumed();
     this.#isAway = false;
+  }
+
+  #missed(origin: string | undefined): void {
+    this.drop('broadcastGaps', 'this leaf missed broadcasts that its gateway does not have');
+    this.emit({ type: 'missed', origin });
   }
 
   #resumed(): void {

@@ -50,6 +50,7 @@ export const WITH_LEAVES: Table<'type', LeafPacket> = {
   forgotten: { from: id, ids },
   broadcast: { from: id, origin: id, messageId: hlc, messageType, hops: u8, reliable: bool, tag: string, payload },
   taken: { from: id, count: varint },
+  gap: { from: id, origin: id },
 };
 
 /** For the `packets` of a {@link NativeEnv}: those of a leaf. */

@@ -114,6 +114,19 @@ const broadcast: Field<Omit<Of<'gossip'>, 'origin'>> = {
   },
 };
 
+const chained: Field<Omit<Of<'relay'>, 'origin'>> = {
+  write(w, message, env) {
+    w.u64(message.previous);
+    broadcast.write(w, message, env);
+  },
+  read(r, env) {
+    const previous = r.u64();
+    const { messageId, messageType, hops, reliable, tag, payload } = broadcast.read(r, env);
+    const message: Of<'relay'> = { origin: '', messageId, previous, messageType, hops, reliable, tag, payload };
+    return message;
+  },
+};
+
 const codecFormat: Field<boolean> = {
   write: (w, _, env) => w.u32(codecFingerprint(env)),
   read: (r, env) => isOwnFingerprint(r.u32(), env),
@@ -152,6 +165,9 @@ export const OWN_PACKETS: Table<'type', Exclude<NativePacket, LeafPacket | Share
     more: bool,
   },
   stream: streamFields(),
+  relay: { from: id, offset: varint, total: varint, messages: messages<Of<'relay'>>(chained, MESSAGES_MAX, 21) },
+  receipt: { from: id, isRequest: bool, number: varint, packets: varint },
+  gone: { from: id, messages: messages<Of<'gone'>>(named({ messageId: hlc }), NAMES_MAX, 8) },
 }))();
 
 const metadata: Field<Metadata> = {

@@ -221,7 +221,7 @@ test('a member that announces what there is not costs a bounded memory, which it
     }));
     sim.inject(0, { type: 'ihave', from, messages });
   }
-  expect(sim.stats(0)).toMatchObject({ broadcastsMissing: 16_384, missingOverLimit: 40_000 - 16_384 });
+  expect(sim.stats(0)).toMatchObject({ broadcastsMissing: 32_768, missingOverLimit: 40_000 - 32_768 });
   sim.run(10_000);
-  expect(sim.stats(0)).toMatchObject({ broadcastsMissing: 0, broadcastsMissed: 16_384 });
+  expect(sim.stats(0)).toMatchObject({ broadcastsMissing: 0, broadcastsMissed: 32_768 });
 });

@@ -88,6 +88,13 @@ test('where frames are small, bundles and packets of many messages fit them', ()
   const core = coreOfThree({ limits: { ...DEFAULT_LIMITS, frameBytesMax } });
   const packets: NativePacket[] = [];
   const nowMs = 100;
+  const pings: { seq: number; to: string | undefined }[] = [];
+  const emit = core.emit.bind(core);
+  core.emit = (effect) => {
+    if (effect.type === 'send' && effect.packet.type === 'ping')
+      pings.push({ seq: effect.packet.seq, to: effect.to[0] });
+    emit(effect);
+  };
   for (let i = 0; i < 100; i++) {
     const message = { messageType: 128, payload: new Uint8Array(500), tag: '', reliable: false };
     packets.push(...gossips(core.handle({ type: 'broadcast', ...message }, nowMs)));
@@ -102,8 +109,14 @@ test('where frames are small, bundles and packets of many messages fit them', ()
   // That much waits for a timer after its turn.
   packets.push(...gossips(core.handle({ type: 'turn-over' }, nowMs)));
   packets.push(...gossips(core.handle({ type: 'tick' }, nowMs + 1)));
+  // These members are released ones, which confirm packets by responding to a ping.
+  for (let ping = pings.shift(); ping; ping = pings.shift()) {
+    const ack = { type: 'ack', seq: ping.seq, from: idOf(1 + Number(ping.to === 'm2')), news: [] } as const;
+    packets.push(...gossips(core.handle({ type: 'packet', packet: ack, source: { reliable: true } }, nowMs + 1)));
+  }
   const parts = packets.flatMap((one) => (one.type === 'gossip' ? one.messages.flatMap(unpack) : []));
-  expect(parts).toHaveLength(1100);
+  expect(new Set(parts.filter(({ payload }) => payload.length === 1)).size).toBe(1000);
+  expect(parts.filter(({ payload }) => payload.length === 500)).toHaveLength(200);
   const sizes = packets.map((one) => encodePacket(one, ENV).length);
   expect(Math.max(...sizes)).toBeLessThan(frameBytesMax);
 });
@@ -130,7 +143,7 @@ test('a bundle does not come in a large packet: decompressed it would be a milli
   expect(() => decode(gossip(BUNDLE, 1_000_000))).toThrow('message type 0');
 });
 
-test('who asks for one message again and again is remembered once', () => {
+test('repeated grafts do not resend a message in flight', () => {
   const core = coreOfThree();
   const message = { messageType: 128, payload: new Uint8Array(1), tag: '', reliable: false };
   core.handle({ type: 'broadcast', ...message }, 100);
@@ -138,7 +151,7 @@ test('who asks for one message again and again is remembered once', () => {
   const graft = { type: 'graft', from: idOf(1), messages: pushed?.messages ?? [] } as const;
   for (let i = 0; i < 300; i++) {
     const [answer] = gossips(core.handle({ type: 'packet', packet: graft, source: { reliable: true } }, 101));
-    expect(answer?.messages).toHaveLength(1);
+    expect(answer?.messages).toBeUndefined();
   }
   expect((pushed?.messages[0] as Held | undefined)?.known).toEqual([idOf(1), idOf(2)]);
 });

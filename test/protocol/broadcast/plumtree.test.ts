@@ -1,5 +1,6 @@
 /** Plumtree by itself: three machines with fake contexts, linked in a triangle, without a cluster. */
 import { expect, test } from 'vitest';
+import { Order } from '../../../src/protocol/broadcast/order.js';
 import { Plumtree } from '../../../src/protocol/broadcast/plumtree.js';
 import type { NativePacket } from '../../../src/wire/packet.js';
 import { fakeContext } from '../../support/fake-context.js';
@@ -12,6 +13,10 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
     const seen = new Set([0n]);
     const broadcasts = {
       needs: ({ messageId }: { messageId: bigint }) => !seen.has(messageId),
+      order: new Order(),
+      next: () => undefined,
+      giveUp() {},
+      continueAfter() {},
       ownBytes: 0,
       takeOwn: () => undefined,
       deliver({ messageId }: { messageId: bigint }) {
@@ -21,7 +26,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
         return 'new' as const;
       },
     };
-    const context = fakeContext([1, 2], { broadcasts });
+    const context = fakeContext([1, 2], { broadcasts, pings: { expectAck: () => 0, verify() {} } });
     context.self = context.row(self);
     const tree = new Plumtree(context);
     for (const peer of [0, 1, 2]) if (peer !== self) tree.linkUp(idOf(peer));
@@ -40,7 +45,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
     /** Sends a message of member 0, and lets a second pass. @returns the packets of that second. */
     broadcast(messageId: bigint): string[] {
       const rest = { messageType: 128, hops: 0, reliable: true, tag: '', payload: new Uint8Array(1) };
-      members[0].tree.broadcast({ origin: idOf(0), messageId, ...rest });
+      members[0].tree.broadcast({ origin: idOf(0), messageId, ...rest }, 0n);
       const packets: string[] = [];
       for (let ms = 0; ms < 1000; ms++) {
         const sent = members.flatMap(({ context }, from) => context.pass(1).map((one) => ({ from, ...one })));
@@ -104,24 +109,6 @@ test('a message by a lazy link that makes its sender the parent takes the link b
   broadcast(1n);
   const { context, tree } = members[1];
   const rest = { messageType: 128, hops: 1, reliable: true, tag: '', payload: new Uint8Array(1) };
-  tree.onGossip(
-    { type: 'gossip', from: idOf(2), messages: [{ origin: idOf(0), messageId: 2n, ...rest }] },
-    { reliable: true },
-  );
+  tree.onGossip({ from: idOf(2), messages: [{ origin: idOf(0), messageId: 2n, ...rest }] }, { reliable: true });
   expect(context.pass(0).map(({ to, packet }) => `${packet.type} ${to}`)).toContain('graft m2');
-});
-
-test('a peer that asks for more than one graft may move is told again of the rest', () => {
-  const { broadcast, members } = triangle();
-  const asked = [1n, 2n, 3n, 4n, 5n, 6n].map((messageId) => ({ origin: idOf(0), messageId }));
-  for (const { messageId } of asked) broadcast(messageId);
-  const { context, tree } = members[0];
-  // A graft moves a quarter of that, and each message has a byte.
-  context.limits = { ...context.limits, sendQueueBytesMax: 8 };
-  tree.onGraft({ type: 'graft', from: idOf(1), messages: asked }, context.row(1));
-  const sent = context.pass(0).map(({ packet }) => packet as Extract<NativePacket, { type: 'gossip' | 'ihave' }>);
-  expect(sent.map(({ type, messages }) => [type, messages.map(({ messageId }) => messageId)])).toEqual([
-    ['gossip', [1n, 2n, 3n]],
-    ['ihave', [4n, 5n, 6n]],
-  ]);
 });

@@ -1,0 +1,143 @@
+/**
+ * The feeds to all neighbors, and the backpressure that results from them. A sender waits while any
+ * queue is full, or while all are lagging. A relay passes that on: it delays its receipts while a
+ * queue to another neighbor is full. A queue is full for a short time only, so one slow member
+ * cannot hold up the others.
+ */
+import type { MemberId } from '../../base/member-id.js';
+import type { Announcement, NativePacket } from '../../wire/packet.js';
+import { Feed, type FeedOwner, FULL_SHARE, pushPacket, wireBytes } from './feed.js';
+import type { Held } from './message-cache.js';
+import type { ReceiptContext } from './receipts.js';
+
+type Receipt = Extract<NativePacket, { type: 'receipt' }>;
+
+/** Delayed receipts at most. Source: a few for each neighbor. */
+const DELAYED_MAX = 256;
+
+export class Feeds implements FeedOwner {
+  readonly #feeds = new Map<MemberId, Feed>();
+  #delayed: { readonly to: MemberId; readonly receipt: Receipt }[] = [];
+  /** Callers that await `broadcast()` wait until the effect `room`. */
+  isFull = false;
+  /** The size of the queue that sets the pace. */
+  backlogBytes = 0;
+
+  constructor(
+    private readonly context: ReceiptContext,
+    readonly packetBytesMax: number,
+    readonly offer: (id: MemberId) => Announcement[],
+  ) {}
+
+  get(id: MemberId): Feed | undefined {
+    return this.#feeds.get(id);
+  }
+
+  all(): IterableIterator<Feed> {
+    return this.#feeds.values();
+  }
+
+  get queuedBytes(): number {
+    return [...this.all()].reduce((sum, { queuedBytes }) => sum + queuedBytes, 0);
+  }
+
+  open(id: MemberId): void {
+    const feed = this.#feeds.get(id) ?? new Feed(this.context, id, this);
+    this.#feeds.set(id, feed);
+    feed.isEager = true;
+    feed.offer();
+  }
+
+  close(id: MemberId): void {
+    const feed = this.#feeds.get(id);
+    this.#feeds.delete(id);
+    feed?.close();
+    this.changed();
+  }
+
+  /** Pushes messages. Neighbors that have room share each packet, so it is encoded once. */
+  push(to: readonly Feed[], messages: readonly Held[]): void {
+    if (to.length === 0) return;
+    this.context.count('broadcastsRelayed', to.length * messages.length);
+    let packet: Held[] = [];
+    let bytes = 0;
+    for (const held of messages) {
+      if (bytes + wireBytes(held) > this.packetBytesMax && packet.length > 0) {
+        this.#pushPacket(to, packet, bytes);
+        packet = [];
+        bytes = 0;
+      }
+      packet.push(held);
+      bytes += wireBytes(held);
+    }
+    if (packet.length > 0) this.#pushPacket(to, packet, bytes);
+  }
+
+  #pushPacket(to: readonly Feed[], messages: readonly Held[], bytes: number): void {
+    const { context } = this;
+    const ready: Feed[] = [];
+    const current: ReceiptContext['self'][] = [];
+    const released: ReceiptContext['self'][] = [];
+    for (const feed of to) {
+      const row = context.members.get(feed.id);
+      if (row && feed.takes(bytes)) {
+        ready.push(feed);
+        (row.revision2 ? current : released).push(row);
+      } else feed.add(messages);
+    }
+    if (current.length > 0) context.send(current, pushPacket(context.self.id, messages, true), true);
+    if (released.length > 0) context.send(released, pushPacket(context.self.id, messages, false), true);
+    for (const feed of ready) feed.sent(messages, bytes);
+  }
+
+  /** Counts a packet that a receipt will confirm. */
+  received(from: MemberId): void {
+    const feed = this.#feeds.get(from);
+    if (feed) feed.received++;
+  }
+
+  onReceipt({ from, isRequest, number, packets }: Receipt): void {
+    const feed = this.#feeds.get(from);
+    if (!isRequest) {
+      feed?.receipts.receive(number, packets);
+      return;
+    }
+    const { id } = this.context.self;
+    const receipt: Receipt = {
+      type: 'receipt',
+      from: id,
+      isRequest: false,
+      number,
+      packets: feed?.received ?? packets,
+    };
+    if (feed) feed.received = 0;
+    this.#delayed.push({ to: from, receipt });
+    this.#sendReceipts();
+  }
+
+  #sendReceipts(): void {
+    const { context } = this;
+    const full = this.#delayed.length < DELAYED_MAX ? [...this.all()].filter((feed) => feed.delaysReceipts) : [];
+    this.#delayed = this.#delayed.filter(({ to, receipt }) => {
+      if (full.some(({ id }) => id !== to)) return true;
+      const row = context.members.get(to);
+      if (row) context.send(row, receipt, true);
+      return false;
+    });
+  }
+
+  changed(): void {
+    let [isFull, longest, shortestLagging] = [false, -1, Number.POSITIVE_INFINITY];
+    for (const { arrearsBytes, isEager, pace, queuedBytes } of this.#feeds.values()) {
+      if (pace === 'lagging') shortestLagging = Math.min(shortestLagging, queuedBytes);
+      else if (isEager || queuedBytes > 0) longest = Math.max(longest, queuedBytes - arrearsBytes);
+      isFull ||= pace === 'full';
+    }
+    const allLag = longest < 0 && shortestLagging < Number.POSITIVE_INFINITY;
+    this.backlogBytes = allLag ? shortestLagging : Math.max(0, longest);
+    isFull ||= allLag && shortestLagging >= this.context.limits.broadcastQueueBytesMax * FULL_SHARE;
+    if (this.isFull && !isFull) this.context.emit({ type: 'room' });
+    this.isFull = isFull;
+    if (this.#delayed.length > 0) this.#sendReceipts();
+  }
+}

@@ -1,0 +1,118 @@
+/**
+ * Keeps the broadcasts of each origin in order. A message names the one before it, and waits until
+ * that one has been delivered or given up. Released members and Go peers do not pass that name on,
+ * so their messages never wait.
+ */
+import type { MemberId } from '../../base/member-id.js';
+import type { Announcement, MessageName } from '../../wire/packet.js';
+import { type Held, retainedBytes } from './message-cache.js';
+
+/** A later loss is not merged with one that is older than this. Source: the default of `historyAgeMs`. */
+const LOSS_MS = 120_000;
+
+interface Chain {
+  /** The highest id that was delivered. */
+  last: bigint;
+  /** The ids that were given up are above `from`, and at most `to`. */
+  lost: { readonly from: bigint; readonly to: bigint; readonly atMs: number } | undefined;
+  /** Messages that arrived early, sorted by id. */
+  readonly waiting: Held[];
+}
+
+export class Order {
+  readonly #chains = new Map<MemberId, Chain>();
+  waitingBytes = 0;
+
+  /** The highest id of an origin that was delivered, or 0. */
+  last(origin: MemberId): bigint {
+    return this.#chains.get(origin)?.last ?? 0n;
+  }
+
+  /** The latest message of each origin. A neighbor that lacks one has missed something. */
+  *heads(): Generator<Announcement> {
+    for (const [origin, { last }] of this.#chains) if (last > 0n) yield { origin, messageId: last, hops: 255 };
+  }
+
+  /** Whether a message, or a later one, was delivered or given up. */
+  hasPassed(origin: MemberId, messageId: bigint): boolean {
+    const chain = this.#chains.get(origin);
+    return chain !== undefined && (messageId <= chain.last || messageId <= (chain.lost?.to ?? 0n));
+  }
+
+  isLost({ origin, messageId }: MessageName): boolean {
+    const lost = this.#chains.get(origin)?.lost;
+    return lost !== undefined && messageId > lost.from && messageId <= lost.to;
+  }
+
+  isWaiting({ origin, messageId }: MessageName): boolean {
+    const waiting = this.#chains.get(origin)?.waiting;
+    return waiting?.[placeOf(waiting, messageId)]?.messageId === messageId;
+  }
+
+  /** The oldest message of an origin that waits. */
+  first(origin: MemberId): Held | undefined {
+    return this.#chains.get(origin)?.waiting[0];
+  }
+
+  /** Records a delivery. @returns the id of the message before it, or 0 if that is unknown. */
+  delivered({ origin, messageId }: MessageName): bigint {
+    const chain = this.#chain(origin);
+    const { last } = chain;
+    if (messageId <= last) return 0n;
+    chain.last = messageId;
+    return last;
+  }
+
+  hold(held: Held): void {
+    const { waiting } = this.#chain(held.origin);
+    waiting.splice(placeOf(waiting, held.messageId), 0, held);
+    this.waitingBytes += retainedBytes(held);
+  }
+
+  /** Removes and returns the oldest waiting message of an origin, if its turn has come. */
+  next(origin: MemberId): Held | undefined {
+    const held = this.first(origin);
+    if (!held || !this.hasPassed(origin, held.previous)) return undefined;
+    this.#chain(origin).waiting.shift();
+    this.waitingBytes -= retainedBytes(held);
+    return held;
+  }
+
+  /** Stops waiting for a message and for all before it. */
+  giveUp({ origin, messageId }: MessageName, nowMs: number): void {
+    const chain = this.#chain(origin);
+    let from = messageId > chain.last ? chain.last : messageId - 1n;
+    let to = messageId;
+    const { lost } = chain;
+    if (lost && (nowMs - lost.atMs < LOSS_MS || lost.to > chain.last)) {
+      if (lost.from < from) from = lost.from;
+      if (lost.to > to) to = lost.to;
+    }
+    chain.lost = { from, to, atMs: nowMs };
+  }
+
+  forget(origin: MemberId): void {
+    for (const held of this.#chains.get(origin)?.waiting ?? []) this.waitingBytes -= retainedBytes(held);
+    this.#chains.delete(origin);
+  }
+
+  #chain(origin: MemberId): Chain {
+    let chain = this.#chains.get(origin);
+    if (!chain) {
+      chain = { last: 0n, lost: undefined, waiting: [] };
+      this.#chains.set(origin, chain);
+    }
+    return chain;
+  }
+}
+
+/** The index of the first message whose id is not lower. */
+function placeOf(messages: readonly Held[], messageId: bigint): number {
+  let [low, high] = [0, messages.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if ((messages[middle] as Held).messageId < messageId) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

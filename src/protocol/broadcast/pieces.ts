@@ -1,0 +1,89 @@
+/** Reassembles large broadcasts. Each neighbor sends one at a time, in order. */
+import type { MemberId } from '../../base/member-id.js';
+import type { ChainedMessage, MessageName } from '../../wire/packet.js';
+import type { Context } from '../context.js';
+import { BUNDLE } from './bundle.js';
+
+/**
+ * Two neighbors may send the same message for this long. That shows whether the slow link is ours or
+ * the first neighbor's. Source: guess.
+ */
+const RACE_MS = 1000;
+
+/** Senders cut no smaller pieces, except the last. Smaller ones would cost more memory than their bytes. */
+const PIECE_BYTES_MIN = 64;
+/** Source: twice what a sender puts in one bundle. */
+const BUNDLE_BYTES_MAX = 131_072;
+
+interface Assembly extends MessageName {
+  readonly total: number;
+  readonly pieces: Uint8Array[];
+  bytes: number;
+  readonly startedMs: number;
+  latestMs: number;
+}
+
+export class Pieces {
+  readonly #byPeer = new Map<MemberId, Assembly>();
+
+  constructor(private readonly context: Pick<Context, 'drop' | 'limits' | 'nowMs'>) {}
+
+  /**
+   * Adds a piece. One that does not continue the message is ignored: the sender notices the loss.
+   * @returns the whole payload, if this was the last piece.
+   */
+  add(from: MemberId, piece: ChainedMessage, offset: number, total: number): Uint8Array | undefined {
+    const { limits, nowMs } = this.context;
+    const { origin, messageId, messageType, payload } = piece;
+    const left = total - offset - payload.length;
+    const totalMax = messageType === BUNDLE ? BUNDLE_BYTES_MAX : limits.frameBytesMax;
+    if (total > totalMax || left < 0 || (left > 0 && payload.length < PIECE_BYTES_MIN)) {
+      this.context.drop('packetsMalformed', `invalid piece of a broadcast of ${total} bytes from ${from}`);
+      return undefined;
+    }
+    if (offset === 0) {
+      this.#byPeer.set(from, { origin, messageId, total, pieces: [], bytes: 0, startedMs: nowMs, latestMs: nowMs });
+    }
+    const assembly = this.#byPeer.get(from);
+    if (!assembly || !isSame(assembly, piece) || assembly.bytes !== offset || assembly.total !== total)
+      return undefined;
+    assembly.pieces.push(payload);
+    assembly.bytes += payload.length;
+    assembly.latestMs = nowMs;
+    if (assembly.bytes < total) return undefined;
+    this.drop(from);
+    const whole = new Uint8Array(total);
+    let at = 0;
+    for (const one of assembly.pieces) {
+      whole.set(one, at);
+      at += one.length;
+    }
+    return whole;
+  }
+
+  /** The neighbor that is ahead of this one with the same message, once their race is over. */
+  winnerOver(from: MemberId): MemberId | undefined {
+    const { nowMs } = this.context;
+    const own = this.#byPeer.get(from);
+    if (!own) return undefined;
+    for (const [id, other] of this.#byPeer) {
+      const isOver =
+        nowMs - Math.max(own.startedMs, other.startedMs) >= RACE_MS && nowMs - other.latestMs < RACE_MS * 2;
+      if (id !== from && isSame(own, other) && isOver && other.bytes >= own.bytes) return id;
+    }
+    return undefined;
+  }
+
+  isReceiving(from: MemberId): boolean {
+    return this.context.nowMs - (this.#byPeer.get(from)?.latestMs ?? Number.NEGATIVE_INFINITY) < RACE_MS * 2;
+  }
+
+  /** @returns whether a message from this neighbor was incomplete. */
+  drop(from: MemberId): boolean {
+    return this.#byPeer.delete(from);
+  }
+}
+
+function isSame(a: MessageName, b: MessageName): boolean {
+  return a.messageId === b.messageId && a.origin === b.origin;
+}

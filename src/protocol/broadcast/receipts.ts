@@ -1,0 +1,208 @@
+/**
+ * Tracks what a neighbor has confirmed. After a batch of packets we ask for a receipt, in which the
+ * neighbor states how many packets it got since the previous one. A wrong number or a skipped
+ * receipt shows a loss, even if no connection reported an error. Released members confirm by
+ * responding to a ping, which has no such number.
+ */
+import type { MemberId } from '../../base/member-id.js';
+import type { Context } from '../context.js';
+import { SendWindow } from '../stream/window.js';
+
+/** A batch that is not full is closed after this time. Source: guess; it only delays the repair of unreported losses. */
+const CLOSE_MS = 5000;
+/** A neighbor that confirms nothing for this long is asked again. Source: guess, above a relay's longest wait. */
+const ASK_AGAIN_MS = 2000;
+/** A link without progress for this long is out of order. Source: as for direct messages. */
+export const STALLED_MS = 30_000;
+/**
+ * The window is at most this share of the queue limits, by default 1 MiB. A relay must be able to
+ * queue a whole window after it has begun to delay its receipts.
+ */
+const QUEUE_SHARE = 1 / 16;
+
+export interface ReceiptContext extends Context {
+  readonly pings: {
+    expectAck(target: MemberId, timeoutMs: number, done: (alive: boolean) => void, helping: boolean): number;
+    verify(row: Context['self']): void;
+  };
+}
+
+interface Batch<T> {
+  readonly items: T[];
+  packets: number;
+  bytes: number;
+  readonly openedMs: number;
+  /** The total of confirmed bytes when the batch was opened. */
+  readonly confirmedBefore: number;
+  readonly windowBytes: number;
+  number: number;
+  closedMs: number;
+}
+
+interface Owner<T> {
+  confirmed(items: readonly T[]): void;
+  /** Packets were lost, or nothing was confirmed for {@link STALLED_MS}. */
+  failed(isStalled: boolean): void;
+  /** The neighbor has responded to {@link Receipts.probe}. */
+  recovered(): void;
+}
+
+export class Receipts<T> {
+  window: SendWindow;
+  unconfirmedBytes = 0;
+  #confirmedBytes = 0;
+  #open: Batch<T> | undefined;
+  #closed: Batch<T>[] = [];
+  #number = 0;
+  /** Set after a failure: a receipt with a higher number shows that the link works again. */
+  #failedAt: number | undefined;
+  #progressMs = 0;
+  #timer: object | undefined;
+  #timerMs = Number.POSITIVE_INFINITY;
+
+  constructor(
+    private readonly context: ReceiptContext,
+    private readonly id: MemberId,
+    private readonly owner: Owner<T>,
+  ) {
+    this.window = this.#newWindow();
+  }
+
+  #newWindow(): SendWindow {
+    const { broadcastQueueBytesMax, sendQueueBytesMax } = this.context.limits;
+    return new SendWindow(Math.min(sendQueueBytesMax, broadcastQueueBytesMax) * QUEUE_SHARE);
+  }
+
+  get hasRoom(): boolean {
+    // The link may have become slow while it was idle.
+    if (this.unconfirmedBytes === 0 && this.context.nowMs - this.#progressMs > STALLED_MS)
+      this.window = this.#newWindow();
+    return this.#failedAt === undefined && (this.unconfirmedBytes < this.window.bytes || this.#closed.length === 0);
+  }
+
+  get isResponsive(): boolean {
+    return this.#failedAt === undefined && this.context.nowMs - this.#progressMs < ASK_AGAIN_MS;
+  }
+
+  /** Records a packet that was just sent. */
+  sent(bytes: number, items: readonly T[]): void {
+    const batch = this.#batch();
+    batch.packets++;
+    batch.bytes += bytes;
+    for (const item of items) batch.items.push(item);
+    this.unconfirmedBytes += bytes;
+    if (batch.bytes * 2 >= this.window.bytes) this.#close();
+    else if (batch.packets === 1) this.#arm(CLOSE_MS);
+  }
+
+  #batch(): Batch<T> {
+    const { nowMs: openedMs } = this.context;
+    const confirmedBefore = this.#confirmedBytes;
+    this.#open ??= {
+      items: [],
+      packets: 0,
+      bytes: 0,
+      openedMs,
+      confirmedBefore,
+      windowBytes: this.window.bytes,
+      number: 0,
+      closedMs: 0,
+    };
+    return this.#open;
+  }
+
+  #close(): void {
+    const batch = this.#batch();
+    this.#open = undefined;
+    batch.closedMs = this.context.nowMs;
+    if (this.#closed.push(batch) === 1) this.#progressMs = batch.closedMs;
+    batch.number = this.probe(batch.packets);
+    this.#arm(ASK_AGAIN_MS);
+  }
+
+  /** Asks for a receipt. @returns its number. */
+  probe(packets = 0): number {
+    const { context, id } = this;
+    const number = ++this.#number;
+    const row = context.members.get(id);
+    const from = context.self.id;
+    if (row?.revision2) context.send(row, { type: 'receipt', from, isRequest: true, number, packets }, true);
+    else if (row) {
+      const seq = context.pings.expectAck(id, STALLED_MS, (alive) => alive && this.receive(number, packets), true);
+      context.send(row, { type: 'ping', seq, from, news: [] }, true);
+    }
+    return number;
+  }
+
+  receive(number: number, packets: number): void {
+    if (number > this.#number) return;
+    if (this.#failedAt !== undefined) {
+      if (number <= this.#failedAt) return;
+      this.#failedAt = undefined;
+      this.owner.recovered();
+      return;
+    }
+    const batch = this.#closed[0];
+    if (!batch || number < batch.number) return;
+    if (number > batch.number || packets !== batch.packets) {
+      this.owner.failed(false);
+      return;
+    }
+    const { nowMs } = this.context;
+    this.#closed.shift();
+    this.#progressMs = nowMs;
+    this.unconfirmedBytes -= batch.bytes;
+    this.#confirmedBytes += batch.bytes;
+    const bytesPerMs = (this.#confirmedBytes - batch.confirmedBefore) / Math.max(1, nowMs - batch.openedMs);
+    const roundTripMs = Math.max(1, nowMs - batch.closedMs);
+    this.window.measured(roundTripMs, Math.ceil(bytesPerMs * roundTripMs), batch.windowBytes);
+    if (this.#closed.length === 0 && !this.#open) this.#disarm();
+    this.owner.confirmed(batch.items);
+  }
+
+  /** Leaves no room until a probe gets a response. @returns the items that were not confirmed. */
+  fail(): T[] {
+    const items = [...this.#closed, this.#open].flatMap((batch) => batch?.items ?? []);
+    this.#failedAt = this.#number;
+    this.#closed = [];
+    this.#open = undefined;
+    this.unconfirmedBytes = 0;
+    this.#disarm();
+    return items;
+  }
+
+  #arm(delayMs: number): void {
+    const { context } = this;
+    if (context.nowMs + delayMs >= this.#timerMs) return;
+    this.#disarm();
+    this.#timerMs = context.nowMs + delayMs;
+    this.#timer = context.schedule(delayMs, () => this.#check());
+  }
+
+  #disarm(): void {
+    if (this.#timer) this.context.timers.cancel(this.#timer);
+    this.#timer = undefined;
+    this.#timerMs = Number.POSITIVE_INFINITY;
+  }
+
+  #check(): void {
+    const { members, nowMs, pausedUntilMs, pings } = this.context;
+    this.#timer = undefined;
+    this.#disarm();
+    if (this.#closed.length === 0) {
+      if (this.#open) this.#close();
+      return;
+    }
+    // After a pause of our own, receipts may be waiting to be read.
+    if (nowMs < pausedUntilMs) this.#progressMs = nowMs;
+    const silentMs = nowMs - this.#progressMs;
+    const row = members.get(this.id);
+    if (silentMs >= STALLED_MS) this.owner.failed(true);
+    else if (silentMs < ASK_AGAIN_MS || !row) this.#arm(ASK_AGAIN_MS);
+    else {
+      // Without a response to the ping, the connection is replaced.
+      pings.verify(row);
+      this.#close();
+    }
+  }
+}
