@@ -40,6 +40,10 @@ export function networkOf(shell: Shell): Extension {
     shell.input({ type: 'turn-over' });
   };
 
+  const platform = (globalThis as { process?: { nextTick?(run: () => void): void } }).process;
+  /** Node runs a tick that a microtask has queued when no microtask is left, so handlers have responded by then. */
+  const afterMicrotasks = () => (platform?.nextTick ? platform.nextTick(turnOver) : turnOver());
+
   const perform = (effect: NetworkEffect | LeafEffect): void => {
     if (effect.type === 'renew') link.transport.renew?.(link.part(effect.address));
     else if (effect.type === 'lookup') void lookUp(effect.address);
@@ -53,10 +57,14 @@ export function networkOf(shell: Shell): Extension {
     } else if (effect.type === 'stream-gap') {
       subscribers.call('stream-reset', { id: effect.id, direction: 'from', lane: effect.lane });
     } else if (effect.type === 'turn') {
+      const nowMs = clock.now();
       // After a pause it is enough to wait for the present code of the application: the event loop would take 0.1 ms more.
-      const sinceMs = clock.now() - turnedMs;
-      const isPaused = 'needsNoTimer' in effect && (sinceMs === 0 || !clock.afterTurn);
-      if (sinceMs >= TURNS_APART_MS || isPaused) void Promise.resolve().then(turnOver);
+      const isAfterPause = nowMs - turnedMs >= TURNS_APART_MS;
+      const isStream = 'needsNoTimer' in effect;
+      // A test's clock stands still, and its timers and ticks may never run.
+      const isTest = isStream && (nowMs === shell.core.nowMs || !clock.afterTurn);
+      if (isStream && isAfterPause && !isTest) void Promise.resolve().then(afterMicrotasks);
+      else if (isAfterPause || isTest) void Promise.resolve().then(turnOver);
       else afterTurn(turnOver);
     } else if (effect.type === 'exchange' || effect.type === 'respond') link.exchanges?.perform(effect);
   };

@@ -14,7 +14,7 @@ import type { ReplyStatus } from '../../wire/packet.js';
 import type { Member } from '../events.js';
 import type { ResolvedClusterOptions } from '../options.js';
 import { Definitions } from './definitions.js';
-import { type IncomingRequest, LazyRequest } from './incoming-request.js';
+import { Deadline, type IncomingRequest, LazyRequest } from './incoming-request.js';
 import { checkType, type RequestType, type Schema, validate } from './message.js';
 import { encodeFailure, RequestError } from './request-error.js';
 
@@ -54,8 +54,8 @@ export class Answers {
   readonly #handlers = new Map<TypeKey, Entry>();
   /** Modules that receive the requests of a type still encoded, and send the reply themselves. */
   readonly interceptors = new Map<number, (effect: Incoming, from: Member) => void>();
-  /** Stops a running handler, by the exchange that waits for its response. */
-  #working = new Map<number, (why: GossipError) => void>();
+  /** The deadlines of running handlers, by the exchange that waits for the response. */
+  #working = new Map<number, Deadline>();
   /** How many of those belong to the application and not to modules. */
   #applicationRequests = 0;
   /** The callers of {@link call}, by their exchanges, which are negative. */
@@ -110,8 +110,8 @@ export class Answers {
   close(why: GossipError, graceful: boolean): void {
     this.#closed = why;
     this.#handlers.clear();
-    for (const [exchange, stop] of this.#working) {
-      stop(why);
+    for (const [exchange, deadline] of this.#working) {
+      deadline.abort(why);
       if (graceful) this.#reply(exchange, 'unreachable');
     }
   }
@@ -163,35 +163,27 @@ export class Answers {
   async #run(exchange: number, type: TypeKey, entry: Entry, value: unknown, from: Member): Promise<void> {
     const { owner, options } = this;
     const ofApplication = typeof type === 'number' && isModuleType(type) ? 0 : 1;
-    const deadline = new AbortController();
+    const deadline = new Deadline();
     let status: ReplyStatus = 'ok';
     let payload: Uint8Array | undefined;
-    let cancel = () => {};
     /** The counter of a failure before the handler is called. */
     let refused = 'requestsInvalid';
-    const work = async () => {
-      const data = await validate(entry.schema, value);
-      // The request has timed out, or its handler was removed, during validation.
-      if (!this.#working.has(exchange)) return;
-      refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
-      if (refused) throw new Error('the handler was removed');
-      return entry.handler(new LazyRequest(data, from, deadline));
+    // Most handlers respond at once, and need no timer.
+    const inTime = (work: unknown) => {
+      const timeoutMs = entry.timeoutMs?.(value) ?? options.requestTimeoutMs;
+      return deadline.race(work, options.clock, timeoutMs, entry.timeoutMs ? `${timeoutMs} ms` : 'requestTimeoutMs');
     };
     this.#applicationRequests += ofApplication;
+    this.#working.set(exchange, deadline);
     try {
-      const response = await new Promise((resolve, reject) => {
-        const stop = (why: GossipError) => {
-          deadline.abort(why);
-          reject(why);
-        };
-        this.#working.set(exchange, stop);
-        const timeoutMs = entry.timeoutMs?.(value) ?? options.requestTimeoutMs;
-        cancel = options.clock.schedule(timeoutMs, () => {
-          const limit = entry.timeoutMs ? `${timeoutMs} ms` : 'requestTimeoutMs';
-          stop(new GossipError('ERR_TIMEOUT', `the handler took longer than ${limit}`));
-        });
-        work().then(resolve, reject);
-      });
+      const data = await (entry.schema ? inTime(validate(entry.schema, value)) : value);
+      if (deadline.reason) throw deadline.reason;
+      refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
+      if (refused) throw new Error('the handler was removed');
+      let response = entry.handler(new LazyRequest(data, from, deadline));
+      if (typeof (response as PromiseLike<unknown>)?.then === 'function') response = await inTime(response);
+      // The handler may have closed this member.
+      if (deadline.reason) throw deadline.reason;
       payload = owner.encode(response);
     } catch (error) {
       if (error === this.#closed) return;
@@ -204,7 +196,7 @@ export class Answers {
     } finally {
       this.#applicationRequests -= ofApplication;
       this.#working.delete(exchange);
-      cancel();
+      deadline.end();
     }
     this.#reply(exchange, status, payload);
     // A new map, because V8 never shrinks an old one.

@@ -1,4 +1,6 @@
 /** The argument of request handlers. It is fast enough for thousands of requests a second. */
+import type { Clock } from '../../base/clock.js';
+import { GossipError } from '../../base/errors.js';
 import type { Member } from '../events.js';
 
 /** The argument of a request handler. */
@@ -6,6 +8,46 @@ export interface IncomingRequest {
   data: unknown;
   from: Member;
   signal: AbortSignal;
+}
+
+/** The deadline of one request. It creates a timer and a signal only when they are needed. */
+export class Deadline {
+  /** Why the request was aborted. */
+  reason: GossipError | undefined;
+  #controller: AbortController | undefined;
+  #cancelTimer: (() => void) | undefined;
+  #reject: ((why: GossipError) => void) | undefined;
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.reason) this.#controller.abort(this.reason);
+    return this.#controller.signal;
+  }
+
+  /**
+   * Settles as `work` does, or rejects when the request is aborted. The first call starts the timer.
+   * @param limit - names the timeout in the error.
+   */
+  race(work: unknown, clock: Clock, timeoutMs: number, limit: string): Promise<unknown> {
+    this.#cancelTimer ??= clock.schedule(timeoutMs, () =>
+      this.abort(new GossipError('ERR_TIMEOUT', `the handler took longer than ${limit}`)),
+    );
+    return new Promise((resolve, reject) => {
+      this.#reject = reject;
+      if (this.reason) reject(this.reason);
+      Promise.resolve(work).then(resolve, reject);
+    });
+  }
+
+  abort(why: GossipError): void {
+    this.reason ??= why;
+    this.#controller?.abort(why);
+    this.#reject?.(why);
+  }
+
+  end(): void {
+    this.#cancelTimer?.();
+  }
 }
 
 const DEADLINE = Symbol('deadline');
@@ -28,13 +70,13 @@ export class LazyRequest implements IncomingRequest {
       Object.defineProperty(this, 'signal', { value, writable: true, enumerable: true, configurable: true });
     },
   };
-  declare readonly [DEADLINE]: AbortController;
+  declare readonly [DEADLINE]: Deadline;
   declare signal: AbortSignal;
 
   constructor(
     readonly data: unknown,
     readonly from: Member,
-    deadline: AbortController,
+    deadline: Deadline,
   ) {
     Object.defineProperty(this, DEADLINE, { value: deadline });
     Object.defineProperty(this, 'signal', LazyRequest.#signal);
