@@ -64,3 +64,10 @@ export function hash(text: string): number {
   sum = Math.imul(sum ^ (sum >>> 16), 0x85ebca6b);
   return (sum ^ (sum >>> 13)) >>> 0;
 }
+
+/** Removes the oldest entry of a collection that has grown beyond its limit. */
+export function trim<Key>(entries: Set<Key> | Map<Key, unknown>, sizeMax: number): void {
+  if (entries.size <= sizeMax) return;
+  const [oldest] = entries.keys();
+  entries.delete(oldest as Key);
+}

@@ -26,6 +26,8 @@ const LAYOUTS = {
   want: { channel: 'string' },
   drop: { channel: 'string' },
   serverOnly: { pattern: 'string' },
+  /** A revocation that the receiver has not confirmed. */
+  revoke: { user: 'string', channel: 'string' },
   /** A hub that the sender knows. */
   hub: { id: 'string' },
   /** An epoch whose positions the sender accepts. */

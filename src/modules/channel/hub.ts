@@ -7,8 +7,8 @@ import { GossipError } from '../../base/errors.js';
 import { type AttachOptions, checkChannelName, type Position, type Subscriber } from '../../channel/port.js';
 import type { MemberId } from '../../index.js';
 import { CatchUp } from './catch-up.js';
-import { type HubEnvironment, newSender, TICK_MS } from './context.js';
-import { decodeFrame, type Op, type Stamped } from './frames.js';
+import { type HubEnvironment, newSender, TICK_MS, trim } from './context.js';
+import { decodeFrame, type Op, type OpOf, type Stamped } from './frames.js';
 import { Handover } from './handover.js';
 import type { Link } from './link.js';
 import { Log } from './log.js';
@@ -17,6 +17,8 @@ import { Rooms } from './rooms.js';
 
 /** The backlog for one hub at which publishing is refused. Source: guess; twice a log. */
 const BACKLOG_BYTES_MAX = 32 * 1024 * 1024;
+/** Revocations kept for unreachable hubs. Source: guess; a few megabytes. */
+const REVOCATIONS_MAX = 10_000;
 /** A message beside its payload and user: channel, type, sender and numbers. */
 const FIELDS_BYTES = 700;
 
@@ -37,6 +39,7 @@ export class Hub {
   readonly peers: Peers;
   readonly rooms: Rooms;
   readonly log: Log;
+  readonly revokeListeners = new Set<(user: string, channel: string) => void>();
   /** When `run` must be called next. */
   wakeAtMs: number;
   readonly #catchUp: CatchUp;
@@ -44,6 +47,8 @@ export class Hub {
   /** Names and prefixes, as declared here or at another hub. */
   readonly #serverOnly = new Map<string, { isOwn: boolean }>();
   readonly #prefixes: string[] = [];
+  /** Revocations made here, oldest first, and the hubs that have not confirmed them. */
+  readonly #revocations = new Map<OpOf<'revoke'>, Set<MemberId>>();
   /** Publishes that wait until the hub is active. */
   #held: (() => void)[] = [];
   #heldBytes = 0;
@@ -207,6 +212,23 @@ export class Hub {
     const subscribers = [...(this.rooms.all.get(channel)?.ready.keys() ?? []), ...this.#catchUp.starting.keys()];
     for (const one of subscribers)
       if (one.user === user && one.channel === channel && this.detach(one, false)) one.ended(error);
+    for (const listener of this.revokeListeners) listener(user, channel);
+  }
+
+  /**
+   * Keeps a revocation for the hubs that do not confirm it, and sends it when they return.
+   * @returns a function to call for each hub that confirms.
+   */
+  noteRevocation(user: string, channel: string): (id: MemberId) => void {
+    const op = { op: 'revoke', user, channel } as const;
+    const ids = new Set([...this.peers.ids(), ...this.peers.unreachable.keys()]);
+    if (ids.size > 0) trim(this.#revocations.set(op, ids), REVOCATIONS_MAX);
+    return (id) => this.#confirmRevocation(op, id);
+  }
+
+  #confirmRevocation(op: OpOf<'revoke'>, id: MemberId): void {
+    const ids = this.#revocations.get(op);
+    if (ids?.delete(id) && ids.size === 0) this.#revocations.delete(op);
   }
 
   isServerOnly(name: string): boolean {
@@ -250,6 +272,11 @@ export class Hub {
   #opened(link: Link): void {
     const { peers } = this;
     for (const [pattern, { isOwn }] of this.#serverOnly) if (isOwn) peers.send(link, { op: 'serverOnly', pattern });
+    for (const [op, ids] of this.#revocations) {
+      if (!ids.has(link.id)) continue;
+      peers.send(link, op);
+      link.whenProcessed(() => peers.links.get(link.id) === link && this.#confirmRevocation(op, link.id));
+    }
     for (const channel of this.rooms.all.keys()) peers.send(link, { op: 'want', channel });
     peers.send(link, { op: 'hello' });
     this.#handover.opened(link);
@@ -271,6 +298,9 @@ export class Hub {
         break;
       case 'drop':
         link.wants.delete(op.channel);
+        break;
+      case 'revoke':
+        this.revoke(op.user, op.channel);
         break;
       case 'serverOnly':
         this.declareServerOnly(op.pattern, false);

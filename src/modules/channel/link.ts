@@ -23,6 +23,8 @@ export class Link {
   echo = 0;
   /** Whether both sides know each other's interest. */
   isSynced = false;
+  /** The state of the peer when the link opened: its other peers, and the epochs that it accepted. */
+  readonly introduction = { hubs: new Set<MemberId>(), epochs: new Set<number>(), hasPublished: false };
   /** The channels that the peer wants. */
   readonly wants = new Set<string>();
   /** The peer's messages have arrived up to this timestamp. */

@@ -7,7 +7,7 @@
  */
 import type { Position } from '../../channel/port.js';
 import type { MemberId } from '../../index.js';
-import { type HubEnvironment, hash, SharedClock, TICK_MS } from './context.js';
+import { type HubEnvironment, hash, SharedClock, TICK_MS, trim } from './context.js';
 import { Encoder, type Frame, type Op } from './frames.js';
 import { Link } from './link.js';
 
@@ -52,7 +52,7 @@ export class Peers {
   readonly #candidates = new Map<MemberId, boolean>();
   readonly #epochs = new Set<number>();
   /** Hubs that may run without a link to this one, and when subscribers last had a reason to reload. */
-  readonly #unreachable = new Map<MemberId, number>();
+  readonly unreachable = new Map<MemberId, number>();
   readonly #id: number;
   #epoch: number;
   #view: number;
@@ -161,19 +161,21 @@ export class Peers {
 
   #apply(link: Link, op: Op): void {
     if (op.op === 'hub') {
+      link.introduction.hubs.add(op.id);
       if (!this.#wasActive) this.found(op.id);
     } else if (op.op === 'epoch') {
-      if (!this.#wasActive) this.#accept(op.epoch);
+      link.introduction.epochs.add(op.epoch);
     } else if (op.op === 'hello') this.#introduce(link);
     else if (op.op === 'synced') {
       // The peer has published without knowing what this hub wants.
       if (op.hasPublished && this.#wasActive) this.#missed();
+      link.introduction.hasPublished = op.hasPublished;
       link.isSynced = true;
-      this.#unreachable.delete(link.id);
+      this.unreachable.delete(link.id);
       this.#viewChanged();
     } else if (op.op === 'unlinked') {
       // That hub went on after this one had lost it, and will not come back to say so.
-      if (op.time <= (this.#unreachable.get(op.id) ?? op.time)) return;
+      if (op.time <= (this.unreachable.get(op.id) ?? op.time)) return;
       this.#missed();
       this.#noteUnreachable(op.id);
       this.#viewChanged();
@@ -220,8 +222,8 @@ export class Peers {
   }
 
   #noteUnreachable(id: MemberId): void {
-    this.#unreachable.set(id, this.clock.next());
-    trim(this.#unreachable);
+    this.unreachable.set(id, this.clock.next());
+    trim(this.unreachable, REMEMBERED_MAX);
   }
 
   #missed(): void {
@@ -240,11 +242,11 @@ export class Peers {
   }
 
   #compareViews({ isSynced, unlinkedInFlight, view, epoch }: Link): void {
-    if (isSynced && unlinkedInFlight === 0 && view === this.#view) this.#accept(epoch);
+    if (this.#wasActive && isSynced && unlinkedInFlight === 0 && view === this.#view) this.#accept(epoch);
   }
 
   #accept(epoch: number): void {
-    if (epoch !== 0) trim(this.#epochs.add(epoch));
+    if (epoch !== 0) trim(this.#epochs.add(epoch), REMEMBERED_MAX);
   }
 
   tick(): void {
@@ -253,7 +255,10 @@ export class Peers {
       link.tick();
       if (link.silentTicks > SILENT_TICKS || link.backlog > BACKLOG_BYTES_MAX) this.#reset(link);
     }
-    for (const link of this.#opening.values()) link.tick();
+    for (const link of this.#opening.values()) {
+      link.tick();
+      if (link.silentTicks > SILENT_TICKS && this.#opening.delete(link.id)) this.#candidates.set(link.id, false);
+    }
     for (const [id, isProbing] of this.#candidates) if (!isProbing) this.found(id);
   }
 
@@ -266,9 +271,20 @@ export class Peers {
     if ((isUnmet || isJoining) && this.#startTicks < START_TICKS) return;
     // Positions that other hubs accept may cover a hub that this one cannot ask.
     for (const id of [...this.#candidates.keys(), ...this.#opening.keys()]) this.#noteUnreachable(id);
-    if (isUnmet || this.#unreachable.size > 0) this.#epochs.clear();
+    if (!this.#wasActive && !isUnmet && this.unreachable.size === 0) this.#adoptEpochs();
     this.isActive = true;
     this.#wasActive = true;
+    for (const link of this.links.values()) this.#compareViews(link);
+  }
+
+  /** Accepts what the other hubs accept, such as positions of hubs that have left. */
+  #adoptEpochs(): void {
+    const links = [...this.links.values()];
+    const publishers = links.filter(({ introduction }) => introduction.hasPublished);
+    for (const { id, epoch, introduction } of links) {
+      const hearsAll = publishers.every((other) => other.id === id || introduction.hubs.has(other.id));
+      if (hearsAll && introduction.epochs.has(epoch)) for (const one of introduction.epochs) this.#accept(one);
+    }
   }
 
   /** Sends all frames that are due. @returns when the next one is. */
@@ -288,10 +304,4 @@ export class Peers {
     this.env.count('framesSent');
     this.env.send(link.id, this.encoder.frame(header, ops));
   }
-}
-
-function trim<Key>(remembered: Set<Key> | Map<Key, unknown>): void {
-  if (remembered.size <= REMEMBERED_MAX) return;
-  const [oldest] = remembered.keys();
-  remembered.delete(oldest as Key);
 }

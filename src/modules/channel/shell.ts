@@ -16,7 +16,6 @@ const CONTROL = /* @__PURE__ */ moduleRequest<{ c: string; user?: string; channe
 );
 /** The name of the instance, which is also the version of the protocol. */
 const NAME = '1';
-const RELIABLE = { reliable: true };
 /** How long a probe or a revocation waits for a member. */
 const CONTROL_MS = 2000;
 /** The end of a join has no event. */
@@ -32,7 +31,6 @@ export class HubShell {
   readonly host: ModuleHost<CounterOf<'channels'>, GaugeOf<'channels'>>;
   readonly hub: Hub;
   readonly port: ChannelPort;
-  readonly #revokeListeners = new Set<(user: string, channel: string) => void>();
   /** Rejects the publishes that wait. */
   readonly #waiting = new Set<(error: GossipError) => void>();
   readonly #afterTurn: (run: () => void) => void;
@@ -56,7 +54,7 @@ export class HubShell {
       now: () => clock.now(),
       random: () => 1 + Math.floor(Math.random() * 0xffff_ffff),
       // The cluster counts and logs a failure, and the receiver notices the missing frame.
-      send: (to, f) => void cluster.send(to, FRAME, { c: NAME, f }, RELIABLE),
+      send: (to, f) => void cluster.send(to, FRAME, { c: NAME, f }),
       probe: (id) => void this.#probe(id).then((result) => hub.peers.probed(id, result)),
       wake: () => this.#wake(),
       count: (counter) => host.count(counter),
@@ -75,8 +73,8 @@ export class HubShell {
       },
       position: () => hub.position(),
       onRevoke: (listener) => {
-        this.#revokeListeners.add(listener);
-        return () => void this.#revokeListeners.delete(listener);
+        hub.revokeListeners.add(listener);
+        return () => void hub.revokeListeners.delete(listener);
       },
     };
     host.report({
@@ -104,7 +102,7 @@ export class HubShell {
     });
     host.onRequest(CONTROL, CONTROL_MS, ({ user, channel }, from) => {
       if (!this.#admits(from)) return false;
-      if (typeof user === 'string' && typeof channel === 'string') this.#revokeHere(user, channel);
+      if (typeof user === 'string' && typeof channel === 'string') hub.revoke(user, channel);
       return hub.isHub;
     });
     const changed = ({ member }: { member: Member }) => {
@@ -172,29 +170,26 @@ export class HubShell {
   }
 
   async revoke(user: string, channel: string): Promise<void> {
-    const { cluster } = this;
+    const { cluster, hub } = this;
     if (this.#isStopped) throw new GossipError('ERR_CLOSED', 'this member is closed');
-    this.#revokeHere(user, channel);
+    hub.revoke(user, channel);
+    const ids = hub.peers.ids();
+    const confirmed = hub.noteRevocation(user, channel);
     const failures = await Promise.all(
-      this.hub.peers.ids().map(async (id) => {
+      ids.map(async (id) => {
         try {
           await cluster.request(id, CONTROL, { c: NAME, user, channel }, { timeoutMs: CONTROL_MS });
-          return [];
         } catch (error) {
           const member = cluster.member(id);
-          return hasNoHub(error) || member?.state === 'leaving'
-            ? []
-            : [`${id} at ${member?.address} (${errorMessage(error)})`];
+          if (!hasNoHub(error) && member?.state !== 'leaving')
+            return `${id} at ${member?.address} (${errorMessage(error)})`;
         }
+        confirmed(id);
+        return '';
       }),
     );
-    const unconfirmed = failures.flat().join(', ');
+    const unconfirmed = failures.filter(Boolean).join(', ');
     if (unconfirmed) throw new GossipError('ERR_UNREACHABLE', `the revocation was not confirmed by ${unconfirmed}`);
-  }
-
-  #revokeHere(user: string, channel: string): void {
-    this.hub.revoke(user, channel);
-    for (const listener of this.#revokeListeners) listener(user, channel);
   }
 
   #wake(): void {

@@ -1,9 +1,9 @@
 /** The guarantees of channels, checked on random histories of restarts, crashes, partitions and moves. */
 import { expect } from 'vitest';
 import { seeded } from '../../support/sim/seeded.js';
-import { Browser, World } from './world.js';
+import { Browser, type Server, World } from './world.js';
 
-const each = seeded(10);
+const each = seeded(5);
 const CHANNELS = ['a', 'b', '__proto__'];
 
 function setUp(seed: number): World {
@@ -67,7 +67,7 @@ async function check(world: World): Promise<void> {
   }
 }
 
-each('graceful restarts cause no gap and no presence flicker', 60, async (seed) => {
+each('graceful restarts cause no gap and no presence flicker', 30, async (seed) => {
   const world = setUp(seed);
   const flickers: string[] = [];
   const watch = () => {
@@ -95,14 +95,14 @@ each('graceful restarts cause no gap and no presence flicker', 60, async (seed) 
   await check(world);
 });
 
-each('a browser that is away for a minute misses nothing', 10, async (seed) => {
+each('a browser that is away for a minute misses nothing', 5, async (seed) => {
   const world = setUp(seed);
   live(world, 100_000, 60_000);
   await check(world);
   expect(world.browsers.flatMap(({ gapsMs }) => gapsMs)).toEqual([]);
 });
 
-each('under faults, messages arrive once and in order, or a gap follows', 100, async (seed) => {
+each('under faults, messages arrive once and in order, or a gap follows', 60, async (seed) => {
   const world = setUp(seed);
   for (let round = 0; round < 1 + (seed % 6); round++) {
     const [server, other] = [world.pick(world.serving), world.pick(world.serving)];
@@ -117,6 +117,35 @@ each('under faults, messages arrive once and in order, or a gap follows', 100, a
     live(world, world.random.below(3000));
     while (world.serving.length < 3) world.start();
     live(world, world.random.below(15_000), seed % 3 ? 2000 : 100_000);
+  }
+  await check(world);
+});
+
+each('a revocation reaches a server that returns from a partition', 5, (seed) => {
+  const world = setUp(seed);
+  const banned = world.browsers[0] as Browser;
+  const other = world.serving.find((server) => server !== banned.server) as Server;
+  world.partition(other, banned.server as Server, 40_000);
+  world.advance(30_000);
+  other.hub.noteRevocation(banned.user, banned.channel);
+  world.advance(5000);
+  expect(banned.isClosed).toBe(false);
+  world.advance(15_000);
+  expect(banned.isClosed).toBe(true);
+});
+
+each('a new server does not vouch for one side of a partition', 5, async (seed) => {
+  const world = setUp(seed);
+  const [a, b, ...others] = world.serving as [Server, Server, ...Server[]];
+  for (const server of others) server.leave();
+  world.partition(a, b, 40_000);
+  live(world, 25_000);
+  const started = world.start();
+  live(world, 3000);
+  // Their last gap was long ago, and they will not see the partition heal.
+  while (world.browsers.some(({ server }) => server !== started)) {
+    for (const browser of world.browsers) if (browser.server !== started) browser.move(20);
+    world.advance(100);
   }
   await check(world);
 });

@@ -275,6 +275,8 @@ export class Browser {
       unsubscribe: unused,
     });
     this.state.subscription.on(chat, ({ data }) => this.received.push(data));
+    // The event itself would come too late to read the virtual time.
+    this.state.gap = () => void this.gapsMs.push(world.nowMs);
     world.browsers.push(this);
     this.#connect();
   }
@@ -307,8 +309,8 @@ export class Browser {
       },
       message: (message) => down(() => state.message(message)),
       presence: (changes) => down(() => state.presence(changes)),
-      gap: () => down(() => this.gapsMs.push(world.nowMs)),
-      ended: () => down(() => this.move(500)),
+      gap: () => down(() => state.gap()),
+      ended: ({ code }) => down(() => (code === 'ERR_REFUSED' ? this.close() : this.move(500))),
     };
     const ping = () => {
       if (this.#connection !== connection || server.state !== 'serving') return;
