@@ -80,6 +80,8 @@ export class Pilot {
   /** The quorums whose meeting was logged. */
   #rivals: string[] = [];
   #view: View | undefined;
+  /** The leader, while it is in the member list. When it disappears, the next one is looked for at once. */
+  #listedLeader: string | undefined;
   #term = 0;
   #floor = 0;
   #ended: string | undefined;
@@ -369,6 +371,9 @@ export class Pilot {
     const { leaseMs, isCandidate } = this.options;
     const replica = this.options.replica();
     const leaves = this.#leavingAtMs !== undefined;
+    const isListed = this.leader !== undefined && this.options.tagged().includes(this.leader);
+    if (!isListed && this.leader === this.#listedLeader) this.leader = undefined;
+    this.#listedLeader = isListed ? this.leader : undefined;
     if (origin && replica) this.#watch(replica, origin);
     else if (isCandidate && !leaves && nowMs >= this.#holdUntilMs) this.#run(this.#founding.tick(nowMs));
     if (this.#isReplacing) return;

@@ -166,6 +166,21 @@ describe('scaling', () => {
     await harness.within(last.stop('leave'), LEASE_MS);
   });
 
+  test('a client finds the next voters right after a deployment', async () => {
+    const { harness, start, settled } = deployment();
+    let old = await start();
+    const client = await start({ tags: [] });
+    await settled([old]);
+    for (let n = 0; n < 3; n++) {
+      await harness.within(client.locks.list(), 2 * LEASE_MS);
+      const next = await start();
+      await harness.clock.advance(50);
+      await harness.within(old.stop('leave'), LEASE_MS);
+      await harness.within(client.locks.list(), LEASE_MS);
+      old = next;
+    }
+  });
+
   test('a client outlives all replicas and uses the next ones', async () => {
     const { harness, start, settled } = deployment();
     const [first, client] = [await start(), await start({ tags: [] })];
