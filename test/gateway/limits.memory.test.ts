@@ -74,8 +74,9 @@ test.each([10, 50_000])('updates of %i bytes for a stalled leaf do not accumulat
   const { h, a, client: connect } = await gatewayWorld();
   const client = await connect();
   client.theirs.hold();
-  // This makes the leaf count as slow.
-  await h.within(a.send(client.id, blob, new Uint8Array(300_000)), 100);
+  // This makes the leaf count as slow. The call waits for the leaf.
+  a.send(client.id, blob, new Uint8Array(300_000)).catch(() => {});
+  await h.clock.advance(100);
   const before = retainedBytes();
   for (let round = 0; round < 50; round++) {
     for (let n = 0; n < 10; n++) a.setMetadata({ round, n, note: new Uint8Array(bytes) });
