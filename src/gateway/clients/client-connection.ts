@@ -165,7 +165,7 @@ export class ClientConnection implements SessionLine {
     const refusal = grant.admit({ id, user, expiresAt: admission.expiresAt }, this.#renew.bind(this));
     if (refusal !== undefined) return refusal;
     if (Object.keys(admission.limits ?? {}).length > 0) this.#limits = { ...this.#limits, ...admission.limits };
-    const from = Object.freeze({ id, user, tags: Object.freeze(tags) });
+    const from = Object.freeze({ id, user, tags: Object.freeze([...tags]) });
     this.#session = new ClientSession(clients, this, from, this.#limits, clients.options.exposure, hello.secret);
     return undefined;
   }

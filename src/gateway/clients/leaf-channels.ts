@@ -30,9 +30,8 @@ export class LeafChannels implements SessionLine {
 
   send(frame: Frame): void {
     if (this.#isEnded) return;
-    if (this.connection.retainedBytes + frame.length > this.limits.queueBytesMax) {
-      this.expel('slow', 'the send queue to the leaf exceeds limits.queueBytesMax');
-    } else this.connection.write(frame).catch(() => {});
+    if (this.connection.hasRoomFor(frame.length)) this.connection.write(frame).catch(() => {});
+    else this.expel('slow', 'the send queue to the leaf exceeds limits.queueBytesMax');
   }
 
   expel(why: 'abusive' | 'refused' | 'slow', reason: string): void {

@@ -126,9 +126,11 @@ export class ClientSession implements SubscriberSession {
       return;
     }
     this.#openBytes += payloadBytes(packet);
+    const cost = Math.min(frame.length, bytes);
     if (packet.kind === 'ping') this.#send({ kind: 'position', position: undefined });
     if (packet.kind === 'leave') this.#leave();
-    else if (this.#queue.push([packet, Math.min(frame.length, bytes)]) === 1) this.#run();
+    else if (this.#queue.length === 0 && this.#allowance.take(cost, this.clients.clock.now())) this.#start(packet);
+    else if (this.#queue.push([packet, cost]) === 1) this.#run();
   }
 
   tick(nowMs: number): void {

@@ -194,6 +194,11 @@ export class WebSocketConnection {
     return buffered + this.#frames.overheadBytes(buffered) + (this.#pacer?.queuedBytes ?? 0);
   }
 
+  /** Whether the send queue can take a frame of this size. */
+  hasRoomFor(bytes: number): boolean {
+    return this.retainedBytes + bytes <= this.#options.limits.sendQueueBytesMax;
+  }
+
   /** Whether it can be written to. */
   get usable(): boolean {
     return this.#greeted && !this.over;

@@ -41,7 +41,7 @@ export function addRoute(server: Server, upgrader: Upgrader, warn: (message: str
     // A gateway can tell a browser tab that its path is wrong.
     if ((match ?? routes.find((other) => other.isGateway) ?? routes[0]) !== route) return;
     // Node.js removes its own error listener before it emits `upgrade`.
-    stream.on('error', () => {});
+    stream.on('error', ignore);
     const { bytesWritten } = stream as Socket;
     const isHandled = () => !stream.writable || (stream as Socket).bytesWritten !== bytesWritten;
     if (match) {
@@ -58,6 +58,9 @@ export function addRoute(server: Server, upgrader: Upgrader, warn: (message: str
   server.prependListener('upgrade', Object.assign(listener, { [ROUTE]: route }));
   return () => server.removeListener('upgrade', listener);
 }
+
+/** Not a closure, which would retain the HTTP request for as long as the connection lasts. */
+function ignore(): void {}
 
 /** The routes of a server, newest first. */
 function routesOf(server: Server): Route[] {
