@@ -35,6 +35,7 @@ export default {
     'axe-core',
     'miniflare',
     'playwright',
+    'react-dom',
     'rollup',
     'socket.io',
     'socket.io-client',

@@ -235,7 +235,9 @@ export class Subscriptions {
     if (!entry.hasPresence && state !== undefined) {
       throw new GossipError('ERR_REFUSED', `authorizeChannel has not granted presence in "${entry.channel}"`);
     }
-    entry.presence = this.#encodePresence(state);
+    const [before, bytes] = [entry.presence, this.#encodePresence(state)];
+    if (bytes?.length === before?.length && !bytes?.some((byte, at) => byte !== before?.[at])) return;
+    entry.presence = bytes;
     this.#sendPresence(entry);
   }
 

@@ -25,6 +25,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/quorum': /the operation may or may not have been applied/,
   'isogossip/lock': /did not become free before the timeout/,
   'isogossip/server': /refusing to listen on/,
+  'isogossip/react': /must be used inside <GossipProvider>/,
   'isogossip/socket.io': /Socket\.IO adapter: /,
   'isogossip/testing': /a simulation needs a wire/,
   'isogossip/codec/msgpack-raw': /msgpack-raw/,

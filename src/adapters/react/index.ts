@@ -1,0 +1,323 @@
+'use client';
+
+/**
+ * `isogossip/react`: hooks for clients and leaves. It imports only types from the rest of the package,
+ * so a page contains just the code that it uses. Rendering never connects; effects do.
+ */
+import {
+  createContext,
+  createElement,
+  type ReactElement,
+  type ReactNode,
+  useCallback,
+  useContext,
+  useEffect,
+  useInsertionEffect,
+  useMemo,
+  useRef,
+  useSyncExternalStore,
+} from 'react';
+import type { Client, ClientStatus, GossipError, MessageType, Publication } from '../../client/index.js';
+import type { Cluster, ClusterStatus, Member, MemberState, Message } from '../../index.js';
+import type { Channels } from '../../modules/channel/index.js';
+import type { Store } from '../../modules/store/store.js';
+import { type ChannelState, NOBODY, SharedChannels, SUBSCRIBING } from './channels.js';
+
+export type { ChannelState } from './channels.js';
+
+/** The props of {@link GossipProvider}. Pass `client` or `cluster`. While both are `undefined`, hooks wait. */
+export interface GossipProviderProps {
+  /** The result of `connect` from `isogossip/client`. */
+  client?: Client | undefined;
+  /** A leaf: a member that connects through a gateway. */
+  cluster?: Cluster | undefined;
+  /** The result of `createChannels(cluster)`, if the leaf uses channels. */
+  channels?: Channels | undefined;
+  children?: ReactNode;
+}
+
+/** The result of {@link useStatus}. */
+export interface ConnectionState {
+  readonly status: Exclude<ClientStatus, 'idle'> | ClusterStatus;
+  /** Why a client is not connected. For a leaf, see `cluster.health()`. */
+  readonly error: GossipError | undefined;
+}
+
+/** The result of {@link useChannel}. Its functions stay the same until the channel or the client changes. */
+export interface ChannelHandle extends ChannelState {
+  /**
+   * Sends a message to all other subscribers, but not to the hooks of this provider. It waits for the
+   * subscription, and resolves when the gateway has confirmed the message.
+   */
+  publish<T, Input = T>(message: MessageType<T, Input>, data: Input): Promise<void>;
+  /** Subscribes again if the channel is `closed`. This also happens after each reconnect. */
+  retry(): void;
+}
+
+interface Provided {
+  readonly client: Client | undefined;
+  readonly cluster: Cluster | undefined;
+  readonly shared: SharedChannels | undefined;
+}
+
+const Context = /* @__PURE__ */ createContext<Provided | undefined>(undefined);
+const NO_MEMBERS: readonly Member[] = /* @__PURE__ */ Object.freeze([]);
+const nothing = (): undefined => undefined;
+
+/**
+ * Gives the hooks a client or a leaf. Create it outside of components; the provider never closes it.
+ * Components that use the same channel share one subscription, which ends when the last one unmounts.
+ * @example
+ * ```ts
+ * import { connect } from 'isogossip/client';
+ * import { GossipProvider } from 'isogossip/react';
+ *
+ * const client = connect({ gateways: '/gossip' });
+ * export const Root = ({ children }: React.PropsWithChildren) => (
+ *   <GossipProvider client={client}>{children}</GossipProvider>
+ * );
+ * ```
+ */
+export function GossipProvider({ client, cluster, channels, children }: GossipProviderProps): ReactElement {
+  const value = useMemo(() => provide({ client, cluster, channels }), [client, cluster, channels]);
+  return createElement(Context.Provider, { value }, children);
+}
+
+function provide({ client, cluster, channels }: GossipProviderProps): Provided {
+  if (client && cluster) throw new TypeError('pass either client or cluster to <GossipProvider>, not both');
+  if (!client && !cluster) return { client, cluster, shared: undefined };
+  if (typeof (client ? client.subscribe : cluster?.members) !== 'function') {
+    throw new TypeError('<GossipProvider> needs client={connect(options)} or cluster={await createCluster(options)}');
+  }
+  const source = client ?? channels;
+  const shared = new SharedChannels({
+    async subscribe(name) {
+      if (source) return source.subscribe(name);
+      throw new TypeError('a leaf needs <GossipProvider channels={createChannels(cluster)}>');
+    },
+    onConnected(handler) {
+      const changed = ({ status }: { status: string }) => status === 'connected' && handler();
+      return client?.on('status', changed) ?? cluster?.on('status', changed) ?? nothing;
+    },
+  });
+  return { client, cluster, shared };
+}
+
+function useProvided(): Provided {
+  const provided = useContext(Context);
+  if (!provided) throw new TypeError('the hooks of isogossip/react must be used inside <GossipProvider>');
+  return provided;
+}
+
+/** Keeps the value of the last committed render. */
+function useLatest<T>(value: T): { readonly current: T } {
+  const latest = useRef(value);
+  useInsertionEffect(() => {
+    latest.current = value;
+  });
+  return latest;
+}
+
+/** Holds a channel open, and renders again when the result of `read` changes. */
+function useShared<T>(shared: SharedChannels | undefined, name: string | undefined, read: () => T, initial: T): T {
+  const subscribe = useCallback(
+    (notify: () => void) => {
+      if (!shared || name === undefined) return nothing;
+      const { channel, release } = shared.hold(name);
+      channel.watchers.add(notify);
+      return () => {
+        channel.watchers.delete(notify);
+        release();
+      };
+    },
+    [shared, name],
+  );
+  return useSyncExternalStore(subscribe, read, () => initial);
+}
+
+/**
+ * Connects, and returns the status of the client or leaf. It is `connecting` during server rendering.
+ * @example
+ * ```ts
+ * import { useStatus } from 'isogossip/react';
+ *
+ * export function Banner() {
+ *   const { status, error } = useStatus();
+ *   return status === 'connected' ? null : <p>{error?.message ?? status}</p>;
+ * }
+ * ```
+ */
+export function useStatus(): ConnectionState {
+  const { client, cluster } = useProvided();
+  const subscribe = useCallback(
+    (notify: () => void) => {
+      // A failed first attempt sets the error without changing the status.
+      if (client?.status === 'idle' || client?.status === 'connecting') client.ready().catch(notify);
+      return client?.on('status', notify) ?? cluster?.on('status', notify) ?? nothing;
+    },
+    [client, cluster],
+  );
+  const readStatus = () => {
+    const now = (client ?? cluster)?.status ?? 'idle';
+    return now === 'idle' ? 'connecting' : now;
+  };
+  const status = useSyncExternalStore(subscribe, readStatus, () => 'connecting' as const);
+  const error = useSyncExternalStore(subscribe, () => client?.error, nothing);
+  return useMemo(() => ({ status, error }), [status, error]);
+}
+
+/**
+ * Subscribes to a channel while the component is mounted. Messages and presence cause no render.
+ * @param name - `undefined` subscribes to nothing.
+ * @example
+ * ```ts
+ * import { useChannel } from 'isogossip/react';
+ *
+ * const wave = defineMessage<string>('wave');
+ * export function Wave() {
+ *   const { publish, error } = useChannel('room:42');
+ *   return <button onClick={() => publish(wave, 'hello')}>{error?.message ?? 'Wave'}</button>;
+ * }
+ * ```
+ */
+export function useChannel(name: string | undefined): ChannelHandle {
+  const { shared } = useProvided();
+  const state = useShared(shared, name, () => shared?.find(name)?.state ?? SUBSCRIBING, SUBSCRIBING);
+  const actions = useMemo<Omit<ChannelHandle, keyof ChannelState>>(
+    () => ({
+      publish(message, data) {
+        if (!shared || name === undefined) {
+          return Promise.reject(new TypeError('publish() needs a channel name, and a provider with a client or leaf'));
+        }
+        const { channel, release } = shared.hold(name);
+        const published = channel.publish(message, data);
+        published.then(release, release);
+        return published;
+      },
+      retry: () => shared?.find(name)?.retry(),
+    }),
+    [shared, name],
+  );
+  return useMemo(() => ({ ...state, ...actions }), [state, actions]);
+}
+
+/**
+ * Calls the latest `handler` for each message of a type in a channel. It never causes a render.
+ * @example
+ * ```ts
+ * import { useMessage } from 'isogossip/react';
+ * import { useState } from 'react';
+ *
+ * const price = defineMessage<number>('price');
+ * export function Price() {
+ *   const [latest, setLatest] = useState<number>();
+ *   useMessage('prices', price, ({ data }) => setLatest(data));
+ *   return <output>{latest}</output>;
+ * }
+ * ```
+ */
+export function useMessage<T>(
+  channel: string | undefined,
+  message: MessageType<T>,
+  handler: (message: Publication<T>) => unknown,
+): void;
+/** For a leaf: calls the latest `handler` for each broadcast or direct message of a type. */
+export function useMessage<T>(message: MessageType<T>, handler: (message: Message<T>) => unknown): void;
+export function useMessage(...args: unknown[]): void {
+  const inChannel = args.length > 2;
+  const [name, message, handler] = (inChannel ? args : [undefined, ...args]) as [
+    string | undefined,
+    MessageType<unknown>,
+    (message: unknown) => unknown,
+  ];
+  const { client, cluster, shared } = useProvided();
+  if (client && !inChannel) throw new TypeError('with a client, call useMessage(channel, type, handler)');
+  const latest = useLatest({ message, handler });
+  // The definition may be a new object in each render.
+  const key = message.name ?? message.type;
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `key` stands for the definition.
+  useEffect(() => {
+    const call = (received: unknown) => latest.current.handler(received);
+    if (!inChannel) return cluster?.on(latest.current.message, call);
+    if (!shared || name === undefined) return;
+    const { channel, release } = shared.hold(name);
+    const stop = channel.listen(latest.current.message, call);
+    return () => {
+      stop();
+      release();
+    };
+  }, [cluster, shared, inChannel, name, key, latest]);
+}
+
+/**
+ * Returns the users who are present in a channel, each with the states of their tabs.
+ * @param state - makes this tab present while the component is mounted. It is sent only when its
+ *   content changes. A tab has one state in each channel, so pass it in one component.
+ * @example
+ * ```ts
+ * import { usePresence } from 'isogossip/react';
+ *
+ * export function Online({ typing }: { typing: boolean }) {
+ *   const users = usePresence('room:42', { typing });
+ *   return <p>{[...users.keys()].join(', ')}</p>;
+ * }
+ * ```
+ */
+export function usePresence<State = unknown>(
+  name: string | undefined,
+  state?: State,
+): ReadonlyMap<string, readonly State[]> {
+  const { shared } = useProvided();
+  const users = useShared(shared, name, () => shared?.find(name)?.users() ?? NOBODY, NOBODY);
+  useEffect(() => {
+    const channel = shared?.find(name);
+    const owner = {};
+    channel?.setPresence(owner, state);
+    return () => channel?.setPresence(owner, undefined);
+  }, [shared, name, state]);
+  return users as ReadonlyMap<string, readonly State[]>;
+}
+
+/**
+ * For a leaf: returns the members in a state, including the leaf itself. Copy the array before you sort it.
+ * @example
+ * ```ts
+ * import { useMembers } from 'isogossip/react';
+ *
+ * export const Count = () => <p>{useMembers().length} members</p>;
+ * ```
+ */
+export function useMembers({ state = 'alive' }: { state?: MemberState } = {}): readonly Member[] {
+  const { client, cluster } = useProvided();
+  if (client) throw new TypeError('a client sees no members; call usePresence, or pass a leaf to <GossipProvider>');
+  const subscribe = useCallback((notify: () => void) => cluster?.on('change', notify) ?? nothing, [cluster]);
+  const read = () => cluster?.members({ state }) ?? NO_MEMBERS;
+  return useSyncExternalStore(subscribe, read, () => NO_MEMBERS);
+}
+
+/**
+ * For a leaf: returns the value of a key in a store. Write it with `store.set`.
+ * @param store - the result of `createStore`, or `undefined` while it opens.
+ * @example
+ * ```ts
+ * import { useStore } from 'isogossip/react';
+ * import type { Store } from 'isogossip/store';
+ *
+ * export const Title = ({ store }: { store: Store }) => <h1>{useStore<string>(store, 'title')}</h1>;
+ * ```
+ */
+export function useStore<T = unknown>(store: Store | undefined, key: string): T | undefined {
+  const subscribe = useCallback(
+    (notify: () => void) => {
+      try {
+        return store?.watch(key, notify) ?? nothing;
+      } catch (error) {
+        // A closed store keeps its last values.
+        if ((error as GossipError).code === 'ERR_CLOSED') return nothing;
+        throw error;
+      }
+    },
+    [store, key],
+  );
+  return useSyncExternalStore(subscribe, () => store?.get<T>(key), nothing);
+}
