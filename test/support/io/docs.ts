@@ -34,7 +34,7 @@ export interface Block {
 
 /** Whether code needs a package that only `npm run test:frameworks` installs. That suite checks such code. */
 export const usesFramework = (code: string): boolean =>
-  /from '((isogossip\/)?(socket\.io|react)|next\/|@nestjs\/|@jest\/)/.test(code);
+  /(from |import\()'((isogossip\/)?(socket\.io|react)|next\/|@\/|@nestjs\/|@jest\/)/.test(code);
 
 /** All blocks of a page, in order. */
 export function blocksOf(page: string): Block[] {
@@ -46,7 +46,7 @@ export function blocksOf(page: string): Block[] {
     const [, language, code] = /^```(\w*)\n([\s\S]*?)^```$/m.exec(part) ?? [];
     if (title !== undefined) section = title;
     else if (code !== undefined) {
-      const [, file] = /\bthis as `([\w.]+)`[^`]*\s*$/.exec(before) ?? [];
+      const [, file] = /\bthis as `([\w./]+)`[^`]*\s*$/.exec(before) ?? [];
       blocks.push({ page, section, language: language ?? '', code, file });
     }
     before = part;

@@ -28,6 +28,7 @@ describe('code', () => {
       '': 'a diagram or a layout',
       ts: 'compiled by test/system/types/types.io.test.ts',
       js: 'compiled by test/system/types/types.io.test.ts',
+      tsx: 'compiled by test/system/frameworks',
       bash: 'run below',
       json: 'read below',
       text: 'compared below',

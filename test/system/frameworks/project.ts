@@ -1,8 +1,8 @@
 /** Sets up a folder of `projects/` as a user would: outside the checkout, with the packed package. */
 import { execFile } from 'node:child_process';
-import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { blocksOf, ROOT } from '../../support/io/docs.js';
 
@@ -31,7 +31,12 @@ export async function createProject(name: string): Promise<Project> {
     folder,
     npm,
     async saveGuide(page, subfolder = '') {
-      for (const { file, code } of blocksOf(page)) if (file) await writeFile(join(folder, subfolder, file), code);
+      for (const { file, code } of blocksOf(page)) {
+        if (!file) continue;
+        const path = join(folder, subfolder, file);
+        await mkdir(dirname(path), { recursive: true });
+        await writeFile(path, code);
+      }
     },
     remove: () => rm(folder, { recursive: true, force: true }),
   };
