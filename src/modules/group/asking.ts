@@ -28,7 +28,7 @@ export function isOf(error: unknown, ...codes: readonly GossipErrorCode[]): erro
  * Calls a function for each item, for a limited number at a time, so that sockets and deadlines suffice. Rejects with
  * the first failure.
  */
-export async function pooled<T>(items: readonly T[], work: (item: T, index: number) => Promise<void>): Promise<void> {
+async function pooled<T>(items: readonly T[], work: (item: T, index: number) => Promise<void>): Promise<void> {
   /** Source: guess, well below `pendingRequestsMax` and the files that a process may open. */
   const AT_A_TIME = 256;
   const left = items.entries();

@@ -8,8 +8,9 @@ import { checkKind, type Kinds, readOptions } from '../../base/read-options.js';
 import { type ModuleEvents, ModuleHost } from '../../cluster/module-host.js';
 import type { Cluster, ClusterEvent, Member, MemberId, MessageType, RequestType } from '../../index.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
-import { Asking, type AskOptions, type GroupAnswer, isOf, pooled } from './asking.js';
+import { Asking, type AskOptions, type GroupAnswer, isOf } from './asking.js';
 import { type GroupCriteria, matcher } from './criteria.js';
+import { Pace } from './pace.js';
 import { type GroupEvent, isHere, Roster } from './roster.js';
 
 /** `resumed`: while a leaf was away, its own tags may have changed without another event. */
@@ -27,6 +28,7 @@ export class Group implements Disposable, Iterable<Member> {
   readonly #criteria: GroupCriteria;
   readonly #roster: Roster;
   readonly #asking: Asking;
+  readonly #pace = new Pace();
   readonly #host: ModuleHost<CounterOf<'group'>, GaugeOf<'group'>>;
   readonly #events: ModuleEvents<Record<GroupEvent['type'], GroupEvent>>;
   #self: Member;
@@ -97,8 +99,9 @@ export class Group implements Disposable, Iterable<Member> {
    * cluster broadcast. Otherwise the message is sent to each member separately.
    *
    * @param options - `reliable`: send to Go peers over a transport that retransmits lost packets.
-   * @returns a promise that resolves when the transport has accepted the message. Unreachable
-   *   members do not cause an error; they are counted in `sendsFailed`.
+   * @returns a promise that resolves when the message is accepted. A member that is far behind delays
+   *   it by at most 1 s. Members that do not accept it cause no error; they are counted in
+   *   `sendsFailed`, and messages that are lost later cause the cluster's `lost` event.
    * @throws GossipError the other errors of {@link Cluster.broadcast} or {@link Cluster.send}.
    */
   broadcast<T, Input = T>(
@@ -110,14 +113,14 @@ export class Group implements Disposable, Iterable<Member> {
     const read = readOptions(options, { reliable: 'flag' });
     const { tag = '', where } = this.#criteria;
     if (!where) return this.#cluster.broadcast(message, data, { ...read, tag });
-    const sent = pooled(this.#others(), async (member) => {
-      try {
-        await this.#cluster.send(member, message, data, read);
-      } catch (error) {
+    const sends = this.#others().map((member) => {
+      const sending = this.#cluster.send(member, message, data, read).catch((error) => {
         if (!isOf(error, 'ERR_UNREACHABLE', 'ERR_UNKNOWN_MEMBER', 'ERR_OVERLOADED')) throw error;
         this.#host.count('sendsFailed');
-      }
+      });
+      return [member.id, sending] as const;
     });
+    const sent = this.#pace.wait(sends, this.#cluster.shell.options.clock);
     // The cluster counts and logs the failure.
     sent.catch(() => {});
     return sent;

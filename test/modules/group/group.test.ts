@@ -126,12 +126,26 @@ describe('what is said to them', () => {
     expect(at('d')).toEqual(['m3 d direct']);
   });
 
+  test('a frozen member delays an awaiting sender only once', async () => {
+    const harness = new Harness();
+    const { first, heard } = await four(harness);
+    const group = createGroup(first, { where: { zone: 'eu' } });
+    const { transport } = first.shell.link;
+    const { send } = transport;
+    transport.send = async (to, frame, how) => (to === 'm1' && how.reliable ? undefined : send(to, frame, how));
+    const sendAll = async () => {
+      for (let n = 0; n < 1100; n++) await group.broadcast(chat, 'x', { reliable: true });
+    };
+    await harness.within(sendAll(), 1100);
+    expect(heard).toEqual(Array(1100).fill('m2 x direct'));
+  });
+
   test('who cannot be reached is counted, what cannot be sent is refused', async () => {
     const harness = new Harness();
     const { first, members, heard } = await four(harness);
     const group = createGroup(first, { where: { zone: 'eu' } });
     await members[1]?.close();
-    await harness.within(group.broadcast(chat, 'x'), 1000);
+    await harness.within(group.broadcast(chat, 'x', { reliable: false }), 1000);
     await settled();
     expect([heard, group.stats().sendsFailed]).toEqual([['m2 x direct'], 1]);
     await expect(group.broadcast(chat, Symbol('no') as never)).rejects.toEqual(code('ERR_CODEC'));

@@ -45,7 +45,8 @@ await describeReleases('streams', (released) => {
 
   test('fail a released caller at once when overloaded', async () => {
     const current = await start(today, { limits: { incomingRequestsMax: 1 } });
-    const old = await start(released, { join: [current.address] });
+    const old = await start(released);
+    await old.join([current.address]);
     await together(old, current);
     current.handle(echo, () => new Promise(() => {}));
     old.request(current.id, echo, 1).catch(() => {});
