@@ -46,6 +46,8 @@ export class CatchUp {
   readonly #next = new Map<Room, Subscriber[]>();
   readonly #running = new Map<Room, Query>();
   readonly #byId = new Map<number, Query>();
+  /** Queries with all responses. They end with the turn, when the rest of their frames has been read. */
+  readonly #answered = new Set<Query>();
   #lastId = 0;
 
   constructor(
@@ -73,8 +75,8 @@ export class CatchUp {
     this.env.wake();
   }
 
-  /** Sends the queries of this turn. */
-  start(): void {
+  /** Sends the queries of this turn, and starts the subscribers whose query is answered. */
+  run(): void {
     for (const [room, queued] of this.#next) {
       if (this.#running.has(room)) continue;
       this.#next.delete(room);
@@ -88,6 +90,11 @@ export class CatchUp {
       this.#byId.set(query.id, query);
       this.peers.sendAll({ op: 'query', id: query.id, channel: room.name, since });
       this.#check(query);
+    }
+    for (const query of this.#answered) {
+      this.#answered.delete(query);
+      this.#byId.delete(query.id);
+      this.#release(query);
     }
   }
 
@@ -130,17 +137,20 @@ export class CatchUp {
   }
 
   tick(): void {
-    for (const query of this.#running.values()) if (++query.ticks > WAIT_TICKS) this.#release(query);
+    for (const query of this.#running.values())
+      if (++query.ticks > WAIT_TICKS && query.waiting.size > 0) this.#release(query);
   }
 
   #check(query: Query): void {
     const { id, room, since, floor, messages, waiting, subscribers } = query;
     if (waiting.size > 0) return;
-    this.#byId.delete(id);
-    if (this.#running.get(room) === query) this.#release(query);
-    else if (floor > since || messages.length > 0) {
-      for (const subscriber of subscribers) if (room.ready.has(subscriber)) this.rooms.gap(subscriber);
+    if (this.#running.get(room) === query) {
+      this.#answered.add(query);
+      return;
     }
+    this.#byId.delete(id);
+    if (floor <= since && messages.length === 0) return;
+    for (const subscriber of subscribers) if (room.ready.has(subscriber)) this.rooms.gap(subscriber);
   }
 
   #release(query: Query): void {

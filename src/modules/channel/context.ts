@@ -57,14 +57,6 @@ export function newSender(env: HubEnvironment): string {
   return `${env.random().toString(36)}-${env.random().toString(36)}`;
 }
 
-/** FNV-1a, with the final mix of MurmurHash3 so that similar strings do not cancel out in a XOR. */
-export function hash(text: string): number {
-  let sum = 0x811c9dc5;
-  for (let at = 0; at < text.length; at++) sum = Math.imul(sum ^ text.charCodeAt(at), 0x01000193);
-  sum = Math.imul(sum ^ (sum >>> 16), 0x85ebca6b);
-  return (sum ^ (sum >>> 13)) >>> 0;
-}
-
 /** Removes the oldest entry of a collection that has grown beyond its limit. */
 export function trim<Key>(entries: Set<Key> | Map<Key, unknown>, sizeMax: number): void {
   if (entries.size <= sizeMax) return;

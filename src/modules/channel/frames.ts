@@ -28,7 +28,7 @@ const LAYOUTS = {
   serverOnly: { pattern: 'string' },
   /** A revocation that the receiver has not confirmed. */
   revoke: { user: 'string', channel: 'string' },
-  /** A hub that the sender knows. */
+  /** A hub that the sender is linked to. */
   hub: { id: 'string' },
   /** An epoch whose positions the sender accepts. */
   epoch: { epoch: 'number' },
@@ -52,6 +52,10 @@ const LAYOUTS = {
   bye: { isLogSafe: 'flag', hasPublished: 'flag' },
   /** The sender's link to a hub has ended. That hub was still running at `time`. */
   unlinked: { id: 'string', time: 'number' },
+  /** A member that the sender cannot reach, until it sends `hub` for it. */
+  missing: { id: 'string' },
+  /** A hub that cannot reach the receiver. */
+  missedBy: { id: 'string' },
 } as const;
 
 interface FieldTypes {
@@ -78,8 +82,7 @@ export interface Header {
   /** Bytes of operations that the sender has received. */
   readonly ack: number;
   readonly time: number;
-  /** A checksum of the hubs that the sender is linked to, and the epoch of its positions. */
-  readonly view: number;
+  /** The epoch of the sender's positions. */
   readonly epoch: number;
   /** No message with an earlier timestamp follows. */
   readonly isCurrent: boolean;
@@ -119,7 +122,7 @@ export class Encoder {
 
   frame(header: Header, ops: readonly Uint8Array[]): Uint8Array {
     const w = this.#others;
-    for (const value of [header.session, header.echo, header.view, header.epoch]) w.u32(value);
+    for (const value of [header.session, header.echo, header.epoch]) w.u32(value);
     for (const value of [header.offset, header.ack, header.time]) writeNumber(w, value);
     w.u8(Number(header.isCurrent) + 2 * Number(header.wantsAck));
     for (const op of ops) w.raw(op);
@@ -130,7 +133,7 @@ export class Encoder {
 /** @throws GossipError `ERR_PACKET` */
 export function decodeFrame(frame: Uint8Array): Frame {
   const r = new Reader(frame);
-  const [session, echo, view, epoch] = [r.u32(), r.u32(), r.u32(), r.u32()];
+  const [session, echo, epoch] = [r.u32(), r.u32(), r.u32()];
   const [offset, ack, time] = [readNumber(r), readNumber(r), readNumber(r)];
   const flags = r.u8();
   const bytes = r.left;
@@ -139,7 +142,6 @@ export function decodeFrame(frame: Uint8Array): Frame {
   return {
     session,
     echo,
-    view,
     epoch,
     offset,
     ack,

@@ -100,7 +100,7 @@ export class Hub {
       // One by one, so that a publish from a callback queues behind the others.
       for (const publish of this.#held) publish();
       if (this.#held.length > 0) this.#held = [];
-      this.#catchUp.start();
+      this.#catchUp.run();
     }
     if (this.#held.length === 0) this.#handover.run();
     this.rooms.flush();

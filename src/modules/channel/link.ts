@@ -23,17 +23,19 @@ export class Link {
   echo = 0;
   /** Whether both sides know each other's interest. */
   isSynced = false;
-  /** The state of the peer when the link opened: its other peers, and the epochs that it accepted. */
-  readonly introduction = { hubs: new Set<MemberId>(), epochs: new Set<number>(), hasPublished: false };
+  /** The hubs that the peer is linked to, and those that it cannot reach. */
+  readonly hubs = new Set<MemberId>();
+  readonly missing = new Set<MemberId>();
+  /** The epochs that the peer accepted when the link opened. */
+  readonly epochs = new Set<number>();
   /** The channels that the peer wants. */
   readonly wants = new Set<string>();
   /** The peer's messages have arrived up to this timestamp. */
   time = Number.POSITIVE_INFINITY;
-  /** `unlinked` operations that the peer has not processed. Each may make it replace its epoch. */
-  unlinkedInFlight = 0;
+  /** Operations that may make the peer replace its epoch, and that it has not processed. */
+  warningsInFlight = 0;
   /** From the peer's latest frame. */
   heardTime = 0;
-  view = 0;
   epoch = 0;
   silentTicks = 0;
   /** When a frame is due even without operations. */
@@ -84,14 +86,14 @@ export class Link {
   }
 
   /** @returns false if an earlier frame is missing. */
-  accept({ offset, bytes, ack, wantsAck, time, view, epoch }: Frame, nowMs: number): boolean {
+  accept({ offset, bytes, ack, wantsAck, time, epoch, isCurrent }: Frame, nowMs: number): boolean {
     if (offset !== this.#received || ack > this.#sent) return false;
     this.#received += bytes;
     this.#acked = ack;
     this.silentTicks = 0;
     this.heardTime = time;
-    this.view = view;
-    this.epoch = epoch;
+    // Operations that are still queued may explain a new epoch.
+    if (isCurrent) this.epoch = epoch;
     const unreported = this.#received - this.#reported;
     if (unreported >= WINDOW_BYTES / 4) this.dueMs = 0;
     else if (wantsAck && unreported > 0) this.dueMs = Math.min(this.dueMs, nowMs + ACK_DELAY_MS);
@@ -116,7 +118,7 @@ export class Link {
   }
 
   /** Takes the operations of the next frame: up to `bytesMax`, but at least one if the window allows. */
-  take(bytesMax: number, time: number, view: number, epoch: number): [Header, Uint8Array[]] {
+  take(bytesMax: number, time: number, epoch: number): [Header, Uint8Array[]] {
     const offset = this.#sent;
     let count = 0;
     if (offset - this.#acked < WINDOW_BYTES) {
@@ -133,6 +135,6 @@ export class Link {
     const { session, echo } = this;
     const isCurrent = this.#queue.length === 0;
     const wantsAck = this.#confirmOffset > this.#acked;
-    return [{ session, echo, offset, ack: this.#received, time, view, epoch, isCurrent, wantsAck }, ops];
+    return [{ session, echo, offset, ack: this.#received, time, epoch, isCurrent, wantsAck }, ops];
   }
 }

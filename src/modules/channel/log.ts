@@ -1,5 +1,5 @@
 /** The recent messages that a hub has published or inherited, by channel, for subscribers that resume. */
-import { type HubEnvironment, hash, newSender } from './context.js';
+import { type HubEnvironment, newSender } from './context.js';
 import { decodeRecord, type OpOf } from './frames.js';
 
 /** One minute of absence, plus the age that a subscriber's position may have had before it. */
@@ -143,4 +143,11 @@ export class Log {
   #forget(bucket: number, time: number): void {
     this.#floors[bucket] = Math.max(this.#floors[bucket] ?? 0, time);
   }
+}
+
+/** FNV-1a. */
+function hash(text: string): number {
+  let sum = 0x811c9dc5;
+  for (let at = 0; at < text.length; at++) sum = Math.imul(sum ^ text.charCodeAt(at), 0x01000193);
+  return sum >>> 0;
 }

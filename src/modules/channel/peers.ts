@@ -2,12 +2,12 @@
  * Finds the other hubs and keeps one link to each. It also decides which positions are valid.
  *
  * A position means "everything from the hubs that I am linked to, up to this time". Its epoch is a random
- * number that a hub replaces whenever it may have missed messages. Two hubs that are linked to the same
- * hubs accept each other's epochs.
+ * number that a hub replaces whenever it may have missed messages. A hub accepts the epoch of
+ * another one unless exactly one of the two can reach some third hub.
  */
 import type { Position } from '../../channel/port.js';
 import type { MemberId } from '../../index.js';
-import { type HubEnvironment, hash, SharedClock, TICK_MS, trim } from './context.js';
+import { type HubEnvironment, SharedClock, TICK_MS, trim } from './context.js';
 import { Encoder, type Frame, type Op } from './frames.js';
 import { Link } from './link.js';
 
@@ -53,9 +53,7 @@ export class Peers {
   readonly #epochs = new Set<number>();
   /** Hubs that may run without a link to this one, and when subscribers last had a reason to reload. */
   readonly unreachable = new Map<MemberId, number>();
-  readonly #id: number;
   #epoch: number;
-  #view: number;
   #startTicks = 0;
   #wasActive = false;
 
@@ -65,8 +63,6 @@ export class Peers {
   ) {
     this.clock = new SharedClock(env);
     this.#epoch = env.random();
-    this.#id = hash(env.self);
-    this.#view = this.#id;
   }
 
   /** The members that are hubs, or may be. */
@@ -137,7 +133,7 @@ export class Peers {
     for (const op of frame.ops) if (this.links.get(id) === link) this.#apply(link, op);
     if (link.isSynced && frame.isCurrent) link.time = frame.time;
     link.settle();
-    this.#compareViews(link);
+    this.#acceptFrom(link);
   }
 
   /** Finds or opens the link of a frame. @returns `undefined` for a frame of an ended link. */
@@ -160,34 +156,50 @@ export class Peers {
   }
 
   #apply(link: Link, op: Op): void {
-    if (op.op === 'hub') {
-      link.introduction.hubs.add(op.id);
-      if (!this.#wasActive) this.found(op.id);
-    } else if (op.op === 'epoch') {
-      link.introduction.epochs.add(op.epoch);
-    } else if (op.op === 'hello') this.#introduce(link);
-    else if (op.op === 'synced') {
-      // The peer has published without knowing what this hub wants.
-      if (op.hasPublished && this.#wasActive) this.#missed();
-      link.introduction.hasPublished = op.hasPublished;
-      link.isSynced = true;
-      this.unreachable.delete(link.id);
-      this.#viewChanged();
-    } else if (op.op === 'unlinked') {
-      // That hub went on after this one had lost it, and will not come back to say so.
-      if (op.time <= (this.unreachable.get(op.id) ?? op.time)) return;
-      this.#missed();
-      this.#noteUnreachable(op.id);
-      this.#viewChanged();
-    } else if (op.op === 'bye') {
-      this.#flush(link);
-      this.#close(link, op.isLogSafe && !(op.hasPublished && this.#wasActive && !link.isSynced));
-    } else this.owner.received(link, op);
+    switch (op.op) {
+      case 'hub':
+        link.hubs.add(op.id);
+        link.missing.delete(op.id);
+        if (!this.#wasActive) this.found(op.id);
+        break;
+      case 'epoch':
+        if (!this.#wasActive) link.epochs.add(op.epoch);
+        break;
+      case 'hello':
+        this.#introduce(link);
+        break;
+      case 'synced':
+        // The peer has published without knowing what this hub wants.
+        if (op.hasPublished && this.#wasActive) this.#missed();
+        link.isSynced = true;
+        this.unreachable.delete(link.id);
+        this.sendAll({ op: 'hub', id: link.id });
+        break;
+      case 'unlinked':
+        link.hubs.delete(op.id);
+        // That hub went on after this one had lost it, and will not come back to say so.
+        if (op.time > (this.unreachable.get(op.id) ?? op.time)) this.#lost(op.id);
+        break;
+      case 'missing':
+        trim(link.missing.add(op.id), REMEMBERED_MAX);
+        this.#warn(this.links.get(op.id), { op: 'missedBy', id: link.id });
+        break;
+      case 'missedBy':
+        if (this.#wasActive && !this.links.get(op.id)?.isSynced && !this.unreachable.has(op.id)) this.#lost(op.id);
+        break;
+      case 'bye':
+        this.#flush(link);
+        this.#close(link, op.isLogSafe && !(op.hasPublished && this.#wasActive && !link.isSynced));
+        break;
+      default:
+        this.owner.received(link, op);
+    }
   }
 
   /** Of two hubs that start together, the second to get here learns of the first. */
   #introduce(link: Link): void {
     for (const { id, isHeard } of this.links.values()) if (isHeard) this.send(link, { op: 'hub', id });
+    for (const id of this.unreachable.keys()) if (id !== link.id) this.send(link, { op: 'missing', id });
     if (this.isActive) for (const epoch of [...this.#epochs, this.#epoch]) this.send(link, { op: 'epoch', epoch });
     this.send(link, { op: 'synced', hasPublished: this.owner.hasPublished() });
   }
@@ -208,20 +220,32 @@ export class Peers {
     this.links.delete(link.id);
     if (!isGraceful && link.isHeard) {
       this.env.count('linksLost');
-      this.#missed();
-    }
-    if (!isGraceful) this.#noteUnreachable(link.id);
-    for (const other of this.links.values()) {
-      this.send(other, { op: 'unlinked', id: link.id, time: link.heardTime });
-      other.unlinkedInFlight++;
-      other.whenProcessed(() => other.unlinkedInFlight--);
-    }
-    this.#viewChanged();
+      this.#lost(link.id);
+    } else if (!isGraceful) this.#noteUnreachable(link.id);
+    for (const other of this.links.values()) this.#warn(other, { op: 'unlinked', id: link.id, time: link.heardTime });
     this.owner.closed(link);
     link.settle(Number.POSITIVE_INFINITY);
   }
 
+  /** Sends an operation after which the peer may replace its epoch. */
+  #warn(link: Link | undefined, op: Op): void {
+    if (!link) return;
+    if (op.op === 'missedBy') this.#epochs.delete(link.epoch);
+    this.send(link, op);
+    link.warningsInFlight++;
+    link.whenProcessed(() => link.warningsInFlight--);
+  }
+
+  #lost(id: MemberId): void {
+    this.#missed();
+    this.#noteUnreachable(id);
+  }
+
   #noteUnreachable(id: MemberId): void {
+    // Other hubs may already accept the present epoch.
+    trim(this.#epochs.add(this.#epoch), REMEMBERED_MAX);
+    this.#epoch = this.env.random();
+    this.sendAll({ op: 'missing', id });
     this.unreachable.set(id, this.clock.next());
     trim(this.unreachable, REMEMBERED_MAX);
   }
@@ -229,24 +253,22 @@ export class Peers {
   #missed(): void {
     this.#epoch = this.env.random();
     this.#epochs.clear();
+    for (const link of this.links.values()) link.epochs.clear();
     this.owner.missed();
   }
 
-  #viewChanged(): void {
-    this.#view = this.#id;
-    for (const link of this.links.values()) if (link.isSynced) this.#view = (this.#view ^ hash(link.id)) >>> 0;
-    for (const link of this.links.values()) {
-      link.dueMs = 0;
-      this.#compareViews(link);
-    }
+  /** Whether a peer's positions cover the same hubs as this one's. */
+  #trusts({ isSynced, warningsInFlight, missing, hubs }: Link): boolean {
+    if (!isSynced || warningsInFlight > 0) return false;
+    return ![...this.links.keys()].some((id) => missing.has(id)) && ![...hubs].some((id) => this.unreachable.has(id));
   }
 
-  #compareViews({ isSynced, unlinkedInFlight, view, epoch }: Link): void {
-    if (this.#wasActive && isSynced && unlinkedInFlight === 0 && view === this.#view) this.#accept(epoch);
-  }
-
-  #accept(epoch: number): void {
-    if (epoch !== 0) trim(this.#epochs.add(epoch), REMEMBERED_MAX);
+  #acceptFrom(link: Link): void {
+    const { epoch, epochs } = link;
+    if (!this.#wasActive || (this.#epochs.has(epoch) && epochs.size === 0) || !this.#trusts(link)) return;
+    // A new hub also accepts the epochs of hubs that have left, unless the peer has missed something since.
+    for (const one of epochs.has(epoch) ? epochs : [epoch]) if (one !== 0) trim(this.#epochs.add(one), REMEMBERED_MAX);
+    epochs.clear();
   }
 
   tick(): void {
@@ -269,22 +291,10 @@ export class Peers {
       this.#candidates.size + this.#opening.size > 0 || [...this.links.values()].some((one) => !one.isSynced);
     const isJoining = !this.isJoined && !this.#wasActive;
     if ((isUnmet || isJoining) && this.#startTicks < START_TICKS) return;
-    // Positions that other hubs accept may cover a hub that this one cannot ask.
     for (const id of [...this.#candidates.keys(), ...this.#opening.keys()]) this.#noteUnreachable(id);
-    if (!this.#wasActive && !isUnmet && this.unreachable.size === 0) this.#adoptEpochs();
     this.isActive = true;
     this.#wasActive = true;
-    for (const link of this.links.values()) this.#compareViews(link);
-  }
-
-  /** Accepts what the other hubs accept, such as positions of hubs that have left. */
-  #adoptEpochs(): void {
-    const links = [...this.links.values()];
-    const publishers = links.filter(({ introduction }) => introduction.hasPublished);
-    for (const { id, epoch, introduction } of links) {
-      const hearsAll = publishers.every((other) => other.id === id || introduction.hubs.has(other.id));
-      if (hearsAll && introduction.epochs.has(epoch)) for (const one of introduction.epochs) this.#accept(one);
-    }
+    for (const link of this.links.values()) this.#acceptFrom(link);
   }
 
   /** Sends all frames that are due. @returns when the next one is. */
@@ -300,7 +310,7 @@ export class Peers {
 
   #flush(link: Link): void {
     const bytesMax = Math.min(FRAME_BYTES, this.env.messageBytesMax);
-    const [header, ops] = link.take(bytesMax, this.clock.next(), this.#view, this.#epoch);
+    const [header, ops] = link.take(bytesMax, this.clock.next(), this.#epoch);
     this.env.count('framesSent');
     this.env.send(link.id, this.encoder.frame(header, ops));
   }

@@ -149,3 +149,15 @@ each('a new server does not vouch for one side of a partition', 5, async (seed) 
   }
   await check(world);
 });
+
+each('a server that starts cut off from another causes a gap there', 5, async (seed) => {
+  const world = setUp(seed);
+  const old = world.serving[1] as Server;
+  world.partition(old, world.start(), 40_000);
+  live(world, 20_000);
+  while (world.browsers.some(({ server }) => !server || server === old)) {
+    for (const browser of world.browsers) if (browser.server === old) browser.move(20);
+    world.advance(100);
+  }
+  await check(world);
+});
