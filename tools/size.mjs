@@ -17,7 +17,7 @@ import { entries, frameworks, singleFile } from './entries.mjs';
 const LEAF_BYTES_MAX = 40_000;
 
 /** Limit for a client in a page, likewise. */
-const CLIENT_BYTES_MAX = 25_000;
+const CLIENT_BYTES_MAX = 20_000;
 
 /** What is loaded only where it is wanted, such as the leaf, is not in the bundle of those who do not want it. */
 const loadedLater = {

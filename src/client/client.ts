@@ -8,7 +8,7 @@ import type { Subscription } from '../channel/subscription.js';
 import { checkType, type RequestType, validate } from '../cluster/messaging/message.js';
 import { followPage } from '../cluster/page-lifecycle.js';
 import type { Codec } from '../codec/codec.js';
-import { baseMsgpack } from '../codec/msgpack-base.js';
+import { SMALL_MSGPACK } from '../codec/msgpack-small.js';
 import { keyOf } from '../protocol/message-types.js';
 import type { WebSocketConstructor } from '../transport/websocket/client.js';
 import { checkUrl } from '../transport/websocket/links.js';
@@ -119,7 +119,7 @@ function toUrl(gateway: string): string {
 /** @param platform - returns the WebSocket class to use if the options name none. */
 export function createClient(given: ClientOptions, platform: ConnectorOptions['webSocket']): Client {
   const options = readOptions(given, KINDS);
-  const { ticket, requestTimeoutMs = 10_000, codec = baseMsgpack(), clock = plainClock(), logger = console } = options;
+  const { ticket, requestTimeoutMs = 10_000, codec = SMALL_MSGPACK, clock = plainClock(), logger = console } = options;
   const gateways = readAddresses(options.gateways).map(toUrl);
   if (gateways.length === 0) throw new GossipError('ERR_OPTION', 'option gateways must be a non-empty array of URLs');
   if (ticket !== undefined && typeof ticket !== 'function') checkKind('ticket', ticket, 'text');
