@@ -47,8 +47,8 @@ export interface Limits {
   /** Memory for recent broadcasts, which are kept for members that missed them. Default: 16 MiB. */
   broadcastCacheBytesMax: number;
   /**
-   * Broadcast payload that the transport has not accepted yet, counted once per neighbor. Further
-   * broadcasts are refused. Default: 16 MiB.
+   * Broadcasts queued for one neighbor. Further broadcasts are refused, unless only slow neighbors are
+   * this far behind: those skip the oldest. Default: 16 MiB.
    */
   broadcastQueueBytesMax: number;
   /** Bytes queued for one peer. Further frames for that peer are dropped. Default: 16 MiB. */

@@ -16,7 +16,11 @@ export const RULES = {
   'merge-law':
     "What a member holds of another's incarnation and state never goes back, and never beyond the other's own.",
   'incarnation-back': "A member's own incarnation never goes back, not even over a restart.",
-  'delivered-twice': 'No process is given the same broadcast twice.',
+  'delivered-twice': 'No process receives the same message twice.',
+  'lost-silently':
+    'Every accepted message is delivered or its loss is reported, as long as a process remains that can know.',
+  'out-of-order': 'The direct messages of one sender arrive in order, and so do its broadcasts.',
+  'false-gap': 'A member reports a gap only if it lacks a broadcast.',
   'message-from-nobody': 'Every message that is delivered was sent, by whom it says.',
   'not-delivered': 'A broadcast sent when all is well and all know each other reaches everybody.',
   'no-convergence': 'When the faults are over, all views become equal within the bound of the preset.',
@@ -228,6 +232,12 @@ export class Checker {
       `${missed.length} of ${to.length - 1} have not got ${n} of ${message?.from}: ${missed}`,
       [message?.from ?? -1, ...missed.slice(0, 5)],
     );
+  }
+
+  /** The ledger has checked its messages. */
+  accounted(finding: { rule: Rule; text: string; members: readonly number[] } | undefined): void {
+    this.#look('lost-silently');
+    if (finding) this.#break(finding.rule, finding.text, finding.members);
   }
 
   /** The time to become equal is up. @param difference - what is not, if anything. */

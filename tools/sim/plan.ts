@@ -47,6 +47,14 @@ export type Action =
       everyMs: number;
       reliable: boolean;
     }
+  /** So many direct messages, one each `everyMs`. Their sizes vary, up to `bytes`. */
+  | { do: 'send'; from: number; to: number; bytes: number; times: number; everyMs: number }
+  /** Each call of its handlers takes so long. */
+  | { do: 'busy'; member: number; handlerMs: number }
+  /** Limits its bandwidth in both directions. */
+  | { do: 'throttle'; member: number; bytesPerS: number }
+  /** Its proxy closes all connections, and for `forMs` accepts new ones and closes them. */
+  | { do: 'proxy'; member: number }
   | { do: 'metadata'; member: number; bytes: number }
   /** A gateway sends its leaves away. */
   | { do: 'close-gateway'; member: number }
@@ -84,7 +92,7 @@ export const V1_FROM = 1_000_000;
 /** Everyone that an action is about. */
 export function membersOf(action: Action): readonly number[] {
   if (action.do === 'partition') return action.members;
-  if (action.do === 'cut') return [action.from, action.to];
+  if (action.do === 'cut' || action.do === 'send') return [action.from, action.to];
   if (action.do === 'join') return [action.member, action.through];
   return action.do === 'network' ? [] : [action.member];
 }

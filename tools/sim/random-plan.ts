@@ -25,9 +25,12 @@ export function randomPlan(seed: number): Plan {
     start: 'connected',
     network: chance(random, 0.4) ? mildNetwork(random) : {},
     durationMs: DURATION_MS,
-    steps: [...clocks(random, members), ...onePartition(steps), ...wallClocks(random, members)].sort(
-      (a, b) => a.atMs - b.atMs,
-    ),
+    steps: [
+      ...clocks(random, members),
+      ...onePartition(steps),
+      ...wallClocks(random, members),
+      ...traffic(random, cluster, steps),
+    ].sort((a, b) => a.atMs - b.atMs),
   };
 }
 
@@ -51,6 +54,26 @@ function randomStep(
           ? oneOf(random, WHOLE)(random, members)
           : oneOf(random, [...MEMBER, ...ANYBODY])(random)(member, spared + random.below(members - spared));
   return { ...when, forMs: Math.round(when.forMs), ...action };
+}
+
+/** Messages that are sent while the faults happen, to and from the members that they hit. */
+function traffic(
+  random: Random,
+  { members, leaves }: Pick<Plan, 'members' | 'leaves'>,
+  faults: readonly Step[],
+): Step[] {
+  return random.sample(faults, 3).flatMap((fault): Step[] => {
+    const other = random.below(members + leaves);
+    const hit = 'member' in fault && fault.member < V1_FROM ? fault.member : random.below(members);
+    if (hit === other) return [];
+    const [from, to] = chance(random, 0.5) ? [hit, other] : [other, hit];
+    const times = 5 + random.below(25);
+    const everyMs = oneOf(random, [1, 50, 500]);
+    const atMs = Math.max(0, fault.atMs - random.below(times * everyMs));
+    const burst = { atMs, times, everyMs, bytes: oneOf(random, [10, 2000, 30_000]) };
+    if (chance(random, 0.7)) return [{ do: 'send', from, to, ...burst }];
+    return [{ do: 'broadcast', member: from, reliable: true, ...burst, bytes: Math.min(burst.bytes, 2000) }];
+  });
 }
 
 type About = (member: number, other: number) => Action;
@@ -82,6 +105,9 @@ const LEAF: readonly Draw<(member: number) => Action>[] = [
 const MEMBER: readonly Draw<About>[] = [
   () => (member) => ({ do: 'suspend', member }),
   (random) => (member) => ({ do: 'slow', member, lateMs: 20 + random.below(1500) }),
+  () => (member) => ({ do: 'proxy', member }),
+  (random) => (member) => ({ do: 'busy', member, handlerMs: oneOf(random, [1, 30, 500]) }),
+  (random) => (member) => ({ do: 'throttle', member, bytesPerS: oneOf(random, [16_000, 125_000]) }),
   (random) => (member) => ({ do: 'deafen', member, ways: ways(random) }),
   (random) => (member) => ({ do: 'flip-flop', member, everyMs: 100 + random.below(10_000), ways: ways(random) }),
   (random) => (member) => ({ do: 'links', member, ways: ways(random), network: { loss: 0.2 + random.unit() * 0.8 } }),

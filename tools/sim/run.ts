@@ -6,6 +6,7 @@ import { Random } from '../../src/protocol/random.js';
 import type { Delivery, SimulationEvent } from '../../src/testing/index.js';
 import { type Bounds, boundsOf } from './bounds.js';
 import { Checker, type Facts, NOWHERE, type Violation } from './invariants.js';
+import { Ledger } from './ledger.js';
 import { Meter, type Moment, type Samples } from './meter.js';
 import { type PlainNetwork, type Plan, type Step, V1_FROM } from './plan.js';
 import { VIEWS_MAX, World } from './world.js';
@@ -55,6 +56,9 @@ const WHOLE_MS = 120_000;
 /** A broadcast has reached everybody in so long. Source: guess, far above any that was seen. */
 const DELIVERY_MS = 10_000;
 
+/** Every message is delivered or reported this long after the views are equal. Source: the longest timeouts in a row. */
+const REPORT_MS = 180_000;
+
 /** Runs a plan. The same plan gives the same run, on every machine. */
 export function runPlan(plan: Plan, options: RunOptions = {}): Run {
   return new Runner(plan, options).run();
@@ -63,6 +67,7 @@ export function runPlan(plan: Plan, options: RunOptions = {}): Run {
 class Runner {
   readonly #world: World;
   readonly #checker: Checker;
+  readonly #ledger: Ledger;
   readonly #meter: Meter;
   readonly #bounds: Bounds;
   readonly #random: Random;
@@ -85,6 +90,14 @@ class Runner {
         this.#meter.sent(message);
         this.#note([message.from], `${message.from} broadcasts ${message.n}`);
       },
+      onAccepted: (n, from, to, outcome) => {
+        this.#ledger.sent(n, from, to, outcome);
+        if (to !== undefined) this.#note([from, to], `${from} sends ${n} to ${to}`);
+      },
+      onLoss: (loss) => {
+        this.#ledger.lost(loss);
+        this.#note([loss.at], `${loss.at} reports ${loss.kind} for ${loss.member ?? 'all'}`);
+      },
       onGone: (member, how) => {
         if (how !== 'left') this.#checker.gone(member);
         this.#meter.gone(member, how);
@@ -98,6 +111,18 @@ class Runner {
     const { health } = this.#world;
     this.#meter = new Meter(this.#world, health, this.#bounds);
     this.#checker = new Checker(this.#facts(), this.#bounds, !plan.steps.some((step) => step.do.endsWith('clock')));
+    this.#ledger = new Ledger(
+      this.#world.sim,
+      (from, to) => this.#isOrdered(from, to),
+      (finding) => this.#checker.accounted(finding),
+    );
+  }
+
+  /** A leaf that changes gateways may send and receive out of order. */
+  #isOrdered(from: number, to: number): boolean {
+    const world = this.#world;
+    const hasMoved = (member: number) => world.isLeaf(member) && (world.sim.stats(member).attached ?? 0) > 1;
+    return !(hasMoved(from) || hasMoved(to));
   }
 
   #facts(): Facts {
@@ -178,6 +203,8 @@ class Runner {
       this.#checker.settled(difference, (difference.match(/\d+/g) ?? []).slice(0, 2).map(Number));
       return;
     }
+    this.#runUntil(() => !this.#ledger.open(world.observers()), REPORT_MS);
+    this.#checker.accounted(this.#ledger.open(world.observers()));
     if (this.#over()) return;
     // Somebody's uplink may be flooded still.
     const [from] = this.#random.sample(
@@ -228,7 +255,9 @@ class Runner {
       const about = everyone[this.#random.below(everyone.length)] as number;
       if (at !== about) checker.heldBy(at, about);
     }
-    if (world.sim.nowMs % SECOND_MS === 0) this.#meter.second();
+    if (world.sim.nowMs % SECOND_MS !== 0) return;
+    this.#meter.second();
+    this.#ledger.look(observers);
   }
 
   #changed(event: SimulationEvent): void {
@@ -239,8 +268,10 @@ class Runner {
     if (at !== about) this.#note([at, about], `${at} sees ${about} ${state}, was ${previous}`);
   }
 
-  #delivered(to: number, from: number, data: unknown, delivery: Pick<Delivery, 'atMs' | 'hops'>): void {
+  #delivered(to: number, from: number, data: unknown, delivery: Pick<Delivery, 'atMs' | 'hops' | 'direct'>): void {
     const n = typeof data === 'object' && data !== null && 'n' in data ? data.n : undefined;
+    if (typeof n === 'number') this.#ledger.delivered(n, to);
+    if (delivery.direct) return;
     this.#checker.delivered(to, from, n);
     this.#meter.delivered(to, n, delivery);
   }
@@ -248,7 +279,8 @@ class Runner {
   /** What v1 peers were given since the last look. */
   #hearV1(): void {
     for (const go of this.#world.gos) {
-      for (const { from, data, atMs } of go.deliveries.splice(0)) this.#delivered(go.index, from, data, { atMs });
+      for (const { from, data, atMs } of go.deliveries.splice(0))
+        this.#delivered(go.index, from, data, { atMs, direct: false });
     }
   }
 
@@ -260,7 +292,7 @@ class Runner {
 /** When the last fault is over. */
 function endMs({ durationMs, steps }: Plan): number {
   const ends = steps.map(
-    (step) => step.atMs + (step.forMs ?? (step.do === 'broadcast' ? step.times * step.everyMs : 0)),
+    (step) => step.atMs + Math.max(step.forMs ?? 0, 'times' in step ? step.times * step.everyMs : 0),
   );
   return ends.reduce((last, ms) => Math.max(last, ms), durationMs);
 }

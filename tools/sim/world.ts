@@ -9,7 +9,9 @@ import type { Timing } from '../../src/protocol/config.js';
 import {
   createSimulation,
   type Delivery,
+  type Loss,
   type NetworkOptions,
+  type Outcome,
   type Simulation,
   type SimulationEvent,
 } from '../../src/testing/index.js';
@@ -25,6 +27,9 @@ export interface WorldOptions {
   onDelivery?: (delivery: Delivery) => void;
   /** A broadcast is about to be sent. */
   onSent?: (message: Sent) => void;
+  /** A native member has taken a broadcast, or a direct message for `to`. */
+  onAccepted?: (n: number, from: number, to: number | undefined, outcome: Outcome) => void;
+  onLoss?: (loss: Loss) => void;
   /** A process has ended without coming back at once. */
   onGone?: (member: number, how: 'killed' | 'silent' | 'left') => void;
   /** A process has begun anew. */
@@ -54,7 +59,7 @@ export class World {
   readonly health: Health;
   readonly timing: Timing;
   readonly gos: GoLikePeer[] = [];
-  /** Every broadcast so far. */
+  /** Every message so far. */
   sentCount = 0;
   /** Full members, and with them leaves and v1 peers, those that are down included. */
   readonly #full: readonly number[];
@@ -78,6 +83,7 @@ export class World {
       record: false,
       onEvent: (event) => this.options.onEvent?.(event),
       onDelivery: (delivery) => this.options.onDelivery?.(delivery),
+      onLoss: (loss) => this.options.onLoss?.(loss),
       ...(v1 && { v1: v1.wire }),
     });
     const { sim } = this;
@@ -271,6 +277,23 @@ export class World {
       case 'broadcast':
         this.#broadcast(action, action.times);
         return undefined;
+      case 'send':
+        this.#sendDirect(action, action.times);
+        return undefined;
+      case 'busy':
+        sim.handlerTime(action.member, action.handlerMs);
+        return () => sim.handlerTime(action.member, 0);
+      case 'throttle': {
+        sim.network.throttle(action.member, action.bytesPerS);
+        const well = health.ail([action.member]);
+        return () => {
+          sim.network.throttle(action.member, undefined);
+          well();
+        };
+      }
+      case 'proxy':
+        sim.restartProxy(action.member, forMs ?? 0);
+        return health.ail([action.member]);
       case 'metadata': {
         // A gateway takes no more from a leaf, whose call throws.
         const bytes = this.isLeaf(action.member) ? Math.min(action.bytes, 16_000) : action.bytes;
@@ -384,7 +407,19 @@ export class World {
     const data = { n, pad: new Uint8Array(bytes) };
     const go = this.go(member);
     if (go) go.broadcast(data, { reliable });
-    else sim.broadcast(member, data, { reliable });
+    else {
+      const outcome = sim.broadcast(member, data, { reliable });
+      options.onAccepted?.(n, member, undefined, outcome);
+    }
+  }
+
+  #sendDirect(action: Extract<Action, { do: 'send' }>, left: number): void {
+    const { from, to, bytes, everyMs } = action;
+    if (left > 1) this.sim.carrier.at(everyMs, () => this.#sendDirect(action, left - 1));
+    if (!this.health.isUp(from)) return;
+    const n = ++this.sentCount;
+    const outcome = this.sim.send(from, to, { n, pad: new Uint8Array(n % 3 === 0 ? bytes : n % 50) });
+    this.options.onAccepted?.(n, from, to, outcome);
   }
 
   /** The model of the network ends all cuts or none, so that those that remain are made again. */

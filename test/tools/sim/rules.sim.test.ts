@@ -2,9 +2,11 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { PRESETS } from '../../../src/cluster/options.js';
+import { Order } from '../../../src/protocol/broadcast/order.js';
 import { DeadMembers } from '../../../src/protocol/failure/dead-members.js';
 import { Prober } from '../../../src/protocol/failure/probe.js';
 import { ProbeOrder } from '../../../src/protocol/failure/probe-order.js';
+import { Simulation } from '../../../src/testing/simulation.js';
 import { boundsOf } from '../../../tools/sim/bounds.js';
 import { Health } from '../../../tools/sim/health.js';
 import { Checker, NOWHERE, type Opinion, type Rule } from '../../../tools/sim/invariants.js';
@@ -295,7 +297,7 @@ describe('a failing plan is made smaller', () => {
 });
 
 describe('plans that once broke a rule', () => {
-  test('soak 587: eleven broadcasts of 60 kB fill an uplink of 43 kB/s, and their sender is not heard for half a minute', () => {
+  test('soak 587: eleven broadcasts of 60 kB leave room for probes on an uplink of 43 kB/s', () => {
     const network = { bandwidthBytesPerS: 42_750, queueBytes: 10_000 };
     const plan: Plan = {
       ...planOf('steady', { members: 3, seed: 587 }),
@@ -307,7 +309,7 @@ describe('plans that once broke a rule', () => {
     };
     const { violations, samples } = runPlan(plan);
     expect(violations).toEqual([]);
-    expect(samples.deaths).toContainEqual({ accuser: 0, accused: 2, of: 'faulty', by: 'faulty' });
+    expect(samples.deaths).toEqual([]);
   });
 
   test('soak 2903: who begins with a clock that is ahead gets what is said right after, though its link is not there yet', () => {
@@ -353,6 +355,58 @@ describe('a broken protocol is found', () => {
   test('when the dead are not asked, halves of a cluster stay apart', () => {
     vi.spyOn(DeadMembers.prototype, 'start').mockReturnValue(undefined);
     expect(found(planOf('partition', { members: 4, seed: 1 }))).toBe('no-convergence');
+  });
+});
+
+describe('the ledger of messages', () => {
+  afterEach(() => void vi.restoreAllMocks());
+  const rulesOf = (steps: Step[]) => {
+    const plan: Plan = {
+      ...randomPlan(1),
+      members: 3,
+      gateways: 0,
+      leaves: 0,
+      v1: 0,
+      preset: 'lan',
+      network: {},
+      durationMs: 0,
+      steps,
+    };
+    return [...new Set(runPlan(plan).violations.map(({ rule }) => rule))];
+  };
+  const burst = { atMs: 30_000, bytes: 10, times: 3, everyMs: 10 };
+
+  test('finds a last broadcast that is neither delivered nor reported', () => {
+    const steps: Step[] = [
+      { do: 'partition', members: [2], atMs: 1000, forMs: 120_000 },
+      { do: 'broadcast', member: 0, reliable: true, ...burst },
+    ];
+    expect(rulesOf(steps)).toEqual([]);
+    vi.spyOn(Order.prototype, 'heads').mockImplementation(function* () {});
+    expect(rulesOf(steps)).toEqual(['lost-silently']);
+  });
+
+  test('finds a direct message whose loss is not reported', () => {
+    const steps: Step[] = [
+      { do: 'crash', member: 2, how: 'silent', atMs: 29_999 },
+      { do: 'send', from: 0, to: 2, ...burst },
+    ];
+    expect(rulesOf(steps)).toEqual([]);
+    vi.spyOn(Simulation.prototype, 'lost').mockImplementation(() => {});
+    expect(rulesOf(steps)).toEqual(['lost-silently']);
+  });
+
+  test('finds direct messages that overtake each other', () => {
+    const steps: Step[] = [
+      { do: 'network', network: { reorder: 0.5 }, atMs: 0 },
+      { do: 'send', from: 0, to: 2, ...burst, times: 30 },
+    ];
+    expect(rulesOf(steps)).toEqual([]);
+    const { send } = Simulation.prototype;
+    vi.spyOn(Simulation.prototype, 'send').mockImplementation(function (this: Simulation, from, to, data) {
+      return send.call(this, from, to, data, { reliable: false });
+    });
+    expect(rulesOf(steps)).toEqual(['out-of-order']);
   });
 });
 

@@ -141,6 +141,16 @@ const packet: fc.Arbitrary<NativePacket> = fc.oneof(
   fc.record({ type: type('ihave'), from: id, messages: fc.array(fc.record({ ...name, hops }), { maxLength: 50 }) }),
   fc.record({ type: type('graft'), from: id, messages: fc.array(fc.record(name), { maxLength: 50 }) }),
   fc.record({ type: type('prune'), from: id }),
+  fc.record({
+    type: type('relay'),
+    from: id,
+    offset: u32,
+    total: u32,
+    messages: fc.array(fc.record({ ...gossiped, previous: time }), { maxLength: 5 }),
+  }),
+  fc.record({ type: type('receipt'), from: id, isRequest: fc.boolean(), number: u32, packets: u32 }),
+  fc.record({ type: type('gone'), from: id, messages: fc.array(fc.record(name), { maxLength: 50 }) }),
+  fc.record({ type: type('gap'), from: id, origin: id }),
   fc.record({ type: type('broadcast'), from: id, ...broadcast }),
   fc.record({
     type: type('attach'),
@@ -277,6 +287,8 @@ test('a count above what the packet can hold is refused before anything is made 
     ['gossip', 21, []],
     ['ihave', 24, []],
     ['graft', 25, []],
+    ['relay', 29, [0, 0]],
+    ['gone', 31, []],
   ] as const) {
     const bytes = Uint8Array.of(type, ...from, ...head, ...most, ...new Uint8Array(200));
     expect(() => decodePacket(bytes, env), name).toThrow(/exceeds the limit/);
