@@ -52,7 +52,10 @@ export class ReplicasWorld {
   splitsDns = false;
   /** Whether the assumptions hold, under which there is one quorum. */
   isSafe = true;
+  /** Half of the wall clocks are ahead by this much. */
   skewMs = 0;
+  /** The longest time that a pod takes to be listed, to open the quorum, or for a lookup. */
+  slowMs = LEASE_MS;
   leaderships = 0;
   latest = { token: 0, id: '', origin: '' };
   /** Every grant of the latest leader's quorum has expired by then. */
@@ -88,11 +91,11 @@ export class ReplicasWorld {
     const pod: Pod = {
       name: `${random.below(10)}p${this.#made++}`,
       clock: new LocalClock(random),
-      skewMs: random.unit() * this.skewMs,
+      skewMs: random.below(2) * this.skewMs,
       table: new LockTable(),
       running: true,
       leaving: false,
-      listedMs: [nowMs + random.unit() ** 3 * LEASE_MS, Number.POSITIVE_INFINITY],
+      listedMs: [nowMs + random.unit() ** 3 * this.slowMs, Number.POSITIVE_INFINITY],
       pausedUntilMs: 0,
       side,
       state: '',
@@ -100,7 +103,7 @@ export class ReplicasWorld {
     };
     this.pods = [...this.pods.filter(({ listedMs }) => listedMs[1] > nowMs), pod];
     stage.tell(() => `${pod.name} starts`);
-    stage.in(random.unit() ** 3 * LEASE_MS, () => this.#open(pod));
+    stage.in(random.unit() ** 3 * this.slowMs, () => this.#open(pod));
     return pod;
   }
 
@@ -219,7 +222,7 @@ export class ReplicasWorld {
       const fails = stage.random.unit() < this.lookupsFail;
       const survey = fails ? { problem: 'the lookup failed' } : { members: behind.map(({ name }) => name) };
       const surveyed = () => this.#pilot(pod, { type: 'surveyed', pass: effect.pass, survey });
-      stage.in(stage.random.unit() ** 4 * LEASE_MS, () => this.#when(pod, surveyed));
+      stage.in(stage.random.unit() ** 4 * this.slowMs, () => this.#when(pod, surveyed));
     }
   }
 

@@ -68,9 +68,10 @@ const SCENARIOS: Record<string, Scenario> = {
   'pods that start together on a bad network found one quorum': async (world) => {
     const { random } = world.stage;
     Object.assign(world, { loss: random.unit() * 0.2, late: random.unit() * 0.1, lookupsFail: random.unit() * 0.3 });
+    if (random.unit() < 0.5) world.slowMs = 0;
     for (let n = world.expect + random.below(5); n > 0; n--) {
       world.start(random.unit() < 0.1 ? 1 : 0);
-      await pass(world, random.unit() ** 4);
+      await pass(world, (random.unit() ** 4 * world.slowMs) / LEASE_MS);
     }
     await pass(world, 3 * random.unit());
     await heal(world);
@@ -124,7 +125,7 @@ const SCENARIOS: Record<string, Scenario> = {
   },
   'a lost majority grants nothing until it is recovered': async (world) => {
     const { random } = world.stage;
-    world.skewMs = random.unit() * SKEW_MS;
+    world.skewMs = SKEW_MS - 1;
     await found(world, 2);
     for (let round = 1 + random.below(2); round > 0; round--) {
       await pass(world, 2 * random.unit());
