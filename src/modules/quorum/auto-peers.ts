@@ -40,12 +40,13 @@ export class Peers {
     return peer && nowMs - peer.atMs < ABSENT * this.leaseMs ? peer.status : undefined;
   }
 
-  /** Whether a member has recently offered to vote. It must be tagged, or have done so since a time. */
-  hasCandidate(tagged: readonly string[], sinceMs: number, nowMs: number): boolean {
-    return [...this.#peers].some(
-      ([name, { atMs }]) =>
-        this.#present(name, nowMs)?.role === 'candidate' && (atMs >= sinceMs || tagged.includes(name)),
-    );
+  /** The members that have recently offered to vote. */
+  candidates(nowMs: number): string[] {
+    return this.names.filter((name) => this.#present(name, nowMs)?.role === 'candidate');
+  }
+
+  forget(name: string): void {
+    this.#peers.delete(name);
   }
 
   /** The most up-to-date log among the members that were heard recently, and this one. */

@@ -234,6 +234,7 @@ export class Pilot {
     if (pass === undefined) this.#asking.delete(to);
     else this.#run(this.#founding.answered(pass, to, reply, this.nowMs));
     if (typeof reply === 'string') {
+      if (!this.options.tagged().includes(to)) this.#peers.forget(to);
       if (to === this.leader) this.leader = undefined;
       return;
     }
@@ -435,10 +436,13 @@ export class Pilot {
     const peers = this.#peers;
     // An empty replica has confirmed nothing, so no leader can have made it a voter.
     if (!replica || replica.fresh) this.#exit(replica && this.leader ? [this.leader] : []);
-    else if (replica.leader?.needs?.length === 1 && !peers.hasCandidate(tagged(), this.nowMs - forMs, this.nowMs)) {
+    else if (replica.leader?.needs?.length === 1) {
+      // The last voter ends the quorum only if nobody can succeed it.
+      const candidates = peers.candidates(this.nowMs);
       const unknown = tagged().filter((name) => !peers.isLeaving(name));
-      for (const name of unknown) this.#ask(name);
-      if (unknown.length === 0 || forMs >= SETTLE * leaseMs) {
+      if (this.nowMs >= this.#polledAtMs + leaseMs / 16)
+        for (const name of [...candidates, ...unknown]) this.#ask(name);
+      if (candidates.length === 0 && (unknown.length === 0 || forMs >= SETTLE * leaseMs)) {
         this.#end();
         this.#exit(peers.names);
       }

@@ -248,7 +248,8 @@ export class ReplicasWorld {
   #replace(pod: Pod, id: string | undefined, saved: SavedState | undefined): void {
     const { stage } = this;
     const origin = pod.pilot?.origin;
-    stage.tell(() => `${pod.name} enters ${origin?.id}${saved ? ' as its first voter' : ''}`);
+    if (pod.origin !== origin?.id)
+      stage.tell(() => `${pod.name} enters ${origin?.id}${saved ? ' as its first voter' : ''}`);
     pod.origin = origin?.id;
     pod.replica = undefined;
     if (!origin || id === undefined) return;
