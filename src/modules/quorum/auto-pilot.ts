@@ -399,7 +399,9 @@ export class Pilot {
     const turn = this.#polls++;
     const next = (names: readonly string[]) => names[turn % names.length];
     this.#polledAtMs = this.nowMs;
-    if (this.origin) this.#ask(this.leader ?? next(votersOf(this.#electorate(this.origin)).map(nameOf)));
+    if (this.leader !== undefined) this.#ask(this.leader);
+    else if (this.origin)
+      this.#ask(next([...new Set([...this.voters, ...votersOf(this.#electorate(this.origin)).map(nameOf)])]));
     if (this.options.isCandidate || this.leader === undefined) this.#ask(next(this.options.tagged()));
   }
 
@@ -416,6 +418,8 @@ export class Pilot {
       // A new leader knows nothing about this member yet.
       this.#ask(leading);
     }
+    // Heartbeats show a leader even when status requests time out.
+    if (replica.leadershipAt(nowMs)) this.#ledAtMs = nowMs;
     if (leading !== undefined) this.#term = Math.max(this.#term, term);
     const hasGrown = leader?.needs && !log.configuration.next && this.voters.length >= Math.min(expect, VOTERS_MAX);
     if (replica.isPaused && nowMs >= this.#holdUntilMs && (hasGrown || nowMs >= this.#settleUntilMs))
@@ -465,8 +469,12 @@ export class Pilot {
       return;
     }
     const ownId = replicaId(name, boot, origin);
+    const missingOf = (voters?: Configuration) => voters && this.#peers.missing(voters, origin, ownId, nowMs);
     const missing =
-      waitedMs >= LOST * leaseMs ? this.#peers.missing(this.#electorate(origin), origin, ownId, nowMs) : undefined;
+      waitedMs >= LOST * leaseMs
+        ? // A replica that is catching up may have only former voters in its log.
+          (missingOf(this.#latestView()?.configuration) ?? missingOf(this.#electorate(origin)))
+        : undefined;
     this.problem =
       missing &&
       `the majority of the voters is lost, so nothing is granted: no response from ${missing.join(', ')}. ` +

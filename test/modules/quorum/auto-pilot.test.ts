@@ -1,0 +1,56 @@
+/** The pilot's diagnosis of a lost majority, at a replica that is catching up. */
+import { expect, test } from 'vitest';
+import { type Ask, Pilot } from '../../../src/modules/quorum/auto-pilot.js';
+import { Replica } from '../../../src/modules/quorum/replica.js';
+
+const LEASE_MS = 1000;
+
+/** A pilot that has learned from its leader that only the leader votes, and has an older snapshot. */
+function joiner() {
+  const common = { name: 'new', leaseMs: LEASE_MS, random: () => 0.5, wallMs: () => 0 };
+  const machine = { apply() {}, snapshot() {}, restore() {} };
+  const replica = new Replica({ ...common, boot: 'b.0', names: [], machine, durable: false, automatic: true }, 0);
+  const pilot = new Pilot(
+    {
+      ...common,
+      boot: 'b',
+      tag: 'api',
+      expect: 3,
+      isCandidate: true,
+      tagged: () => ['leader'],
+      hasSeeds: () => true,
+      replica: () => replica,
+      snapshot: () => null,
+      longestMs: () => LEASE_MS,
+    },
+    0,
+  );
+  const ask: Ask = { type: 'ask', to: 'leader', promises: 0, leaving: false };
+  const origin = { id: 'o', root: 'o', generation: 0, since: 1 };
+  const view = { term: 2, index: 9, configuration: { voters: ['leader#b.0'] } };
+  pilot.handle({ type: 'reply', ask, reply: { ...pilot.status(0), origin, view, term: 2, leader: 'leader' } }, 0);
+  const snapshot = { index: 1, term: 1, configuration: { voters: ['founder#b.0'] }, state: null };
+  const heartbeat = (nowMs: number) => {
+    const log = { previousIndex: 1, previousTerm: 1, entries: [], commit: 1, snapshot };
+    const envelope = { from: 'leader#b.0', to: replica.id, term: 2, sentAtMs: nowMs, leads: true };
+    replica.handle({ type: 'message', message: { type: 'append', ...envelope, ...log } }, nowMs);
+  };
+  heartbeat(0);
+  const run = (each: (nowMs: number) => void) => {
+    for (let nowMs = 0; nowMs < 8 * LEASE_MS; nowMs += 100) {
+      each(nowMs);
+      pilot.handle({ type: 'tick' }, nowMs);
+    }
+    return pilot.problem;
+  };
+  return { run, heartbeat };
+}
+
+test('heartbeats alone show that the majority is not lost', () => {
+  const { run, heartbeat } = joiner();
+  expect(run(heartbeat)).toBeUndefined();
+});
+
+test('names the present voters, not those of an old snapshot', () => {
+  expect(joiner().run(() => {})).toMatch(/no response from leader\./);
+});
