@@ -78,8 +78,10 @@ const INPUTS: Routes<Input> = {
     // Our own full queue, or a failed name lookup, says nothing about the member.
     const isEvidence = code === 'ERR_UNREACHABLE' && !(ping !== undefined && core.pings.unsent(ping, refused));
     for (const row of core.members.atAddress(address)) {
+      // The retries of a stream must not each cause a probe.
+      const isRetry = ping === undefined && core.streams.isDown(row.id);
       if (!core.streams.interrupted(row, refused ? 'refused' : 'failed')) core.requests.unreachable(row, message);
-      if (!isEvidence) continue;
+      if (!isEvidence || isRetry) continue;
       core.prober.ask(row, refused ? 'refused' : 'failed');
       core.paths.doubt(row, 'reliable');
     }

@@ -128,9 +128,10 @@ export type ReplyStatus = 'ok' | 'no-handler' | 'failed' | 'unreachable' | 'refu
  * - `more` continues the lane's incomplete item.
  * - `void` stands for an item that its sender has withdrawn, or for the rest of one.
  * - `gap` is an item that reports that an earlier stream has lost items of this lane.
+ * - `skip` replaces an earlier piece of a withdrawn item, and is ignored.
  */
 export interface Segment {
-  readonly kind: 'message' | 'request' | 'reply' | 'more' | 'void' | 'gap';
+  readonly kind: 'message' | 'request' | 'reply' | 'more' | 'void' | 'gap' | 'skip';
   readonly lane: number;
   /** Present if the item is from or to a leaf. */
   readonly route: { readonly from: MemberId; readonly to: MemberId } | undefined;

@@ -32,7 +32,7 @@ test.each([
   const note = defineMessage(130, { '~standard': { version: 1, vendor: 'test', validate } });
   b.on(note, () => {});
   const before = retainedBytes();
-  for (let n = 0; n < count; n++) await a.send(b.id, note, new Uint8Array(bytes));
+  for (let n = 0; n < count; n++) await a.send(b.id, note, new Uint8Array(bytes), { reliable: false });
   await settled();
   expect(retainedBytes() - before).toBeLessThan(mibMax * MIB);
   expect(b.stats().messagesOverLimit).toBe(count - waiting.length);

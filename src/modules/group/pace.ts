@@ -1,6 +1,6 @@
 /** Paces a sender that sends to each member of a group, without letting one member stall the others. */
 import type { Clock } from '../../base/clock.js';
-import type { MemberId } from '../../base/member-id.js';
+import type { MemberId } from '../../index.js';
 
 /** The longest wait for one member. Source: the same as for a cluster broadcast. */
 const WAIT_MS = 1000;

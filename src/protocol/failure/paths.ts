@@ -69,9 +69,16 @@ export class Paths {
     return (this.#failed.reliable.get(id) ?? 0) >= CARRIERS.reliable.tries;
   }
 
+  /** Whether large packets reach a member. */
+  largePackets(id: MemberId): 'pass' | 'doubted' | 'lost' {
+    const failed = this.#failed.large.get(id);
+    if (failed === undefined) return 'pass';
+    return failed < CARRIERS.large.tries ? 'doubted' : 'lost';
+  }
+
   /** A member has acknowledged data that a connection carried. */
   connected(row: MemberRow): void {
-    if (!this.losesConnections(row.id)) return;
+    if (!this.#failed.reliable.get(row.id)) return;
     this.#failed.reliable.set(row.id, 0);
     this.context.incidents.end(CARRIERS.reliable.code, row.id);
   }

@@ -28,6 +28,7 @@ class Lane {
 export class Incoming {
   readonly #lanes = new Map<number, Lane>();
   #next = 0;
+  #round = 0;
   /** The sender's latest round in which a batch came too early, until an ack has reported it. */
   #missingRound: number | undefined;
   /** Items, and their bytes, that were consumed since the last ack. */
@@ -63,7 +64,9 @@ export class Incoming {
       return 'early';
     }
     if (segments.length === 0) return 'poll';
-    if (seq < this.#next) return 'duplicate';
+    // A later round may have skipped pieces that a batch of an earlier one would continue.
+    if (seq < this.#next || round < this.#round) return 'duplicate';
+    this.#round = round;
     this.#next++;
     this.#missingRound = undefined;
     for (const segment of segments) if (!this.#take(segment, deliver)) return 'invalid';
@@ -72,6 +75,7 @@ export class Incoming {
 
   #take(segment: Segment, deliver: (item: Segment, credit: OpenItem) => void): boolean {
     const { kind, payload, total } = segment;
+    if (kind === 'skip') return true;
     let lane = this.#lanes.get(segment.lane);
     if (!lane) {
       if (!isLane(segment.lane)) return false;

@@ -161,6 +161,17 @@ export class Outgoing {
     return sinceMs;
   }
 
+  /** Bytes without an ack. */
+  get flightBytes(): number {
+    return this.#flightBytes;
+  }
+
+  /** The payload that a retransmission would have. */
+  get repeatBytes(): number {
+    const pieces = this.#flight.toArray().flatMap((batch) => batch.pieces);
+    return pieces.reduce((sum, { item, segment }) => sum + (this.owner.isWanted(item) ? segment.payload.length : 0), 0);
+  }
+
   /** Bytes of the items in one lane. */
   queuedBytes(number: number): number {
     const lane = this.#lanes.get(number);
@@ -273,7 +284,7 @@ export class Outgoing {
   #repeat(batch: InFlight): Batch {
     batch.isRepeated = true;
     const segments = batch.pieces.map(({ item, segment, isLast }) =>
-      isLast && !this.owner.isWanted(item) ? bare('void', item.lane) : segment,
+      this.owner.isWanted(item) ? segment : bare(isLast ? 'void' : 'skip', item.lane),
     );
     return this.#batch(batch.seq, true, segments);
   }

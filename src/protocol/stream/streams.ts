@@ -44,8 +44,13 @@ export interface StreamContext
     waitsFor(id: MemberId): boolean;
     unreachable(row: KnownMember, why: string, except?: ReadonlySet<bigint>): void;
   };
-  readonly paths: { losesConnections(id: MemberId): boolean; connected(row: MemberRow): void };
-  readonly pings: { verify(row: MemberRow): void };
+  readonly paths: {
+    losesConnections(id: MemberId): boolean;
+    largePackets(id: MemberId): 'pass' | 'doubted' | 'lost';
+    connected(row: MemberRow): void;
+    doubt(row: MemberRow, carrier: 'large'): void;
+  };
+  readonly pings: { verify(row: MemberRow, done: (alive: boolean) => void): void };
   mint(): bigint;
   send(to: KnownMember, packet: StreamPacket | AddressedPacket, reliable: boolean, ref?: number): void;
   /** Takes a packet that a stream has delivered. @returns whether an effect will return the credit. */
@@ -304,7 +309,12 @@ export class Streams {
     this.context.paths.connected(sender);
     peer.isDown = false;
     peer.doubtMs = NEVER;
-    if (ack.status === 'refused') this.#reset(peer, 'it refused the stream', ({ firstSeq }) => firstSeq < 0);
+    // On a path that drops large packets, each retransmission would silence another connection.
+    const isLarge = ack.status === 'missing' && outgoing.repeatBytes > this.context.limits.datagramBytesMax;
+    const path = isLarge ? this.context.paths.largePackets(sender.id) : 'pass';
+    if (path === 'doubted') return;
+    if (path === 'lost') this.#reset(peer, 'the path to it drops large packets', ({ firstSeq }) => firstSeq < 0);
+    else if (ack.status === 'refused') this.#reset(peer, 'it refused the stream', ({ firstSeq }) => firstSeq < 0);
     else if (ack.status === 'unknown') {
       // No process has delivered what follows a batch whose only transmission was ignored.
       const unseenSeq = outgoing.wasSentOnce(ack.next) ? ack.next : NEVER;
@@ -344,6 +354,11 @@ export class Streams {
     }
     this.#checkDrain();
     return !peer.isDown;
+  }
+
+  /** Whether the stream to a member is retrying after its connections have failed. */
+  isDown(id: MemberId): boolean {
+    return this.#peers.get(id)?.isDown === true;
   }
 
   /** A member has another state or incarnation, or was removed. */
@@ -411,7 +426,8 @@ export class Streams {
     peer.pollAtMs = nowMs + POLL_MS;
     // A ping without an ack has the connection replaced, and starts the search for the fault.
     if (nowMs - outgoing.unacknowledgedSinceMs >= POLL_MS && !peer.isDown && isActive(row) && row !== context.self) {
-      context.pings.verify(row);
+      const isLarge = outgoing.flightBytes > context.limits.datagramBytesMax;
+      context.pings.verify(row, (alive) => !alive && isLarge && context.paths.doubt(row, 'large'));
     }
     if (context.paths.losesConnections(row.id)) this.#divert(row, outgoing);
   }

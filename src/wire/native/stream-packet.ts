@@ -11,7 +11,7 @@ import {
 import { bool, type Field, type Fields, hlc, id, list, messageType, oneOf, struct, u8, varint } from './fields.js';
 import { replyStatus } from './packet-codec.js';
 
-const KINDS: readonly Segment['kind'][] = ['message', 'request', 'reply', 'more', 'void', 'gap'];
+const KINDS: readonly Segment['kind'][] = ['message', 'request', 'reply', 'more', 'void', 'gap', 'skip'];
 /** Bits of a segment's first byte, above the three of its kind. */
 const HAS_ROUTE = 8;
 const HAS_ID = 16;

@@ -45,7 +45,7 @@ for (const [code, rules] of [
         }
       };
       const open = () => sim.at(0).core.incidents.open.filter(({ member }) => member === sim.id(victim));
-      const warnings = () => sim.at(0).log.filter(({ level }) => level === 'warn');
+      const warnings = () => sim.at(0).log.filter(({ level, fields }) => level === 'warn' && fields?.code);
       for (let incident = 1; incident <= 2; incident++) {
         sim.network.firewall(victim, rules);
         talk(60);
@@ -118,15 +118,16 @@ test(
     sim.send(0, victim, 'x'.repeat(5000));
     sim.run(20_000);
     const fields = { code: 'large-packets-lost', member: sim.id(victim) };
-    expect(sim.at(0).log.filter(({ level }) => level === 'warn')).toMatchObject([{ fields }]);
-    expect(told(sim)).toHaveLength(1);
+    const lost = { fields: { messages: 1, detail: 'the path to it drops large packets' } };
+    expect(sim.at(0).log.filter(({ level }) => level === 'warn')).toMatchObject([{ fields }, lost]);
+    expect(told(sim)).toHaveLength(2);
     const before = sim.deliveries.length;
     for (let s = 0; s < 60; s++) {
       sim.send(0, victim, s);
       sim.run(1000);
     }
     expect(sim.deliveries.length - before).toBe(60);
-    expect(told(sim)).toHaveLength(1);
+    expect(told(sim)).toHaveLength(2);
     sim.network.firewall(victim, undefined);
     sim.run(70_000);
     expect(sim.at(0).core.incidents.open).toEqual([]);

@@ -88,7 +88,7 @@ export class End {
       members: { get: () => this.peer.row, heard() {}, natives: () => [], peerCount: 1 },
       history: { accept: (_, id) => !seen.has(id) && !!seen.add(id) },
       requests: { isOpen: () => true, waitsFor: () => false, unreachable() {} },
-      paths: { losesConnections: () => false, connected() {} },
+      paths: { losesConnections: () => false, largePackets: () => 'pass', connected() {}, doubt() {} },
       pings: { verify() {} },
       mint: () => pair.mint(),
       send: (_, packet) => this.#transmit(packet as StreamPacket),
