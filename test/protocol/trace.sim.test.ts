@@ -51,7 +51,7 @@ test('a flood of broadcasts, in which members crash, part and join', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ec2b043f9f47b77a, told fbbb56f1, counters d52f2f77"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 5036dc04d1f907e7, told df375e0c, counters bce3009b"`);
 });
 
 test('Go peers among members', () => {
@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames c6b57b7adb40da6c, told 7fda899c, counters 0ce4b92e"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 7fc39df2dc376e5c, told 1e8ea911, counters 7b800e49"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ad6b83d74c4a5f91, told d78689d6, counters 1e480fa2"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 898213cd6a528d55, told 5d95efd8, counters 9ab8d6cd"`);
 });
