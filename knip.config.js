@@ -16,7 +16,7 @@ export default {
     'test/system/interop/leaf-member.ts',
     'tools/{lint,metrics,peer-sizes,release}.mjs',
     'tools/sim/main.ts',
-    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd}.ts',
+    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd}}.ts',
   ],
   project: [
     'src/**/*.ts',

@@ -15,6 +15,8 @@ export { Channels, type ChannelsOptions } from './channels.js';
  * @throws GossipError `ERR_OPTION`, `ERR_CLOSED`
  * @example
  * ```ts
+ * import { createChannels } from 'isogossip/channels';
+ *
  * const channels = createChannels(cluster, { serverOnly: ['jobs', 'internal:*'] });
  * ```
  */
