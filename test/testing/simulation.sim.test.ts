@@ -31,6 +31,8 @@ describe('links', () => {
     sim.network.link(0, 1, { delayMs: 300 });
     expect(tripMs(sim, 0, 1)).toBe(300);
     expect(tripMs(sim, 1, 0)).toBe(10);
+    // An acknowledgement is still on the slow link, and nothing overtakes it.
+    sim.run(1000);
     expect(tripMs(sim, 0, 2)).toBe(10);
     sim.network.link(0, 1, undefined);
     expect(tripMs(sim, 0, 1)).toBe(10);
@@ -71,12 +73,13 @@ describe('bandwidth', () => {
     const sim = connected(3, { bandwidthBytesPerS: 10_000, queueBytes: 5000 });
     const text = 'x'.repeat(900);
     for (let i = 0; i < 20; i++) sim.send(0, 1, `${i}${text}`, { reliable: false });
-    for (let i = 20; i < 40; i++) sim.send(0, 2, `${i}${text}`);
+    // Too large for a datagram.
+    for (let i = 20; i < 40; i++) sim.send(0, 2, `${i}${text}${text}`, { reliable: false });
     const { queueDropped, queuedBytesMax, lost } = sim.traffic(0);
     expect({ queueDropped, lost }).toEqual({ queueDropped: 15, lost: 0 });
     expect(queuedBytesMax).toBeGreaterThan(5000 + 15 * 900);
     expect(sim.traffic().queueDropped).toBe(15);
-    // Some 25 kB wait, 10 a millisecond; 5,000 of them, or what a tenth of a second takes, may.
+    // Some 45 kB wait, 10 a millisecond; 5,000 of them, or what a tenth of a second takes, may.
     const chokedMs = (patienceMs: number) => sim.network.chokedUntilMs(0, patienceMs) - sim.nowMs;
     expect(chokedMs(10_000)).toBeCloseTo((queuedBytesMax - 5000) / 10);
     expect(chokedMs(100)).toBeCloseTo(queuedBytesMax / 10 - 100);
@@ -238,7 +241,7 @@ describe('what is seen of a run', () => {
 
   test('a reliable frame is counted with its segments, acknowledgements and, once, its connection', () => {
     const sim = connected(2);
-    sim.send(0, 1, 'x'.repeat(3000));
+    sim.send(0, 1, 'x'.repeat(3000), { reliable: false });
     sim.run(50);
     const stream = 4 + 2 + 1 + 16 + 16 + 8 + 2 + 3 + 3000;
     const frame = stream + 3 * 40;
@@ -254,7 +257,7 @@ describe('what is seen of a run', () => {
       reliableIn: 1,
       reliableBytesIn: frame + 4 * 40,
     });
-    sim.send(0, 1, 'x'.repeat(3000));
+    sim.send(0, 1, 'x'.repeat(3000), { reliable: false });
     sim.run(50);
     expect(sim.traffic(0).reliableBytes).toBe(2 * frame + 4 * 40);
   });

@@ -43,11 +43,12 @@ test.each([false, true])('captured frames sent again are delivered once (sealed:
   victim.cluster.on(chat, ({ data }) => void heard.push(data));
   victim.cluster.handle(ask, ({ data }) => ++asked && data * 2);
   await peer.cluster.send(victim.cluster.id, chat, 'direct');
+  await victim.until(() => heard.length === 1, 'the direct message');
   peer.cluster.broadcast(chat, 'to all');
-  assert.equal(await peer.cluster.request(victim.cluster.id, ask, 1), 2);
   await victim.until(() => heard.length === 2, 'both messages');
+  assert.equal(await peer.cluster.request(victim.cluster.id, ask, 1), 2);
   const again = packetsOf(victim, tap.sent)
-    .filter(({ packet }) => ['message', 'gossip', 'request'].includes(packet.type))
+    .filter(({ packet }) => packet.type === 'relay' || (packet.type === 'stream' && packet.batch))
     .map(({ frame }) => frame);
   assert.lengthOf(again, 3);
   for (let round = 0; round < 5; round++)

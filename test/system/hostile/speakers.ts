@@ -92,7 +92,7 @@ export class Words {
 
   #hear(packet: Packet, frame: Uint8Array): void {
     if (packet.dialect === 'v1') return;
-    if (packet.type === 'gossip') {
+    if (packet.type === 'relay') {
       for (const one of packet.messages)
         this.#keep(`gossip ${kindOf(one)}`, { packet: { ...packet, messages: [one] }, frame });
     } else this.#keep('messageType' in packet ? `${packet.type} ${kindOf(packet)}` : packet.type, { packet, frame });
@@ -143,7 +143,7 @@ export class Words {
     const heard = this.heard().packet;
     const own = replaced(heard, heard.from, id) as NativePacket;
     const to = 'to' in own && random.below(4) === 0 ? { to: bender.pick(this.world.servers).cluster.id } : {};
-    if (own.type === 'gossip') return { ...own, messages: own.messages.map((one) => this.#bent(one, address)) };
+    if (own.type === 'relay') return { ...own, messages: own.messages.map((one) => this.#bent(one, address)) };
     if ('messageType' in own) return { ...this.#bent(own as Carrier, address), ...to };
     return bender.bend({ ...own, ...to }, random.below(3)) as NativePacket;
   }
