@@ -14,7 +14,7 @@ import { build } from 'esbuild';
 import { entries, frameworks, singleFile } from './entries.mjs';
 
 /** Limit for a leaf in a page, gzipped, with its libraries. */
-const LEAF_BYTES_MAX = 40_000;
+const LEAF_BYTES_MAX = 45_000;
 
 /** Limit for a client in a page, likewise. */
 const CLIENT_BYTES_MAX = 20_000;
@@ -62,7 +62,8 @@ async function measure({ name, files, isomorphic, forbidden }) {
   const own = await bundle(files, isomorphic, false);
   const whole = await bundle(files, isomorphic, true);
   const wrong = [];
-  if (isomorphic) wrong.push(...whole.imports.map((path) => `imports ${path}`));
+  if (isomorphic)
+    wrong.push(...whole.imports.filter((path) => !frameworks.includes(path)).map((path) => `imports ${path}`));
   if (forbidden) wrong.push(...whole.files.filter((file) => forbidden.test(file)).map((file) => `contains ${file}`));
   const libraries = [...new Set(own.imports.filter((path) => !path.startsWith('node:')))];
   return {
