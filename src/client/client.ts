@@ -49,7 +49,7 @@ export interface ClientOptions {
  */
 export type ClientStatus = 'idle' | 'connecting' | 'connected' | 'reconnecting' | 'refused' | 'closed';
 
-/** A change of a client's status. */
+/** A change of a client's status, or of the reason why it is refused. */
 export interface ClientStatusEvent {
   readonly status: ClientStatus;
   readonly previous: ClientStatus;
@@ -148,11 +148,11 @@ export function createClient(given: ClientOptions, platform: ConnectorOptions['w
     for (const settle of waiting) settle(error);
     waiting = [];
   };
-  const setStatus = (next: ClientStatus) => {
+  const setStatus = (next: ClientStatus, hasNewReason = false) => {
     const event = { status: next, previous: status, error: calls.problem };
     status = next;
     // Later, so that a handler finds the client in a consistent state.
-    if (next !== event.previous) void Promise.resolve().then(() => events.call('status', event));
+    if (next !== event.previous || hasNewReason) void Promise.resolve().then(() => events.call('status', event));
   };
   const admitted: ConnectorOptions['admitted'] = (welcome) => {
     if (identity && identity.user !== welcome.user) {
@@ -166,9 +166,10 @@ export function createClient(given: ClientOptions, platform: ConnectorOptions['w
   };
   const lost: ConnectorOptions['lost'] = (error, isLast) => {
     const isRefused = isLast && error.code === 'ERR_REFUSED';
-    if (isRefused && error.message !== calls.problem?.message) log('warn', error.message);
+    const hasNewReason = isRefused && error.message !== calls.problem?.message;
+    if (hasNewReason) log('warn', error.message);
     calls.problem = error;
-    setStatus(isRefused ? 'refused' : identity ? 'reconnecting' : 'connecting');
+    setStatus(isRefused ? 'refused' : identity ? 'reconnecting' : 'connecting', hasNewReason);
     if (isLast) settleWaiting(error);
     if (isRefused) subscriptions.refused(error);
   };

@@ -216,6 +216,18 @@ test('subscribes by itself once a refused client is admitted', async () => {
   expect(room.last().connection).toEqual({ status: 'connected', error: undefined });
 });
 
+test('shows the new reason when a refusal changes', async () => {
+  const client = connect('ada');
+  const connection = probe(useStatus);
+  createPage({ client })(connection.element());
+  await client.ready();
+  denied.add('ada');
+  await gateway.disconnect({ user: 'ada' });
+  await until(() => expect(connection.last().status).toBe('refused'));
+  await expect(client.ready()).rejects.toThrow('please log in');
+  await until(() => expect(connection.last().error?.message).toContain('please log in'));
+});
+
 test('reports an oversized presence state once', async () => {
   let size = 2000;
   const room = probe(() => ({ ...useChannel('room'), users: usePresence('room', { text: 'x'.repeat(size) }) }));
