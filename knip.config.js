@@ -9,7 +9,7 @@ export default {
     'demo/page/main.ts',
     'test/system/types/*.test-d.ts',
     'test/system/bundles/page.js',
-    'test/system/browsers/{store,lock}-page.ts',
+    'test/system/browsers/{chat,store,lock}-page.ts',
     'test/system/runtime/contracts.{node,web}.ts',
     'test/system/types/consumer/app.ts',
     'test/system/field/member.ts',

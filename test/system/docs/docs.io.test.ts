@@ -83,6 +83,7 @@ describe('commands', () => {
       /^npm run example service-registry |^deno run .* examples\/service-registry|^bun .*service-registry/,
       'test/system/runtime/service-registry.runtime.ts runs them from that page',
     ],
+    [/^npm run example chat$/, 'test/system/browsers/chat.browser.ts runs it'],
     [/^npm run example (?!service-registry )/, 'test/system/examples/examples.io.test.ts runs them from their pages'],
     [
       /^(deno run|bun) .*examples\/(deno|bun)\/service\.ts ADDRESS$/,

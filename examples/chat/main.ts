@@ -1,0 +1,50 @@
+/** Bundles the page, serves it on loopback, and starts the chat server on the same port. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { basename, extname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { build } from 'esbuild';
+import { install } from '../../tools/packages.mjs';
+import { startChat } from './server.js';
+
+// `npm run example` runs this file from a folder in the repository's root.
+const root = fileURLToPath(new URL('..', import.meta.url));
+const { outputFiles } = await build({
+  entryPoints: ['index.html', 'page.tsx', 'style.css'].map((name) => `${root}examples/chat/page/${name}`),
+  nodePaths: [await install(`${root}tools/frameworks`)], // React
+  tsconfigRaw: {},
+  jsx: 'automatic',
+  loader: { '.html': 'copy' },
+  format: 'esm',
+  bundle: true,
+  minify: true,
+  outdir: '.',
+  write: false,
+  logLevel: 'error',
+});
+const TYPES: Record<string, string> = { '.html': 'text/html', '.js': 'text/javascript', '.css': 'text/css' };
+
+const server = createServer((request, response) => {
+  const name = request.url?.slice(1).split('?')[0] || 'index.html';
+  const file = outputFiles.find(({ path }) => basename(path) === name);
+  if (!file) return void response.writeHead(404).end();
+  response.setHeader('content-type', `${TYPES[extname(name)]}; charset=utf-8`);
+  response.setHeader('content-security-policy', "default-src 'self'; frame-ancestors 'none'");
+  response.end(file.contents);
+});
+// Only on loopback, because the login is a stand-in.
+await once(server.listen(Number(process.env.PORT || 8080), '127.0.0.1'), 'listening').catch((error) => {
+  console.error(`${error.message}; set PORT to a free port`);
+  process.exit(1);
+});
+const cluster = await startChat(server);
+console.log(`Open http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
+
+for (const signal of ['SIGINT', 'SIGTERM']) {
+  process.once(signal, async () => {
+    server.close(); // the load balancer now picks other servers
+    await cluster.leave(); // moves the browsers there, without a gap
+    server.closeAllConnections();
+  });
+}

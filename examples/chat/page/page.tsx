@@ -1,0 +1,111 @@
+import { GossipProvider, useMessage, useStatus } from 'isogossip/react';
+import { StrictMode, type SubmitEvent, useCallback, useEffect, useState } from 'react';
+import { createRoot } from 'react-dom/client';
+import { changed, createRoom, NAME_MAX, type Overview, overview, tenantOf } from '../messages.js';
+import { ADMINS, USERS } from '../users.js';
+import { Avatar, nameOf } from './avatar.js';
+import { People } from './people.js';
+import { RoomView } from './room.js';
+import { client, me, useLoad } from './session.js';
+
+const tenant = tenantOf(me);
+
+function Login() {
+  return (
+    <main className="card">
+      <h1>Who are you?</h1>
+      <p>This login is a stand-in without passwords. Each user opens in a new tab.</p>
+      {[...new Set(USERS.map(tenantOf))].map((name) => (
+        <section key={name}>
+          <h2>{name}</h2>
+          {USERS.filter((user) => tenantOf(user) === name).map((user) => (
+            <a key={user} href={`?user=${user}`} target="_blank" rel="noreferrer">
+              <Avatar user={user} /> {nameOf(user)} {ADMINS.includes(user) && <small>admin</small>}
+            </a>
+          ))}
+        </section>
+      ))}
+    </main>
+  );
+}
+
+function Workspace() {
+  const [{ rooms, people }, setOverview] = useState<Overview>({ rooms: [], people: [] });
+  const [version, setVersion] = useState(0);
+  const [selected, setSelected] = useState<string>();
+  const [problem, setProblem] = useState<Error>();
+  useMessage(tenant, changed, () => setVersion((last) => last + 1));
+  const load = useCallback(async (signal: AbortSignal) => {
+    setOverview(await client.request(overview, null, { signal }));
+  }, []);
+  const error = useLoad(tenant, load, version) ?? problem;
+  const room = rooms.find(({ id }) => id === selected) ?? rooms[0];
+
+  const report = (request: Promise<unknown>) => request.then(() => setProblem(undefined), setProblem);
+  const create = (event: SubmitEvent<HTMLFormElement>) => {
+    event.preventDefault();
+    const name = String(new FormData(event.currentTarget).get('name')).trim();
+    if (name) report(client.request(createRoom, { name }).then(setSelected));
+    event.currentTarget.reset();
+  };
+
+  return (
+    <div className="workspace">
+      <nav aria-label="Rooms">
+        <h1>{tenant}</h1>
+        <h2>Rooms</h2>
+        {rooms.map(({ id, name, owner }) => (
+          <button key={id} type="button" aria-current={id === room?.id} onClick={() => setSelected(id)}>
+            <bdi>{name}</bdi> {owner && <small>private</small>}
+          </button>
+        ))}
+        <form onSubmit={create}>
+          <input name="name" aria-label="New private room" placeholder="+ New private room" maxLength={NAME_MAX} />
+        </form>
+        {error && <p role="alert">{error.message}</p>}
+        <footer>
+          <Avatar user={me} /> {nameOf(me)} <Status />
+        </footer>
+      </nav>
+      {room && <RoomView key={room.id} room={room} />}
+      {room && <People room={room} people={people} report={report} />}
+    </div>
+  );
+}
+
+function Status() {
+  const { status } = useStatus();
+  return (
+    <small role="status" className={status === 'connected' ? 'dot online' : 'dot'}>
+      {status}
+    </small>
+  );
+}
+
+function App() {
+  const { status, error } = useStatus();
+  const [refusal, setRefusal] = useState<string>();
+  // A refused client keeps trying, so the reason stays until it is admitted.
+  if (status === 'refused' && refusal !== error?.message) setRefusal(error?.message);
+  if (status === 'connected' && refusal) setRefusal(undefined);
+  const isRefused = refusal !== undefined;
+  // A ban first ends the connection. The next attempt gets the reason from `authorize`.
+  useEffect(() => {
+    if (isRefused) client.ready().catch(() => {});
+  }, [isRefused]);
+  if (!isRefused) return <Workspace />;
+  return (
+    <main className="card">
+      <h1>No access</h1>
+      <p role="alert">{refusal.replace(/^gateway \S+ /, '')}</p>
+      <a href="/">Choose another user</a>
+    </main>
+  );
+}
+
+if (me) document.title = `${nameOf(me)} at ${tenant}`;
+createRoot(document.getElementById('root') as HTMLElement).render(
+  <StrictMode>
+    <GossipProvider client={client}>{me ? <App /> : <Login />}</GossipProvider>
+  </StrictMode>,
+);

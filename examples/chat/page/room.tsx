@@ -1,0 +1,116 @@
+import { useChannel, useMessage, usePresence } from 'isogossip/react';
+import { memo, type SubmitEvent, useCallback, useEffect, useState } from 'react';
+import { chat, history, LINES_MAX, type Line, type Room, TEXT_MAX } from '../messages.js';
+import { Avatar, nameOf } from './avatar.js';
+import { client, me, useLoad } from './session.js';
+
+/** `note` is set until the server has confirmed the user's own message. */
+type Shown = Line & { note?: string };
+
+const idOf = ({ user, key }: Line) => `${user} ${key}`;
+/** Appends lines. One that is already there keeps its place. */
+const merge = (lines: Shown[], more: Shown[]) =>
+  [...new Map([...lines, ...more].map((line) => [idOf(line), line])).values()].slice(-LINES_MAX);
+
+export function RoomView({ room }: { room: Room }) {
+  const { status, error, gaps, publish, retry } = useChannel(room.id);
+  const [saved, setSaved] = useState<Line[]>([]);
+  const [recent, setRecent] = useState<Shown[]>([]);
+  const show = (line: Omit<Shown, 'at'>) => setRecent((lines) => merge(lines, [{ ...line, at: Date.now() }]));
+
+  useMessage(room.id, chat, ({ data, from }) => show({ ...data, user: from.user ?? '' }));
+  const load = useCallback(
+    async (signal: AbortSignal) => {
+      const startedAt = Date.now();
+      setSaved(await client.request(history, { room: room.id }, { signal }));
+      // The server saves a message before it delivers it, so the history has all earlier ones.
+      setRecent((lines) => lines.filter(({ at, note }) => note || at >= startedAt));
+    },
+    [room.id],
+  );
+  const problem = useLoad(room.id, load) ?? error;
+
+  const send = (text: string) => {
+    const said = { key: crypto.randomUUID(), text };
+    show({ ...said, user: me, note: 'sending' });
+    publish(chat, said).then(
+      () => show({ ...said, user: me }),
+      (failure) => show({ ...said, user: me, note: `not confirmed: ${failure.message}` }),
+    );
+  };
+
+  return (
+    <main className="room">
+      <header>
+        <h2>{room.name}</h2>
+        <small>{room.owner ? `Private: ${room.members.map(nameOf).join(', ')}` : 'Open to your whole team'}</small>
+        {gaps > 0 && <small className="gap">History reloaded after an interruption</small>}
+      </header>
+      <div className="scroll" role="log">
+        <ol>
+          {merge(saved, recent).map((line) => (
+            <LineView key={idOf(line)} line={line} />
+          ))}
+        </ol>
+      </div>
+      {problem && (
+        <p role="alert">
+          {problem.message}{' '}
+          {status === 'closed' && (
+            <button type="button" onClick={retry}>
+              Try again
+            </button>
+          )}
+        </p>
+      )}
+      <Composer room={room} send={send} />
+    </main>
+  );
+}
+
+const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' });
+
+const LineView = memo(({ line }: { line: Shown }) => (
+  <li className={line.note && 'unconfirmed'}>
+    <Avatar user={line.user} />
+    <div>
+      <b>{nameOf(line.user)}</b> <small>{line.note ?? TIME.format(line.at)}</small>
+      <p dir="auto">{line.text}</p>
+    </div>
+  </li>
+));
+
+function Composer({ room, send }: { room: Room; send(text: string): void }) {
+  const [typedAt, setTypedAt] = useState(0);
+  useEffect(() => {
+    if (typedAt === 0) return;
+    const timer = setTimeout(() => setTypedAt(0), 3000);
+    return () => clearTimeout(timer);
+  }, [typedAt]);
+  const typing = [...usePresence(room.id, typedAt > 0 ? 'typing' : 'reading')]
+    .filter(([user, tabs]) => user !== me && tabs.includes('typing'))
+    .map(([user]) => nameOf(user));
+
+  const submit = (event: SubmitEvent<HTMLFormElement>) => {
+    event.preventDefault();
+    const text = String(new FormData(event.currentTarget).get('text')).trim();
+    if (text) send(text);
+    event.currentTarget.reset();
+    setTypedAt(0);
+  };
+
+  return (
+    <form onSubmit={submit}>
+      <small>{typing.length > 0 && `${typing.join(' and ')} ${typing.length > 1 ? 'are' : 'is'} typing…`}</small>
+      <input
+        name="text"
+        aria-label="Message"
+        placeholder={`Message ${room.name}`}
+        autoComplete="off"
+        maxLength={TEXT_MAX}
+        onInput={() => setTypedAt(Date.now())}
+      />
+      <button type="submit">Send</button>
+    </form>
+  );
+}

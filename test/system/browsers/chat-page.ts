@@ -1,0 +1,54 @@
+/**
+ * Runs in a tab of the chat example with a connection of its own. It records what a channel delivers,
+ * because the example merges that with the history, which would hide losses and duplicates.
+ */
+import { ban, chat, history, invite, overview } from '../../../examples/chat/messages.js';
+import { connect } from '../../../src/client/index.browser.js';
+
+const user = new URLSearchParams(location.search).get('user') ?? '';
+const client = connect({ gateways: '/gossip', ticket: user });
+const sent: string[] = [];
+let timer: ReturnType<typeof setInterval> | undefined;
+let seen = { texts: [] as string[], gaps: 0 };
+const codeOf = (call: Promise<unknown>) =>
+  call.then(
+    () => 'allowed',
+    ({ code }) => code,
+  );
+
+const observer = {
+  async watch(room: string) {
+    const own: typeof seen = { texts: [], gaps: 0 };
+    seen = own;
+    const subscription = await client.subscribe(room);
+    subscription.on(chat, ({ data }) => own.texts.push(data.text));
+    subscription.on('gap', () => own.gaps++);
+  },
+  seen: () => seen,
+  subscribe: (channel: string) => codeOf(client.subscribe(channel)),
+  request: (name: 'history' | 'invite' | 'ban', data: object) =>
+    codeOf(client.request({ ban, history, invite }[name] as typeof history, data as never)),
+  roomIds: async () => (await client.request(overview, null)).rooms.map(({ id }) => id),
+  history: async (room: string) => (await client.request(history, { room })).map(({ text }) => text),
+  /** Sends numbered messages through the example's own form. */
+  startSending() {
+    sent.length = 0;
+    timer = setInterval(() => {
+      const input = document.querySelector('[name=text]') as HTMLInputElement;
+      input.value = `${user} ${sent.length}`;
+      sent.push(input.value);
+      input.form?.requestSubmit();
+      // The example keeps 1,000 lines, and two users send.
+      if (sent.length === 450) clearInterval(timer);
+    }, 150);
+  },
+  stopSending() {
+    clearInterval(timer);
+    return sent;
+  },
+};
+
+declare global {
+  var chatObserver: typeof observer;
+}
+globalThis.chatObserver = observer;

@@ -1,0 +1,48 @@
+/** Debian's nginx as a round-robin load balancer on loopback. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { vi } from 'vitest';
+import { install } from '../../../tools/runtimes/apt.mjs';
+import { freePort } from '../../support/io/free-port.js';
+import { Program } from '../../support/io/program.js';
+
+export interface Nginx {
+  readonly url: string;
+  /** The number of WebSockets that have ended. */
+  ended(): number;
+}
+
+/** It runs as one process, which `endAll` ends. */
+export async function startNginx(folder: string, upstreams: readonly number[]): Promise<Nginx> {
+  process.env.PATH += ':/usr/sbin';
+  if (!install({ nginx: 'nginx-light' })) throw new Error('nginx is not installed');
+  const port = await freePort();
+  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
+  const config = `
+    daemon off;
+    master_process off;
+    pid nginx.pid;
+    events {}
+    http {
+      ${temporary.map((name) => `${name}_temp_path ${name};`).join(' ')}
+      log_format status '$status';
+      access_log access.log status;
+      upstream servers { ${upstreams.map((one) => `server 127.0.0.1:${one} fail_timeout=1s;`).join(' ')} }
+      server {
+        listen 127.0.0.1:${port};
+        location / {
+          proxy_pass http://servers;
+          proxy_http_version 1.1;
+          proxy_set_header Host $http_host;
+          proxy_set_header Upgrade $http_upgrade;
+          proxy_set_header Connection $http_connection;
+        }
+      }
+    }`;
+  writeFileSync(join(folder, 'nginx.conf'), config);
+  const nginx = new Program('nginx', ['-p', folder, '-c', 'nginx.conf', '-e', 'stderr']);
+  const url = `http://127.0.0.1:${port}`;
+  await vi.waitFor(() => fetch(url).catch(() => Promise.reject(new Error(nginx.printed))), 15_000);
+  const log = () => readFileSync(join(folder, 'access.log'), 'utf8');
+  return { url, ended: () => log().match(/^101$/gm)?.length ?? 0 };
+}
