@@ -12,7 +12,7 @@ import { AsyncQueue, Subscribers } from '../base/subscribers.js';
 import type { Effect, LeafEffect, MembershipChange, NetworkEffect } from '../protocol/effect.js';
 import type { Credit, Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
-import { isForApplication, withName } from '../protocol/message-types.js';
+import { isForApplication, isModuleType, withName } from '../protocol/message-types.js';
 import { encodeValue } from '../wire/env.js';
 import type { MemberState } from '../wire/packet.js';
 import type { ClusterEvent, Member } from './events.js';
@@ -435,9 +435,10 @@ export class Shell {
     }
   }
 
-  /** Calls the handlers of a message or request. Never throws. */
-  #deliver(effect: Delivery, from: Member | undefined): void {
+  /** Calls the handlers of a message or request. Never throws. @returns true if they have finished. */
+  #deliver(effect: Delivery, from: Member | undefined): boolean {
     const { credit } = effect;
+    const { asyncCalls } = this.inbox;
     let checked: Promise<unknown> | undefined;
     try {
       if (effect.type === 'incoming-request') this.answers.answer(effect, from);
@@ -447,6 +448,9 @@ export class Shell {
     }
     if (credit && checked) void checked.then(() => this.#consumed(credit));
     else if (credit) this.#consumed(credit);
+    // Modules pass their messages on to handlers that the inbox does not see.
+    const isPlain = effect.type === 'message' && !isModuleType(effect.messageType);
+    return isPlain && !checked && this.inbox.asyncCalls === asyncCalls;
   }
 
   #consumed(credit: Credit): void {

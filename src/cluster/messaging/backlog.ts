@@ -9,6 +9,8 @@ import type { Clock } from '../../base/clock.js';
 const SLICE_MS = 10;
 /** Handlers of requests and of types with a schema run in microtasks, and are timed in batches of this size. */
 const BATCH_CALLS = 16;
+/** A call that returns no promise counts as this share of a call. Source: profile; batches of 16 slow a flood by a tenth. */
+const FINISHED_SHARE = 1 / 16;
 /** Microtasks from the delivery of a message until its handler has run. Each further one takes two more. */
 const FIRST_MICROTASKS = 6;
 /** The memory of a waiting call beside its payload. Source: estimate, four small objects. */
@@ -16,7 +18,7 @@ const CALL_BYTES = 512;
 
 interface Call {
   readonly bytes: number;
-  run(): void;
+  run(): unknown;
   next?: Call;
 }
 
@@ -40,8 +42,11 @@ export class Backlog {
     private readonly bytesMax: number,
   ) {}
 
-  /** Calls `run` after all earlier calls: at once, unless handlers are busy. `run` must not throw. */
-  add(payloadBytes: number, run: () => void): void {
+  /**
+   * Calls `run` after all earlier calls: at once, unless handlers are busy. `run` must not throw,
+   * and returns true if it leaves no work for microtasks.
+   */
+  add(payloadBytes: number, run: () => unknown): void {
     const call: Call = { bytes: payloadBytes + CALL_BYTES, run };
     if (this.#last) this.#last.next = call;
     else this.#first = call;
@@ -80,11 +85,12 @@ export class Backlog {
     this.#isRunning = true;
     try {
       for (let call = this.#first; call; call = this.#first) {
-        if (!this.#mayCall(callsMax) && this.bytes <= this.bytesMax) break;
+        const mayCall = this.#mayCall(callsMax);
+        if (!mayCall && this.bytes <= this.bytesMax) break;
         this.#first = call.next;
         if (!call.next) this.#last = undefined;
         this.bytes -= call.bytes;
-        call.run();
+        if (call.run() === true && mayCall) this.#batchCalls -= 1 - FINISHED_SHARE;
       }
     } finally {
       this.#isRunning = false;

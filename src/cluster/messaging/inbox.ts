@@ -41,6 +41,8 @@ const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 export class Inbox {
   readonly definitions: Definitions;
+  /** The number of handler calls that may have returned a promise. */
+  asyncCalls = 0;
   /** By name or number. */
   readonly #subscribers: Subscribers;
   /** The handlers of the event `message`, which is also a valid name. */
@@ -60,7 +62,11 @@ export class Inbox {
   /** @returns a function that removes the handler. */
   on(what: MessageType<unknown> | 'message', handler: (message: never) => unknown): () => void {
     const hear = handler as (message: Message<unknown>) => unknown;
-    const receive = ({ read }: Arrival) => hear(read());
+    const receive = ({ read }: Arrival) => {
+      const result = hear(read());
+      if (typeof result === 'object') this.asyncCalls++;
+      return result;
+    };
     if (what === 'message') return this.#ofAll.add(what, receive);
     this.definitions.use(what, 0);
     return what.schema ? this.#onChecked(keyOf(what), what.schema, hear) : this.#subscribers.add(keyOf(what), receive);

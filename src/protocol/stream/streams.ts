@@ -245,7 +245,8 @@ export class Streams {
       peer.incoming = undefined;
       this.#respond(sender, batch, 'refused');
     } else if (result === 'new') context.members.heard(sender.id);
-    else if (result === 'duplicate') context.count(batch.round > 0 ? 'streamDuplicates' : 'replays');
+    else if (result === 'duplicate' && batch.round > 0) context.count('streamDuplicates');
+    else if (result === 'duplicate') context.drop('replays', sender.id);
     this.#ackSoon(peer, result !== 'new' || batch.urgent || batch.opening !== undefined);
   }
 
