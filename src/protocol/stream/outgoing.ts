@@ -7,7 +7,7 @@
  */
 import type { Limits } from '../../base/limits.js';
 import type { AddressedPacket, Batch, Segment, StreamAck } from '../../wire/packet.js';
-import { fitting, PACKET_BYTES_MAX } from '../packet-bytes.js';
+import { fitting } from '../packet-bytes.js';
 import { CREDIT_ITEMS, creditBytes, ITEM_BYTES } from './lanes.js';
 import { Queue } from './queue.js';
 import { SendWindow } from './window.js';
@@ -19,6 +19,8 @@ const ROUTE_BYTES = 32;
 const PIECE_BYTES_MIN = 256;
 /** Source: the most that a packet may have. */
 const SEGMENTS_MAX = 1024;
+/** Source: the most that a packet with lists may have. Only a fast path has a window that allows it. */
+const BATCH_BYTES_MAX = 256 * 1024;
 const EMPTY = new Uint8Array();
 
 /** A message, request or response in a stream. */
@@ -253,7 +255,7 @@ export class Outgoing {
       batches.push(this.poll());
     }
     const windowBytes = isFinal ? Number.POSITIVE_INFINITY : this.#window.bytes;
-    const roomMax = Math.floor(Math.min(windowBytes / 2, fitting(PACKET_BYTES_MAX, limits)));
+    const roomMax = Math.floor(Math.min(windowBytes / 2, fitting(BATCH_BYTES_MAX, limits)));
     while (this.#turns.size > 0 && this.#flightBytes < windowBytes) {
       const pieces: Piece[] = [];
       const bytes = this.#fill(pieces, roomMax);

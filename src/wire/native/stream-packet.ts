@@ -66,8 +66,8 @@ const segment: Field<Segment> = {
     if (kind === 'reply') code = replyStatus.read(r, env);
     else if (kind === 'message' || kind === 'request') code = messageType.read(r, env);
     const total = bits & IS_SPLIT ? r.varint() : undefined;
-    // A copy, so that a message that waits for its handler does not retain the frame.
-    const payload = r.bytes(r.left, 'slice');
+    // A message that waits for its handler must not retain the frame. Pieces are copied when they are joined.
+    const payload = r.bytes(r.left, kind === 'more' ? 'subarray' : 'slice');
     return { kind, lane, route, messageId, code, total: total ?? payload.length, payload };
   },
 };
@@ -90,5 +90,6 @@ export function streamFields(): Fields<Omit<StreamPacket, 'type'>> {
     handled: varint,
     credits: list(struct({ lane: u8, consumed: counter }), LANES_MAX, 3),
   });
-  return { from: id, receiver: id, batch: optional(batch), ack: optional(ack) };
+  // The batch is last, because a field behind a large payload would make the writer copy it.
+  return { from: id, receiver: id, ack: optional(ack), batch: optional(batch) };
 }

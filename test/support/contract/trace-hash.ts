@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = '06241cd0e6c57bb4';
+export const TRACE_HASH = 'df79b90817b13076';

@@ -91,7 +91,42 @@ const hops = fc.nat(255);
 const broadcast = { ...name, messageType, hops, reliable: fc.boolean(), tag: text, payload };
 const gossiped = { ...broadcast, messageType: fc.oneof(messageType, fc.constant(BUNDLE)) };
 const addressed = { from: id, to: id, messageId: time, messageType, payload };
+const counter = fc.oneof(fc.nat(300), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
+const optional = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined });
+const piece = {
+  lane: fc.nat(255),
+  route: optional(fc.record({ from: id, to: id })),
+  messageId: time,
+  total: u32,
+  payload,
+};
+const segment = fc.oneof(
+  fc.record({ ...piece, kind: fc.constantFrom('message' as const, 'request' as const), code: messageType }),
+  fc.record({ ...piece, kind: fc.constant('reply' as const), code: fc.constant('failed' as const) }),
+  fc.record({
+    ...piece,
+    kind: fc.constantFrom('more' as const, 'void' as const, 'skip' as const),
+    code: fc.constant(0),
+  }),
+);
+const batch = fc.record({
+  stream: time,
+  seq: counter,
+  round: u32,
+  opening: optional(time),
+  urgent: fc.boolean(),
+  segments: fc.array(segment, { maxLength: 4 }),
+});
+const streamAck = fc.record({
+  stream: time,
+  status: fc.constantFrom('ok' as const, 'missing' as const, 'unknown' as const, 'refused' as const),
+  next: counter,
+  round: u32,
+  handled: u32,
+  credits: fc.array(fc.record({ lane: fc.nat(255), consumed: counter }), { maxLength: 4 }),
+});
 const packet: fc.Arbitrary<NativePacket> = fc.oneof(
+  fc.record({ type: type('stream'), from: id, receiver: id, ack: optional(streamAck), batch: optional(batch) }),
   fc.record({ type: type('ping'), seq: u32, from: id, news }),
   fc.record({ type: type('ack'), seq: u32, from: id, news }),
   fc.record({ type: type('ping-req'), seq: u32, from: id, target: id, dial: fc.boolean() }),
