@@ -38,9 +38,7 @@ const observer = {
       input.value = `${user} ${sent.length}`;
       sent.push(input.value);
       input.form?.requestSubmit();
-      // The example keeps 1,000 lines, and two users send.
-      if (sent.length === 450) clearInterval(timer);
-    }, 150);
+    }, 50);
   },
   stopSending() {
     clearInterval(timer);

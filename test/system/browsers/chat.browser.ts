@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { Browser, Page } from 'playwright';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { LINES_MAX } from '../../../examples/chat/messages.js';
 import { install } from '../../../tools/packages.mjs';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
@@ -64,6 +65,7 @@ beforeAll(async () => {
     entryPoints: [fileURLToPath(new URL('chat-page.ts', import.meta.url))],
     bundle: true,
     write: false,
+    logLevel: 'error',
   });
   const observer = outputFiles[0]?.text as string;
   const launch = async (name: keyof typeof browsers) => opened[opened.push(await browsers[name]()) - 1] as Browser;
@@ -166,9 +168,15 @@ async function chatDuring(name: string, disrupt: (flows: () => Promise<void>) =>
   } finally {
     sent = await Promise.all(pages.map((page) => page.evaluate(() => chatObserver.stopSending())));
   }
-  // Whatever happened, the page and the database end up with every message, once and in order.
-  for (const page of pages) await until(async () => expect(bySender(await lines(page))).toEqual(sent));
-  expect(bySender(await ada.evaluate((room) => chatObserver.history(room), `acme/${name}`))).toEqual(sent);
+  // Whatever happened, the page and the database end up with all messages, once and in order.
+  const expectLatest = (texts: string[]) => {
+    const actual = bySender(texts);
+    expect(actual).toEqual(
+      texts.length < LINES_MAX ? sent : sent.map((all, i) => all.slice(-(actual[i]?.length ?? 0))),
+    );
+  };
+  for (const page of pages) await until(async () => expectLatest(await lines(page)));
+  expectLatest(await ada.evaluate((room) => chatObserver.history(room), `acme/${name}`));
   return sent;
 }
 
@@ -226,6 +234,6 @@ test('a ban disconnects the user, and outlasts the servers', async () => {
   await start(0);
   for (const page of [ada, ben]) await page.reload();
   await shows(ben, 'body', 'You have been banned');
-  await until(async () => expect(await lines(ada)).toContain(MARKUP));
-  await shows(ada, 'nav', 'plans');
+  await press(ada, /plans/);
+  await until(async () => expect(await lines(ada)).toEqual(['the secret', 'before', 'after']));
 });

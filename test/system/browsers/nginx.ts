@@ -27,7 +27,7 @@ export async function startNginx(folder: string, upstreams: readonly number[]): 
       ${temporary.map((name) => `${name}_temp_path ${name};`).join(' ')}
       log_format status '$status';
       access_log access.log status;
-      upstream servers { ${upstreams.map((one) => `server 127.0.0.1:${one} fail_timeout=1s;`).join(' ')} }
+      upstream servers { ${upstreams.map((one) => `server 127.0.0.1:${one} max_fails=0;`).join(' ')} }
       server {
         listen 127.0.0.1:${port};
         location / {
