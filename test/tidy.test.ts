@@ -68,6 +68,7 @@ const INTERFACES = /^src\/(codec\/codec|cipher\/cipher|compressor\/compressor)\.
 /** The parts of base/ that the protocol and the wire format are built from. They are pure too. */
 const PROTOCOL_BASE = ['hlc', 'member-id', 'metadata'];
 const IN_MODULE = /^src\/modules\/[^/]+\//;
+const ADMIN = 'src/modules/admin/';
 const V1 = /^src\/(v1\.ts|wire\/v1\/|protocol\/go\/)/;
 
 /** Returns true if `path` is one of the named files of base/. */
@@ -175,6 +176,10 @@ describe('who may import whom', () => {
         /^src\/(channel\/|client\/|wire\/(env|native\/bytes)\.ts|protocol\/message-types|cluster\/messaging\/message\.ts)/.test(
           target,
         )) ||
+      // The admin module reads a member's internals, and has its own frames.
+      (from.path.startsWith(ADMIN) &&
+        /^src\/(cluster\/|protocol\/|cipher\/cipher|transport\/transport|base\/(limits|logger))/.test(target)) ||
+      (from.path.startsWith('src/cli/') && /^src\/(cli|modules\/admin)\//.test(target)) ||
       // Elections and locks are built on the quorum.
       (/^src\/modules\/(election|lock)\//.test(from.path) && target.startsWith('src/modules/quorum/'));
     expect(refused(IN_MODULE, allowed)).toEqual([]);
@@ -188,10 +193,11 @@ describe('who may import whom', () => {
     expect(refused(/^src\/adapters\//, allowed)).toEqual([]);
   });
 
-  test('only modules and adapters import a module', () => {
-    expect(
-      refused(/^src\/(?!adapters\/)/, ({ target }, from) => !IN_MODULE.test(target) || IN_MODULE.test(from.path)),
-    ).toEqual([]);
+  test('only modules, adapters and the front ends of admin import a module', () => {
+    const usesAdmin = /^src\/(cli\/|dashboard\/|cluster\/serve-admin\.ts)/;
+    const allowed = ({ target }: Import, { path }: Source) =>
+      !IN_MODULE.test(target) || IN_MODULE.test(path) || (target.startsWith(ADMIN) && usesAdmin.test(path));
+    expect(refused(/^src\/(?!adapters\/)/, allowed)).toEqual([]);
   });
 
   test('only modules/ imports the module host', () => {

@@ -58,6 +58,8 @@ export interface Keyring {
   replace?(keys: readonly Uint8Array[]): void;
   /** The number of packets that this process has encrypted with the primary key. */
   readonly sealed?: number;
+  /** Returns a hash of 16 hexadecimal digits for each key, the primary key first. They are safe to show. */
+  fingerprints?(): Promise<string[]>;
 }
 
 /** A built-in cipher. Its keyring implements all optional members of {@link Keyring}. */

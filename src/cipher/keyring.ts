@@ -30,6 +30,11 @@ export interface KeyringParts<T> {
   entries: () => readonly RingEntry<T>[];
 }
 
+async function fingerprint(keyText: string): Promise<string> {
+  const hash = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(`isogossip key ${keyText}`));
+  return new DataView(hash).getBigUint64(0).toString(16).padStart(16, '0');
+}
+
 /**
  * Makes a keyring. Keys are copied; a key given twice counts once.
  * @throws GossipError `ERR_KEY`: no key, or one of the wrong size.
@@ -60,6 +65,7 @@ export function createKeyring<T>(keys: readonly Uint8Array[], options: KeyringOp
     get sealed() {
       return entries[0]?.sealed ?? 0;
     },
+    fingerprints: () => Promise.all(entries.map(({ text }) => fingerprint(text))),
     add(key) {
       entries = [...new Set([...entries, entryOf(key)])];
     },

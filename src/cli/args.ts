@@ -2,7 +2,7 @@
  * Reads the command line with Node's `parseArgs`. The table of options also makes the help text. Only key files are
  * opened here. Every mistake is reported in one line, before anything starts.
  */
-import { type ParseArgsConfig, parseArgs } from 'node:util';
+import { parseArgs } from 'node:util';
 import { readAddresses } from '../base/read-options.js';
 import { GossipError, type Preset } from '../index.js';
 import { type Environment, readVariable, VARIABLES } from '../server/environment.node.js';
@@ -10,7 +10,7 @@ import { readKeys } from './keys.js';
 import { fromJson, parseJson } from './values.js';
 import { versionRange } from './version-range.js';
 
-interface Option {
+export interface Option {
   type: 'string' | 'boolean';
   multiple?: boolean;
   short?: string;
@@ -19,7 +19,7 @@ interface Option {
   help: string;
 }
 
-const OPTIONS = {
+export const OPTIONS = {
   bind: {
     type: 'string',
     value: 'HOST:PORT',
@@ -88,6 +88,7 @@ const OPTIONS = {
     value: 'TYPE',
     help: 'respond to requests of this type with the request data; repeatable',
   },
+  'allow-admin-without-key': { type: 'boolean', help: 'accept the commands forget and recover without a key' },
   json: { type: 'boolean', help: 'write events to stdout and read commands from stdin, as JSON lines' },
   help: { type: 'boolean', short: 'h', help: 'print this help' },
   version: { type: 'boolean', help: 'print the isogossip version' },
@@ -103,6 +104,7 @@ export interface MemberArgs {
   id?: string;
   clusterName?: string;
   acceptUnnamed?: boolean;
+  allowAdminWithoutKey?: boolean;
   transport: 'socket' | 'http' | 'ws';
   path: string;
   gateway?: string;
@@ -130,12 +132,12 @@ export interface MemberArgs {
  * @throws GossipError `ERR_OPTION` or `ERR_KEY`, with a message of one line.
  */
 export function readArgs(argv: readonly string[], environment: Environment = {}): MemberArgs | 'help' | 'version' {
-  const { values, positionals } = parse(argv);
+  const { values, positionals } = parse(argv, OPTIONS);
   if (values.help) return 'help';
   if (values.version) return 'version';
   const [command, ...rest] = positionals;
   if (command === undefined) throw bad('no command: try "isogossip member", or "isogossip --help"');
-  if (command !== 'member') throw bad(`unknown command "${command}": the only command is "isogossip member"`);
+  if (command !== 'member') throw bad(`unknown command "${command}": the command comes first; see isogossip --help`);
   if (rest.length > 0) throw bad(`unexpected "${rest.join(' ')}" after "member"`);
   for (const name of ['bind', 'advertise', 'gateway', 'id', 'path', 'bearer', 'key-file'] as const) {
     if (values[name]?.trim() === '') throw bad(`--${name} is empty; leave it out or give it a value`);
@@ -176,6 +178,7 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
     ...(values.id !== undefined && { id: values.id }),
     ...(clusterName !== undefined && { clusterName }),
     ...(values['accept-unnamed'] && { acceptUnnamed: true }),
+    ...(values['allow-admin-without-key'] && { allowAdminWithoutKey: true }),
     ...(values.gateway !== undefined && { gateway: values.gateway }),
     ...(keys.length > 0 && { cipher: cipher ?? 'aes-gcm' }),
     ...(keyFile !== undefined && { keyFile }),
@@ -190,15 +193,10 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
 
 /** The help text. */
 export function helpText(): string {
-  const rows = Object.entries<Option>(OPTIONS).map(([name, { value, help, short }]): [string, string] => [
-    `${short ? `-${short}, ` : ''}--${name}${value ? ` ${value}` : ''}`,
-    help,
-  ]);
-  const width = Math.max(...rows.map(([left]) => left.length));
   return [
     'isogossip member [options]     run one cluster member',
     '',
-    ...rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`),
+    ...optionLines(OPTIONS),
     '',
     'Options override the environment variables ISOGOSSIP_JOIN, ISOGOSSIP_BIND, ISOGOSSIP_ADVERTISE,',
     'ISOGOSSIP_CLUSTER_NAME, ISOGOSSIP_KEY and ISOGOSSIP_KEY_FILE.',
@@ -210,8 +208,21 @@ export function helpText(): string {
   ].join('\n');
 }
 
-function parse(argv: readonly string[]) {
-  const options = OPTIONS as Readonly<typeof OPTIONS> satisfies ParseArgsConfig['options'];
+/** The lines of a help text that list options. */
+export function optionLines(options: Readonly<Record<string, Option>>): string[] {
+  const rows = Object.entries(options).map(([name, { value, help, short }]): [string, string] => [
+    `${short ? `-${short}, ` : ''}--${name}${value ? ` ${value}` : ''}`,
+    help,
+  ]);
+  const width = Math.max(...rows.map(([left]) => left.length));
+  return rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`);
+}
+
+/** Parses a command line. @throws GossipError `ERR_OPTION` */
+export function parse<Options extends Readonly<Record<string, Option>>>(
+  argv: readonly string[],
+  options: Options,
+): ReturnType<typeof parseArgs<{ options: Options; allowPositionals: true; strict: true }>> {
   try {
     return parseArgs({ args: [...argv], options, allowPositionals: true, strict: true });
   } catch (error) {
@@ -244,18 +255,22 @@ export function forShell(message: string): string {
   });
 }
 
-function bad(message: string): GossipError {
+export function bad(message: string): GossipError {
   return new GossipError('ERR_OPTION', message);
 }
 
-function oneOf<const T extends string>(name: string, value: string | undefined, choices: readonly T[]): T | undefined {
+export function oneOf<const T extends string>(
+  name: string,
+  value: string | undefined,
+  choices: readonly T[],
+): T | undefined {
   if (value === undefined) return undefined;
   const found = choices.find((choice) => choice === value);
   if (!found) throw bad(`--${name} must be one of ${choices.join(', ')}, not "${value}"`);
   return found;
 }
 
-function integer(name: string, value: string | undefined): number | undefined {
+export function integer(name: string, value: string | undefined): number | undefined {
   if (value === undefined) return undefined;
   if (!/^\d{1,9}$/.test(value)) throw bad(`--${name} must be a whole number, not "${value}"`);
   return Number(value);

@@ -20,7 +20,7 @@ import type { MemberArgs } from './args.js';
 import { versionRange } from './version-range.js';
 
 const CODECS = { msgpack, 'msgpack-raw': msgpackRaw, json };
-const CIPHERS = {
+export const CIPHERS = {
   'aes-gcm': async () => aesGcm,
   secretbox: async () => (await import('../cipher/secretbox.js')).secretbox,
 };
@@ -40,6 +40,8 @@ export async function clusterOptions(args: MemberArgs, logger: Logger): Promise<
     tags: args.tags,
     metadata: args.metadata,
     logger,
+    keepsStores: false,
+    ...(args.allowAdminWithoutKey && { allowAdminWithoutKey: true }),
     ...(args.cipher && { cipher: (await CIPHERS[args.cipher]())(args.keys) }),
     ...(args.compressor && { compressor: COMPRESSORS[args.compressor]() }),
     ...(compressBytesMin !== undefined && { compressBytesMin }),

@@ -10,8 +10,9 @@ export interface Front {
    * Shows the running member, and every change from now on.
    * @param stop - makes the member leave.
    * @param gateway - the URL that leaves dial, if the member is a gateway.
+   * @param joined - resolves when the first join attempt is over. Commands wait for it.
    */
-  attach(cluster: Cluster, stop: () => void, gateway?: string): void;
+  attach(cluster: Cluster, stop: () => void, gateway?: string, joined?: Promise<unknown>): void;
   /** Shows an application message, or a request that the command echoes. */
   message(message: Pick<Message<unknown>, 'type' | 'name' | 'data' | 'from' | 'tag'>): void;
   /** The join from the command line has failed. The seeds are still tried. */

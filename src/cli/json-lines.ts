@@ -10,7 +10,7 @@ import { type Cluster, defineMessage, defineRequest, GossipError, type Member } 
 import { errorOutput, type Front, onMemberChange } from './front.js';
 import { type InputLine, LINE_BYTES_MAX, readLines } from './input-lines.js';
 import { BACKLOG_BYTES_MAX, Output } from './output.js';
-import { fromJson, parsedBytes, parseJson, toJson } from './values.js';
+import { fromJson, jsonText, parsedBytes, parseJson, toJson } from './values.js';
 
 interface Streams {
   input: Readable;
@@ -105,7 +105,7 @@ export function createJsonFront(streams: Streams): Front {
   const logger = createLineLogger((line) => errors.write(() => `${line}\n`));
   return {
     logger,
-    attach(cluster, stop, gateway) {
+    attach(cluster, stop, gateway, joined) {
       emit({ event: 'started', id: cluster.id, address: cluster.address, ...(gateway && { gateway }) });
       onMemberChange(cluster, ({ id, address, state, tags, protocol }, previous) =>
         output.write(
@@ -118,7 +118,8 @@ export function createJsonFront(streams: Streams): Front {
         output.write(() => lineOf({ event: 'metadata', id, metadata: toJson(metadata) }), EVENT_BACKLOG_MAX);
       });
       // Commands that came together with `leave` are started before the member leaves.
-      serveAll(cluster, () => void setImmediate(stop))
+      const serveInput = () => serveAll(cluster, () => void setImmediate(stop));
+      (joined ? joined.then(serveInput) : serveInput())
         .catch((error) => logger.error(`cannot read standard input: ${toGossipError(error).message}`))
         .then(stop);
       // The reader has gone, so the member leaves.
@@ -148,7 +149,7 @@ export function createJsonFront(streams: Streams): Front {
 
 /** @param ref - as JSON text. */
 function lineOf(event: Event, ref?: string): string {
-  const text = JSON.stringify(event);
+  const text = jsonText(event);
   return `${ref === undefined ? text : `${text.slice(0, -1)},"ref":${ref}}`}\n`;
 }
 

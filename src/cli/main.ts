@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /**
- * The `isogossip` CLI. It runs one member until the member is told to leave, and exits with 0. If it
- * cannot start, it prints one line to standard error and exits with 2.
+ * The `isogossip` CLI. `isogossip member` runs one member until the member is told to leave, and
+ * exits with 0. If it cannot start, it prints one line to standard error and exits with 2. The
+ * commands for operators are in `commands/`.
  */
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
@@ -10,6 +11,8 @@ import { createGateway } from '../gateway/gateway.js';
 import { createCluster, defineRequest, GossipError } from '../index.js';
 import { forShell, helpText, type MemberArgs, readArgs } from './args.js';
 import { clusterOptions, gatewayOptions } from './cluster-options.js';
+import { commandList, runCommand } from './command.js';
+import { COMMANDS } from './commands/index.js';
 import { createJsonFront } from './json-lines.js';
 import { followKeys } from './keys.js';
 import { createPersonFront } from './person.js';
@@ -18,8 +21,11 @@ const EXIT_USAGE = 2;
 
 async function main(): Promise<number> {
   try {
+    const [name = '', ...rest] = process.argv.slice(2);
+    const command = Object.hasOwn(COMMANDS, name) && COMMANDS[name];
+    if (command) return await runCommand(name, command, rest);
     const args = readArgs(process.argv.slice(2), process.env);
-    if (args === 'help') console.log(helpText());
+    if (args === 'help') console.log(`${commandList(COMMANDS)}\n\n${helpText()}`);
     else if (args === 'version') console.log(packageVersion());
     else await member(args);
     return 0;
@@ -63,12 +69,9 @@ async function member(args: MemberArgs): Promise<void> {
       return data;
     });
   }
-  front.attach(cluster, stop, gateway?.url);
-  if (args.join.length > 0) {
-    cluster.join(args.join).catch((error: GossipError) => {
-      if (error.code !== 'ERR_CLOSED') front.joinFailed(error);
-    });
-  }
+  const joinFailed = (error: GossipError) => error.code !== 'ERR_CLOSED' && front.joinFailed(error);
+  const joined = args.join.length > 0 ? cluster.join(args.join).catch(joinFailed) : undefined;
+  front.attach(cluster, stop, gateway?.url, joined);
   await stopping;
   await cluster.leave();
   await front.stopped();

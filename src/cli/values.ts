@@ -5,27 +5,12 @@
 import { Buffer } from 'node:buffer';
 import { GossipError } from '../index.js';
 
-/** Turns a value from the cluster into one that `JSON.stringify` writes without loss. */
-export function toJson(value: unknown): unknown {
-  if (typeof value === 'bigint') return { $int: String(value) };
-  if (typeof value === 'number' && Number.isInteger(value) && !Number.isSafeInteger(value)) {
-    return { $int: String(BigInt(value)) };
-  }
-  if (value instanceof Uint8Array) {
-    return { $bytes: Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64') };
-  }
-  if (value instanceof Date) return Number.isNaN(value.getTime()) ? null : { $time: timeToJson(value) };
-  if (Array.isArray(value)) return value.map(toJson);
-  if (typeof value === 'object' && value !== null) {
-    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, toJson(item)]));
-  }
-  return value;
-}
+export { toJson } from '../modules/admin/json.js';
 
-/** Some codecs read times with nanoseconds, which are written too. */
-function timeToJson(time: Date & { nanoseconds?: number }): string {
-  const more = String(time.nanoseconds ?? '').padStart(6, '0');
-  return time.toISOString().replace('Z', time.nanoseconds ? `${more.replace(/0+$/, '')}Z` : 'Z');
+/** `JSON.stringify` that also escapes the control characters that JSON allows in strings. */
+export function jsonText(value: unknown, indent?: number): string {
+  const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify(value, undefined, indent).replace(/[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g, escaped);
 }
 
 /** An integer with so many digits may not fit a number. */

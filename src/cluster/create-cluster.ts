@@ -15,6 +15,7 @@ import { metrics } from './metrics.js';
 import type { ClusterOptions, ResolvedClusterOptions } from './options.js';
 import { checkPeers } from './peers/check-peers.js';
 import type { MemoryOf } from './peers/peer-memory.js';
+import { serveAdmin } from './serve-admin.js';
 import { type Parts, startMember } from './start-member.js';
 import { systemClock } from './system-clock.js';
 
@@ -45,6 +46,7 @@ export async function createMember(options: ClusterOptions, memoryOf?: MemoryOf)
     const cluster = await startMember(options, { ...FULL_MEMBER, clock: systemClock() }, memoryOf);
     checkPeers(cluster);
     watchKey(cluster);
+    serveAdmin(cluster);
     return cluster;
   }
   // Loaded on demand, because most members are no leaves.

@@ -97,6 +97,8 @@ const own = {
   effectsFailed: count('error', 'Unexpected internal errors; see the log'),
   eventsDropped: count('event', 'Events lost because events() was read too slowly'),
 
+  adminRequests: count('request', 'Admin requests served, such as those of isogossip status'),
+  adminRequestsRefused: count('request', 'Admin requests that had the wrong key, or were malformed or replayed'),
   framesSent: count('frame', 'Frames passed to the transport'),
   framesReceived: count('frame', 'Frames received'),
   packetsSealed: count(

@@ -12,6 +12,7 @@ import { Subscribers } from '../base/subscribers.js';
 import type { Seeds } from '../protocol/membership/seeds.js';
 import type { Cluster } from './cluster.js';
 import type { Member } from './events.js';
+import type { Journal } from './journal.js';
 import type { RequestHandler } from './messaging/answers.js';
 import type { MessageType, RequestType } from './messaging/message.js';
 import type { Extension, Shell } from './shell.js';
@@ -48,14 +49,6 @@ export interface Operable {
   readonly actions?: Readonly<Record<string, (options: Record<string, unknown>) => Promise<unknown>>>;
 }
 
-/** Something that happened in a module instance, such as a change of leader. */
-export interface ModuleRecord {
-  readonly kind: string;
-  readonly name: string | undefined;
-  readonly type: string;
-  readonly data: Record<string, unknown>;
-}
-
 interface Receiver {
   readonly handler: (data: never, from: Member, signal: AbortSignal) => unknown;
   readonly timeoutMs?: number;
@@ -83,7 +76,6 @@ class Registry implements Extension {
   /** In the order in which they were opened. */
   readonly instances = new Set<Instance>();
   readonly labels = new Set<string>();
-  readonly recorders = new Set<(record: ModuleRecord) => void>();
   /** By type, then by the name of the instance. */
   readonly #receivers = new Map<number, Map<unknown, Receiver>>();
   /** The counters of closed instances, so that sums never decrease. */
@@ -316,7 +308,7 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
   }
 
   /** Shows this instance to operators. @param as - its kind and name as users know them. */
-  operate(operable: Operable, as: Partial<Pick<ModuleRecord, 'kind' | 'name'>> = {}): void {
+  operate(operable: Operable, as: { kind?: string; name?: string } = {}): void {
     this.#instance.operable = { ...operable, kind: this.#instance.kind, name: this.#name, ...as };
   }
 
@@ -325,23 +317,11 @@ export class ModuleHost<Counter extends string = never, Gauge extends string = n
     return [...this.#registry.instances].flatMap(({ operable }) => operable ?? []);
   }
 
-  /** Passes an event of this instance to the handlers of {@link onRecord}. */
-  record(type: string, data: Record<string, unknown>): void {
+  /** Logs a change of this instance's leader for `isogossip events`. `null`: it has none. */
+  recordLeader(leader: string | null, token: number | null): void {
     const { kind, name } = this.#instance.operable ?? { kind: this.#instance.kind, name: this.#name };
-    for (const recorder of this.#registry.recorders) recorder({ kind, name, type, data });
-  }
-
-  /** Receives the records of all instances of this member, until this one detaches. */
-  onRecord(handler: (record: ModuleRecord) => void): void {
-    const recorder = (record: ModuleRecord) => {
-      try {
-        handler(record);
-      } catch (error) {
-        this.#failures.tell(`${this.#instance.label}: recording failed`, error);
-      }
-    };
-    this.#registry.recorders.add(recorder);
-    this.onDetach(() => this.#registry.recorders.delete(recorder));
+    // A leaf has no journal.
+    (this.cluster.shell.core as { observer?: Journal }).observer?.led(`${kind} "${name}"`, leader, token);
   }
 
   /** Makes `cluster.health()` report the member as not ready until the promise settles. */

@@ -85,6 +85,16 @@ export interface ClusterOptions {
    * accept it, and `false` or a string with the reason to refuse it.
    */
   acceptVersion?: (applicationVersion: string) => boolean | string;
+  /**
+   * Accepts `isogossip forget` and `isogossip recover` although this member has no cipher. Anyone
+   * who can reach its port can then run them. Default: `false`.
+   */
+  allowAdminWithoutKey?: boolean;
+  /**
+   * `false` declares that this member never opens a store, so that it does not count toward any
+   * store's majority. Default: `true`.
+   */
+  keepsStores?: boolean;
   /** The set of timing values. Default: `lan`. */
   preset?: Preset;
   /** Overrides individual values of the preset. */
@@ -136,6 +146,8 @@ export const CLUSTER_OPTION_KINDS: Kinds<ClusterOptions> = {
   acceptUnnamed: 'flag',
   applicationVersion: 'text',
   acceptVersion: 'function',
+  allowAdminWithoutKey: 'flag',
+  keepsStores: 'flag',
   preset: 'text',
   timing: 'object',
   limits: 'object',
@@ -250,6 +262,8 @@ export function resolveOptions(
     acceptUnnamed: false,
     applicationVersion: '',
     acceptVersion: () => true,
+    allowAdminWithoutKey: false,
+    keepsStores: true,
     preset,
     timing,
     limits,

@@ -20,6 +20,7 @@ export interface MachineConfig {
   compressor?: { readonly name: string } | undefined;
   /** The member has no UDP socket. */
   tcpOnly?: boolean | undefined;
+  keepsStores?: boolean;
   metadata: Metadata;
   metadataBytes: number;
   timing: Timing;
@@ -57,6 +58,7 @@ export function ownRecord(config: MachineConfig, start: bigint): MemberRecord {
     cluster: name ? { name, acceptUnnamed } : undefined,
     compressor: config.compressor?.name,
     tcpOnly: config.tcpOnly || undefined,
+    storeless: config.keepsStores === false || undefined,
     revision2: true,
     protocolVersion: PROTOCOL_VERSION,
     applicationVersion,

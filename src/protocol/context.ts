@@ -4,7 +4,7 @@
  */
 import type { Limits } from '../base/limits.js';
 import type { MemberId } from '../base/member-id.js';
-import type { NativePacket } from '../wire/packet.js';
+import type { MemberRecord, NativePacket } from '../wire/packet.js';
 import type { MemberRow } from './membership/row.js';
 import type { Random } from './random.js';
 
@@ -30,6 +30,28 @@ export interface Context {
   /** Counts a refusal, and logs the first of its name. */
   drop(name: string, detail: string): void;
   emit(effect: PartEffect): void;
+  readonly observer?: Observer | undefined;
+}
+
+/** The fields of a member that an {@link Observer} reads. */
+export type Observed = Readonly<Pick<MemberRecord, 'id' | 'address' | 'via' | 'state' | 'incarnation'>>;
+
+/** The reason for a suspicion or a verdict. `helpers` is the number of members that found the same. */
+export interface Evidence {
+  readonly kind: 'silence' | 'connection' | 'refused' | 'timeout';
+  readonly helpers?: number;
+}
+
+/** Records for operators why members change their state. It never affects the protocol. */
+export interface Observer {
+  /** This member is about to change the state of another one. */
+  found(row: Observed, evidence: Evidence): void;
+  changed(row: Observed, previous: string, by?: MemberId): void;
+  forgot(row: Observed): void;
+  /** This process was paused. */
+  stalled(ms: number): void;
+  /** A joiner has not responded at its advertised address. */
+  unreachable(joiner: Observed): void;
 }
 
 /** The table of members, for parts that only read it. */

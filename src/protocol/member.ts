@@ -12,6 +12,7 @@ import { Neighbours } from './broadcast/neighbours.js';
 import { Plumtree } from './broadcast/plumtree.js';
 import { Compression } from './compression.js';
 import { type MachineConfig, ownRecord } from './config.js';
+import type { Observer } from './context.js';
 import { ConnectionChecks } from './failure/connection-checks.js';
 import { DeadMembers } from './failure/dead-members.js';
 import { LocalHealth } from './failure/local-health.js';
@@ -228,6 +229,7 @@ export class Core extends Machine {
   /** The first incarnation of this process that another member may have seen. */
   born = this.self.incarnation;
   pausedUntilMs = Number.NEGATIVE_INFINITY;
+  observer: Observer | undefined;
 
   constructor(config: CoreConfig, nowMs: number) {
     /** Pause between two looks for members to forget. Source: NodeCleanupInterval of the Go library. */
@@ -271,6 +273,8 @@ export class Core extends Machine {
   protected woke(): void {
     this.pausedUntilMs = this.nowMs + this.timing.probeIntervalMs * 2;
     this.count('pauses');
+    const lateMs = this.nowMs - this.timers.nextMs;
+    if (lateMs >= this.timing.probeIntervalMs) this.observer?.stalled(lateMs);
     this.health.adjust(1);
   }
 
@@ -425,7 +429,8 @@ export class Core extends Machine {
   }
 
   /** A row is new (`previous` is `unknown`), or has another state or incarnation. */
-  rowChanged(row: MemberRow, previous: MemberState | 'unknown'): void {
+  rowChanged(row: MemberRow, previous: MemberState | 'unknown', by?: MemberId): void {
+    this.observer?.changed(row, previous, by);
     if (!row.via) this.probeOrder.changed(row.id, isActive(row));
     if (previous !== row.state) this.requests.changed(row);
     this.streams.changed(row);
@@ -452,6 +457,7 @@ export class Core extends Machine {
 
   rowRemoved(row: MemberRow, asked?: boolean): void {
     const { id, state } = row;
+    if (asked) this.observer?.forgot(row);
     this.suspicion.end(id);
     this.broadcasts.forget(id);
     this.probeOrder.changed(id, false);

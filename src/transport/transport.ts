@@ -69,6 +69,8 @@ export interface FrameSource {
   refused?(): void;
   /** Called by the member if the sender waits for a response on this connection and will get none. */
   unanswered?(): void;
+  /** Sends a frame on the same connection. Set it if the transport ignores the result of `receive`. */
+  respond?(frame: Uint8Array): void;
   /** Whether the frame arrived over a connection that retransmits lost data. */
   reliable: boolean;
   /** The wire formats allowed from this source. Other frames are rejected. Default: `v1`. */

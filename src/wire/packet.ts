@@ -45,6 +45,8 @@ export interface MemberRecord {
   compressor?: string | undefined;
   /** The member has no UDP socket. */
   tcpOnly?: boolean | undefined;
+  /** The member never opens a store. */
+  storeless?: boolean | undefined;
   /** The member reads the packets of protocol revision 2: streams, and messages by name. */
   revision2?: boolean | undefined;
   /** Only in a received handshake: the name of the sender's codec, if it is incompatible with ours. */

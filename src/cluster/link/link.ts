@@ -10,6 +10,7 @@ import type { Packet, PacketSource } from '../../protocol/input.js';
 import type { FrameSource, SendOptions, Transport } from '../../transport/transport.js';
 import type { FrameMaker } from '../../wire/frame-maker.js';
 import { peekFrame } from '../../wire/wire.js';
+import { ADMIN_FRAME } from './admin-frame.js';
 import { frameDecoder } from './decode-frame.js';
 import { type LinkOwner, OpenLink } from './open-link.js';
 
@@ -56,6 +57,8 @@ export class Link extends OpenLink {
   #opening = 0;
   /** Set when the plug-in for Go peers is there. */
   exchanges: Exchanges | undefined;
+  /** Takes admin frames. @returns the response, if there is one. Never rejects. */
+  admin: ((frame: Uint8Array, source: FrameSource) => Promise<Uint8Array | undefined>) | undefined;
 
   constructor(
     wire: FrameMaker,
@@ -146,6 +149,7 @@ export class Link extends OpenLink {
   }
 
   protected override receive(frame: Uint8Array, source: FrameSource): undefined | Promise<Uint8Array | undefined> {
+    if (frame[0] === ADMIN_FRAME && frame[1] === 0 && this.admin) return this.admin(frame, source);
     const { carriage = 'v1', refused } = source;
     this.owner?.count('framesReceived');
     const peek = peekFrame(frame);

@@ -478,7 +478,7 @@ export class Pilot {
     this.problem =
       missing &&
       `the majority of the voters is lost, so nothing is granted: no response from ${missing.join(', ')}. ` +
-        'If they are only unreachable, restore the network. If they are stopped for good, call ' +
+        'If they are only unreachable, restore the network. If they are stopped for good, run "isogossip recover NAME", or call ' +
         'recover({ confirmStopped: true }) on one surviving member';
     if (this.problem && !before) this.#log('error', this.problem);
   }

@@ -355,7 +355,7 @@ class QuorumMember implements Quorum<unknown, unknown, unknown, unknown> {
     if (now?.leader === before?.leader && now?.token === before?.token) return;
     this.#last = now;
     for (const wake of this.#waiting) wake();
-    this.host.record('leadership', { leader: now?.leader ?? null, token: now?.token ?? null });
+    this.host.recordLeader(now?.leader ?? null, now?.token ?? null);
     this.tell('leadership', { now, before });
   }
 

@@ -151,7 +151,7 @@ export class Acks {
     if (!wanted) return 'no other member responded in time; the write is applied locally and will still replicate';
     const missing = waiting.wanted.acks === 'majority' ? this.replica.electorate.missing() : [];
     const some = `${missing.slice(0, 3).join(', ')}${missing.length > 3 ? ' …' : ''}`;
-    const gone = `; ${missing.length} dead or unreachable members count toward the majority until store.forget() removes them: ${some}`;
+    const gone = `; ${missing.length} dead or unreachable members count toward the majority until "isogossip forget ID" or store.forget() removes them: ${some}`;
     const has = `${this.#whole(waiting, wanted.of)} of ${wanted.need} members confirmed the write in time`;
     return `${has}; it is applied locally and will still replicate${missing.length > 0 ? gone : ''}`;
   }

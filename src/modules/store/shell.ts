@@ -80,6 +80,9 @@ export class Shell implements Backing {
   readonly #ended = new Map<string, string>();
 
   constructor(cluster: Cluster, options: ResolvedStoreOptions) {
+    if (!cluster.shell.options.keepsStores) {
+      throw new GossipError('ERR_OPTION', 'this member cannot open a store; remove its option keepsStores: false');
+    }
     this.#cluster = cluster;
     this.#options = options;
     const digits = () =>
@@ -106,6 +109,15 @@ export class Shell implements Backing {
         watchers: this.watchers.size,
         unsaved: this.#writeBehind?.unsaved ?? 0,
       }),
+    });
+    this.#host.operate({
+      describe: () => ({
+        entries: replica.table.size - replica.table.empty,
+        bytes: replica.table.bytes,
+        missing: replica.electorate.missing(),
+      }),
+      // A store that is opening or closing has no majority to repair.
+      actions: { forget: async ({ id }) => this.#started && !this.#end.begun && this.forget(id as string) },
     });
     this.#driver = new Driver<Input, Effect>(
       {
@@ -321,6 +333,7 @@ export class Shell implements Backing {
 
   /** The answer of the application's function; false when it throws. */
   #chooses(member: Member): boolean {
+    if (this.#cluster.shell.core.members.get(member.id)?.storeless) return false;
     try {
       return isAllowed(this.#options.members(member));
     } catch (error) {

@@ -61,9 +61,11 @@ export class SuspicionTable {
    * @param evidence - there was evidence beside silence.
    */
   suspect(row: MemberRow, helpers: readonly MemberId[], evidence: boolean): void {
-    const { members, self } = this.context;
-    if (row.state === 'alive') members.mergeState(row, row.incarnation, 'suspect', self.id);
-    else this.confirm(row, self.id);
+    const { members, observer, self } = this.context;
+    if (row.state === 'alive') {
+      observer?.found(row, { kind: evidence ? 'connection' : 'silence', helpers: helpers.length });
+      members.mergeState(row, row.incarnation, 'suspect', self.id);
+    } else this.confirm(row, self.id);
     for (const helper of helpers) this.confirm(row, helper, true);
     /** A refused dial or a closed connection. Source: simulation, 2 of 3 members go silent; both are dead after 4 s, without it 12 s. */
     const EVIDENCE: MemberId = 'evidence';
@@ -84,7 +86,7 @@ export class SuspicionTable {
     if (hard) {
       if (suspicion.hardMs === undefined || row.heardMs > suspicion.hardMs) suspicion.hardMs = context.nowMs;
       if (context.nowMs - suspicion.hardMs >= pauseMs) {
-        this.#declare(row);
+        this.#declare(row, 'refused');
         return;
       }
     }
@@ -170,13 +172,14 @@ export class SuspicionTable {
       // The suspect may have started while we were counted as dead. Then it does not know us, and only the datagram reaches it.
       if (!row.via) pings.verify(row, undefined, ['reliable', 'datagram']);
       this.#arm(id, suspicion);
-    } else this.#declare(row);
+    } else this.#declare(row, 'timeout');
   }
 
-  #declare(row: MemberRow): void {
+  #declare(row: MemberRow, kind: 'refused' | 'timeout'): void {
     const { health, members, self } = this.context;
     this.context.count('deathsDeclared');
     health.declaredDead();
+    this.context.observer?.found(row, { kind });
     // Every member times the suspicion of a leaf itself, so we do not gossip the death. Only the leaf's own gateway gossips its verdict.
     members.mergeState(row, row.incarnation, 'dead', self.id, row.via !== undefined && row.via !== self.id);
   }

@@ -260,7 +260,9 @@ export class Contacts {
       this.#unverified.delete(key);
       const row = alive && this.#met(joiner.record);
       if (row) this.context.sync.sendAll(row);
-      if (!alive) this.context.drop('joinersUnreachable', `${record.id} at ${record.address}`);
+      if (alive) return;
+      this.context.drop('joinersUnreachable', `${record.id} at ${record.address}`);
+      this.context.observer?.unreachable(record);
     });
     const joiner: Joiner = { record, verify, repliedMs: nowMs };
     this.#unverified.set(key, joiner);

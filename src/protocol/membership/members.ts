@@ -35,7 +35,7 @@ interface TableContext extends Context {
     readonly host: { vouches(row: MemberRow): boolean; changed(id: MemberId, whole: boolean): void } | undefined;
   };
   heardOfSelf(said: Opinion, by: MemberId): void;
-  rowChanged(row: MemberRow, previous: MemberState | 'unknown'): void;
+  rowChanged(row: MemberRow, previous: MemberState | 'unknown', by?: MemberId): void;
   /** @param asked - the application wants it so. */
   rowRemoved(row: MemberRow, asked?: boolean): void;
   emitState(row: MemberRow, state: MemberState, previous: MemberState | 'unknown'): void;
@@ -278,7 +278,7 @@ export class Members {
     } else this.#setState(row, incarnation, state);
     this.context.suspicion.stateChanged(row, by);
     if (!quiet) this.context.news.addState(row, by);
-    this.context.rowChanged(row, previous);
+    this.context.rowChanged(row, previous, by);
   }
 
   #setState(row: MemberRow, incarnation: bigint, state: MemberState): void {

@@ -37,6 +37,7 @@ export type MemberTraits = Readonly<
     | 'cluster'
     | 'compressor'
     | 'tcpOnly'
+    | 'storeless'
     | 'revision2'
     | 'protocolVersion'
     | 'applicationVersion'
@@ -45,7 +46,7 @@ export type MemberTraits = Readonly<
 
 function traitsOf(record: Readonly<MemberRecord>): MemberTraits {
   const { dialect, bilingual, via, tags, cluster, compressor, tcpOnly, revision2 } = record;
-  const { protocolVersion, applicationVersion } = record;
+  const { storeless, protocolVersion, applicationVersion } = record;
   return {
     dialect,
     bilingual,
@@ -54,6 +55,7 @@ function traitsOf(record: Readonly<MemberRecord>): MemberTraits {
     cluster,
     compressor,
     tcpOnly,
+    storeless,
     revision2,
     protocolVersion,
     applicationVersion,
@@ -122,6 +124,10 @@ export class MemberRow {
     return this.traits.tcpOnly;
   }
 
+  get storeless(): boolean | undefined {
+    return this.traits.storeless;
+  }
+
   get revision2(): boolean | undefined {
     return this.traits.revision2;
   }
@@ -156,6 +162,7 @@ export function toRecord(row: MemberRow, withMetadata: boolean): MemberRecord {
     cluster: row.cluster,
     compressor: row.compressor,
     tcpOnly: row.tcpOnly,
+    storeless: row.storeless,
     revision2: row.revision2,
     protocolVersion: row.protocolVersion,
     applicationVersion: row.applicationVersion,

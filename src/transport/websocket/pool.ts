@@ -133,6 +133,8 @@ export class WebSocketPool {
       where = { address };
       backoff?.worked(address);
     };
+    // Only admin requests get a response on the same connection. A caller that gets none times out.
+    const respond = (frame: Uint8Array) => void connection.write(frame.slice()).catch(() => {});
     const connection: WebSocketConnection = new WebSocketConnection(socket, {
       limits: host.limits,
       flow: options.flowOf?.(),
@@ -147,8 +149,7 @@ export class WebSocketPool {
         else if (address !== ownAddress) where = peers?.greeted(address, connection, isAt) ?? {};
         onHello();
       },
-      // Native frames get no response on the same connection.
-      onFrame: (frame) => void host.receive(frame, { reliable: true, carriage: 'native', ...where }),
+      onFrame: (frame) => void host.receive(frame, { reliable: true, carriage: 'native', respond, ...where }),
       onProgress: () => dialledAt !== undefined && host.progress?.(dialledAt),
       onClose: (quietly, reason) => {
         this.#remove(connection, where, quietly);

@@ -9,15 +9,21 @@ import type { MemberRecord } from '../packet.js';
 const CLUSTER = 'isogossip:cluster';
 const COMPRESSOR = 'isogossip:compressor=';
 const REVISION_2 = 'isogossip:r2';
+const STORELESS = 'isogossip:storeless';
 const TCP_ONLY = 'isogossip:tcp-only';
 
 /** Returns the record with these fields added to its tags. */
 export function withHiddenTags(record: MemberRecord, limits: Limits): MemberRecord {
-  const { cluster, compressor, revision2, tcpOnly } = record;
-  if (!cluster && !compressor && !revision2 && !tcpOnly) return record;
+  const { cluster, compressor, revision2, storeless, tcpOnly } = record;
+  if (!cluster && !compressor && !revision2 && !storeless && !tcpOnly) return record;
   const last = cluster ? [`${CLUSTER}${cluster.acceptUnnamed ? '~' : '='}${cluster.name}`] : [];
   // A member works without these tags, so they are left out rather than exceed a limit.
-  const optional = [tcpOnly && TCP_ONLY, revision2 && REVISION_2, compressor && COMPRESSOR + compressor]
+  const optional = [
+    storeless && STORELESS,
+    tcpOnly && TCP_ONLY,
+    revision2 && REVISION_2,
+    compressor && COMPRESSOR + compressor,
+  ]
     .filter((tag): tag is string => !!tag && fits(tag, limits.stringBytesMax))
     .slice(0, Math.max(0, limits.tagsMax - record.tags.length - last.length));
   return { ...record, tags: [...record.tags, ...optional, ...last] };
@@ -40,4 +46,5 @@ export function takeHiddenTags(record: { -readonly [K in keyof MemberRecord]: Me
   record.compressor = take(COMPRESSOR, 1);
   if (take(REVISION_2, 0) !== undefined) record.revision2 = true;
   if (take(TCP_ONLY, 0) !== undefined) record.tcpOnly = true;
+  if (take(STORELESS, 0) !== undefined) record.storeless = true;
 }

@@ -61,6 +61,7 @@ type RecordBody = Omit<
   | 'cluster'
   | 'compressor'
   | 'tcpOnly'
+  | 'storeless'
   | 'revision2'
   | 'otherCodec'
   | 'metadata'
@@ -75,6 +76,7 @@ const blank: Omit<MemberRecord, keyof RecordBody> = {
   cluster: undefined,
   compressor: undefined,
   tcpOnly: undefined,
+  storeless: undefined,
   revision2: undefined,
   metadata: undefined,
   metadataBytes: 0,

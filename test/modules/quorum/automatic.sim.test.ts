@@ -1,7 +1,8 @@
 /** Automatic voters on real clusters in virtual time, through the public API. */
 import { describe, expect, test } from 'vitest';
-import { ModuleHost, type ModuleRecord } from '../../../src/cluster/module-host.js';
+import { ModuleHost } from '../../../src/cluster/module-host.js';
 import { type ClusterOptions, GossipError } from '../../../src/index.js';
+import { adminOf } from '../../../src/modules/admin/admin.js';
 import { createElection, type Election } from '../../../src/modules/election/index.js';
 import { createLocks, type Locks } from '../../../src/modules/lock/index.js';
 import { createQuorum } from '../../../src/modules/quorum/index.js';
@@ -275,8 +276,6 @@ describe('a lost majority', () => {
     const { quorum, cluster } = await open();
     await harness.clock.advance(100);
     const operator = new ModuleHost(cluster, { kind: 'operator' });
-    const records: ModuleRecord[] = [];
-    operator.onRecord((record) => records.push(record));
     const [shown] = operator.operables();
     expect(await harness.within(Promise.resolve(shown?.actions?.recover?.({ confirmStopped: true })), 15_000)).toBe(
       true,
@@ -284,7 +283,8 @@ describe('a lost majority', () => {
     expect(await harness.within(quorum.propose(2), 2000)).toBe(7);
     const leadership = { leader: survivor.cluster.id, token: survivor.quorum.leadership?.token };
     expect(shown?.describe()).toMatchObject({ automatic: true, problems: [], ...leadership });
-    expect(records.at(-1)).toEqual({ kind: 'quorum', name: 'sum', type: 'leadership', data: leadership });
+    const { events } = await harness.within(adminOf(cluster).events(), 1000);
+    expect(events.filter(({ type }) => type === 'leader').at(-1)).toMatchObject({ member: leadership.leader });
   });
 });
 

@@ -1,0 +1,96 @@
+/**
+ * A full member's bounded log of membership and leadership changes, for `isogossip events` and
+ * `isogossip doctor`. Leaves are left out, because they come and go by the thousand.
+ */
+import type { Clock } from '../base/clock.js';
+import type { Evidence, Observed, Observer } from '../protocol/context.js';
+
+/** One change. `atMs` is the member's monotonic time. */
+export type JournalEntry = { readonly atMs: number } & (
+  | {
+      readonly type: 'joined' | 'suspect' | 'alive' | 'dead' | 'left' | 'forgotten';
+      readonly id: string;
+      readonly address: string;
+      readonly incarnation: string;
+      readonly by?: string | undefined;
+      /** Only at the member that found the evidence. */
+      readonly evidence?: Evidence | undefined;
+    }
+  | { readonly type: 'stalled'; readonly ms: number }
+  | { readonly type: 'leader'; readonly of: string; readonly leader: string | null; readonly token: number | null }
+);
+
+/** Source: guess; some 40 kB when it is full. */
+const ENTRIES_MAX = 256;
+const JOINERS_MAX = 16;
+/** An unreachable joiner is reported for this long. Source: guess, above the pauses between its attempts. */
+const JOINER_MS = 120_000;
+
+export class Journal implements Observer {
+  /** Oldest first. */
+  readonly entries: JournalEntry[] = [];
+  readonly #left = new WeakSet<Observed>();
+  readonly #joiners = new Map<string, { id: string; address: string; atMs: number }>();
+  #found: { row: Observed; evidence: Evidence } | undefined;
+
+  constructor(private readonly clock: Clock) {}
+
+  /** Whether a member that is gone had announced its leave. */
+  hasLeft(row: Observed): boolean {
+    return row.state === 'leaving' || this.#left.has(row);
+  }
+
+  /** The processes that recently tried to join, and did not respond at their address. */
+  unreachableJoiners(): { id: string; address: string }[] {
+    const recent = [...this.#joiners.values()].filter(({ atMs }) => this.clock.now() - atMs < JOINER_MS);
+    return recent.map(({ id, address }) => ({ id, address }));
+  }
+
+  found(row: Observed, evidence: Evidence): void {
+    this.#found = { row, evidence };
+  }
+
+  changed(row: Observed, previous: string, by?: string): void {
+    const { state } = row;
+    const evidence = this.#found?.row === row ? this.#found.evidence : undefined;
+    this.#found = undefined;
+    if (state === 'dead' && previous === 'leaving') this.#left.add(row);
+    else if (state !== 'dead') this.#left.delete(row);
+    if (row.via || state === previous || this.#left.has(row)) return;
+    if (state === 'alive') this.#joiners.delete(row.address);
+    if (previous !== 'unknown') this.#addChange(state === 'leaving' ? 'left' : state, row, by, evidence);
+    else if (state === 'alive') this.#addChange('joined', row);
+  }
+
+  forgot(row: Observed): void {
+    if (!row.via) this.#addChange('forgotten', row);
+  }
+
+  stalled(ms: number): void {
+    this.#add({ atMs: this.clock.now(), type: 'stalled', ms: Math.round(ms) });
+  }
+
+  unreachable({ id, address }: Observed): void {
+    this.#joiners.delete(address);
+    this.#joiners.set(address, { id, address, atMs: this.clock.now() });
+    for (const oldest of this.#joiners.keys()) if (this.#joiners.size > JOINERS_MAX) this.#joiners.delete(oldest);
+  }
+
+  /** @param of - the kind and name of an election, a set of locks or a quorum. */
+  led(of: string, leader: string | null, token: number | null): void {
+    this.#add({ atMs: this.clock.now(), type: 'leader', of, leader, token });
+  }
+
+  #addChange(
+    type: Extract<JournalEntry, { id: string }>['type'],
+    { id, address, incarnation }: Observed,
+    by?: string,
+    evidence?: Evidence,
+  ): void {
+    this.#add({ atMs: this.clock.now(), type, id, address, incarnation: String(incarnation), by, evidence });
+  }
+
+  #add(entry: JournalEntry): void {
+    if (this.entries.push(entry) > ENTRIES_MAX) this.entries.shift();
+  }
+}

@@ -1,0 +1,26 @@
+/**
+ * Makes a full member respond to admin requests. Only the journal runs from the start. The admin
+ * module is loaded when the first admin frame arrives.
+ */
+import { errorMessage } from '../base/errors.js';
+import type { Core } from '../protocol/member.js';
+import type { Cluster } from './cluster.js';
+import { Journal } from './journal.js';
+import type { Link } from './link/link.js';
+
+export function serveAdmin(cluster: Cluster): void {
+  const { shell } = cluster;
+  const core = shell.core as Core;
+  core.observer = new Journal(shell.options.clock);
+  core.observer.changed(core.self, 'unknown');
+  (shell.link as Link).admin = async (frame, source) => {
+    try {
+      const { agentOf } = await import('../modules/admin/agent.js');
+      return await agentOf(cluster).receive(frame, source);
+    } catch (error) {
+      shell.drop('effectsFailed', `admin request: ${errorMessage(error)}`);
+      source.unanswered?.();
+      return undefined;
+    }
+  };
+}

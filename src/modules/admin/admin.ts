@@ -1,0 +1,133 @@
+/** Inspects and repairs a cluster, from inside a member or from outside. The CLI and the dashboard use it. */
+import { errorMessage, GossipError } from '../../base/errors.js';
+import { DEFAULT_LIMITS } from '../../base/limits.js';
+import { resolveLogger } from '../../base/logger.js';
+import type { Cipher, Cluster, Transport } from '../../index.js';
+import { agentOf } from './agent.js';
+import { Caller } from './caller.js';
+import type { Result } from './calls.js';
+import { confirmed, diagnose } from './diagnose.js';
+import { examine } from './examine.js';
+import { type Entry, Session } from './session.js';
+import { summarize } from './status.js';
+import { mergeJournals } from './timeline.js';
+import type { Admin } from './types.js';
+
+/** The default timeout of one request. Source: guess, above a round trip between continents. */
+export const TIMEOUT_MS = 3000;
+/** The most addresses behind the join addresses that are contacted. */
+const ENTRIES_MAX = 64;
+/** The pause before findings are checked again. Source: guess, enough for an election. */
+const RECHECK_MS = 2000;
+
+/** An {@link Admin} with its session, which the functions of `repairs.ts` take. */
+export interface Operator extends Admin {
+  readonly session: Session;
+}
+
+/** The options of {@link connectAdmin}. */
+export interface AdminOptions {
+  /** A transport that has not been started. It need not listen. */
+  readonly transport: Transport;
+  readonly join: readonly string[];
+  /** One cipher for each key that members may have, each able to decrypt with all keys. */
+  readonly ciphers?: readonly Cipher[];
+  /** If set, a member with another cluster name is an error. */
+  readonly clusterName?: string | undefined;
+  readonly timeoutMs?: number | undefined;
+}
+
+/** Inspects the cluster of a full member. @throws GossipError `ERR_OPTION` for a leaf. */
+export function adminOf(cluster: Cluster): Operator {
+  if (cluster.shell.options.transport.gateways) {
+    throw new GossipError('ERR_OPTION', 'a leaf cannot send admin requests; pass a full member');
+  }
+  const agent = agentOf(cluster);
+  const own = async (): Promise<Entry> => ({
+    id: cluster.id,
+    address: cluster.address,
+    route: (call) => agent.run(call),
+  });
+  return operate(new Session(agent.caller, async () => [own()], TIMEOUT_MS), async () => {});
+}
+
+/** Inspects a cluster without joining it. Nothing is sent until the first call. */
+export async function connectAdmin(options: AdminOptions): Promise<Operator> {
+  const { transport, join, ciphers = [], clusterName, timeoutMs = TIMEOUT_MS } = options;
+  for (const address of join) transport.check?.(address);
+  const caller = new Caller(transport, ciphers);
+  await transport.start({
+    receive: (frame) => void caller.receive(frame),
+    disconnected() {},
+    count() {},
+    logger: resolveLogger(undefined),
+    limits: DEFAULT_LIMITS,
+  });
+
+  const enter = async (at: string): Promise<Entry> => {
+    const route: Entry['route'] = (call, ms) => caller.call(at, undefined, call, ms);
+    const hello = (await route({ op: 'hello', args: {} }, timeoutMs).catch(async (error: GossipError) => {
+      throw await explain(error, at, transport);
+    })) as Result<'hello'>;
+    if (clusterName && hello.clusterName && hello.clusterName !== clusterName) {
+      throw new GossipError('ERR_REFUSED', `${at} is in the cluster "${hello.clusterName}", not "${clusterName}"`);
+    }
+    return { id: hello.id, address: hello.address, route: (call, ms) => caller.call(at, hello.id, call, ms) };
+  };
+  const findEntries = async (): Promise<Promise<Entry>[]> => {
+    const lookups = await Promise.allSettled(join.map(async (one) => (await transport.lookup?.(one)) ?? [one]));
+    const found = new Set(lookups.flatMap((one) => (one.status === 'fulfilled' ? one.value : [])));
+    if (found.size > 0) return [...found].slice(0, ENTRIES_MAX).map(enter);
+    const failure = lookups.find((one) => one.status === 'rejected');
+    throw failure?.reason ?? new GossipError('ERR_RESOLVE', `found no member behind ${join.join(', ')}`);
+  };
+  return operate(new Session(caller, findEntries, timeoutMs), () => transport.close());
+}
+
+/** Names the cause when a join address does not respond. */
+async function explain(error: GossipError, address: string, transport: Transport): Promise<GossipError> {
+  if (/ECONNREFUSED/.test(errorMessage(error))) {
+    return new GossipError('ERR_UNREACHABLE', `nothing listens at ${address}: the connection was refused`);
+  }
+  if (error.code !== 'ERR_TIMEOUT') return error;
+  /** The start of a Go peer's request. Every release responds to it or closes the connection at once. */
+  const GO_REQUEST = Uint8Array.of(0x10, 0x40, 0, 0, 0, 0);
+  const reacts = await transport.request(address, GO_REQUEST, { timeoutMs: 1000 }).then(
+    () => true,
+    (failure) => /without a response|status 400/.test(errorMessage(failure)),
+  );
+  const older = 'an older version of isogossip or the Go library';
+  return reacts
+    ? new GossipError('ERR_REFUSED', `${address} ignores admin requests, so it runs ${older}; join an upgraded member`)
+    : new GossipError('ERR_TIMEOUT', `no response from ${address}: it is paused, behind a firewall, or runs ${older}`);
+}
+
+function operate(session: Session, close: () => Promise<void>): Operator {
+  return {
+    session,
+    close,
+    members: () => session.members(false),
+    async status() {
+      const { answers, unanswered } = await session.askAll(await session.members(true), 'report', () => ({}));
+      return summarize(
+        answers.map(({ result }) => result),
+        unanswered,
+      );
+    },
+    async events() {
+      const members = await session.members(true);
+      const { answers, unanswered } = await session.askAll(members, 'events', () => ({}));
+      return { events: mergeJournals(answers, members), unanswered };
+    },
+    async doctor() {
+      let facts = await examine(session);
+      let findings = diagnose(facts);
+      if (findings.length > 0) {
+        await new Promise((resolve) => setTimeout(resolve, RECHECK_MS));
+        facts = await examine(session);
+        findings = confirmed(findings, diagnose(facts));
+      }
+      return { findings, checked: facts.reports.length, unanswered: facts.unanswered };
+    },
+  };
+}

@@ -1,0 +1,89 @@
+/** The admin calls that a member serves, and their results. They travel as JSON (docs/protocol.md). */
+import type { JournalEntry } from '../../cluster/journal.js';
+import type { GatewayStatus, HeldLock, MemberInfo, MemberRef, MemberStatus, QuorumStatus } from './types.js';
+
+/** An election, a set of locks or a quorum, as one member sees it. */
+export interface QuorumReport extends Omit<QuorumStatus, 'held'> {
+  readonly leads: boolean;
+  readonly held: readonly HeldLock[] | null;
+}
+
+/** One member's replica of a store. */
+export interface StoreReport {
+  readonly name: string;
+  readonly entries: number;
+  readonly bytes: number;
+  readonly missing: readonly string[];
+}
+
+/** The state of a member. Its size does not grow with the cluster. */
+export interface Report extends MemberStatus {
+  /** Its wall clock, in Unix milliseconds. */
+  readonly nowMs: number;
+  /** A hash of the ids of the full members that it considers alive or suspect. */
+  readonly view: string;
+  /** The fingerprints of its keys, the one that encrypts first. Empty if they are not known. */
+  readonly keys: readonly string[];
+  readonly allowsChanges: boolean;
+  readonly gateway: Omit<GatewayStatus, keyof MemberRef> | null;
+  readonly quorums: readonly QuorumReport[];
+  readonly stores: readonly StoreReport[];
+  /** Members to which its failure detector has found a faulty path. */
+  readonly doubts: readonly string[];
+  /** Processes that recently tried to join, but did not respond at their advertised address. */
+  readonly unreachableJoiners: readonly MemberRef[];
+  /** The senders of the test datagrams with the call's token. `null` if the token is new. */
+  readonly heard: readonly string[] | null;
+}
+
+/** The outcome of testing the path to one member. */
+export interface PathTest {
+  readonly to: string;
+  /** `wrong-key`: the connection works, but one side cannot decrypt the other's frames. */
+  readonly tcp: 'ok' | 'failed' | 'wrong-key';
+  readonly sentUdp: boolean;
+}
+
+/** The arguments and the result of each call. */
+export interface Calls {
+  hello: [object, MemberRef & { clusterName: string }];
+  /** One page of the member table, by id. `brief` leaves out leaves, tags and metadata. */
+  members: [{ after: string; brief: boolean }, { members: MemberInfo[]; more: boolean }];
+  /** With a `token`, the member records test datagrams that carry it from now on. */
+  report: [{ token?: string }, Report];
+  probe: [{ token: string; targets: readonly string[]; timeoutMs: number }, PathTest[]];
+  /** `nowMs` and the times of the entries are from the member's monotonic clock. */
+  events: [object, { nowMs: number; entries: readonly JournalEntry[] }];
+  forget: [{ id: string }, null];
+  recover: [{ kind: string; name: string }, boolean];
+  /** Passes a call to another member. */
+  relay: [{ to: string; call: Call; timeoutMs: number }, unknown];
+}
+
+export type Op = keyof Calls;
+export type Arguments<Name extends Op> = Calls[Name][0];
+export type Result<Name extends Op> = Calls[Name][1];
+
+export interface Call {
+  readonly op: Op;
+  readonly args: object;
+}
+
+/** The body of a request frame. */
+export interface RequestBody extends Call {
+  /** The id of the member that it is meant for, if the caller knows it. */
+  readonly to?: string | undefined;
+  readonly challenge?: string | undefined;
+}
+
+/** The body of a response frame. Without `result` and `error`, the request needs the new challenge. */
+export interface ResponseBody {
+  readonly challenge: string;
+  readonly result?: unknown;
+  readonly error?: { readonly code: string; readonly message: string };
+}
+
+/** The most members that one `probe` call tests. */
+export const TARGETS_MAX = 32;
+/** The longest timeout of a call. A recovery waits until the old leases have ended. */
+export const TIMEOUT_MS_MAX = 600_000;

@@ -1,0 +1,254 @@
+/** Finds the faults of a cluster. It is a pure function of what the members have reported. */
+import type { PathTest, Report } from './calls.js';
+import { groupBy, quorumsOf } from './status.js';
+import type { Finding, MemberInfo, Unanswered } from './types.js';
+
+/** A test of the path from one member to another, in that direction only. */
+export interface Path {
+  readonly from: string;
+  readonly to: string;
+  readonly tcp: PathTest['tcp'];
+  readonly udp: 'ok' | 'failed' | 'untested';
+}
+
+/** The facts of a diagnosis. */
+export interface Examination {
+  /** All full members that any member knows. */
+  readonly members: readonly MemberInfo[];
+  /** `aheadMs` compares the member's clock with the caller's, and may be wrong by `uncertaintyMs`. */
+  readonly reports: readonly (Report & { readonly aheadMs: number; readonly uncertaintyMs: number })[];
+  readonly unanswered: readonly Unanswered[];
+  /** The ids of the live members in each view, by its hash. */
+  readonly views: Readonly<Record<string, readonly string[]>>;
+  readonly paths: readonly Path[];
+}
+
+/** Source: guess; hosts with NTP are well within a second of each other. */
+const SKEW_MS = 2000;
+
+/** Lists members by address. */
+type Names = (ids: readonly string[]) => string;
+
+export function diagnose(facts: Examination): Finding[] {
+  const addresses = new Map([...facts.members, ...facts.reports].map(({ id, address }) => [id, address]));
+  const names: Names = (ids) => {
+    const some = ids.slice(0, 5).map((id) => addresses.get(id) ?? id);
+    return some.join(', ') + (ids.length > some.length ? ` and ${ids.length - some.length} more` : '');
+  };
+  const unreachable = unreachableAddresses(facts);
+  const causes = [...unreachable, ...keys(facts, names)];
+  const lonely = notJoined(facts, idsOf(causes));
+  return [
+    ...causes,
+    ...blockedPaths('tcp', facts, idsOf(unreachable), names),
+    ...blockedPaths('udp', facts, idsOf(unreachable), names),
+    ...clocks(facts),
+    ...lonely,
+    ...views(facts, idsOf([...causes, ...lonely]), names),
+    ...quorums(facts, names),
+    ...absent(facts),
+    ...versions(facts, names),
+    ...gateways(facts, names),
+  ];
+}
+
+/** Keeps the findings that an earlier diagnosis had too. An election or a lost packet is no fault. */
+export function confirmed(earlier: readonly Finding[], later: readonly Finding[]): Finding[] {
+  const seen = new Set(earlier.flatMap(({ code, members }) => members.map((id) => `${code} ${id}`)));
+  return later.filter(({ code, members }) => members.some((id) => seen.has(`${code} ${id}`)));
+}
+
+function idsOf(findings: readonly Finding[]): Set<string> {
+  return new Set(findings.flatMap(({ members }) => members));
+}
+
+const ids = (members: readonly { readonly id: string }[]): string[] => members.map(({ id }) => id);
+const works = ({ tcp, udp }: Path): boolean => tcp !== 'failed' || udp === 'ok';
+
+function unreachableAddresses({ reports, paths }: Examination): Finding[] {
+  const others = paths.filter(({ from, to }) => from !== to);
+  const tested = new Set(others.map(({ to }) => to));
+  const reached = new Set(others.filter(works).map(({ to }) => to));
+  const reaching = new Set(others.filter(works).map(({ from }) => from));
+  const missesItself = new Set(paths.filter((path) => path.from === path.to && !works(path)).map(({ to }) => to));
+  const running = reports.filter(({ id, health }) =>
+    tested.has(id)
+      ? // If nothing passes in either direction and the address works locally, the path is at fault.
+        !reached.has(id) && (reaching.has(id) || missesItself.has(id))
+      : missesItself.has(id) && health.status === 'connecting',
+  );
+  const joiners = reports.flatMap((one) => one.unreachableJoiners).filter(({ id }) => !reached.has(id));
+  return groupBy([...running, ...joiners], ({ address }) => address).map(([{ id, address }]) => ({
+    code: 'address-unreachable',
+    members: [id],
+    message: `member ${id} advertises ${address}, but other members cannot reach it there`,
+    fix: 'set advertise (ISOGOSSIP_ADVERTISE) to an address that the others can reach, or open that port',
+  }));
+}
+
+function blockedPaths(protocol: 'tcp' | 'udp', facts: Examination, explained: Set<string>, names: Names): Finding[] {
+  // A member that is alive and does not respond is reached by UDP only.
+  const running = new Set([...ids(facts.reports), ...ids(facts.members.filter(({ state }) => state === 'alive'))]);
+  const tested = facts.paths.filter(
+    (path) => path.from !== path.to && running.has(path.to) && !explained.has(path.to) && path[protocol] !== 'untested',
+  );
+  const failed = tested.filter((path) => path[protocol] === 'failed');
+  const sendersOf = (paths: readonly Path[]) => [...new Set(paths.map(({ from }) => from))].sort();
+  const isEverywhere = failed.length === tested.length;
+  // Receivers that miss the same senders share a finding.
+  const groups = groupBy(
+    groupBy(failed, ({ to }) => to),
+    (paths) => (isEverywhere ? '' : sendersOf(paths).join()),
+  );
+  return groups.map((receivers) => {
+    const members = receivers.map(([{ to }]) => to);
+    const from = sendersOf(receivers.flat());
+    const where =
+      isEverywhere && members.length > 1 ? 'between all members' : `from ${names(from)} to ${names(members)}`;
+    const [code, message, fix] =
+      protocol === 'tcp'
+        ? (['tcp-blocked', `TCP connections ${where} fail`, `allow TCP ${where}`] as const)
+        : (['udp-blocked', `UDP packets ${where} are lost`, `allow UDP ${where}, or set tcpOnly`] as const);
+    return { code, members, from, message, fix };
+  });
+}
+
+function clocks({ reports }: Examination): Finding[] {
+  // Of the two middle clocks, the one that is closer to the caller's counts as right.
+  const sorted = [...reports].sort((a, b) => a.aheadMs - b.aheadMs);
+  const [low, high] = [sorted[(sorted.length - 1) >> 1], sorted[sorted.length >> 1]];
+  if (!low || !high) return [];
+  const middle = Math.abs(low.aheadMs) <= Math.abs(high.aheadMs) ? low : high;
+  return reports.flatMap(({ id, address, aheadMs, uncertaintyMs }): Finding[] => {
+    const skewMs = aheadMs - middle.aheadMs;
+    if (Math.abs(skewMs) <= SKEW_MS + uncertaintyMs + middle.uncertaintyMs) return [];
+    const how = `${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+    const message = `the clock of ${address} is ${how} the other members' clocks`;
+    return [{ code: 'clock-skew', members: [id], message, fix: 'synchronize its host with NTP' }];
+  });
+}
+
+function keys({ reports, unanswered }: Examination, names: Names): Finding[] {
+  const fix = 'give all members the same keys; "isogossip keys" shows who has which';
+  const known = reports.filter((report) => report.keys.length > 0);
+  const [usual, ...unusual] = groupBy(known, ({ keys: [used, ...rest] }) => [used, ...rest.sort()].join());
+  const findings = unusual.map((group): Finding => {
+    const [ours, theirs] = [group[0].keys, usual?.[0].keys ?? []];
+    const canTalk = ours.includes(theirs[0] as string) && theirs.includes(ours[0] as string);
+    const effect = canTalk ? 'a key rotation is unfinished' : 'they cannot communicate';
+    const message = `the keys of ${names(ids(group))} differ from those of ${names(ids(usual ?? []))}: ${effect}`;
+    return { code: 'keys-differ', members: ids(group), message, fix };
+  });
+  const members = ids(unanswered.filter(({ reason }) => reason === 'wrong-key'));
+  const message = `the key of ${names(members)} differs from the key of the other members`;
+  return members.length > 0 ? [{ code: 'keys-differ', members, message, fix }, ...findings] : findings;
+}
+
+function notJoined({ reports }: Examination, explained: Set<string>): Finding[] {
+  return reports
+    .filter(({ id, health }) => health.status === 'connecting' && !explained.has(id))
+    .map(({ id, address, health }) => ({
+      code: 'not-joined',
+      members: [id],
+      message: `${address} has not joined the cluster: ${health.reasons[0]}`,
+      fix: 'check its join addresses, key and cluster name',
+    }));
+}
+
+function views({ reports, views: known }: Examination, explained: Set<string>, names: Names): Finding[] {
+  const running = reports.filter(({ id }) => !explained.has(id));
+  const findings = groupBy(running, ({ view }) => view).flatMap((group): Finding[] => {
+    const live = new Set(known[group[0].view] ?? ids(running));
+    const missing = ids(running).filter((id) => !live.has(id));
+    if (missing.length === 0) return [];
+    return [
+      {
+        code: 'views-differ',
+        members: ids(group),
+        message: `the member list of ${names(ids(group))} lacks the running members ${names(missing)}`,
+        fix: 'repair any blocked path; if there is none, give all members the same join addresses and cluster name',
+      },
+    ];
+  });
+  // In a split, the largest side is the cluster.
+  return findings.length > 1 ? findings.slice(1) : findings;
+}
+
+function quorums({ reports, unanswered }: Examination, names: Names): Finding[] {
+  const away = new Set(
+    unanswered.filter(({ reason }) => reason === 'dead').flatMap(({ id, address }) => [id, address]),
+  );
+  return quorumsOf(reports).flatMap((all): Finding[] => {
+    const [{ kind, name, automatic }] = all;
+    const troubled = all.filter(({ problems }) => problems.length > 0);
+    const problem = troubled[0]?.problems[0];
+    const hasLeader = all.some(({ leads, leader }) => leads || (leader !== null && !away.has(leader)));
+    const voters = [...new Set(all.flatMap((one) => one.voters))];
+    const open = all.map(({ member }) => member);
+    if (!hasLeader && (voters.length > 0 || !automatic)) {
+      const running = new Set(open.flatMap(({ id, address }) => [id, address]));
+      const lost = voters.filter((voter) => !running.has(voter));
+      if (2 * lost.length >= voters.length) {
+        const repair = automatic ? `run "isogossip recover ${name}"` : 'call recoverQuorum() with a new voter list';
+        const message = `the ${kind} "${name}" has lost its majority: the voters ${names(lost)} are missing`;
+        const fix = `bring them back; if they are stopped for good, ${repair}`;
+        const members = lost.map((voter) => unanswered.find(({ address }) => address === voter)?.id ?? voter);
+        return [{ code: 'quorum-lost', members, message, fix }];
+      }
+    }
+    if (hasLeader && !problem) return [];
+    return [
+      {
+        code: 'quorum-problem',
+        members: ids(problem ? troubled.map(({ member }) => member) : open),
+        message: `the ${kind} "${name}" ${problem ? `reports: ${problem}` : 'has no leader'}`,
+        fix: 'start all voters with the same voters option, and repair any blocked path between them',
+      },
+    ];
+  });
+}
+
+function absent({ reports, unanswered, members, paths }: Examination): Finding[] {
+  const counted = new Set(reports.flatMap(({ stores }) => stores.flatMap(({ missing }) => missing)));
+  const taken = new Set(reports.map(({ address }) => address));
+  const alive = new Set(ids(members.filter(({ state }) => state === 'alive')));
+  const blocked = new Set(paths.filter(({ to, tcp }) => tcp === 'failed' && alive.has(to)).map(({ to }) => to));
+  return unanswered.flatMap(({ id, address, reason, message }): Finding[] => {
+    if (reason === 'dead' && (counted.has(id) || !taken.has(address))) {
+      const effect = counted.has(id) ? ', and still counts toward store majorities' : '';
+      const fix = `restart it or repair its network; if it is stopped for good, run "isogossip forget ${id}"`;
+      return [{ code: 'member-dead', members: [id], message: `${address} is dead${effect}`, fix }];
+    }
+    if ((reason !== 'no-response' && reason !== 'refused') || blocked.has(id)) return [];
+    const fix = 'check that its process runs, and that its event loop is not stalled';
+    return [{ code: 'no-response', members: [id], message: `${address} does not respond: ${message}`, fix }];
+  });
+}
+
+function versions({ members, reports, unanswered }: Examination, names: Names): Finding[] {
+  const older = ids(unanswered.filter(({ reason }) => reason === 'older'));
+  const running = new Set([...older, ...ids(reports)]);
+  const reported = new Map(reports.map(({ id, version }) => [id, version]));
+  const all = members.map(({ id, version }) => ({ id, version: reported.get(id) ?? version }));
+  const [usual, ...unusual] = groupBy(
+    all.filter(({ id, version }) => running.has(id) && version !== ''),
+    ({ version }) => version,
+  );
+  const findings = unusual.map((group): Finding => {
+    const [ours, theirs] = [group[0].version, usual?.[0].version];
+    const message = `application version ${ours} runs on ${names(ids(group))}, and ${theirs} on ${names(ids(usual ?? []))}`;
+    return { code: 'versions-differ', members: ids(group), message, fix: 'finish the rollout, or roll it back' };
+  });
+  if (older.length === 0) return findings;
+  const message = `an older version of isogossip runs on ${names(older)}, where nothing can be checked`;
+  return [...findings, { code: 'versions-differ', members: older, message, fix: 'upgrade isogossip there' }];
+}
+
+function gateways({ reports }: Examination, names: Names): Finding[] {
+  const members = ids(reports.filter(({ gateway }) => gateway && !gateway.exposeSet));
+  if (members.length === 0) return [];
+  const message = `the gateway at ${names(members)} has no expose option, so its leaves can use all messages and stores`;
+  return [
+    { code: 'gateway-open', members, message, fix: 'pass expose to createGateway, listing what browsers may use' },
+  ];
+}

@@ -1,0 +1,35 @@
+/**
+ * Converts values from the cluster to JSON. A value that JSON does not have becomes an object with
+ * one marked key: `$bytes`, `$int` or `$time`.
+ */
+
+/** Turns a value from the cluster into one that `JSON.stringify` writes without loss. */
+export function toJson(value: unknown): unknown {
+  if (typeof value === 'bigint') return { $int: String(value) };
+  if (typeof value === 'number' && Number.isInteger(value) && !Number.isSafeInteger(value)) {
+    return { $int: String(BigInt(value)) };
+  }
+  if (value instanceof Uint8Array) return { $bytes: toBase64(value) };
+  if (value instanceof Date) return Number.isNaN(value.getTime()) ? null : { $time: timeToJson(value) };
+  if (Array.isArray(value)) return value.map(toJson);
+  if (typeof value === 'object' && value !== null) {
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, toJson(item)]));
+  }
+  return value;
+}
+
+function toBase64(bytes: Uint8Array): string {
+  /** Below the limit on a call's arguments. */
+  const PIECE_BYTES = 8192;
+  let binary = '';
+  for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+    binary += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + PIECE_BYTES));
+  }
+  return btoa(binary);
+}
+
+/** Some codecs read times with nanoseconds, which are written too. */
+function timeToJson(time: Date & { nanoseconds?: number }): string {
+  const more = String(time.nanoseconds ?? '').padStart(6, '0');
+  return time.toISOString().replace('Z', time.nanoseconds ? `${more.replace(/0+$/, '')}Z` : 'Z');
+}

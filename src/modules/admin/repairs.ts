@@ -1,0 +1,123 @@
+/** The operations that only the CLI has: forgetting a member, recovering a quorum, and listing keys. */
+import { GossipError } from '../../base/errors.js';
+import { type Report, TIMEOUT_MS_MAX } from './calls.js';
+import type { Session } from './session.js';
+import { quorumsOf } from './status.js';
+import type { MemberRef, Unanswered } from './types.js';
+
+/** The members that have forgotten a member, and those that may still count it. */
+export interface Forgotten {
+  readonly id: string;
+  readonly forgottenBy: readonly MemberRef[];
+  readonly unanswered: readonly Unanswered[];
+}
+
+/**
+ * Removes a dead member from every member's table and from store majorities.
+ * @throws GossipError `ERR_REFUSED` or `ERR_UNKNOWN_MEMBER`. Nothing was changed.
+ */
+export async function forgetMember(session: Session, id: string): Promise<Forgotten> {
+  const members = await session.members(true);
+  const target = members.find((member) => member.id === id);
+  const isAlive = (why: string) =>
+    new GossipError('ERR_REFUSED', `${id} ${why}; only a member whose process is stopped can be forgotten`);
+  if (target?.state === 'alive' || target?.state === 'suspect') throw isAlive(`is ${target.state}`);
+  const others = members.filter((member) => member !== target);
+  const [{ answers }, responds] = await Promise.all([
+    session.askAll(others, 'report', () => ({})),
+    // It may run behind a partition, or with another key.
+    target?.library === 'current' &&
+      session.findRoute(target).then(
+        () => true,
+        ({ code }: GossipError) => code === 'ERR_KEY',
+      ),
+  ]);
+  if (responds) throw isAlive(`still responds at ${target?.address}`);
+  const reports = answers.map(({ result }) => result);
+  checkAllowed(reports);
+  let isKnown = target !== undefined || reports.some(({ stores }) => stores.some((one) => one.missing.includes(id)));
+  for (const report of new Map(reports.map((one) => [one.view, one])).values()) {
+    const seen = (await session.membersAt(report)).find((member) => member.id === id);
+    if (seen?.state === 'alive' || seen?.state === 'suspect') throw isAlive(`is ${seen.state} for ${report.address}`);
+    isKnown ||= seen !== undefined;
+  }
+  if (!isKnown) {
+    throw new GossipError('ERR_UNKNOWN_MEMBER', `no full member has the id ${id}; "isogossip members" lists the ids`);
+  }
+  const done = await session.askAll(others, 'forget', () => ({ id }));
+  return {
+    id,
+    forgottenBy: done.answers.map(({ member }) => ({ id: member.id, address: member.address })),
+    unanswered: done.unanswered.filter(({ reason }) => reason !== 'dead' && reason !== 'go'),
+  };
+}
+
+/** A recovery that waits for the operator's consent. */
+export interface Recovery {
+  readonly kind: string;
+  readonly name: string;
+  /** The voters that must be stopped for good. */
+  readonly missing: readonly MemberRef[];
+  /** Resolves when the quorum works again, or with `false` if its majority had returned. */
+  run(): Promise<boolean>;
+}
+
+/**
+ * Finds a quorum that has lost its majority, and a member that can recover it. It changes nothing.
+ * @throws GossipError `ERR_REFUSED`, `ERR_OPTION`
+ */
+export async function planRecovery(session: Session, name: string, wantedKind?: string): Promise<Recovery> {
+  const members = await session.members(true);
+  const { answers } = await session.askAll(members, 'report', () => ({}));
+  const all = quorumsOf(answers.map(({ result }) => result));
+  const [views, other] = all.filter(([one]) => one.name === name && (wantedKind ?? one.kind) === one.kind);
+  if (!views) {
+    const open = all.map(([one]) => `${one.kind} "${one.name}"`).join(', ') || 'none';
+    throw new GossipError('ERR_REFUSED', `no member has a quorum named "${name}" open; open ones: ${open}`);
+  }
+  const [{ kind, automatic }] = views;
+  if (other) throw new GossipError('ERR_OPTION', `pass --kind ${kind} or --kind ${other[0].kind}: both have this name`);
+  const label = `the ${kind} "${name}"`;
+  if (!automatic) throw new GossipError('ERR_REFUSED', `${label} has a fixed voter list; use recoverQuorum() for it`);
+  const leader = views.find(({ leads }) => leads)?.member;
+  if (leader) throw new GossipError('ERR_REFUSED', `${label} needs no recovery: ${leader.address} leads it`);
+  const { member, voters } = views.find((one) => one.voters.includes(one.member.id)) ?? views[0];
+  checkAllowed([member]);
+  const missing = voters
+    .filter((id) => !views.some((one) => one.member.id === id))
+    .map((id) => ({ id, address: members.find((one) => one.id === id)?.address ?? 'an unknown address' }));
+  const run = async () => {
+    const route = await session.findRoute(member);
+    return (await route({ op: 'recover', args: { kind, name } }, TIMEOUT_MS_MAX)) === true;
+  };
+  return { kind, name, missing, run };
+}
+
+/** The ids of the members that have a key, and of those that encrypt with it. */
+export interface KeyUse {
+  readonly fingerprint: string;
+  readonly heldBy: readonly string[];
+  readonly usedBy: readonly string[];
+}
+
+/** Lists the keys of all members. Dead members are tried too, because another key makes a member look dead. */
+export async function listKeys(
+  session: Session,
+): Promise<{ keys: KeyUse[]; members: MemberRef[]; unanswered: Unanswered[] }> {
+  const members = await session.members(true);
+  const { answers, unanswered } = await session.askAll(members, 'report', () => ({}), { triesDead: true });
+  const reports = answers.map(({ result }) => result);
+  const keys = [...new Set(reports.flatMap((report) => report.keys))].map((fingerprint) => ({
+    fingerprint,
+    heldBy: reports.filter((report) => report.keys.includes(fingerprint)).map(({ id }) => id),
+    usedBy: reports.filter((report) => report.keys[0] === fingerprint).map(({ id }) => id),
+  }));
+  return { keys, members: reports.map(({ id, address }) => ({ id, address })), unanswered };
+}
+
+function checkAllowed(reports: readonly Report[]): void {
+  const refusing = reports.find(({ allowsChanges }) => !allowsChanges);
+  if (!refusing) return;
+  const fix = 'give the cluster a key, or start its members with allowAdminWithoutKey: true';
+  throw new GossipError('ERR_REFUSED', `${refusing.address} has no key, so it refuses changes; ${fix}`);
+}

@@ -1,0 +1,196 @@
+/**
+ * Reaches the members of a cluster. Calls are relayed by the first member that responds, so one
+ * forwarded port is enough. If that fails, a member is tried directly and through two others.
+ */
+import { errorMessage, GossipError } from '../../base/errors.js';
+import type { Caller } from './caller.js';
+import type { Arguments, Call, Op, Result } from './calls.js';
+import type { MemberInfo, MemberRef, Unanswered } from './types.js';
+
+/** A way to send calls to one member. */
+export type Route = (call: Call, timeoutMs: number) => Promise<unknown>;
+
+/** A member that responds at a join address, or this process's own member. */
+export interface Entry extends MemberRef {
+  readonly route: Route;
+}
+
+/** The result of a call to one member, with the caller's time before and after it. */
+export interface Answer<T> {
+  readonly member: MemberInfo;
+  readonly result: T;
+  readonly sentMs: number;
+  readonly receivedMs: number;
+}
+
+export interface Answers<T> {
+  readonly answers: Answer<T>[];
+  readonly unanswered: Unanswered[];
+}
+
+/** Calls in flight. Source: guess, far below a member's `connectionsMax`. */
+const CONCURRENCY = 64;
+const ROUTES_MAX = 50_000;
+/** Errors of the member itself, which no other route avoids. */
+const FINAL = ['ERR_REFUSED', 'ERR_OPTION', 'ERR_HANDLER', 'ERR_NO_HANDLER', 'ERR_TOO_LARGE'];
+
+export class Session {
+  /** The route that last worked for each member. */
+  readonly #routes = new Map<string, Route>();
+  #entry: Entry | undefined;
+  /** Live members that may relay when the entry cannot. */
+  #helpers: readonly MemberRef[] = [];
+
+  /** @param findEntries - starts one attempt for each join address. */
+  constructor(
+    private readonly caller: Caller,
+    private readonly findEntries: () => Promise<Promise<Entry>[]>,
+    readonly timeoutMs: number,
+  ) {}
+
+  /** The members at all join addresses that respond. */
+  async entries(): Promise<Entry[]> {
+    const attempts = await this.findEntries();
+    this.#entry = await first(attempts);
+    const found = (await Promise.allSettled(attempts)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+    for (const { id, route } of found) this.#routes.set(id, route);
+    return found;
+  }
+
+  /** The member table of the entry. @param brief - leaves out leaves, tags and metadata. */
+  async members(brief: boolean): Promise<MemberInfo[]> {
+    const read = ({ route }: Entry) => readTable((args) => route({ op: 'members', args }, this.timeoutMs), brief);
+    let members = this.#entry && (await read(this.#entry).catch(() => undefined));
+    if (!members) {
+      this.#entry = await first(await this.findEntries());
+      this.#routes.clear();
+      members = await read(this.#entry);
+    }
+    this.#helpers = members.filter((one) => one.state === 'alive' && !one.via && one.library === 'current').slice(0, 4);
+    return members;
+  }
+
+  /** The full members in the table of another member. */
+  membersAt(member: MemberRef): Promise<MemberInfo[]> {
+    return readTable((args) => this.ask(member, 'members', args), true);
+  }
+
+  /** Sends a call that is safe to repeat. */
+  async ask<Name extends Op>(
+    member: MemberRef,
+    op: Name,
+    args: Arguments<Name>,
+    timeoutMs = this.timeoutMs,
+  ): Promise<Result<Name>> {
+    const send = (route: Route) => route({ op, args }, timeoutMs) as Promise<Result<Name>>;
+    const known = this.#routes.get(member.id);
+    try {
+      return await send(known ?? this.#byEntry(member));
+    } catch (error) {
+      if (FINAL.includes((error as GossipError).code)) throw error;
+      return send(await this.findRoute(member, known ? undefined : error));
+    }
+  }
+
+  /** Finds a route on which a member responds. @param failure - the error of the entry's route, if it was just tried. */
+  async findRoute(member: MemberRef, failure?: unknown): Promise<Route> {
+    const direct =
+      (to: MemberRef): Route =>
+      (call, timeoutMs) =>
+        this.caller.call(to.address, to.id, call, timeoutMs);
+    const helpers = this.#helpers.filter(({ id }) => id !== member.id && id !== this.#entry?.id).slice(0, 2);
+    const routes = [direct(member), ...helpers.map((helper) => relay(direct(helper), member))];
+    const test = (route: Route) => route({ op: 'hello', args: {} }, this.timeoutMs).then(() => route);
+    this.#routes.delete(member.id);
+    const route = await first([failure ? Promise.reject(failure) : test(this.#byEntry(member)), ...routes.map(test)]);
+    if (this.#routes.size >= ROUTES_MAX) this.#routes.clear();
+    this.#routes.set(member.id, route);
+    return route;
+  }
+
+  /** Sends a call to each member that can serve it. Members that have left are skipped. */
+  async askAll<Name extends Op>(
+    members: readonly MemberInfo[],
+    op: Name,
+    argsOf: (member: MemberInfo) => Arguments<Name>,
+    { timeoutMs = this.timeoutMs, triesDead = false } = {},
+  ): Promise<Answers<Result<Name>>> {
+    const answers: Answer<Result<Name>>[] = [];
+    const unanswered: Unanswered[] = [];
+    const queue = members.filter(({ state }) => state !== 'left').values();
+    const work = async () => {
+      for (const member of queue) {
+        const { id, address } = member;
+        const excuse = excuseOf(member, triesDead);
+        const sentMs = Date.now();
+        try {
+          if (excuse) unanswered.push({ id, address, ...excuse });
+          else {
+            const result = await this.ask(member, op, argsOf(member), timeoutMs);
+            answers.push({ member, result, sentMs, receivedMs: Date.now() });
+          }
+        } catch (error) {
+          unanswered.push({ id, address, reason: reasonOf(error, member), message: errorMessage(error) });
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENCY }, work));
+    answers.sort((a, b) => byAddress(a.member, b.member));
+    return { answers, unanswered: unanswered.sort(byAddress) };
+  }
+
+  #byEntry(member: MemberRef): Route {
+    const entry = this.#entry as Entry;
+    return member.id === entry.id ? entry.route : relay(entry.route, member);
+  }
+}
+
+export function byAddress(a: MemberRef, b: MemberRef): number {
+  return a.address < b.address ? -1 : Number(a.address > b.address);
+}
+
+function relay(through: Route, { id }: MemberRef): Route {
+  /** The relaying member must time out first, so that its error arrives. */
+  const SLACK_MS = 1000;
+  return (call, timeoutMs) => through({ op: 'relay', args: { to: id, call, timeoutMs } }, timeoutMs + SLACK_MS);
+}
+
+/** Resolves with the first success. If all fail, it prefers an error that proves that a member is there. */
+async function first<T>(attempts: readonly Promise<T>[]): Promise<T> {
+  try {
+    return await Promise.any(attempts);
+  } catch (error) {
+    const errors = (error as AggregateError).errors as GossipError[];
+    throw errors.find(({ code }) => code === 'ERR_KEY' || code === 'ERR_REFUSED') ?? errors[0];
+  }
+}
+
+async function readTable(
+  page: (args: Arguments<'members'>) => Promise<unknown>,
+  brief: boolean,
+): Promise<MemberInfo[]> {
+  /** Five times the default of `limits.membersMax`. */
+  const MEMBERS_MAX = 200_000;
+  const all: MemberInfo[] = [];
+  while (all.length <= MEMBERS_MAX) {
+    const { members, more } = (await page({ after: all.at(-1)?.id ?? '', brief })) as Result<'members'>;
+    for (const member of members) all.push(member);
+    if (!more || members.length === 0) return all;
+  }
+  throw new GossipError('ERR_TOO_LARGE', `the member table has more than ${MEMBERS_MAX} members`);
+}
+
+function excuseOf(member: MemberInfo, triesDead: boolean): Pick<Unanswered, 'reason' | 'message'> | undefined {
+  const { state, library } = member;
+  if (state === 'dead' && !(triesDead && library === 'current')) return { reason: 'dead', message: 'it is dead' };
+  if (library === 'go') return { reason: 'go', message: 'it runs the Go library, which has no admin requests' };
+  if (library === 'older') return { reason: 'older', message: 'it runs an older version without admin requests' };
+  return undefined;
+}
+
+function reasonOf(error: unknown, { state }: MemberInfo): Unanswered['reason'] {
+  const { code } = error as GossipError;
+  if (code === 'ERR_KEY') return 'wrong-key';
+  if (FINAL.includes(code)) return 'refused';
+  return state === 'dead' ? 'dead' : 'no-response';
+}

@@ -1,0 +1,47 @@
+/** Combines the reports of all members into the status of the cluster. */
+import type { QuorumReport, Report, StoreReport } from './calls.js';
+import type { ClusterReport, QuorumStatus, StoreStatus, Unanswered } from './types.js';
+
+export function summarize(reports: readonly Report[], unanswered: readonly Unanswered[]): ClusterReport {
+  const stores = reports.flatMap((report) => report.stores);
+  return {
+    members: reports.map(({ id, address, version, health, counters }) => ({ id, address, version, health, counters })),
+    unanswered,
+    quorums: quorumsOf(reports).map(summarizeQuorum),
+    stores: groupBy(stores, ({ name }) => name).map(summarizeStore),
+    gateways: reports.flatMap(({ id, address, gateway }) => (gateway ? { id, address, ...gateway } : [])),
+  };
+}
+
+/** An array with at least one item. */
+export type Group<T> = [T, ...T[]];
+
+/** Groups items by a key. Larger groups come first. */
+export function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Group<T>[] {
+  const groups = new Map<string, Group<T>>();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (!groups.get(key)?.push(item)) groups.set(key, [item]);
+  }
+  return [...groups.values()].sort((a, b) => b.length - a.length);
+}
+
+/** For each quorum, the views of the members that have it open. */
+export function quorumsOf(reports: readonly Report[]): Group<QuorumReport & { readonly member: Report }>[] {
+  const all = reports.flatMap((member) => member.quorums.map((quorum) => ({ ...quorum, member })));
+  return groupBy(all, ({ kind, name }) => `${kind} ${name}`);
+}
+
+function summarizeQuorum(views: Group<QuorumReport>): QuorumStatus {
+  const rank = ({ leads, token }: QuorumReport) => (token ?? 0) + (leads ? 0.5 : 0);
+  const best = views.reduce((a, b) => (rank(b) > rank(a) ? b : a));
+  const { kind, name, automatic, leader, token, voters, held, heldCount } = best;
+  const problems = [...new Set(views.flatMap((view) => view.problems))].slice(0, 10);
+  return { kind, name, automatic, leader, token, voters, problems, held, heldCount };
+}
+
+function summarizeStore(replicas: Group<StoreReport>): StoreStatus {
+  const { name, entries, bytes } = replicas.reduce((a, b) => (b.bytes > a.bytes ? b : a));
+  const missing = [...new Set(replicas.flatMap((replica) => replica.missing))];
+  return { name, entries, bytes, replicas: replicas.length, missing };
+}
