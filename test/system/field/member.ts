@@ -5,6 +5,7 @@
 import process from 'node:process';
 import { createInterface } from 'node:readline';
 import { type ClusterEvent, createCluster, defineMessage, defineRequest, type LogMethod } from 'isogossip';
+import { aesGcm } from 'isogossip/cipher/aes-gcm';
 import { createElection } from 'isogossip/election';
 import { createLocks, type Lock } from 'isogossip/lock';
 import { createStore } from 'isogossip/store';
@@ -20,6 +21,11 @@ export interface MemberOptions {
   join?: string[];
   /** With them it has locks and an election: the addresses of those that vote. */
   voters?: string[];
+  /** With it, it has an election with so many automatic voters. */
+  expect?: number;
+  /** Hexadecimal. */
+  key?: string;
+  version?: string;
   /** By how many seconds its wall clock is wrong at first. */
   clockS?: number;
 }
@@ -42,7 +48,9 @@ const log =
   (message, fields) =>
     print({ event: 'log', level, message, ...(fields && { fields }) });
 
-const { name, bind, advertise, id, join, voters, clockS = 0 } = JSON.parse(process.argv[1] ?? '') as MemberOptions;
+const options = JSON.parse(process.argv[1] ?? '') as MemberOptions;
+const { name, bind, advertise, id, join, voters, expect, key, version, clockS = 0 } = options;
+const cipher = key ? aesGcm([Buffer.from(key, 'hex')]) : undefined;
 
 /** The process sees this wall clock. Its monotonic one is right. */
 let wrongMs = clockS * 1000;
@@ -54,6 +62,9 @@ const cluster = await createCluster({
   metadata: { name },
   logger: { debug: () => {}, info: log('info'), warn: log('warn'), error: log('error') },
   ...(id && { id }),
+  ...(cipher && { cipher }),
+  ...(expect && { tags: ['voter'] }),
+  ...(version && { applicationVersion: version }),
   ...(join && { join }),
 });
 
@@ -65,7 +76,9 @@ cluster.handle(echo, ({ data }) => data);
 /** In ms: shorter than the defaults, so that situations are, and long enough for a machine that is busy. */
 const timing = { leaseMs: 1000, sessionTtlMs: 10_000 };
 const locks = voters && (await createLocks(cluster, { voters, ...timing }));
-const election = voters && (await createElection(cluster, { name: 'chief', voters, leaseMs: timing.leaseMs }));
+const electors = voters ?? (expect ? { tag: 'voter', expect } : undefined);
+const election =
+  electors && (await createElection(cluster, { name: 'chief', voters: electors, leaseMs: timing.leaseMs }));
 const store = await createStore(cluster);
 let lock: Lock | undefined;
 
@@ -101,6 +114,12 @@ const COMMANDS = {
   /** Sets by how many seconds its wall clock is wrong. */
   setClock: (seconds: number) => {
     wrongMs = seconds * 1000;
+  },
+  setKey: (hex: string) => cipher?.keyring.replace([Buffer.from(hex, 'hex')]),
+  /** Becomes a gateway without `expose`. */
+  openGateway: async () => {
+    const { createGateway } = await import('isogossip/gateway');
+    await createGateway(cluster, { url: 'ws://gateway.test/' });
   },
   join: (addresses: string[]) => cluster.join(addresses),
   broadcast: (text: string) => cluster.broadcast(word, text),

@@ -43,6 +43,8 @@ export interface Fault {
   protocol?: 'tcp' | 'udp';
   /** Drop only IP packets of more bytes than this, silently, as a tunnel behind a strict firewall does. */
   aboveBytes?: number;
+  /** Drop only what the first group starts: its datagrams, or the connections that it opens. */
+  oneWay?: boolean;
 }
 
 /** A network namespace with one address. */
@@ -135,8 +137,12 @@ export class Network {
   /** Breaks paths. These faults replace those before; none heals the network. */
   async setFaults(...faults: readonly Fault[]): Promise<void> {
     const ports = (hosts: readonly Host[]) => `{ ${hosts.map(({ port }) => port).join(', ')} }`;
-    const rules = faults.flatMap(({ between: [some, others], protocol, aboveBytes }) => {
+    const rules = faults.flatMap(({ between: [some, others], protocol, aboveBytes, oneWay }) => {
       const which = `${protocol ? `ip protocol ${protocol}` : ''} ${aboveBytes ? `ip length > ${aboveBytes}` : ''}`;
+      if (oneWay) {
+        const opening = protocol === 'tcp' ? 'tcp flags & (syn | ack) == syn' : '';
+        return [`iifname ${ports(some)} oifname ${ports(others)} ${which} ${opening} drop`];
+      }
       return [
         `iifname ${ports(some)} oifname ${ports(others)} ${which} drop`,
         `iifname ${ports(others)} oifname ${ports(some)} ${which} drop`,

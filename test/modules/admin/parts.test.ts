@@ -1,0 +1,96 @@
+/** The admin module's parts that need no network: challenges, the journal, the timeline and the session. */
+import { describe, expect, test } from 'vitest';
+import { plainClock } from '../../../src/base/clock.js';
+import { Journal } from '../../../src/cluster/journal.js';
+import type { Caller } from '../../../src/modules/admin/caller.js';
+import { CHALLENGE_MS, Challenges } from '../../../src/modules/admin/challenges.js';
+import { type Route, Session } from '../../../src/modules/admin/session.js';
+import { mergeJournals } from '../../../src/modules/admin/timeline.js';
+import type { MemberInfo } from '../../../src/modules/admin/types.js';
+import type { Observed } from '../../../src/protocol/context.js';
+
+const member = (id: string): MemberInfo => ({
+  ...{ id, address: `${id}:1`, state: 'alive', version: '', library: 'current', tags: [], metadata: {} },
+});
+const row = (id: string, state: Observed['state']): Observed => ({ id, address: `${id}:1`, state, incarnation: 1n });
+
+describe('a challenge', () => {
+  test('admits each request once, at any later time', () => {
+    const challenges = new Challenges('boot');
+    const challenge = challenges.issue(1000);
+    expect(challenges.check(challenge, 'one', 1000)).toBe('accepted');
+    expect(challenges.check(challenge, 'two', 1001)).toBe('accepted');
+    expect(challenges.check(challenge, 'one', 1000 + CHALLENGE_MS)).toBe('replayed');
+    expect(challenges.check(challenge, 'one', 1001 + CHALLENGE_MS)).toBe('stale');
+  });
+
+  test.each([undefined, 7, '', 'boot', 'boot:x', 'boot:9999', 'other:5'])('of %j is stale', (challenge) => {
+    expect(new Challenges('boot').check(challenge, 'one', 10)).toBe('stale');
+  });
+});
+
+describe('the journal', () => {
+  test('keeps only the latest entries, and no leaves', () => {
+    const journal = new Journal(plainClock());
+    for (let n = 0; n < 1000; n++) journal.changed(row(`m${n}`, 'alive'), 'unknown');
+    journal.changed({ ...row('tab', 'alive'), via: 'm1' }, 'unknown');
+    expect(journal.entries).toHaveLength(256);
+    expect(journal.entries.at(-1)).toMatchObject({ type: 'joined', id: 'm999' });
+  });
+
+  test('does not call a member that left dead', () => {
+    const journal = new Journal(plainClock());
+    const visitor = { ...row('a', 'leaving') };
+    journal.changed(visitor, 'alive');
+    visitor.state = 'dead';
+    journal.changed(visitor, 'leaving');
+    expect(journal.hasLeft(visitor)).toBe(true);
+    expect(journal.entries.map(({ type }) => type)).toEqual(['left']);
+  });
+});
+
+test('the timeline merges a suspicion with its evidence and stalls', () => {
+  let nowMs = 0;
+  // The members' monotonic clocks are far apart.
+  const starts = [0, 500_000, 900_000];
+  const [a, b, c] = starts.map((startMs) => new Journal(plainClock(() => startMs + nowMs))) as [
+    Journal,
+    Journal,
+    Journal,
+  ];
+  const suspect = row('c', 'suspect');
+  nowMs = 10_000;
+  b.stalled(1500);
+  nowMs = 12_000;
+  b.found(suspect, { kind: 'silence', helpers: 1 });
+  b.changed(suspect, 'alive', 'b');
+  a.changed(suspect, 'alive', 'b');
+  nowMs = 15_000;
+  c.stalled(4000);
+  const answers = [a, b, c].map(({ entries }, n) => ({
+    ...{ member: member('abc'[n] as string), sentMs: 0, receivedMs: 1_000_000 },
+    result: { nowMs: (starts[n] as number) + 20_000, entries },
+  }));
+  const events = mergeJournals(answers, ['a', 'b', 'c'].map(member));
+  expect(events.map(({ type, atMs }) => `${type} ${atMs}`)).toEqual([
+    'stalled 990000',
+    'suspect 992000',
+    'stalled 995000',
+  ]);
+  expect(events[1]).toMatchObject({ member: 'c', by: 'b', seenBy: 2, stalledMs: 4000, byStalledMs: 1500 });
+  expect(events[1]?.message).toMatch(/^b:1 suspected c:1: no response to pings, confirmed by 1 more; /);
+});
+
+test('asks 1,000 members with 64 calls in flight', async () => {
+  const members = Array.from({ length: 1000 }, (_, n) => member(`m${n}`));
+  let [inFlight, most] = [0, 0];
+  const route: Route = async ({ op }) => {
+    most = Math.max(most, ++inFlight);
+    await Promise.resolve();
+    inFlight--;
+    return op === 'members' ? { members, more: false } : {};
+  };
+  const session = new Session({} as Caller, async () => [Promise.resolve({ ...member('m0'), route })], 1000);
+  const { answers } = await session.askAll(await session.members(true), 'hello', () => ({}));
+  expect([answers.length, most]).toEqual([1000, 64]);
+});
