@@ -60,7 +60,7 @@ export function parseKeys(text: string, options: KeyFileOptions = {}): Uint8Arra
     if (!digits.includes(key.length)) throw invalid(place, `it has ${key.length} digits; ${expected}`);
     return [Uint8Array.from(key.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16))];
   });
-  if (keys.length === 0) throw invalid(source, `there is no key; ${expected}; create one with "openssl rand -hex 32"`);
+  if (keys.length === 0) throw invalid(source, `there is no key; ${expected}; create one with "npx isogossip keygen"`);
   return keys;
 }
 

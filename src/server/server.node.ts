@@ -112,7 +112,7 @@ async function start(settings: Settings, env: Environment): Promise<Cluster> {
     throw new GossipError(
       'ERR_KEY',
       `refusing to listen on ${bind} without a key, because anyone could join; set ${VARIABLES.key} to the ` +
-        'output of "openssl rand -hex 32" at all members, or pass allowUnencrypted: true',
+        'output of "npx isogossip keygen" at all members, or pass allowUnencrypted: true',
     );
   }
   const logger = rest.logger ?? createLineLogger((line) => console.error(line));

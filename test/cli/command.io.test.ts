@@ -339,7 +339,10 @@ describe('ends', () => {
     await leaf.leave();
     await other.waitFor((line) => line.event === 'member' && line.id === leaf.id && line.state === 'leaving');
     signal(person.child, 'SIGINT');
-    expect(await person.exited).toMatchObject({ code: 0, stderr: '' });
+    expect(await person.exited).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/^warn: .*no option expose.*\n$/),
+    });
   });
 });
 

@@ -156,7 +156,7 @@ describe('keys', () => {
     const right = 'a key for aes-gcm has 32 or 48 or 64 hexadecimal digits';
     expect(says(`${first}\n${first}0\n`)).toBe(`--key-file FILE, line 2: it has 65 digits; ${right}`);
     expect(says(`${first}\n0123x\n`)).toBe(`--key-file FILE, line 2: character 5 is not a hexadecimal digit; ${right}`);
-    expect(says('\n')).toBe(`--key-file FILE: there is no key; ${right}; create one with "openssl rand -hex 32"`);
+    expect(says('\n')).toBe(`--key-file FILE: there is no key; ${right}; create one with "npx isogossip keygen"`);
     expect(() => readArgs(['member'], { ISOGOSSIP_KEY: '' })).toThrow(/^ISOGOSSIP_KEY: there is no key/);
   });
 });

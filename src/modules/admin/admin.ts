@@ -48,7 +48,10 @@ export function adminOf(cluster: Cluster): Operator {
     address: cluster.address,
     route: (call) => agent.run(call),
   });
-  return operate(new Session(agent.caller, async () => [own()], TIMEOUT_MS), async () => {});
+  return operate(
+    new Session(agent.caller, async () => new Map([[cluster.address, own()]]), TIMEOUT_MS),
+    async () => {},
+  );
 }
 
 /** Inspects a cluster without joining it. Nothing is sent until the first call. */
@@ -74,10 +77,10 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     }
     return { id: hello.id, address: hello.address, route: (call, ms) => caller.call(at, hello.id, call, ms) };
   };
-  const findEntries = async (): Promise<Promise<Entry>[]> => {
+  const findEntries = async (): Promise<Map<string, Promise<Entry>>> => {
     const lookups = await Promise.allSettled(join.map(async (one) => (await transport.lookup?.(one)) ?? [one]));
     const found = new Set(lookups.flatMap((one) => (one.status === 'fulfilled' ? one.value : [])));
-    if (found.size > 0) return [...found].slice(0, ENTRIES_MAX).map(enter);
+    if (found.size > 0) return new Map([...found].slice(0, ENTRIES_MAX).map((at) => [at, enter(at)]));
     const failure = lookups.find((one) => one.status === 'rejected');
     throw failure?.reason ?? new GossipError('ERR_RESOLVE', `found no member behind ${join.join(', ')}`);
   };

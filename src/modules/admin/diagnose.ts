@@ -157,21 +157,19 @@ function notJoined({ reports }: Examination, explained: Set<string>): Finding[] 
 
 function views({ reports, views: known }: Examination, explained: Set<string>, names: Names): Finding[] {
   const running = reports.filter(({ id }) => !explained.has(id));
-  const findings = groupBy(running, ({ view }) => view).flatMap((group): Finding[] => {
+  const named = new Set<string>();
+  const [largest, ...others] = groupBy(running, ({ view }) => view);
+  return [...others, ...(largest ? [largest] : [])].flatMap((group): Finding[] => {
     const live = new Set(known[group[0].view] ?? ids(running));
     const missing = ids(running).filter((id) => !live.has(id));
-    if (missing.length === 0) return [];
-    return [
-      {
-        code: 'views-differ',
-        members: ids(group),
-        message: `the member list of ${names(ids(group))} lacks the running members ${names(missing)}`,
-        fix: 'repair any blocked path; if there is none, give all members the same join addresses and cluster name',
-      },
-    ];
+    // The largest side of a split counts as the cluster, so the members outside it are at fault.
+    const members = group === largest ? missing.filter((id) => !named.has(id)) : ids(group);
+    if (missing.length === 0 || members.length === 0) return [];
+    for (const id of members) named.add(id);
+    const message = `the member list of ${names(ids(group))} lacks the running members ${names(missing)}`;
+    const fix = 'repair any blocked path; if there is none, give all members the same join addresses and cluster name';
+    return [{ code: 'views-differ', members, message, fix }];
   });
-  // In a split, the largest side is the cluster.
-  return findings.length > 1 ? findings.slice(1) : findings;
 }
 
 function quorums({ reports, unanswered }: Examination, names: Names): Finding[] {

@@ -27,9 +27,9 @@ export async function examine(session: Session): Promise<Examination> {
     return fresh;
   };
 
-  const entries = await session.entries();
+  const { found, refusing } = await session.entries();
   let fresh = add(await session.members(true));
-  for (const { id, address } of entries) {
+  for (const { id, address } of found) {
     fresh.push(...add([{ id, address, state: 'alive', version: '', library: 'current', tags: [], metadata: {} }]));
   }
   // The other side of a partition may know members that this side does not.
@@ -45,6 +45,9 @@ export async function examine(session: Session): Promise<Examination> {
     });
     fresh = (await Promise.all(tables)).flatMap(add);
   }
+
+  const addresses = new Set(Array.from(members.values(), ({ address }) => address));
+  unanswered.push(...refusing.filter(({ address }) => !addresses.has(address)));
 
   const responders = first.map(({ member }) => member);
   const silent = unanswered.filter(({ reason }) => reason === 'no-response');

@@ -44,17 +44,27 @@ export class Session {
   /** @param findEntries - starts one attempt for each join address. */
   constructor(
     private readonly caller: Caller,
-    private readonly findEntries: () => Promise<Promise<Entry>[]>,
+    private readonly findEntries: () => Promise<Map<string, Promise<Entry>>>,
     readonly timeoutMs: number,
   ) {}
 
-  /** The members at all join addresses that respond. */
-  async entries(): Promise<Entry[]> {
+  /** The members at all join addresses, and the processes there that refuse us. Their ids are their addresses. */
+  async entries(): Promise<{ found: Entry[]; refusing: Unanswered[] }> {
     const attempts = await this.findEntries();
-    this.#entry = await first(attempts);
-    const found = (await Promise.allSettled(attempts)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+    this.#entry = await first(attempts.values());
+    const found: Entry[] = [];
+    const refusing: Unanswered[] = [];
+    for (const [address, attempt] of attempts) {
+      try {
+        found.push(await attempt);
+      } catch (error) {
+        // A join address may be outdated, so silence is no fault.
+        const reason = reasonOf(error, 'alive');
+        if (reason !== 'no-response') refusing.push({ id: address, address, reason, message: errorMessage(error) });
+      }
+    }
     for (const { id, route } of found) this.#routes.set(id, route);
-    return found;
+    return { found, refusing };
   }
 
   /** The member table of the entry. @param brief - leaves out leaves, tags and metadata. */
@@ -62,7 +72,7 @@ export class Session {
     const read = ({ route }: Entry) => readTable((args) => route({ op: 'members', args }, this.timeoutMs), brief);
     let members = this.#entry && (await read(this.#entry).catch(() => undefined));
     if (!members) {
-      this.#entry = await first(await this.findEntries());
+      this.#entry = await first((await this.findEntries()).values());
       this.#routes.clear();
       members = await read(this.#entry);
     }
@@ -130,7 +140,7 @@ export class Session {
             answers.push({ member, result, sentMs, receivedMs: Date.now() });
           }
         } catch (error) {
-          unanswered.push({ id, address, reason: reasonOf(error, member), message: errorMessage(error) });
+          unanswered.push({ id, address, reason: reasonOf(error, member.state), message: errorMessage(error) });
         }
       }
     };
@@ -156,7 +166,7 @@ function relay(through: Route, { id }: MemberRef): Route {
 }
 
 /** Resolves with the first success. If all fail, it prefers an error that proves that a member is there. */
-async function first<T>(attempts: readonly Promise<T>[]): Promise<T> {
+async function first<T>(attempts: Iterable<Promise<T>>): Promise<T> {
   try {
     return await Promise.any(attempts);
   } catch (error) {
@@ -188,7 +198,7 @@ function excuseOf(member: MemberInfo, triesDead: boolean): Pick<Unanswered, 'rea
   return undefined;
 }
 
-function reasonOf(error: unknown, { state }: MemberInfo): Unanswered['reason'] {
+function reasonOf(error: unknown, state: MemberInfo['state']): Unanswered['reason'] {
   const { code } = error as GossipError;
   if (code === 'ERR_KEY') return 'wrong-key';
   if (FINAL.includes(code)) return 'refused';

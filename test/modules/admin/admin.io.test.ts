@@ -1,7 +1,5 @@
 /** Admin requests against real members: transports, keys, replay, older versions, and the repairs. */
-import { once } from 'node:events';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import Client from 'ws';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import { type Cluster, type ClusterOptions, createCluster, type Transport } from '../../../src/index.js';
@@ -121,15 +119,13 @@ describe('access', () => {
   test('a gateway passes on no admin frame, and leaves have no admin', async () => {
     const [member] = await start(1, () => ({ ...KEYLESS, allowAdminWithoutKey: true }));
     const gateway = keep(await createGateway(member, { listen: webSocketListener({ bind }) }));
-    const socket = new Client(gateway.url);
-    await once(socket, 'open');
-    const received: Buffer[] = [];
-    socket.on('message', (data: Buffer) => received.push(data));
-    socket.send('isogossip 1 -');
-    socket.send(await encodeFrame({ kind: REQUEST, id: randomId() }, { op: 'hello', args: {} }));
-    await once(socket, 'close');
-    expect(received.filter((data) => data.includes('challenge'))).toEqual([]);
-    const leaf = keep(await createCluster({ transport: webSocketTransport({ gateways: [gateway.url] }) }));
+    const transport = webSocketTransport({ gateways: [gateway.url] });
+    const leaf = keep(await createCluster({ transport }));
+    await leaf.waitFor({ members: 2 });
+    const frame = await encodeFrame({ kind: REQUEST, id: randomId() }, { op: 'hello', args: {} });
+    await transport.send(gateway.url, frame, { reliable: true, connection: 'shared' });
+    await vi.waitUntil(() => member.stats().leafFramesMalformed === 1, WAIT);
+    expect(member.stats()).toMatchObject({ adminRequests: 0, adminRequestsRefused: 0 });
     expect(() => adminOf(leaf)).toThrow(/a leaf cannot/);
   });
 
@@ -185,6 +181,12 @@ test('a member without stores does not count toward majorities', async () => {
   await expect(createStore(visitor)).rejects.toThrow(/keepsStores/);
 });
 
+test('doctor names a join address that has another key', async () => {
+  const [[member], [outsider]] = await Promise.all([start(1), start(1, () => ({ cipher: aesGcm([NEW]) }))]);
+  const { findings } = await (await connect(member, { join: [member.address, outsider.address] })).doctor();
+  expect(findings).toMatchObject([{ code: 'keys-differ', members: [outsider.address] }]);
+});
+
 test('lists who has and uses each key during a rotation', async () => {
   const [behind, ahead] = await start(2, (n) => ({ cipher: aesGcm(n === 0 ? [OLD, NEW] : [NEW, OLD]) }));
   const unknown = new Uint8Array(32).fill(3);
@@ -201,7 +203,8 @@ await describeReleases('admin requests', (released) => {
   test('list a released member as older, and cannot enter through it', async () => {
     const [current] = await start(1, () => KEYLESS);
     const transport = released['./transport/socket'].socketTransport({ bind });
-    const old = keep(await released['.'].createCluster({ transport, join: [current.address] }));
+    const old = keep(await released['.'].createCluster({ transport }));
+    await old.join([current.address]);
     await current.waitFor({ members: 2 });
     const { unanswered } = await (await connect(current, { ciphers: [] })).status();
     expect(unanswered).toMatchObject([{ id: old.id, reason: 'older' }]);

@@ -88,6 +88,11 @@ describe('names', () => {
       { reports: { a: { view: 'a' }, b: { view: 'bc' }, c: { view: 'bc' } }, views: { a: ['a'], bc: ['b', 'c'] } },
       ['views-differ a'],
     ],
+    [
+      'a member that the others consider dead',
+      { reports: { b: { view: 'bc' }, c: { view: 'bc' } }, views: { bc: ['b', 'c'] } },
+      ['views-differ a'],
+    ],
     ['an unfinished key rotation', { reports: { b: { keys: ['k1', 'k2'] } } }, ['keys-differ b']],
     ['a member with another key', { away: { b: 'wrong-key' } }, ['keys-differ b']],
     ['another application version', { reports: { a: { version: '2' } } }, ['versions-differ a']],

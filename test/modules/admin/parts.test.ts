@@ -90,7 +90,11 @@ test('asks 1,000 members with 64 calls in flight', async () => {
     inFlight--;
     return op === 'members' ? { members, more: false } : {};
   };
-  const session = new Session({} as Caller, async () => [Promise.resolve({ ...member('m0'), route })], 1000);
+  const session = new Session(
+    {} as Caller,
+    async () => new Map([['m0:1', Promise.resolve({ ...member('m0'), route })]]),
+    1000,
+  );
   const { answers } = await session.askAll(await session.members(true), 'hello', () => ({}));
   expect([answers.length, most]).toEqual([1000, 64]);
 });

@@ -60,7 +60,7 @@ describe.concurrent('doctor', () => {
     await b.call('openGateway');
     await c.call('setKey', '22'.repeat(32));
     await field.until('the join fails', 20_000, () =>
-      a.warnings.some((line) => line.includes('joinersUnreachable')) ? [] : ['a has not given up'],
+      field.timeline().includes('joinersUnreachable') ? [] : ['a has not given up'],
     );
     await field.agree([a, b], 20_000);
     expect(await doctor(field, [...members, d])).toEqual([
@@ -77,14 +77,13 @@ describe.concurrent('doctor', () => {
     await field.network.setFaults({ between: [[a.host, b.host], [c.host]] });
     const sides = () => [a, b].filter((one) => one.members[c.id] !== 'dead').map(({ name }) => `${name} waits`);
     await field.until('c is dead', 20_000, sides);
-    const findings = await doctor(field, members, await field.host());
-    expect(findings.filter((one) => !one.startsWith('views-differ'))).toEqual([
+    expect(await doctor(field, members, await field.host())).toEqual([
       'tcp-blocked a,b > c',
       'tcp-blocked c > a,b',
       'udp-blocked a,b > c',
       'udp-blocked c > a,b',
+      'views-differ c',
     ]);
-    expect(findings).toContainEqual(expect.stringMatching(/^views-differ c$/));
   });
 
   test('names a lost quorum, which recover and forget repair', async ({ field, expect }) => {
