@@ -11,6 +11,7 @@ import { createRequire } from 'node:module';
 import { dirname, join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { embeddedPage } from './tools/dashboard-page.mjs';
 import { commands, entries, singleFile, sources } from './tools/entries.mjs';
 
 const startedMs = performance.now();
@@ -49,6 +50,7 @@ const common = {
   format: 'esm',
   target: 'es2022',
   sourcemap: true,
+  define: await embeddedPage(),
   logLevel: 'warning',
   // Of an import for its effect alone, where package.json says that there is none.
   logOverride: { 'ignored-bare-import': 'silent' },
@@ -179,7 +181,9 @@ async function commonJs() {
   const files = await readdir(`${root}src`, { recursive: true });
   await build({
     ...common,
-    entryPoints: files.filter((file) => /^(?!cli\b).*\.ts$/.test(file)).map((file) => join('src', file)),
+    entryPoints: files
+      .filter((file) => /^(?!cli\b|dashboard.page\b).*\.ts$/.test(file))
+      .map((file) => join('src', file)),
     outdir: `${staging}/cjs`,
     bundle: false,
     format: 'cjs',

@@ -6,7 +6,7 @@ export default {
     ...sources,
     'bench/{main,member,memory-member,contract,page}.mjs',
     'bench/{leaves-clients,leaves-gateway,memory-answers,memory-town}.ts',
-    'demo/page/main.ts',
+    '{demo,src/dashboard}/page/main.ts',
     'test/system/types/*.test-d.ts',
     'test/system/bundles/page.js',
     'test/system/browsers/{chat,store,lock}-page.ts',

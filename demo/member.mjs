@@ -6,10 +6,12 @@
 import { createCluster } from 'isogossip';
 import { aesGcm } from 'isogossip/cipher/aes-gcm';
 import { snappy } from 'isogossip/compressor/snappy';
+import { createDashboard } from 'isogossip/dashboard';
+import { createElection } from 'isogossip/election';
 import { createGateway } from 'isogossip/gateway';
 import { socketTransport } from 'isogossip/transport/socket';
 import { webSocketListener } from 'isogossip/transport/websocket-listener';
-import { chat, howAreYou, textOf } from './messages.mjs';
+import { chat, ELECTION, howAreYou, textOf } from './messages.mjs';
 
 /** Of a tab that is closed the picture is rid soon, and one that crashed is noticed soon. */
 const LEAVING_MS = 5000;
@@ -30,8 +32,8 @@ const about = ({ id, state, via, metadata: { name, mood } }) => ({
 });
 const tell = (event) => process.connected && process.send(event, () => {});
 
-/** @param settings - `id`, `key` and `metadata`; `gateway`, for gateways: where to listen, and for whom. */
-async function start({ id, key, metadata, gateway }) {
+/** @param settings - `id`, `key`, `voters` and `metadata`; `gateway`, for gateways: where to listen, and for whom. */
+async function start({ id, key, voters, metadata, gateway }) {
   const cluster = await createCluster({
     transport: socketTransport({ bind: '127.0.0.1:0' }),
     cipher: aesGcm([key]),
@@ -49,12 +51,22 @@ async function start({ id, key, metadata, gateway }) {
         expose: [
           { message: chat, broadcast: true, direct: true },
           { request: howAreYou, direct: true },
+          { election: ELECTION },
           { leaves: true },
           { serverMetadata: ['name', 'mood', 'colour'] },
         ],
         pingIntervalMs: LEAF_PING_MS,
       })
     : {};
+  const election = await createElection(cluster, { name: ELECTION, voters });
+  election.on('elected', ({ token }) => tell({ event: 'elected', token }));
+  election.on('lost', () => tell({ event: 'lost' }));
+  const dashboard = createDashboard(cluster);
+  const serve = async ({ number, url }) => {
+    const response = await dashboard(new Request(url));
+    const { status, headers } = response;
+    tell({ event: 'served', number, status, headers: Object.fromEntries(headers), body: await response.text() });
+  };
   tell({ event: 'started', address: cluster.address, url });
 
   for (const event of ['joined', 'state', 'left', 'removed']) {
@@ -81,10 +93,11 @@ async function start({ id, key, metadata, gateway }) {
     };
   });
 
-  process.on('message', ({ cmd, addresses, text, mood }) => {
+  process.on('message', ({ cmd, addresses, text, mood, request }) => {
     if (cmd === 'join') cluster.join(addresses).catch((error) => tell({ event: 'error', text: error.message }));
     else if (cmd === 'say') cluster.broadcast(chat, { text });
     else if (cmd === 'mood') cluster.setMetadata({ mood });
+    else if (cmd === 'serve') serve(request);
     else if (cmd === 'leave') stopping.abort();
   });
   return cluster;

@@ -15,6 +15,7 @@ const GATEWAYS = 2;
 const FIRST_MOOD = 'fresh';
 /** A member that leaves says so and ends within a second; one that does not is ended. */
 const LEAVE_MS = 3000;
+const UNAVAILABLE = { status: 503, headers: { 'content-type': 'text/plain' }, body: 'No member is running.' };
 
 /**
  * Makes the three, none of them running yet.
@@ -35,6 +36,7 @@ export function createMembers() {
     /** What tabs dial, once it is known; the same after a restart, as the tabs keep it. */
     gateway: i < GATEWAYS ? { url: undefined } : undefined,
     mood: '',
+    leads: false,
     /** What this member believes: id of another member -> its state, name, mood and, for a tab, its gateway. */
     others: new Map(),
     heard: [],
@@ -42,13 +44,14 @@ export function createMembers() {
   const nameOf = (id) => members.find((member) => member.id === id)?.name ?? 'somebody';
   const running = () => members.filter(({ phase }) => phase === 'running');
   let broadcasts = 0;
+  let requests = 0;
 
   const log = (text) => {
     out.emit('log', text);
     out.emit('changed');
   };
 
-  function take(member, { event, member: other, address, url, previous, text, direct }) {
+  function take(member, { event, member: other, address, url, previous, text, direct, token }) {
     switch (event) {
       case 'started':
         Object.assign(member, { phase: 'running', address });
@@ -72,6 +75,14 @@ export function createMembers() {
       case 'message':
         member.heard.push(text);
         log(`${member.name} received a ${direct ? 'direct message' : 'broadcast'} from ${other.name}: "${text}"`);
+        return;
+      case 'elected':
+        member.leads = true;
+        log(`${member.name} is elected leader, with fencing token ${token}`);
+        return;
+      case 'lost':
+        member.leads = false;
+        log(`${member.name} is no longer the leader`);
         return;
       case 'asked':
         log(`${member.name} received a request from ${other.name}`);
@@ -104,7 +115,7 @@ export function createMembers() {
     child.on('error', (error) => log(`${name} failed to start: ${error.message}`));
     member.ended = new Promise((resolve) => {
       child.on('close', (code) => {
-        member.phase = 'stopped';
+        Object.assign(member, { phase: 'stopped', leads: false });
         member.others.clear();
         if (code === 0) log(`${name} has left`);
         else if (code) log(`${name} exited with code ${code}: ${trouble}`);
@@ -116,6 +127,7 @@ export function createMembers() {
     send(member, {
       id,
       key,
+      voters: members.map((one) => one.id),
       metadata: { name, mood: FIRST_MOOD, colour: COLOURS[number - 1] },
       ...(gateway && { gateway: { bind, ...out.page } }),
     });
@@ -134,6 +146,23 @@ export function createMembers() {
       return others
         .filter(({ via, state }) => via && (state === 'alive' || state === 'suspect'))
         .map(({ via, ...tab }) => ({ ...tab, gateway: nameOf(via) }));
+    },
+    /** Passes a request to the dashboard of a running member, as a load balancer would. */
+    dashboard(url) {
+      const [member] = running();
+      if (!member) return Promise.resolve(UNAVAILABLE);
+      const { child } = member;
+      const number = ++requests;
+      return new Promise((resolve) => {
+        const finish = (response) => {
+          child.off('message', onMessage).off('close', onClose);
+          resolve(response);
+        };
+        const onMessage = (event) => event.event === 'served' && event.number === number && finish(event);
+        const onClose = () => finish(UNAVAILABLE);
+        child.on('message', onMessage).on('close', onClose);
+        send(member, { cmd: 'serve', request: { number, url } });
+      });
     },
     /** Kills without a word: the others have to find out. */
     kill(member) {

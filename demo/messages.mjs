@@ -7,6 +7,9 @@ export const chat = defineMessage(129);
 /** One asks another how it is. @type {import('isogossip').RequestType<null, { text: string }>} */
 export const howAreYou = defineRequest(130);
 
+/** The name of the election among the three servers. */
+export const ELECTION = 'demo';
+
 const TEXT_MAX = 200;
 
 /** A text for people out of what came from the network: of one line, not too long, and never anything but text. */

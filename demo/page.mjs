@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
 
 const FOLDER = fileURLToPath(new URL('page/', import.meta.url));
-const STYLES = ['page.css', 'parts.css', 'picture.css'];
+const SHARED = fileURLToPath(new URL('../src/dashboard/page/', import.meta.url));
 /** A visitor of each name in turn. */
 const VISITORS = 'Fox Heron Otter Lynx Wren Hare Newt Robin Badger Ibis Seal Finch Marten Swift Toad Crane'.split(' ');
 const COLOURS = ['peach', 'rose', 'lilac', 'mint', 'sky', 'lemon'];
@@ -37,17 +37,21 @@ const SAFETY = {
 /**
  * Serves the page, and tells the members whom to let in.
  *
- * @returns the `url` for people, and `close()`.
+ * @returns the `url` for people, the `dashboardUrl`, and `close()`.
  */
 export async function openPage(members) {
   const token = randomBytes(12).toString('base64url');
+  // An application would put the dashboard behind its login. The demo uses a path that nobody can guess.
+  const dashboard = `/dashboard/${randomBytes(9).toString('base64url')}`;
+  const html = readFileSync(`${FOLDER}index.html`, 'utf8');
+  const shapes = readFileSync(`${SHARED}shapes.svg`, 'utf8');
   const files = new Map([
-    ['/', ['text/html; charset=utf-8', readFileSync(`${FOLDER}index.html`)]],
-    ...STYLES.map((name) => [`/${name}`, ['text/css', readFileSync(`${FOLDER}${name}`)]]),
-    ['/icon.svg', ['image/svg+xml', readFileSync(`${FOLDER}icon.svg`)]],
-    ['/page.js', ['text/javascript', bundle()]],
+    ['/', ['text/html; charset=utf-8', html.replace('<!-- shapes.svg -->', shapes)]],
+    ['/page.css', ['text/css', bundle('page.css')]],
+    ['/icon.svg', ['image/svg+xml', readFileSync(`${SHARED}icon.svg`)]],
+    ['/page.js', ['text/javascript', bundle('main.ts')]],
   ]);
-  const server = createServer((request, response) => {
+  const server = createServer(async (request, response) => {
     const answer = (status, type = 'text/plain', body = '') => {
       response.writeHead(status, { ...SAFETY, 'content-type': type }).end(body);
     };
@@ -56,7 +60,10 @@ export async function openPage(members) {
     // A name that somebody has pointed to this machine is not ours.
     if (headers.host !== new URL(origin).host) answer(421);
     else if (file) answer(200, ...file);
-    else if (!isAllowed(headers)) answer(403);
+    else if (method === 'GET' && url.split('?')[0] === dashboard) {
+      const served = await members.dashboard(origin + url);
+      response.writeHead(served.status, served.headers).end(served.body);
+    } else if (!isAllowed(headers)) answer(403);
     else answer(...command(method, url));
   });
   server.listen(0, '127.0.0.1');
@@ -85,6 +92,7 @@ export async function openPage(members) {
         colour: COLOURS[n % COLOURS.length],
         gateways: [...gateways.slice(at), ...gateways.slice(0, at)],
         members: roster,
+        dashboard,
       };
       return [200, 'application/json', JSON.stringify(welcome)];
     }
@@ -104,6 +112,7 @@ export async function openPage(members) {
 
   return {
     url: `${origin}/#${token}`,
+    dashboardUrl: origin + dashboard,
     close() {
       server.close();
       server.closeAllConnections();
@@ -112,9 +121,9 @@ export async function openPage(members) {
 }
 
 /** The page's code with the isogossip for browsers, as any bundler would make it; some 100 ms. */
-function bundle() {
+function bundle(file) {
   const { outputFiles } = buildSync({
-    entryPoints: [`${FOLDER}main.ts`],
+    entryPoints: [`${FOLDER}${file}`],
     bundle: true,
     minify: true,
     format: 'esm',

@@ -14,11 +14,11 @@ const CELL = 12;
  * Draws the whole screen.
  *
  * @param members - of `createMembers()`
- * @param url - of the page
+ * @param page - of `openPage()`
  * @param log - lines of what happened, the newest last
  * @param space - `columns` and `rows` of the terminal, and whether it has `colour`
  */
-export function picture({ all: members, tabs }, url, log, { columns, rows, colour }) {
+export function picture({ all: members, tabs }, { url, dashboardUrl }, log, { columns, rows, colour }) {
   const paint = (code, text) => (colour ? `\u001b[${code}m${text}\u001b[0m` : text);
   const bold = (text) => paint(1, text);
   const faint = (text) => paint(2, text);
@@ -32,7 +32,7 @@ export function picture({ all: members, tabs }, url, log, { columns, rows, colou
   const about = (member) => {
     if (member.phase === 'stopped') return paint(31, `down; press ${member.number} to restart`);
     if (member.phase === 'starting') return 'starting …';
-    return faint(`pid ${member.child.pid}, mood ${member.mood}`);
+    return (member.leads ? paint(33, '★ leader ') : '') + faint(`pid ${member.child.pid}, mood ${member.mood}`);
   };
 
   const inTabs = tabs().map(
@@ -41,13 +41,13 @@ export function picture({ all: members, tabs }, url, log, { columns, rows, colou
 
   const head = [
     `${bold('isogossip')}: three members in three processes on this host,`,
-    'encrypted (AES-256-GCM) and compressed (snappy). There is no coordinator.',
+    'encrypted (AES-256-GCM) and compressed (snappy). They elect a leader.',
     '',
     `${bold('Open')} ${paint(36, url)}`,
     `in a browser: each tab joins as a member. ${inTabs.length > 0 ? bold(`Tabs: ${inTabs.join(', ')}`) : ''}`,
+    `${bold('Dashboard')} ${paint(36, dashboardUrl)}`,
     '',
     `${bold('Membership')}  each row shows how one member sees the others`,
-    '',
     `${' '.repeat(LABEL)}${members.map(({ number, name }) => bold(`${number} ${name}`.padEnd(CELL))).join('')}`,
     ...members.map(
       (observer) =>

@@ -9,8 +9,8 @@ const { stdin, stdout } = process;
 const members = createMembers();
 const page = await openPage(members);
 try {
-  if (stdin.isTTY && stdout.isTTY) await live(members, page.url, { stdin, stdout });
-  else await story(members, page.url);
+  if (stdin.isTTY && stdout.isTTY) await live(members, page, { stdin, stdout });
+  else await story(members, page);
 } catch (error) {
   console.error(`demo: ${error.message}`);
   process.exitCode = 1;

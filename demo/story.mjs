@@ -6,11 +6,13 @@
 /** Far above what each step takes, for a busy machine. */
 const STEP_MS = 45_000;
 
-/** Tells the story. @param url - of the page. @throws when a step does not come to pass. */
-export async function story(members, url) {
+/** Tells the story. @param page - of `openPage()`. @throws when a step does not come to pass. */
+export async function story(members, page) {
+  const { url, dashboardUrl } = page;
   const startedMs = performance.now();
   const say = (text) => console.log(`${((performance.now() - startedMs) / 1000).toFixed(1).padStart(6)} s  ${text}`);
   const [ada, ben, cleo] = members.all;
+  const leader = () => members.all.find(({ leads }) => leads);
   const believes =
     (observer, subject, ...states) =>
     () =>
@@ -31,7 +33,8 @@ export async function story(members, url) {
       'isogossip: three members in three processes on this host, encrypted (AES-256-GCM) and compressed (snappy).',
     );
     console.log('Run the demo in a terminal to watch the membership live and kill members yourself.');
-    console.log(`Open ${url} in a browser: the tab joins as a member, and the demo runs until you close it.\n`);
+    console.log(`Open ${url} in a browser: the tab joins as a member, and the demo runs until you close it.`);
+    console.log(`The dashboard is at ${dashboardUrl}\n`);
     for (const member of members.all) {
       members.start(member);
       await until(`${member.name} to start`, () => member.phase === 'running');
@@ -47,19 +50,24 @@ export async function story(members, url) {
     const heard = (member, text) => () => member.heard.includes(text);
     await until('the broadcast to arrive', all(heard(ben, greeting), heard(cleo, greeting)));
 
-    console.log('');
-    members.kill(cleo);
-    await until('Cleo to be suspected', all(...[ada, ben].map((one) => believes(one, cleo, 'suspect', 'dead'))));
+    await until('a leader to be elected', leader);
+    const victim = leader();
+    const { name } = victim;
+    const survivors = members.all.filter((member) => member !== victim);
+    console.log(`\n${name} is the leader. The others must replace it when it crashes.\n`);
+    members.kill(victim);
+    await until(`${name} to be suspected`, all(...survivors.map((one) => believes(one, victim, 'suspect', 'dead'))));
     console.log('         (a suspect member has a few seconds to prove it is alive; a killed one cannot)');
-    await until('Cleo to be dead', all(...[ada, ben].map((one) => believes(one, cleo, 'dead'))));
-    await until('Cleo to be gone', () => cleo.phase === 'stopped');
+    await until(`${name} to be dead`, all(...survivors.map((one) => believes(one, victim, 'dead'))));
+    await until(`${name} to be gone`, () => victim.phase === 'stopped');
+    await until('a new leader to be elected', leader);
+    console.log(`\n${leader().name} has taken over as the leader.\n`);
 
-    console.log('');
-    members.start(cleo);
-    await until('Cleo to be back', everybody);
-    const again = members.broadcast(cleo);
-    await until('the second broadcast to arrive', all(heard(ada, again), heard(ben, again)));
-    console.log('\nCleo is back with the same id, and its broadcast reached all members.');
+    members.start(victim);
+    await until(`${name} to be back`, everybody);
+    const again = members.broadcast(victim);
+    await until('the second broadcast to arrive', all(...survivors.map((one) => heard(one, again))));
+    console.log(`\n${name} is back with the same id, and its broadcast reached all members.`);
     const noTabs = () => members.tabs().length === 0;
     if (!noTabs()) {
       console.log(`The demo keeps running until the last tab is closed: ${url}\n`);

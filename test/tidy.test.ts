@@ -179,7 +179,7 @@ describe('who may import whom', () => {
       // The admin module reads a member's internals, and has its own frames.
       (from.path.startsWith(ADMIN) &&
         /^src\/(cluster\/|protocol\/|cipher\/cipher|transport\/transport|base\/(limits|logger))/.test(target)) ||
-      (from.path.startsWith('src/cli/') && /^src\/(cli|modules\/admin)\//.test(target)) ||
+      (from.path.startsWith('src/cli/') && /^src\/(cli|dashboard|modules\/admin)\//.test(target)) ||
       // Elections and locks are built on the quorum.
       (/^src\/modules\/(election|lock)\//.test(from.path) && target.startsWith('src/modules/quorum/'));
     expect(refused(IN_MODULE, allowed)).toEqual([]);
@@ -202,6 +202,14 @@ describe('who may import whom', () => {
 
   test('only modules/ imports the module host', () => {
     expect(refused(/^src\/(?!modules\/)/, ({ target }) => target !== 'src/cluster/module-host.ts')).toEqual([]);
+  });
+
+  test('only the CLI imports the dashboard, and only the build reads its page', () => {
+    expect(refused(/^src\/(?!cli\/|dashboard\/)/, ({ target }) => !target.startsWith('src/dashboard/'))).toEqual([]);
+    const PAGE = /^src\/dashboard\/page\//;
+    expect(refused(/./, ({ target }, from) => PAGE.test(from.path) || !PAGE.test(target))).toEqual([]);
+    const allowed = ({ target }: Import) => PAGE.test(target) || /^(d3-|src\/dashboard\/view\.ts$)/.test(target);
+    expect(refused(PAGE, allowed)).toEqual([]);
   });
 
   test('testing/ and cli/ are imported by nobody', () => {
@@ -329,7 +337,7 @@ describe('nothing is dead, hidden or undocumented', () => {
       reached.add(path);
       for (const { target, own } of house.get(path)?.imports ?? []) if (own) walk(target);
     };
-    sources.forEach(walk);
+    [...sources, 'src/dashboard/page/main.ts'].forEach(walk);
     expect(files.filter((path) => !reached.has(path))).toEqual([]);
   });
 

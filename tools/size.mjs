@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
+import { embeddedPage } from './dashboard-page.mjs';
 import { entries, frameworks, singleFile } from './entries.mjs';
 
 /** Limit for a leaf in a page, gzipped, with its libraries. */
@@ -28,6 +29,7 @@ const loadedLater = {
 };
 
 const root = fileURLToPath(new URL('..', import.meta.url));
+const define = await embeddedPage();
 
 async function bundle(files, isomorphic, withLibraries, folder = root) {
   const { outputFiles, metafile } = await build({
@@ -42,6 +44,7 @@ async function bundle(files, isomorphic, withLibraries, folder = root) {
     platform: isomorphic ? 'browser' : 'node',
     external: ['node:*', ...frameworks],
     plugins: [loadedLater],
+    define,
     ...(withLibraries ? {} : { packages: 'external' }),
   });
   const [output] = Object.values(metafile.outputs);

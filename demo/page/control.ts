@@ -4,6 +4,8 @@
 export interface Welcome {
   name: string;
   colour: string;
+  /** The path of the dashboard. */
+  dashboard: string;
   /** URLs, the preferred first. */
   gateways: string[];
   /** The demo's members, running or not. */

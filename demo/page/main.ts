@@ -1,11 +1,12 @@
 /** The demo's page: this tab is a member of the cluster like every other, and shows what it knows. */
 import { type ClusterEvent, createCluster, type Message } from 'isogossip';
+import { createElection } from 'isogossip/election';
 import { webSocketTransport } from 'isogossip/transport/websocket';
-import { chat, howAreYou, textOf } from '../messages.mjs';
+import { createPicture } from '../../src/dashboard/page/picture.js';
+import { chat, ELECTION, howAreYou, textOf } from '../messages.mjs';
 import { command, visit, type Welcome } from './control.js';
 import { createList } from './list.js';
-import { COLOURS, everybody, type Person, personOf } from './people.js';
-import { createPicture } from './picture.js';
+import { COLOURS, everybody, type Person, personOf, stateText } from './people.js';
 import { type Line, wordsFor } from './words.js';
 
 const LINES_MAX = 200;
@@ -51,6 +52,9 @@ async function run(welcome: Welcome): Promise<void> {
     metadata: { name: welcome.name, mood: 'curious', colour: welcome.colour },
   });
 
+  Object.assign(at('dashboard'), { href: welcome.dashboard, hidden: false });
+
+  let leaderId: string | undefined;
   let people: Person[] = [];
   /** Members as they were in the last event about them. */
   const told = new Map<string, Person>();
@@ -86,14 +90,13 @@ async function run(welcome: Welcome): Promise<void> {
   });
 
   function show(): void {
-    people = everybody(cluster, welcome);
+    people = everybody(cluster, welcome, leaderId);
     const { name, via } = me();
     const connected = cluster.status === 'connected';
     document.body.classList.toggle('offline', !connected);
-    picture.show(
-      people.filter(({ state }) => state !== 'unknown'),
-      connected,
-    );
+    const drawn = people.filter(({ state }) => state !== 'unknown');
+    const role = ({ kind, leader }: Person) => (kind === 'tab' ? '' : `${leader ? 'leader' : kind}, `);
+    picture.show(drawn.map((person) => ({ ...person, caption: role(person) + stateText(person, connected) })));
     list.show(people, nameOf, connected);
     at('me').textContent = `You are ${name}.`;
     document.title = `${name}: isogossip, live`;
@@ -166,6 +169,16 @@ async function run(welcome: Welcome): Promise<void> {
 
   told.set(cluster.id, me());
   show();
+
+  // The three servers vote. A tab only observes.
+  const election = await createElection(cluster, { name: ELECTION, voters: welcome.members.map(({ id }) => id) });
+  const showLeader = () => {
+    leaderId = election.leader?.name;
+    note(['note', leaderId ? `${nameOf(leaderId)} is the leader` : 'No leader is known']);
+    show();
+  };
+  election.on('changed', showLeader);
+  if (election.leader) showLeader();
 }
 
 function colourChoice(colour: string, checked: boolean): HTMLLabelElement {

@@ -19,10 +19,11 @@ export interface Person {
   readonly state: State;
   /** This tab. */
   readonly mine: boolean;
+  readonly leader: boolean;
 }
 
 /** Reads a member. */
-export function personOf(member: Member, cluster: Cluster, welcome: Welcome): Person {
+export function personOf(member: Member, cluster: Cluster, welcome: Welcome, leaderId?: string): Person {
   const { id, via, metadata, state } = member;
   const known = welcome.members.find((one) => one.id === id);
   const mine = id === cluster.id;
@@ -36,25 +37,26 @@ export function personOf(member: Member, cluster: Cluster, welcome: Welcome): Pe
     via,
     state: state === 'removed' ? 'unknown' : state,
     mine,
+    leader: id === leaderId && state === 'alive',
   };
 }
 
 /** Everybody to be shown: the demo's own members first, known to the cluster or not, then the tabs by name. */
-export function everybody(cluster: Cluster, welcome: Welcome): Person[] {
-  const known = cluster.members().map((member) => personOf(member, cluster, welcome));
+export function everybody(cluster: Cluster, welcome: Welcome, leaderId: string | undefined): Person[] {
+  const known = cluster.members().map((member) => personOf(member, cluster, welcome, leaderId));
   const missing = welcome.members
     .filter(({ id }) => !known.some((person) => person.id === id))
     .map(({ id, name, gateway }): Person => {
       const kind = gateway ? 'gateway' : 'member';
-      return { id, name, kind, mood: '', colour: 'none', via: undefined, state: 'unknown', mine: false };
+      return { id, name, kind, mood: '', colour: 'none', via: undefined, state: 'unknown', mine: false, leader: false };
     });
   const rank = ({ kind, mine }: Person) => (mine ? 1 : kind === 'tab' ? 2 : 0);
   return [...known, ...missing].sort((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
 }
 
 /** What somebody is, in a word or two. */
-export function kindText({ kind, via, mine }: Person, nameOf: (id: string) => string): string {
-  if (kind !== 'tab') return kind;
+export function kindText({ kind, via, mine, leader }: Person, nameOf: (id: string) => string): string {
+  if (kind !== 'tab') return leader ? `${kind}, leader` : kind;
   const at = via ? ` via ${nameOf(via)}` : '';
   return mine ? `this tab${at}` : `tab${at}`;
 }

@@ -1,5 +1,6 @@
 /** The commands for operators, in the order of the help text. None of them joins the cluster. */
 import type { Command } from '../command.js';
+import { dashboard } from './dashboard.js';
 import { doctor } from './doctor.js';
 import { events } from './events.js';
 import { forget } from './forget.js';
@@ -14,6 +15,7 @@ export const COMMANDS: Readonly<Record<string, Command>> = {
   status,
   doctor,
   events,
+  dashboard,
   forget,
   recover,
   keygen,

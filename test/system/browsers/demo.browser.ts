@@ -102,7 +102,8 @@ describe('three browsers side by side', () => {
         await sees(one, 'Events', new RegExp(`${gateway} is dead`));
       }
       await me().press(`Restart ${gateway}`);
-      for (const one of visitors.values()) await sees(one, 'Members', new RegExp(`${gateway} gateway\\s+alive`));
+      for (const one of visitors.values())
+        await sees(one, 'Members', new RegExp(`${gateway} gateway(, leader)?\\s+alive`));
     });
   });
 });
@@ -170,6 +171,31 @@ test('light and dark, on a phone and a desktop: nothing is cut off or refused, a
     for (const one of shown) await (await one).leave();
   }
 }, 120_000);
+
+test('a laptop shows the chat input, a failover and the dashboard', async () => {
+  const browser = await browsers.chromium();
+  try {
+    // The window of a 1366×768 screen, without the browser's toolbars.
+    const tab = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: 1366, height: 625 } });
+    await tab.goto(page.url);
+    const leader = tab.getByRole('region', { name: 'Members' }).getByRole('listitem').filter({ hasText: 'leader' });
+    const name = await leader.locator('strong').textContent();
+    const input = await tab.getByRole('textbox', { name: 'Message' }).boundingBox();
+    expect(input && input.y + input.height).toBeLessThan(625);
+
+    await tab.getByRole('button', { name: `Kill ${name}` }).click();
+    const successor = await leader
+      .filter({ hasNotText: `${name}` })
+      .locator('strong')
+      .textContent();
+    const opened = tab.waitForEvent('popup');
+    await tab.getByRole('link', { name: 'Open the dashboard' }).click();
+    const leaders = (await opened).getByRole('region', { name: 'Leaders and locks' });
+    await expect.poll(() => leaders.textContent(), { timeout: SEE_MS }).toContain(successor);
+  } finally {
+    await browser.close();
+  }
+});
 
 test('without the token the page says what is missing', async () => {
   const browser = await browsers.chromium();

@@ -14,6 +14,7 @@ export const UNWANTED: Record<string, RegExp> = {
   'isogossip/ring': /the key has no owner/,
   'isogossip/schedule': /matches no future date/,
   'isogossip/health': /no-store/,
+  'isogossip/dashboard': /The dashboard is read-only/,
   'isogossip/metrics': /Known members, including/,
   'isogossip/v1': /v1: message type/,
   'isogossip/store': /not a message of a store/,

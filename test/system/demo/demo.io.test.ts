@@ -47,19 +47,23 @@ async function untilGone(pids: readonly number[]): Promise<void> {
   expect(pids.filter(isAlive)).toEqual([]);
 }
 
-test('the story: start, broadcast, kill, suspicion, death, return, end', { timeout: 60_000 }, async () => {
+test('the story: start, broadcast, kill, suspicion, death, failover, return, end', { timeout: 60_000 }, async () => {
   const demo = startDemo();
   const code = await demo.ended;
   const text = demo.text();
   expect(code, text).toBe(0);
+  const leader = /(\w+) is the leader\./.exec(text)?.[1];
+  const successor = /(\w+) has taken over as the leader/.exec(text)?.[1];
+  expect(successor, text).not.toBe(leader);
   const inOrder = [
     'All members know each other',
     'Ada broadcasts',
-    'Cleo is killed',
-    'suspects Cleo',
-    'marks Cleo as dead',
-    'sees Cleo alive again (was dead)',
-    'Cleo broadcasts',
+    `${leader} is killed`,
+    `suspects ${leader}`,
+    `marks ${leader} as dead`,
+    'has taken over as the leader',
+    `sees ${leader} alive again (was dead)`,
+    `${leader} broadcasts "hello number 2"`,
     'all member processes have exited',
   ];
   const places = inOrder.map((part) => text.indexOf(part));
@@ -81,10 +85,10 @@ test('the end of the story waits for the tabs that are open', { timeout: 60_000 
   const { name, gateways } = (await response.json()) as { name: string; gateways: string[] };
   const tab = await createCluster({ transport: webSocketTransport({ gateways, ticket }), metadata: { name } });
   await demo.waitFor(/The demo keeps running until the last tab is closed/);
-  expect(demo.text()).toContain(`Ada discovers ${name}, a tab connected via Ada`);
+  expect(demo.text()).toMatch(new RegExp(`discovers ${name}, a tab connected via (Ada|Ben)`));
   await tab.leave();
   expect(await demo.ended, demo.text()).toBe(0);
-  expect(demo.text()).toContain(`Ada sees that ${name} is leaving`);
+  expect(demo.text()).toContain(`sees that ${name} is leaving`);
 });
 
 test.each(some(['SIGKILL', 'SIGTERM'] as const))(

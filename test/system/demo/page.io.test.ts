@@ -44,7 +44,7 @@ afterAll(async () => {
 }, 30_000);
 
 test('its files come with a policy that lets nothing else in', async () => {
-  for (const path of ['/', '/page.js', '/page.css', '/parts.css', '/picture.css', '/icon.svg']) {
+  for (const path of ['/', '/page.js', '/page.css', '/icon.svg']) {
     const response = await fetch(new URL(path, url));
     expect(response.status, path).toBe(200);
     expect(response.headers.get('content-security-policy')).toMatch(
@@ -65,6 +65,12 @@ test.each([
   expect((await post('/members/Cleo/kill', headers())).status).toBe(403);
   expect((await post('/visitors', headers())).status).toBe(403);
 });
+
+test('serves the dashboard only under its secret path', async () => {
+  await openTab();
+  expect(await (await fetch(page.dashboardUrl)).text()).toContain('<title>isogossip dashboard');
+  expect((await fetch(new URL('/dashboard/guessed', url))).status).toBe(403);
+}, 60_000);
 
 test('a visitor becomes a member at a gateway, is welcomed, and is answered', async () => {
   const { tab, name } = await openTab();

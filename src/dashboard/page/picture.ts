@@ -11,7 +11,24 @@ import {
   forceY,
   type SimulationNodeDatum,
 } from 'd3-force';
-import { type Person, stateText } from './people.js';
+import { make, set } from './dom.js';
+
+/** A member as the picture draws it. */
+export interface Person {
+  readonly id: string;
+  readonly name: string;
+  /** One of the colours in theme.css. */
+  readonly colour: string;
+  readonly kind: 'gateway' | 'member' | 'tab';
+  /** The id of its gateway. */
+  readonly via: string | undefined;
+  readonly state: string;
+  /** The member is this browser tab. */
+  readonly mine: boolean;
+  readonly leader: boolean;
+  /** The line below its name. */
+  readonly caption: string;
+}
 
 /** How a message looks on its way. */
 export type Dot = 'broadcast' | 'direct' | 'question' | 'answer';
@@ -87,6 +104,13 @@ export function createPicture(svg: SVGSVGElement) {
     const { width, height } = size;
     if (at < 0) return [width / 2, height / 2];
     const tabs = gateway ? [...nodes.values()].filter(({ person }) => person.via === node.person.via) : [];
+    if (all.length === nodes.size) {
+      // Without tabs, the servers can use the whole area.
+      const angle = (2 * Math.PI * at) / all.length - Math.PI / 2;
+      const radiusY = all.length > 1 ? (height - ROOM.top - ROOM.bottom) / 2 : 0;
+      const radiusX = Math.min(width / 2 - ROOM.x, radiusY * (1 + all.length / 8));
+      return [width / 2 + Math.cos(angle) * radiusX, height / 2 + Math.sin(angle) * radiusY];
+    }
     if (width < NARROW) {
       // One below the other, with their tabs on both sides.
       const y = ROOM.top + ((at + 0.5) * (height - ROOM.top - ROOM.bottom)) / all.length;
@@ -175,7 +199,7 @@ export function createPicture(svg: SVGSVGElement) {
     settle(0.6);
   }).observe(svg);
 
-  function show(people: readonly Person[], isCurrent: boolean) {
+  function show(people: readonly Person[]) {
     let moved = false;
     for (const person of people) {
       const node = nodes.get(person.id);
@@ -195,7 +219,7 @@ export function createPicture(svg: SVGSVGElement) {
       bubbles.delete(id);
       moved = true;
     }
-    for (const node of nodes.values()) drawNode(node, isCurrent);
+    for (const node of nodes.values()) drawNode(node);
     connect();
     if (moved) settle(0.7);
   }
@@ -304,16 +328,16 @@ export function createPicture(svg: SVGSVGElement) {
   return { show, travel, say };
 }
 
-function drawNode({ group, person }: Node, isCurrent: boolean): void {
-  const { kind, state, colour, mine, name } = person;
-  const word = stateText(person, isCurrent);
-  group.setAttribute('class', `node ${kind} ${state} colour-${colour}${mine ? ' mine' : ''}`);
+function drawNode({ group, person }: Node): void {
+  const { kind, state, colour, mine, name, leader, caption } = person;
+  group.setAttribute('class', `node ${kind} ${state} colour-${colour}${mine ? ' mine' : ''}${leader ? ' leader' : ''}`);
   if (!group.firstChild) {
     if (mine) group.append(make('circle', { class: 'halo', r: '31' }));
     group.append(
-      make('use', { class: 'body', href: `#body-${kind}` }),
+      make('use', { class: 'body' }),
       make('text', { class: 'initial', y: '7' }),
       make('use', { class: 'state-sign', x: '19', y: '-19' }),
+      make('use', { class: 'crown', href: '#sign-leader', transform: 'translate(-15 -27) rotate(-22)' }),
       make('text', { class: 'name', y: '43' }),
       make('text', { class: 'word', y: '58' }),
     );
@@ -323,9 +347,11 @@ function drawNode({ group, person }: Node, isCurrent: boolean): void {
     const element = group.querySelector(`.${part}`);
     if (element && element.textContent !== value) element.textContent = value;
   };
-  text('initial', (name[0] ?? '?').toUpperCase());
+  // Replicas differ only in their number, as in `api-2` and `10.0.0.2:8000`.
+  text('initial', /[-.](\d{1,3})(:\d+)?$/.exec(name)?.[1] ?? ([...name][0] ?? '?').toUpperCase());
   text('name', mine ? `${name} (you)` : name);
-  text('word', kind === 'tab' ? word : `${kind}, ${word}`);
+  text('word', caption);
+  group.querySelector('.body')?.setAttribute('href', `#body-${kind}`);
   group.querySelector('.state-sign')?.setAttribute('href', `#sign-${state === 'unknown' ? 'dead' : state}`);
 }
 
@@ -339,13 +365,3 @@ function overlap(a: Box, b: Box): number {
 const isServer = ({ person }: Node) => person.kind !== 'tab';
 const edgeKey = (a: string, b: string) => [a, b].sort().join(' ');
 const ease = (t: number) => (t < 0.5 ? 2 * t * t : 1 - (2 - 2 * t) ** 2 / 2);
-
-function make(name: string, attributes: Record<string, string>): SVGElement {
-  const element = document.createElementNS('http://www.w3.org/2000/svg', name);
-  for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
-  return element;
-}
-
-function set(element: SVGElement, attributes: Record<string, number>): void {
-  for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value.toFixed(1));
-}

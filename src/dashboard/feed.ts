@@ -1,0 +1,84 @@
+/**
+ * Produces the dashboard's data. All tabs share the same admin calls, whose intervals grow with the
+ * cluster, so the load depends neither on the number of tabs nor on the number of members.
+ */
+import type { Admin } from '../modules/admin/types.js';
+import { createRateMeter } from './rates.js';
+import { createReader } from './reading.js';
+import { namesOf, toEvents, toFindings, toOverview } from './rows.js';
+import type { Reading, View } from './view.js';
+
+/** The interval of each call is `perMemberMs` times the number of servers, and at least `leastMs`. */
+const INTERVALS = {
+  members: { leastMs: 2000, perMemberMs: 2 },
+  status: { leastMs: 2000, perMemberMs: 20 },
+  events: { leastMs: 4000, perMemberMs: 60 },
+  doctor: { leastMs: 60_000, perMemberMs: 300 },
+};
+/** How long a poll waits for calls in flight. It then gets their previous results. */
+const WAIT_MS = 500;
+/** How long polls share one serialized view. */
+const REUSE_MS = 500;
+/** Rates are not averaged over longer than this, or than three intervals. */
+const RATE_GAP_MS = 30_000;
+
+/** Returns a function that resolves to the current {@link View} as JSON. */
+export function createFeed(admin: Admin, now: () => number): () => Promise<Reading<string>> {
+  let servers = 0;
+  const interval = (call: keyof typeof INTERVALS) => () =>
+    Math.max(INTERVALS[call].leastMs, servers * INTERVALS[call].perMemberMs);
+  const meter = createRateMeter();
+
+  async function readMembers() {
+    const list = await admin.members();
+    servers = list.filter(({ via }) => !via).length;
+    return list;
+  }
+
+  async function readStatus() {
+    // The start of the call, because one slow member delays the end but not the others' counters.
+    const startedMs = now();
+    const report = await admin.status();
+    return { report, rates: meter(report.members, startedMs, Math.max(RATE_GAP_MS, 3 * interval('status')())) };
+  }
+
+  const members = createReader(readMembers, interval('members'), now);
+  const status = createReader(readStatus, interval('status'), now);
+  const events = createReader(() => admin.events(), interval('events'), now);
+  const doctor = createReader(() => admin.doctor(), interval('doctor'), now);
+
+  async function readView(): Promise<string> {
+    await within(WAIT_MS, Promise.all([members, status, events, doctor].map((reader) => reader.refresh())));
+    const [list, reports] = [members.latest(), status.latest()];
+    const name = namesOf(list.value ?? []);
+    const view: View = {
+      overview: {
+        value: list.value && toOverview(list.value, reports.value?.report),
+        ageMs: Math.max(list.ageMs, reports.ageMs),
+        intervalMs: reports.intervalMs,
+        error: list.error ?? reports.error,
+      },
+      rates: convert(reports, ({ rates }) => rates),
+      findings: convert(doctor.latest(), (diagnosis) => toFindings(diagnosis, name)),
+      timeline: convert(events.latest(), (timeline) => toEvents(timeline, name)),
+    };
+    return JSON.stringify(view);
+  }
+
+  const view = createReader(readView, () => REUSE_MS, now);
+  return () => view.refresh().then(view.latest);
+}
+
+function convert<T, R>(reading: Reading<T>, to: (value: T) => R | undefined): Reading<R> {
+  return { ...reading, value: reading.value === undefined ? undefined : to(reading.value) };
+}
+
+function within(timeoutMs: number, work: Promise<unknown>): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, timeoutMs);
+    void work.then(() => {
+      clearTimeout(timer);
+      resolve();
+    });
+  });
+}

@@ -1,0 +1,89 @@
+/** The dashboard's panels without state: totals, leaders and locks, findings and the timeline. */
+import type { EventRow, FindingRow, Overview, Rows } from '../view.js';
+import { at, element, fill, sign, write } from './dom.js';
+import { count } from './format.js';
+
+type Cell = string | (Node | string)[];
+
+/** Shows the row of large numbers. */
+export function showTotals({ states, connections, locks }: Overview, findings: number | undefined): void {
+  const { alive = 0, suspect = 0, dead = 0 } = states;
+  const total = (name: string, value: number | undefined, look = '') =>
+    element(
+      'div',
+      '',
+      element('dt', '', name),
+      element('dd', value ? look : '', value === undefined ? '–' : count(value)),
+    );
+  fill(at('totals'), [
+    total('Alive', alive, 'alive'),
+    total('Suspect', suspect, 'suspect'),
+    total('Dead', dead, 'dead'),
+    total('Findings', findings, 'suspect'),
+    total('Locks held', locks?.total),
+    total('Connections', connections),
+  ]);
+  write(at('cluster-text'), `${alive} alive, ${suspect} suspect and ${dead} dead. The member table has the details.`);
+}
+
+/** Shows who leads each election, and who holds each lock. */
+export function showLeaders({ leaders, locks }: Overview): void {
+  if (!leaders || !locks) return;
+  const leaderRows = leaders.rows.map(({ kind, name, leader, token, voters }): Cell[] => [
+    [name, element('small', '', kind)],
+    leader === null ? [sign('dead'), 'no leader'] : [sign('leader'), leader],
+    String(token ?? '–'),
+    [Object.assign(element('span', '', String(voters.length)), { title: voters.join(', ') })],
+  ]);
+  const lockRows = locks.rows.map(({ name, holder, token, waiting }) => [name, holder, `${token}`, count(waiting)]);
+  fill(at('leases'), [
+    table(['Name', 'Leader', 'Token', 'Voters'], leaderRows, 'No member runs an election.'),
+    ...more(leaders, 'p'),
+    table(['Lock', 'Holder', 'Token', 'Waiting'], lockRows, 'No lock is held.'),
+    ...more(locks, 'p'),
+  ]);
+}
+
+function table(titles: readonly string[], rows: readonly Cell[][], empty: string): HTMLElement {
+  if (rows.length === 0) return element('p', 'soft', empty);
+  const head = element('tr', '', ...titles.map((title) => element('th', '', title)));
+  const body = rows.map((cells) => element('tr', '', ...cells.map((cell) => element('td', '', ...[cell].flat()))));
+  return element('table', '', element('thead', '', head), element('tbody', '', ...body));
+}
+
+function more({ rows, total }: Rows<unknown>, name: 'p' | 'li'): HTMLElement[] {
+  return total > rows.length ? [element(name, 'soft', `${count(total - rows.length)} more are not shown.`)] : [];
+}
+
+/** Shows the doctor's findings. */
+export function showFindings(findings: Rows<FindingRow>): void {
+  const items = findings.rows.map(({ code, members, cause, fix }) =>
+    element(
+      'li',
+      '',
+      sign('suspect'),
+      element(
+        'div',
+        '',
+        element('p', '', element('strong', '', members), ' ', element('code', 'pair', code)),
+        cause,
+        element('small', '', `Fix: ${fix}`),
+      ),
+    ),
+  );
+  const healthy = element('li', '', sign('alive'), 'No problems found.');
+  fill(at('findings'), items.length > 0 ? [...items, ...more(findings, 'li')] : [healthy]);
+}
+
+/** Shows the timeline, in the reader's time zone. */
+export function showTimeline(events: readonly EventRow[]): void {
+  const today = new Date().toDateString();
+  const items = events.map((event) => {
+    const date = new Date(event.atMs);
+    const day = date.toDateString() === today ? '' : `${date.toLocaleDateString()} `;
+    const time = element('time', 'soft', day + date.toLocaleTimeString([], { hourCycle: 'h23' }));
+    const heading = element('p', '', time, ' ', element('strong', '', event.member));
+    return element('li', '', sign(event.sign), element('div', '', heading, event.text));
+  });
+  fill(at('events'), items.length > 0 ? items : [element('li', 'soft', 'No events yet.')]);
+}

@@ -1,0 +1,149 @@
+/** Converts the results of admin calls to the page's rows, and limits their number and length. */
+import { printable } from '../base/line-logger.js';
+import type {
+  ClusterReport,
+  Diagnosis,
+  MemberInfo,
+  Timeline,
+  TimelineEvent,
+  Unanswered,
+} from '../modules/admin/types.js';
+import type { EventRow, FindingRow, MemberRow, Overview, Rows } from './view.js';
+
+const MEMBERS_MAX = 5000;
+/** The limit for leaders, locks, findings and events. */
+const ROWS_MAX = 200;
+const NAME_CHARS_MAX = 80;
+const SENTENCE_CHARS_MAX = 1000;
+const METADATA_KEYS_MAX = 16;
+
+/** Members that need attention come first. */
+const STATE_ORDER: readonly string[] = ['suspect', 'dead', 'alive', 'left'];
+
+const NOTES: Record<Unanswered['reason'], string | undefined> = {
+  'no-response': 'no response',
+  'wrong-key': 'different key',
+  refused: 'refused to report',
+  older: 'older isogossip',
+  go: 'Go library',
+  dead: undefined,
+};
+
+const SIGNS: Record<TimelineEvent['type'], string> = {
+  joined: 'alive',
+  alive: 'alive',
+  suspect: 'suspect',
+  stalled: 'suspect',
+  dead: 'dead',
+  left: 'left',
+  forgotten: 'left',
+  leader: 'leader',
+};
+
+/** Shortens a string, and replaces characters that could reorder or hide the text around it. */
+function text(value: string, charsMax = NAME_CHARS_MAX): string {
+  return printable(value.length > charsMax ? `${value.slice(0, charsMax - 1)}…` : value);
+}
+
+function first<T, R>(all: readonly T[], max: number, toRow: (one: T) => R): Rows<R> {
+  return { rows: all.slice(0, max).map(toRow), total: all.length };
+}
+
+function nameOf({ id, address, via, metadata: { name } }: MemberInfo): string {
+  return text((typeof name === 'string' && name.trim()) || (!via && address) || id.slice(0, 8));
+}
+
+/** Returns a function that names the member with an id or an address. */
+export function namesOf(members: readonly MemberInfo[]): (idOrAddress: string) => string {
+  const byId = new Map(members.map((member) => [member.id, member]));
+  for (const member of members) if (!member.via && member.state === 'alive') byId.set(member.address, member);
+  return (key) => {
+    const member = byId.get(key);
+    return member ? nameOf(member) : text(key);
+  };
+}
+
+/** Combines the member list with the members' reports, if those have arrived. */
+export function toOverview(members: readonly MemberInfo[], report: ClusterReport | undefined): Overview {
+  const states: Record<string, number> = {};
+  for (const { state } of members) states[state] = (states[state] ?? 0) + 1;
+  const rows = memberRows(members, report);
+  if (!report) return { members: rows, states };
+
+  const name = namesOf(members);
+  const { quorums, gateways } = report;
+  const held = quorums.flatMap((quorum) => quorum.held ?? []);
+  return {
+    members: rows,
+    states,
+    connections: gateways.reduce((sum, { connections }) => sum + connections, 0),
+    leaders: first(quorums, ROWS_MAX, (quorum) => ({
+      kind: quorum.kind,
+      name: text(quorum.name),
+      leader: quorum.leader === null ? null : name(quorum.leader),
+      token: quorum.token,
+      voters: quorum.voters.map(name),
+    })),
+    locks: {
+      rows: first(held, ROWS_MAX, (lock) => ({ ...lock, name: text(lock.name), holder: name(lock.holder) })).rows,
+      total: quorums.reduce((sum, { heldCount }) => sum + heldCount, 0),
+    },
+  };
+}
+
+function memberRows(members: readonly MemberInfo[], report: ClusterReport | undefined): Rows<MemberRow> {
+  const gateways = new Set([...members.map(({ via }) => via), ...(report?.gateways ?? []).map(({ id }) => id)]);
+  const leaders = new Set(report?.quorums.map(({ leader }) => leader));
+  const notes = new Map(report?.unanswered.map(({ id, reason }) => [id, NOTES[reason]]));
+  for (const { id, health } of report?.members ?? []) if (!health.ready) notes.set(id, 'not ready');
+
+  const { compare } = new Intl.Collator('en', { numeric: true });
+  const rank = ({ via, state }: MemberInfo) => (via ? STATE_ORDER.length : 0) + STATE_ORDER.indexOf(state);
+  const sorted = members
+    .map((member) => ({ member, name: nameOf(member) }))
+    .sort((a, b) => rank(a.member) - rank(b.member) || compare(a.name, b.name) || compare(a.member.id, b.member.id));
+  return first(sorted, MEMBERS_MAX, ({ member: { id, address, state, via, version, tags, metadata }, name }) => ({
+    id,
+    name,
+    address: via ? '' : text(address),
+    state,
+    role: via ? 'leaf' : gateways.has(id) ? 'gateway' : 'member',
+    via,
+    version: text(version),
+    leader: state === 'alive' && (leaders.has(id) || (!via && leaders.has(address))),
+    note: state === 'alive' ? notes.get(id) : undefined,
+    tags: tags.map((tag) => text(tag)),
+    metadata: metadataPairs(metadata, name),
+  }));
+}
+
+function metadataPairs(metadata: MemberInfo['metadata'], name: string): MemberRow['metadata'] {
+  const entries = Object.entries(metadata).filter(([key, value]) => key !== 'name' || value !== name);
+  const pairs = entries
+    .slice(0, METADATA_KEYS_MAX)
+    .map(([key, value]) => [text(key), text(typeof value === 'string' ? value : JSON.stringify(value))] as const);
+  return entries.length > pairs.length ? [...pairs, ['…', `${entries.length - pairs.length} more keys`]] : pairs;
+}
+
+/** Converts the doctor's findings. */
+export function toFindings({ findings }: Diagnosis, name: (id: string) => string): Rows<FindingRow> {
+  return first(findings, ROWS_MAX, ({ code, members, message, fix }) => ({
+    code,
+    members: members.slice(0, 3).map(name).join(', ') + (members.length > 3 ? ` and ${members.length - 3} more` : ''),
+    cause: text(message, SENTENCE_CHARS_MAX),
+    fix: text(fix, SENTENCE_CHARS_MAX),
+  }));
+}
+
+/** Returns the latest events, the newest first. */
+export function toEvents({ events }: Timeline, name: (id: string) => string): EventRow[] {
+  return events
+    .slice(-ROWS_MAX)
+    .reverse()
+    .map(({ atMs, type, member, message }) => ({
+      atMs,
+      sign: type === 'leader' && member === null ? 'suspect' : SIGNS[type],
+      member: member === null ? '' : name(member),
+      text: text(message, SENTENCE_CHARS_MAX),
+    }));
+}

@@ -1,0 +1,86 @@
+/** The JSON that the dashboard's handler sends to its page. Strings are ready to be displayed. */
+
+export interface MemberRow {
+  readonly id: string;
+  /** The `name` in its metadata, else its address, else the start of its id. */
+  readonly name: string;
+  readonly address: string;
+  readonly state: string;
+  readonly role: 'member' | 'gateway' | 'leaf';
+  /** The id of a leaf's gateway. */
+  readonly via?: string;
+  readonly version: string;
+  readonly leader: boolean;
+  /** Why a live member reported nothing. */
+  readonly note?: string;
+  readonly tags: readonly string[];
+  readonly metadata: readonly (readonly [key: string, value: string])[];
+}
+
+export interface LeaderRow {
+  readonly kind: string;
+  readonly name: string;
+  readonly leader: string | null;
+  readonly token: number | null;
+  readonly voters: readonly string[];
+}
+
+export interface LockRow {
+  readonly name: string;
+  readonly holder: string;
+  readonly token: number;
+  readonly waiting: number;
+}
+
+export interface FindingRow {
+  readonly code: string;
+  readonly members: string;
+  readonly cause: string;
+  readonly fix: string;
+}
+
+export interface EventRow {
+  readonly atMs: number;
+  /** The name of a sign in shapes.svg. */
+  readonly sign: string;
+  readonly member: string;
+  readonly text: string;
+}
+
+/** Totals per second over all members that responded. Each plot has two series. */
+export type Rates = Readonly<Record<'messages' | 'requests' | 'frames', readonly [number, number]>>;
+
+/** The first rows of a list that may be too long to send. */
+export interface Rows<T> {
+  readonly rows: readonly T[];
+  readonly total: number;
+}
+
+export interface Overview {
+  readonly members: Rows<MemberRow>;
+  /** The number of members in each state. */
+  readonly states: Readonly<Record<string, number>>;
+  /** These three are absent until the members have reported. */
+  readonly connections?: number;
+  readonly leaders?: Rows<LeaderRow>;
+  readonly locks?: Rows<LockRow>;
+}
+
+/** The latest result of one kind of request to the cluster. */
+export interface Reading<T> {
+  /** Absent until there is a result. */
+  readonly value?: T;
+  readonly ageMs: number;
+  /** How long the value is reused. */
+  readonly intervalMs: number;
+  /** Why the latest request failed. */
+  readonly error?: string;
+}
+
+export interface View {
+  readonly overview: Reading<Overview>;
+  readonly rates: Reading<Rates>;
+  readonly findings: Reading<Rows<FindingRow>>;
+  /** The newest first. */
+  readonly timeline: Reading<readonly EventRow[]>;
+}

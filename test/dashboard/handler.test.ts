@@ -1,0 +1,105 @@
+/** The dashboard's handler in virtual time: its cost, its responses and its data. */
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { createHandler } from '../../src/dashboard/handler.js';
+import { createRateMeter } from '../../src/dashboard/rates.js';
+import type { View } from '../../src/dashboard/view.js';
+import { fakeAdmin, member, statusOf } from './fake-admin.js';
+
+const FILES = { 'index.html': 'html', 'page.js': 'js', 'page.css': 'css', 'icon.svg': 'svg' };
+
+function setUp(size: number) {
+  const fake = fakeAdmin(Array.from({ length: size }, (_, n) => member(n)));
+  const handler = createHandler(fake.admin, FILES);
+  const get = (path: string, method = 'GET') => handler(new Request(`http://app.test${path}`, { method }));
+  /** Polls once, and lets `ms` pass. */
+  const poll = async (ms = 2000) => {
+    const response = get('/?file=data.json');
+    await vi.advanceTimersByTimeAsync(ms);
+    return (await (await response).json()) as View;
+  };
+  return { ...fake, get, poll };
+}
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'performance'] });
+});
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+test('makes no calls and keeps no timer without a tab', async () => {
+  const { calls, poll } = setUp(3);
+  await vi.advanceTimersByTimeAsync(600_000);
+  expect(calls).toEqual({ members: 0, status: 0, doctor: 0, events: 0 });
+  await poll(600_000);
+  expect(calls).toEqual({ members: 1, status: 1, doctor: 1, events: 1 });
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+test.each(['succeed', 'fail'])('shares calls that %s among twenty tabs', async (outcome) => {
+  const { calls, data, poll } = setUp(3);
+  if (outcome === 'fail') data.before = () => Promise.reject(new Error('no member responded'));
+  for (let ms = 0; ms < 20_000; ms += 100) await poll(100);
+  expect(calls).toEqual({ members: 10, status: 10, events: 5, doctor: 1 });
+});
+
+test('asks a large cluster less often', async () => {
+  const { calls, poll } = setUp(1000);
+  for (let ms = 0; ms < 30_000; ms += 2000) await poll();
+  expect(calls).toMatchObject({ status: 2, events: 1, doctor: 1 });
+});
+
+test('a slow call neither delays the page nor runs twice', async () => {
+  const { calls, data, poll } = setUp(3);
+  data.before = (call) => (call === 'doctor' || call === 'status' ? new Promise(() => {}) : Promise.resolve());
+  await poll(600_000);
+  const { overview, findings } = await poll(500);
+  expect(overview.value?.states).toEqual({ alive: 3 });
+  expect(findings.value).toBeUndefined();
+  expect(calls).toMatchObject({ doctor: 1, status: 1 });
+});
+
+test('keeps the last data with its age when calls fail', async () => {
+  const { data, poll } = setUp(3);
+  await poll(5000);
+  data.before = () => Promise.reject(new Error('no member responded'));
+  expect((await poll()).overview).toMatchObject({
+    value: { states: { alive: 3 } },
+    ageMs: 5000,
+    error: expect.stringContaining('no member responded'),
+  });
+  data.before = async () => {};
+  expect((await poll()).overview).toEqual({ value: expect.anything(), ageMs: 0, intervalMs: 2000 });
+});
+
+test('serves its files under any path, and only reads', async () => {
+  const { get } = setUp(1);
+  for (const path of ['/', '/ops/cluster', '/ops/cluster/']) {
+    const page = await get(path);
+    expect(await page.text()).toBe('html');
+    expect(page.headers.get('content-security-policy')).toMatch(/^default-src 'none'; script-src 'self';/);
+    expect(await (await get(`${path}?file=page.js`)).text()).toBe('js');
+  }
+  expect(await (await get('/', 'HEAD')).text()).toBe('');
+  expect((await get('/', 'POST')).status).toBe(405);
+  expect((await get('/?file=constructor')).status).toBe(404);
+});
+
+test('limits the number of members and their metadata', async () => {
+  const { data, poll } = setUp(5001);
+  const metadata = Object.fromEntries(Array.from({ length: 20 }, (_, i) => [`k${i}`, `\u202e${'x'.repeat(500)}`]));
+  data.members.push(member(6000, { state: 'suspect', metadata }));
+  const members = (await poll()).overview.value?.members;
+  expect([members?.rows.length, members?.total]).toEqual([5000, 5002]);
+  expect(members?.rows[0]?.metadata[0]).toEqual(['k0', `\ufffd${'x'.repeat(78)}…`]);
+  expect(members?.rows[0]?.metadata.slice(16)).toEqual([['…', '4 more keys']]);
+});
+
+test('rates skip new members, restarts and long gaps', () => {
+  const meter = createRateMeter();
+  const [steady, restarted, added] = [member(1), member(2), member(3)];
+  expect(meter([statusOf(steady, 100), statusOf(restarted, 900)], 0, 30_000)).toBeUndefined();
+  const next = [statusOf(steady, 120), statusOf(restarted, 1), statusOf(added, 5000)];
+  expect(meter(next, 2000, 30_000)).toEqual({ messages: [10, 20], requests: [30, 40], frames: [50, 60] });
+  expect(meter(next, 40_000, 30_000)).toBeUndefined();
+});
