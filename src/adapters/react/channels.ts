@@ -19,7 +19,6 @@ export interface Source {
 }
 
 export const SUBSCRIBING: ChannelState = Object.freeze({ status: 'subscribing', error: undefined, gaps: 0 });
-export const NOBODY: ReadonlyMap<string, readonly never[]> = new Map();
 
 interface Listener {
   attach(subscription: Subscription): () => void;
@@ -48,9 +47,10 @@ export class SharedChannel {
     this.#started = this.#start();
   }
 
-  users(): ReadonlyMap<string, readonly unknown[]> {
+  /** `undefined` while nobody is present. */
+  users(): ReadonlyMap<string, readonly unknown[]> | undefined {
     const users = this.#subscription?.users();
-    return users?.size ? users : NOBODY;
+    return users?.size ? users : undefined;
   }
 
   listen<T>(message: MessageType<T>, handler: (message: Publication<T>) => unknown): () => void {

@@ -1,9 +1,9 @@
-'use client';
-
 /**
  * `isogossip/react`: hooks for clients and leaves. It imports only types from the rest of the package,
  * so a page contains just the code that it uses. Rendering never connects; effects do.
  */
+'use client';
+
 import {
   createContext,
   createElement,
@@ -21,7 +21,7 @@ import type { Client, ClientStatus, GossipError, MessageType, Publication } from
 import type { Cluster, ClusterStatus, Member, MemberState, Message } from '../../index.js';
 import type { Channels } from '../../modules/channel/index.js';
 import type { Store } from '../../modules/store/store.js';
-import { type ChannelState, NOBODY, SharedChannels, SUBSCRIBING } from './channels.js';
+import { type ChannelState, SharedChannels, SUBSCRIBING } from './channels.js';
 
 export type { ChannelState } from './channels.js';
 
@@ -268,14 +268,14 @@ export function usePresence<State = unknown>(
   state?: State,
 ): ReadonlyMap<string, readonly State[]> {
   const { shared } = useProvided();
-  const users = useShared(shared, name, () => shared?.find(name)?.users() ?? NOBODY, NOBODY);
+  const users = useShared(shared, name, () => shared?.find(name)?.users(), undefined);
   useEffect(() => {
     const channel = shared?.find(name);
     const owner = {};
     channel?.setPresence(owner, state);
     return () => channel?.setPresence(owner, undefined);
   }, [shared, name, state]);
-  return users as ReadonlyMap<string, readonly State[]>;
+  return useMemo(() => users ?? new Map(), [users]);
 }
 
 /**

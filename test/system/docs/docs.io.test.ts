@@ -252,6 +252,8 @@ describe('references', () => {
     );
     expect(named.length).toBeGreaterThan(100);
     const example = /NAME|^a\/b/;
+    // Files that a guide has its reader save.
+    ours.push(...blocks.map(({ file }) => `/${file}`));
     const lost = named.filter(({ path }) => !example.test(path) && !ours.some((one) => one.endsWith(`/${path}`)));
     expect(lost).toEqual([]);
   });
