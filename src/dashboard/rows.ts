@@ -50,7 +50,7 @@ function first<T, R>(all: readonly T[], max: number, toRow: (one: T) => R): Rows
 }
 
 function nameOf({ id, address, via, metadata: { name } }: MemberInfo): string {
-  return text((typeof name === 'string' && name.trim()) || (!via && address) || id.slice(0, 8));
+  return text((typeof name === 'string' && name.trim()) || (!via && address) || id.slice(-8));
 }
 
 /** Returns a function that names the member with an id or an address. */

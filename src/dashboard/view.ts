@@ -2,7 +2,7 @@
 
 export interface MemberRow {
   readonly id: string;
-  /** The `name` in its metadata, else its address, else the start of its id. */
+  /** The `name` in its metadata, else its address, else the end of its id. */
   readonly name: string;
   readonly address: string;
   readonly state: string;

@@ -4,7 +4,7 @@ import { at, fill, make } from './dom.js';
 import { createPicture, type Person } from './picture.js';
 
 /** The width that the picture needs for each member. */
-const MEMBER_PX = 62;
+const MEMBER_PX = 45;
 const MEMBERS_MAX = 12;
 const NAME_CHARS_MAX = 21;
 const CELL = 20;
@@ -22,8 +22,8 @@ export function createClusterPicture(): (members: readonly MemberRow[]) => void 
     const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
     const servers = sorted.filter(({ role }) => role !== 'leaf');
     const crowded = servers.length > capacity;
-    // Leaves take twice the room, because they stand outside the ring of servers.
-    const drawn = 2 * sorted.length - servers.length <= capacity ? sorted : servers;
+    // Leaves need more room, because they stand outside the ring of servers.
+    const drawn = 1.5 * sorted.length <= capacity ? sorted : servers;
     panel.classList.toggle('grid', crowded);
     picture.show(crowded ? [] : drawn.map(toPerson));
     drawGrid(at<SVGSVGElement>('grid'), crowded ? servers : []);
@@ -52,7 +52,7 @@ function toPerson({ id, name, role, via, state, leader }: MemberRow): Person {
 }
 
 function drawGrid(svg: SVGSVGElement, members: readonly MemberRow[]): void {
-  const columns = Math.max(10, Math.ceil(Math.sqrt((members.length * svg.clientWidth) / (svg.clientHeight || 1))));
+  const columns = Math.max(6, Math.ceil(Math.sqrt((members.length * svg.clientWidth) / (svg.clientHeight || 1))));
   svg.setAttribute('viewBox', `0 0 ${columns * CELL} ${Math.ceil(members.length / columns) * CELL}`);
   const cells = members.map(({ name, state, leader }, i) => {
     const transform = `translate(${((i % columns) + 0.5) * CELL} ${(Math.floor(i / columns) + 0.5) * CELL})`;

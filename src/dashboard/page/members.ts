@@ -63,7 +63,7 @@ function tableRow(row: MemberRow): HTMLElement {
     '',
     name,
     element('td', row.state, sign(row.state), row.state, element('small', '', row.note ?? '')),
-    element('td', '', row.address, Object.assign(element('small', '', row.id), { title: row.id })),
+    element('td', '', row.address, Object.assign(element('small', '', element('bdi', '', row.id)), { title: row.id })),
     element('td', '', row.version),
     element('td', '', ...row.tags.map((tag) => element('span', 'tag', tag))),
     element('td', '', ...pairs),
