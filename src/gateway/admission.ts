@@ -64,7 +64,8 @@ export interface LeafPolicy {
   /**
    * Returns whether the leaf may send a broadcast, message or request. Default: all are allowed.
    * A denied call rejects with `ERR_REFUSED`. A message or request for an unknown member is denied
-   * without calling this function. It is not called for responses.
+   * without calling this function. It also decides the requests of clients. It is not called for
+   * responses or channels.
    */
   send?(leaf: Member, message: LeafMessage): boolean;
   /**
@@ -77,9 +78,9 @@ export interface LeafPolicy {
 
 /**
  * Limits for one leaf. The gateway drops and counts packets that exceed a limit, and disconnects a
- * leaf that keeps exceeding them.
+ * leaf that keeps exceeding them. For types by name, use `LeafLimits<number | string>`.
  */
-export interface LeafLimits {
+export interface LeafLimits<Type extends number | string = number> {
   /**
    * Packets per second that the leaf may send. Each message, request and response is one packet.
    * A burst may be twice as large. Default: 200.
@@ -106,18 +107,21 @@ export interface LeafLimits {
    * Names and numbers of the types that the leaf may send. It may respond to any request that it
    * receives. Default: all types.
    */
-  types: readonly (number | string)[] | undefined;
+  types: readonly Type[] | undefined;
   /**
    * Names and numbers of the types that the leaf may receive. Requests of other types fail with
    * `ERR_REFUSED`. Default: all types from isogossip members, including those of stores, locks and
    * quorums, and types 128 and above from Go peers.
    */
-  receiveTypes?: readonly (number | string)[] | undefined;
+  receiveTypes?: readonly Type[] | undefined;
   /** Channel subscriptions that one leaf or client may have at a time. Default: 128. */
   channelsMax?: number;
   /** New subscriptions per second, after a first burst of `channelsMax`. Default: 20. */
   subscribesPerS?: number;
 }
+
+/** The limits of one leaf or client. */
+export type ConnectionLimits = LeafLimits<number | string>;
 
 /** The defaults of the limits for channels. */
 export const CHANNEL_LIMITS = { channelsMax: 128, subscribesPerS: 20 } as const;
@@ -153,8 +157,8 @@ export function readRules<T extends object>(value: T | undefined, kinds: Kinds<T
 }
 
 /** Returns the limits that are set. @throws GossipError `ERR_OPTION` */
-export function readLeafLimits(limits: Partial<LeafLimits> | undefined): Partial<LeafLimits> {
-  return readRules<Partial<LeafLimits>>(
+export function readLeafLimits(limits: Partial<ConnectionLimits> | undefined): Partial<ConnectionLimits> {
+  return readRules<Partial<ConnectionLimits>>(
     limits,
     {
       messagesPerS: 'positive',
@@ -197,7 +201,7 @@ export interface Admission {
    */
   expiresAt?: number | Date;
   /** Limits for this leaf. Each one overrides the gateway's limit of the same name. */
-  limits?: Partial<LeafLimits>;
+  limits?: Partial<LeafLimits<number | string>>;
   /** The policy for this leaf. It replaces the gateway's whole policy. */
   policy?: LeafPolicy;
 }

@@ -3,7 +3,7 @@
  * above the limit.
  */
 import type { LeafTerms } from '../wire/packet.js';
-import type { LeafLimits } from './admission.js';
+import type { ConnectionLimits } from './admission.js';
 
 /** A burst may be as large as what the rate allows in so many seconds. */
 const BURST_S = 2;
@@ -18,7 +18,7 @@ export class Allowance {
   #filledMs: number;
 
   constructor(
-    private readonly limits: LeafLimits,
+    private readonly limits: ConnectionLimits,
     nowMs: number,
   ) {
     this.#messages = this.#burstMessages;

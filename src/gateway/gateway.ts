@@ -86,7 +86,7 @@ export interface GatewayOptions {
   /** The origins whose pages may connect, or `*` for all. Default: only the gateway's own host. */
   origins?: readonly string[] | '*';
   /** Limits for each leaf and client. They override those in {@link LEAF_LIMITS}. */
-  limits?: Partial<LeafLimits>;
+  limits?: Partial<LeafLimits<number | string>>;
   /**
    * Further restricts the messages that leaves may send and the members they see.
    */

@@ -95,7 +95,7 @@ export class LeafAccess {
 }
 
 /** A truthy result other than `true` is a mistake that would otherwise deny access silently. */
-function isGranted(name: keyof LeafPolicy, result: unknown): boolean {
+export function isGranted(name: keyof LeafPolicy, result: unknown): boolean {
   if (!result || result === true) return result === true;
   const isPromise = typeof (result as PromiseLike<unknown>).then === 'function';
   // Its rejection must not end the process.

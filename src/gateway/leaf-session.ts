@@ -23,8 +23,8 @@ import type { AccessControl, Grant } from './access-control.js';
 import {
   type Admission,
   type Authorize,
+  type ConnectionLimits,
   decide,
-  type LeafLimits,
   type LeafPolicy,
   type LeafRequest,
   leafRequest,
@@ -74,7 +74,7 @@ export interface GatewayShell {
   readonly id: MemberId;
   readonly env: NativeEnv;
   readonly clock: Clock;
-  readonly limits: LeafLimits;
+  readonly limits: ConnectionLimits;
   readonly policy: LeafPolicy;
   readonly pressure: LeafPressure;
   readonly authorize: Authorize | undefined;
@@ -98,7 +98,7 @@ export class LeafSession {
   #id: MemberId = '';
   /** The leaf is new, and has sent nothing since it was admitted. */
   #isSilent = false;
-  #limits: LeafLimits;
+  #limits: ConnectionLimits;
   /** Set when the leaf is admitted. */
   #access: LeafAccess | undefined;
   #grant: Grant | undefined;
@@ -368,7 +368,12 @@ export class LeafSession {
     this.#allowance = new Allowance(limits, gateway.clock.now());
     this.#access = access;
     const expel = this.#expel.bind(this);
-    this.#channels = new LeafChannels(gateway.clients, this.connection, { id, user, tags }, limits, expel);
+    // Without `expose`, `tags` may be the leaf's own choice, which must not open a channel.
+    const assigned = admission.tags ? tags : tags.filter((tag) => tag.startsWith(USER_TAG));
+    // An id that the leaf has chosen freely could be the name of a user.
+    const name = user ?? (isProven ? id : `guest:${id}`);
+    const identity = { from: { id, user, tags: assigned }, name };
+    this.#channels = new LeafChannels(gateway.clients, this.connection, identity, limits, expel);
     this.#order = extensions && new LeafOrder();
     this.#phase = 'admitted';
     this.#isSilent = version === 0n;
@@ -494,7 +499,7 @@ export class LeafSession {
 function tooLarge(
   what: string,
   bytes: number,
-  limits: LeafLimits,
+  limits: ConnectionLimits,
   name: 'metadataBytesMax' | 'payloadBytesMax',
 ): string {
   return `${what} of ${bytes} bytes exceeds the gateway's limits.${name} (${limits[name]})`;

@@ -66,6 +66,7 @@ export class Sessions {
       clients,
       limits: options.limits,
       authorize: options.authorize,
+      policy: options.policy,
       access: this.access,
       count: this.count,
       ended: (client) => {

@@ -15,15 +15,16 @@ import {
   type WebSocketConnectionOptions,
 } from '../../transport/websocket/connection.js';
 import type { AccessControl, Grant } from '../access-control.js';
-import { type Authorize, decide, type LeafLimits, leafRequest, tagsOf } from '../admission.js';
+import { type Authorize, type ConnectionLimits, decide, type LeafPolicy, leafRequest, tagsOf } from '../admission.js';
 import type { Clients, Frame } from './clients.js';
 import { ClientSession, SECRET_BYTES, type SessionLine } from './session.js';
 
 /** What a client's connection needs of its gateway. */
 export interface ClientGateway {
   readonly clients: Clients;
-  readonly limits: LeafLimits;
+  readonly limits: ConnectionLimits;
   readonly authorize: Authorize | undefined;
+  readonly policy: LeafPolicy;
   readonly access: AccessControl;
   count(name: string, detail?: string): void;
   ended(connection: ClientConnection): void;
@@ -41,7 +42,7 @@ const SLOW_SHARE = 16;
 export class ClientConnection implements SessionLine {
   #session: ClientSession | undefined;
   #grant: Grant | undefined;
-  #limits: LeafLimits;
+  #limits: ConnectionLimits;
   /** A call of `authorize` is running. It counts against `leavesMax` even after the client is gone. */
   #isAuthorizing = false;
   #heardMs: number;
@@ -109,6 +110,10 @@ export class ClientConnection implements SessionLine {
     this.#close(CLOSE[why], reason, false);
   }
 
+  close(): void {
+    this.#close(CLOSE.done, '', true);
+  }
+
   #options(): WebSocketConnectionOptions {
     const { clients, count } = this.gateway;
     return {
@@ -165,8 +170,10 @@ export class ClientConnection implements SessionLine {
     const refusal = grant.admit({ id, user, expiresAt: admission.expiresAt }, this.#renew.bind(this));
     if (refusal !== undefined) return refusal;
     if (Object.keys(admission.limits ?? {}).length > 0) this.#limits = { ...this.#limits, ...admission.limits };
-    const from = Object.freeze({ id, user, tags: Object.freeze([...tags]) });
-    this.#session = new ClientSession(clients, this, from, this.#limits, clients.options.exposure, hello.secret);
+    const identity = { from: { id, user, tags }, name: user ?? id };
+    const policy = admission.policy ?? this.gateway.policy;
+    const { exposure } = clients.options;
+    this.#session = new ClientSession(clients, this, identity, this.#limits, exposure, hello.secret, policy);
     return undefined;
   }
 
@@ -197,8 +204,9 @@ export class ClientConnection implements SessionLine {
   }
 
   #release(mayReturn: boolean): void {
-    this.#grant?.close();
     this.#session?.end(mayReturn);
+    // `disconnect` must still be able to stop its last messages.
+    if (!this.#session?.isLeaving) this.#grant?.close();
   }
 }
 

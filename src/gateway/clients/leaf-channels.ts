@@ -3,9 +3,9 @@ import { errorMessage } from '../../base/errors.js';
 import { TO_GATEWAY } from '../../channel/packets.js';
 import { APPLICATION_TYPE_MIN, type TypeKey } from '../../protocol/message-types.js';
 import type { WebSocketConnection } from '../../transport/websocket/connection.js';
-import type { LeafLimits } from '../admission.js';
+import type { ConnectionLimits } from '../admission.js';
 import type { Clients, Frame, Types } from './clients.js';
-import type { ChannelUser } from './options.js';
+import type { Identity } from './options.js';
 import { ClientSession, SECRET_BYTES, type SessionLine } from './session.js';
 
 const isOfApplication = (type: TypeKey) => typeof type === 'string' || type >= APPLICATION_TYPE_MIN;
@@ -17,8 +17,8 @@ export class LeafChannels implements SessionLine {
   constructor(
     private readonly clients: Clients,
     private readonly connection: WebSocketConnection,
-    private readonly from: ChannelUser,
-    private readonly limits: LeafLimits,
+    private readonly identity: Identity,
+    private readonly limits: ConnectionLimits,
     private readonly expelLeaf: (why: 'abusive' | 'refused' | 'slow', reason: string) => void,
   ) {}
 
@@ -56,11 +56,10 @@ export class LeafChannels implements SessionLine {
       // The requests of a leaf must pass its policy.
       mayRequest: () => false,
     };
-    const from = Object.freeze({ ...this.from, tags: Object.freeze([...this.from.tags]) });
     try {
       const hello = TO_GATEWAY.decode(frame);
       if (hello.kind !== 'hello' || hello.secret.length !== SECRET_BYTES) throw new Error('expected a hello');
-      this.#session = new ClientSession(clients, this, from, this.limits, types, hello.secret);
+      this.#session = new ClientSession(clients, this, this.identity, this.limits, types, hello.secret);
       // Sending the welcome has overflowed the queue.
       if (this.#isEnded) this.#session.end(true);
     } catch (error) {

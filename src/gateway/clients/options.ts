@@ -25,6 +25,13 @@ export interface ChannelUser {
   readonly tags: readonly string[];
 }
 
+/** Who a connection is. */
+export interface Identity {
+  readonly from: ChannelUser;
+  /** The user that other subscribers see. Nobody else can have it. */
+  readonly name: string;
+}
+
 /** What a user may do in a channel. Everything is denied unless it is `true`. */
 export interface ChannelAccess {
   /** Receive messages. */

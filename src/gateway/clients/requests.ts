@@ -1,21 +1,18 @@
 /** Runs the request of a client with the handler that `cluster.handle` has added at this gateway. */
-import { GossipError } from '../../base/errors.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
 import { NO_METADATA } from '../../base/metadata.js';
 import type { CallPacket } from '../../channel/packets.js';
 import type { Member } from '../../cluster/events.js';
 import { readFailure } from '../../cluster/messaging/request-error.js';
-import { NAMED, withName } from '../../protocol/message-types.js';
+import { NAMED, type TypeKey, withName } from '../../protocol/message-types.js';
 import { FAILURES } from '../../protocol/requests/requests.js';
+import type { LeafPolicy } from '../admission.js';
+import { isGranted } from '../leaf-access.js';
 import type { Clients } from './clients.js';
 import type { ChannelUser } from './options.js';
 
-/** @returns the encoded response, or an error that the client may see. Never rejects. */
-export async function runRequest(
-  { shell }: Clients,
-  { type, payload }: Extract<CallPacket, { kind: 'request' }>,
-  { id, user, tags }: ChannelUser,
-): Promise<Uint8Array | GossipError> {
-  const from: Member = Object.freeze({
+function asMember({ shell }: Clients, { id, user, tags }: ChannelUser): Member {
+  return Object.freeze({
     id,
     address: '',
     via: shell.core.self.id,
@@ -26,6 +23,35 @@ export async function runRequest(
     applicationVersion: '',
     protocol: 'native',
   });
+}
+
+/** Asks `policy.send`. Otherwise a user could avoid it by connecting as a client instead of a leaf. */
+export function isRequestAllowed(
+  clients: Clients,
+  policy: LeafPolicy | undefined,
+  key: TypeKey,
+  from: ChannelUser,
+): boolean {
+  if (!policy?.send) return true;
+  const { shell } = clients;
+  const type = typeof key === 'string' ? { type: NAMED, name: key } : { type: key };
+  try {
+    const message = { kind: 'request', ...type, tag: '', to: shell.member(shell.core.self.id) } as const;
+    return isGranted('send', policy.send(asMember(clients, from), message));
+  } catch (error) {
+    shell.drop('policiesFailed', errorMessage(error));
+    return false;
+  }
+}
+
+/** @returns the encoded response, or an error that the client may see. Never rejects. */
+export async function runRequest(
+  clients: Clients,
+  { type, payload }: Extract<CallPacket, { kind: 'request' }>,
+  user: ChannelUser,
+): Promise<Uint8Array | GossipError> {
+  const { shell } = clients;
+  const from = asMember(clients, user);
   const response = await (typeof type === 'number'
     ? shell.answers.call(type, payload, from)
     : shell.answers.call(NAMED, withName(type, payload), from));

@@ -9,11 +9,11 @@ import { RequestError } from '../../cluster/messaging/request-error.js';
 import { sha256 } from '../../cluster/sha256.js';
 import type { TypeKey } from '../../protocol/message-types.js';
 import { decodeValue } from '../../wire/env.js';
-import { CHANNEL_LIMITS, type LeafLimits } from '../admission.js';
+import { CHANNEL_LIMITS, type ConnectionLimits, type LeafPolicy } from '../admission.js';
 import { Allowance } from '../allowance.js';
 import type { Clients, Frame, Types } from './clients.js';
-import type { ChannelUser } from './options.js';
-import { runRequest } from './requests.js';
+import type { ChannelUser, Identity } from './options.js';
+import { isRequestAllowed, runRequest } from './requests.js';
 import { ClientSubscriber, type SubscriberSession, toFailure } from './subscriber.js';
 
 type Of<Kind> = Extract<ToGateway, { kind: Kind }>;
@@ -23,6 +23,8 @@ export interface SessionLine {
   send(frame: Frame): void;
   /** Ends the connection, which then calls {@link ClientSession.end}. */
   expel(why: 'abusive' | 'refused', reason: string): void;
+  /** Closes a connection that has no other use than its session, which has ended. */
+  close?(): void;
   /** Called about once a second. */
   tick?(nowMs: number): void;
 }
@@ -48,6 +50,8 @@ function payloadBytes(packet: ToGateway): number {
 }
 
 export class ClientSession implements SubscriberSession {
+  readonly from: ChannelUser;
+  readonly name: string;
   /** Secret, and bound to the user, so that nobody else can derive the same senders. */
   readonly #key: string;
   readonly #allowance: Allowance;
@@ -77,13 +81,16 @@ export class ClientSession implements SubscriberSession {
   constructor(
     readonly clients: Clients,
     private readonly line: SessionLine,
-    readonly from: ChannelUser,
-    private readonly limits: LeafLimits,
+    { from, name }: Identity,
+    private readonly limits: ConnectionLimits,
     private readonly types: Types,
     secret: Uint8Array,
+    private readonly policy?: LeafPolicy,
   ) {
+    this.from = Object.freeze({ ...from, tags: Object.freeze([...from.tags]) });
+    this.name = name;
     const nowMs = clients.clock.now();
-    this.#key = digest([from.user ?? from.id, String.fromCharCode(...secret)]);
+    this.#key = digest([name, String.fromCharCode(...secret)]);
     this.#allowance = new Allowance(limits, nowMs);
     this.#subscribes = this.#subscribesMax;
     this.#tickedMs = this.#pingedMs = nowMs;
@@ -91,6 +98,11 @@ export class ClientSession implements SubscriberSession {
     const { pingIntervalMs } = clients.options;
     this.#send({ kind: 'welcome', id: from.id, user: from.user, pingIntervalMs, terms: this.#allowance.terms });
     if (clients.isHandingOver) this.handOver();
+  }
+
+  /** It still publishes the last messages of a client that has said goodbye. */
+  get isLeaving(): boolean {
+    return this.#phase === 'leaving';
   }
 
   get #channelsMax(): number {
@@ -113,6 +125,7 @@ export class ClientSession implements SubscriberSession {
     try {
       packet = TO_GATEWAY.decode(frame);
       const state = packet.kind === 'subscribe' ? packet.presence : packet.kind === 'presence' && packet.state;
+      if (packet.kind === 'hello') throw new Error('a second hello was sent');
       if (packet.kind === 'publish' && packet.seq < 1) throw new Error('messages are numbered from 1');
       if (state && state.length > PRESENCE_BYTES_MAX) throw new Error('a presence state is too large');
     } catch (error) {
@@ -156,9 +169,10 @@ export class ClientSession implements SubscriberSession {
   }
 
   replaced(): void {
-    if (this.#phase === 'open') this.#phase = 'moving';
     this.#isReplaced = true;
     this.#detach(true);
+    // The client may still be here, if the other connection is a late attempt that it has given up.
+    if (this.#phase === 'open') this.#close(true);
   }
 
   /**
@@ -227,11 +241,16 @@ export class ClientSession implements SubscriberSession {
 
   /** A page that closes cannot repeat its last messages, so they are still published. */
   #leave(): void {
-    if (this.#phase === 'moving') this.end(false);
+    if (this.#phase === 'moving') this.#close(false);
     else {
       this.#phase = 'leaving';
-      this.#finish(() => this.end(false));
+      this.#finish(() => this.#close(false));
     }
+  }
+
+  #close(mayReturn: boolean): void {
+    this.end(mayReturn);
+    this.line.close?.();
   }
 
   /** Calls `then` when the messages so far are confirmed, or when that takes too long. */
@@ -312,6 +331,8 @@ export class ClientSession implements SubscriberSession {
     } else if (payload.length > payloadBytesMax) {
       const message = `data of ${payload.length} bytes exceeds the gateway's limits.payloadBytesMax (${payloadBytesMax})`;
       this.#refuse(packet, 'leafOverSize', 'ERR_TOO_LARGE', message);
+    } else if (kind === 'request' && !isRequestAllowed(this.clients, this.policy, type, this.from)) {
+      this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its policy.send`);
     } else return true;
     return false;
   }

@@ -16,6 +16,8 @@ type Publish = Extract<CallPacket, { kind: 'publish' }>;
 export interface SubscriberSession {
   readonly clients: Clients;
   readonly from: ChannelUser;
+  /** The user that other subscribers see. */
+  readonly name: string;
   /** Sends a frame that is about a subscription. */
   deliver(subscription: number, frame: Frame): void;
   /** Sends the result of a call. */
@@ -58,7 +60,7 @@ export class ClientSubscriber implements Subscriber {
     packet: Subscribe,
   ) {
     this.channel = packet.channel;
-    this.user = session.from.user ?? session.from.id;
+    this.user = session.name;
     this.#number = packet.subscription;
     this.#call = packet.call;
     this.starting = new Promise((resolve) => {
@@ -91,7 +93,7 @@ export class ClientSubscriber implements Subscriber {
       this.port.attach(this, { position, presence: this.watches ? presence : undefined });
       this.#isResuming = position !== undefined;
     } catch (error) {
-      this.ended(error as GossipError, (error as GossipError).code === 'ERR_OVERLOADED' ? 'temporary' : 'final');
+      this.ended(error as GossipError);
     }
   }
 
@@ -210,7 +212,7 @@ export class ClientSubscriber implements Subscriber {
     this.session.deliver(this.#number, this.session.clients.encode({ kind: 'gap' }));
   }
 
-  ended(error: GossipError, cause?: Failure['cause']): void {
+  ended(error: GossipError, cause: Failure['cause'] = error.code === 'ERR_OVERLOADED' ? 'temporary' : 'final'): void {
     if (this.#isEnded) return;
     const { session } = this;
     const call = this.#call;

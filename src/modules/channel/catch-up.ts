@@ -64,7 +64,8 @@ export class CatchUp {
   }
 
   add(room: Room, subscriber: Subscriber, { position, presence }: AttachOptions): void {
-    this.starting.set(subscriber, { room, position, presence });
+    // A subscriber that receives no messages needs no replay.
+    this.starting.set(subscriber, { room, position: subscriber.reads ? position : undefined, presence });
     this.#enqueue(room, subscriber);
   }
 
@@ -169,6 +170,13 @@ export class CatchUp {
       const starting = this.starting.get(subscriber);
       if (starting?.room !== room) continue;
       this.starting.delete(subscriber);
+      // Subscribers that start together have all passed the check of `attach`.
+      const refusal = starting.presence && rooms.presenceRefusal(subscriber);
+      if (refusal) {
+        rooms.exit(room, subscriber, false);
+        subscriber.ended(refusal);
+        continue;
+      }
       room.ready.set(subscriber, undefined);
       rooms.setPresence(room, subscriber, starting.presence);
       const since = sinceOf(starting, query.time);

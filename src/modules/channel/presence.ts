@@ -32,6 +32,12 @@ export class PresenceList {
     return this.#claims.has(key);
   }
 
+  countOf(user: string): number {
+    let count = 0;
+    for (const claim of this.#claims.values()) if (claim.user === user) count++;
+    return count;
+  }
+
   /** The entries that subscribers see. */
   list(): PresenceChange[] {
     return Array.from(this.#claims.values(), shown);

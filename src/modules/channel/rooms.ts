@@ -11,6 +11,8 @@ import { type Claim, PresenceList } from './presence.js';
 const ROOMS_MAX = 500_000;
 /** Presence costs the square of this number. Source: guess. */
 const PRESENT_MAX = 1000;
+/** So that one user cannot lock the others out. Source: guess; far above the tabs of a person. */
+const USER_PRESENT_MAX = 100;
 
 /** A channel with local subscribers. */
 export class Room {
@@ -73,17 +75,29 @@ export class Rooms {
   }
 
   /** @throws GossipError `ERR_TOO_LARGE`, `ERR_OVERLOADED` */
-  checkPresence({ channel, sender }: Subscriber, state: Uint8Array | undefined): void {
+  checkPresence(subscriber: Subscriber, state: Uint8Array | undefined): void {
     if (!state) return;
     if (state.length > PRESENCE_BYTES_MAX) {
       const limit = `the limit of ${PRESENCE_BYTES_MAX} bytes`;
       throw new GossipError('ERR_TOO_LARGE', `presence state of ${state.length} bytes exceeds ${limit}`);
     }
+    const error = this.presenceRefusal(subscriber);
+    if (error) throw error;
+  }
+
+  /** @returns the error if the channel has no room for the presence of this subscriber. */
+  presenceRefusal({ channel, sender, user = sender }: Subscriber): GossipError | undefined {
     const list = this.all.get(channel)?.presence;
-    if (list && list.size >= PRESENT_MAX && !list.has(sender)) {
+    if (!list || list.size < USER_PRESENT_MAX || list.has(sender)) return undefined;
+    if (list.size >= PRESENT_MAX) {
       const fix = 'subscribe without presence, or split the channel';
-      throw new GossipError('ERR_OVERLOADED', `the channel already has ${PRESENT_MAX} presence entries; ${fix}`);
+      return new GossipError('ERR_OVERLOADED', `the channel already has ${PRESENT_MAX} presence entries; ${fix}`);
     }
+    if (list.countOf(user) < USER_PRESENT_MAX) return undefined;
+    return new GossipError(
+      'ERR_OVERLOADED',
+      `the user already has ${USER_PRESENT_MAX} presence entries in the channel`,
+    );
   }
 
   /** Sets the presence of a subscriber that is ready. */
