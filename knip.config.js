@@ -32,10 +32,12 @@ export default {
   // Installed by the packages of tools/.
   ignoreDependencies: [
     '@rollup/plugin-node-resolve',
+    '@types/react',
+    '@types/react-dom',
     'axe-core',
     'miniflare',
     'playwright',
-    'react-dom',
+    'react',
     'rollup',
     'socket.io',
     'socket.io-client',
