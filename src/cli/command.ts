@@ -12,7 +12,7 @@ import { Output } from './output.js';
 import { jsonText } from './values.js';
 
 /** The environment of a running command. */
-export interface Run {
+interface Run {
   /** The parsed options, by their names on the command line. */
   readonly values: Readonly<Record<string, string | boolean | (string | boolean)[] | undefined>>;
   /** The value of {@link Command.argument}. */

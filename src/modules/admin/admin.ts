@@ -11,7 +11,7 @@ import { examine } from './examine.js';
 import { type Entry, Session } from './session.js';
 import { summarize } from './status.js';
 import { mergeJournals } from './timeline.js';
-import type { Admin } from './types.js';
+import type { Admin, Timeline } from './types.js';
 
 /** The default timeout of one request. Source: guess, above a round trip between continents. */
 export const TIMEOUT_MS = 3000;
@@ -117,7 +117,7 @@ function operate(session: Session, close: () => Promise<void>): Operator {
         unanswered,
       );
     },
-    async events() {
+    async events(): Promise<Timeline> {
       const members = await session.members(true);
       const { answers, unanswered } = await session.askAll(members, 'events', () => ({}));
       return { events: mergeJournals(answers, members), unanswered };

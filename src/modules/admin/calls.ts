@@ -45,7 +45,7 @@ export interface PathTest {
 }
 
 /** The arguments and the result of each call. */
-export interface Calls {
+interface Calls {
   hello: [object, MemberRef & { clusterName: string }];
   /** One page of the member table, by id. `brief` leaves out leaves, tags and metadata. */
   members: [{ after: string; brief: boolean }, { members: MemberInfo[]; more: boolean }];

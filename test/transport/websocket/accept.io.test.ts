@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, request, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { assert, test, vi } from 'vitest';
+import { assert, expect, test, vi } from 'vitest';
 import Client, { WebSocketServer } from 'ws';
 import type { AddressClaim } from '../../../src/transport/transport.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
@@ -30,7 +30,12 @@ test('a peer that has shown where it is is sent to over the connection it opened
   const peer = await rawClient(a.address, `isogossip 1 ${at}`, frame);
   assert.equal(await peer.message(0), `isogossip 1 ${a.address}#paced`);
   await a.host.frames(1);
-  assert.deepEqual(a.host.received[0]?.source, { reliable: true, carriage: 'native', address: at });
+  expect(a.host.received[0]?.source).toEqual({
+    respond: expect.any(Function),
+    reliable: true,
+    carriage: 'native',
+    address: at,
+  });
   await a.transport.send(at, Uint8Array.of(9, 9), SEND);
   assert.deepEqual(await peer.message(1), Uint8Array.of(9, 9));
   peer.socket.terminate();
@@ -123,7 +128,7 @@ test('a peer that names none is heard and not sent to, and its going is told to 
   const a = await member();
   const peer = await rawClient(a.address, 'isogossip 1 -', frame);
   await a.host.frames(1);
-  assert.deepEqual(a.host.received[0]?.source, { reliable: true, carriage: 'native' });
+  expect(a.host.received[0]?.source).toEqual({ respond: expect.any(Function), reliable: true, carriage: 'native' });
   peer.socket.close();
   await peer.closed;
   await a.transport.close();

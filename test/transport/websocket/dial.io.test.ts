@@ -8,7 +8,7 @@ import { createServer as createHttpServer, type IncomingMessage } from 'node:htt
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { assert, test, vi } from 'vitest';
+import { assert, expect, test, vi } from 'vitest';
 import type Client from 'ws';
 import { resolveLogger } from '../../../src/base/logger.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
@@ -116,10 +116,20 @@ test('many sends at once share one dial, and both directions one connection', as
   b.host.believes = true;
   await a.transport.send(b.address, new Uint8Array(4), SEND);
   await b.host.frames(1);
-  assert.deepEqual(b.host.received[0]?.source, { reliable: true, carriage: 'native', address: a.address });
+  expect(b.host.received[0]?.source).toEqual({
+    respond: expect.any(Function),
+    reliable: true,
+    carriage: 'native',
+    address: a.address,
+  });
   await b.transport.send(a.address, new Uint8Array(4), SEND);
   await a.host.frames(1);
-  assert.deepEqual(a.host.received[0]?.source, { reliable: true, carriage: 'native', address: b.address });
+  expect(a.host.received[0]?.source).toEqual({
+    respond: expect.any(Function),
+    reliable: true,
+    carriage: 'native',
+    address: b.address,
+  });
 });
 
 test('a connection that breaks is told on both sides, and made anew by the next send', async () => {
