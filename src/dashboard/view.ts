@@ -17,7 +17,7 @@ export interface MemberRow {
   readonly metadata: readonly (readonly [key: string, value: string])[];
 }
 
-export interface LeaderRow {
+interface LeaderRow {
   readonly kind: string;
   readonly name: string;
   readonly leader: string | null;
@@ -25,7 +25,7 @@ export interface LeaderRow {
   readonly voters: readonly string[];
 }
 
-export interface LockRow {
+interface LockRow {
   readonly name: string;
   readonly holder: string;
   readonly token: number;
