@@ -60,6 +60,8 @@ export interface FireCommand {
   readonly schedule: string;
   readonly atMs: number;
   readonly key: string;
+  /** The client's second command, which it sends when it has tried to take the lock. */
+  readonly confirms?: boolean;
 }
 
 export interface FireAnswer {
@@ -151,7 +153,10 @@ export function isCommand(value: unknown): value is Command {
   const { type, session, beats } = value;
   if (type === 'open') return isOpen(value);
   if (type === 'turn') return isTurn(value);
-  if (type === 'fire') return has(value, ['type', 'schedule', 'atMs', 'key']) && isFiring(value);
+  if (type === 'fire') {
+    const { confirms: _, ...required } = value;
+    return has(required, ['type', 'schedule', 'atMs', 'key']) && isFiring(value);
+  }
   const isVerdict = type === 'end' || type === 'expire';
   return isVerdict && has(value, ['type', 'session', 'beats']) && isCount(session) && isCount(beats);
 }

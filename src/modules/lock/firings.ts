@@ -11,17 +11,21 @@ const SCHEDULES_MAX = 1000;
 
 export class Firings {
   /** By schedule: its latest firing, and the client that took it. */
-  readonly #latest = new Map<string, { atMs: number; key: string }>();
+  readonly #latest = new Map<string, { atMs: number; key: string; confirms: boolean }>();
   /** Firings up to this time may have run without a record here. */
   #unknownUntilMs = 0;
 
   /** Gives a firing to the first client that asks. That client may repeat the command. */
-  fire({ schedule, atMs, key }: FireCommand): FireAnswer {
+  fire({ schedule, atMs, key, confirms }: FireCommand): FireAnswer {
     const latest = this.#latest.get(schedule);
     if (latest && atMs <= latest.atMs && (atMs < latest.atMs || key !== latest.key))
       return { type: 'fired', outcome: 'taken' };
     if (atMs <= this.#unknownUntilMs) return { type: 'fired', outcome: 'skipped' };
-    this.#latest.set(schedule, { atMs, key });
+    this.#latest.set(schedule, {
+      atMs,
+      key,
+      confirms: confirms === true || (latest?.atMs === atMs && latest.confirms),
+    });
     if (this.#latest.size > SCHEDULES_MAX) this.#dropOldest();
     return { type: 'fired', outcome: 'yours' };
   }
@@ -37,8 +41,10 @@ export class Firings {
     this.#unknownUntilMs = Math.max(this.#unknownUntilMs, Math.floor(atMs));
   }
 
-  latest(schedule: string): number | undefined {
-    return this.#latest.get(schedule)?.atMs;
+  /** `isPending`: the client that took the firing has not confirmed it yet. */
+  latest(schedule: string): { atMs: number | null; isPending: boolean } {
+    const latest = this.#latest.get(schedule);
+    return { atMs: latest?.atMs ?? null, isPending: latest?.confirms === false };
   }
 
   snapshot(): FiringsState {
@@ -49,6 +55,7 @@ export class Firings {
   restore({ unknownUntilMs, latest }: FiringsState): void {
     this.#unknownUntilMs = unknownUntilMs;
     this.#latest.clear();
-    for (const { schedule, atMs, key } of latest) this.#latest.set(schedule, { atMs, key });
+    for (const { schedule, atMs, key, confirms } of latest)
+      this.#latest.set(schedule, { atMs, key, confirms: confirms === true });
   }
 }

@@ -15,7 +15,14 @@ import { moduleMessage } from '../wire-types.js';
 import { type ClientEffect, type ClientInput, LockClient, type RefusalCode } from './client.js';
 import { type Answer, type Call, type Command, isAnswer } from './commands.js';
 import { Lock } from './lock.js';
-import { checkName, type Firing, type HeldLock, type LockQuorum, TableClient } from './table-client.js';
+import {
+  checkName,
+  type Firing,
+  type HeldLock,
+  type LastFiring,
+  type LockQuorum,
+  TableClient,
+} from './table-client.js';
 import type { LockVoter } from './voter.js';
 
 /** Options for acquiring a lock. */
@@ -249,7 +256,7 @@ export class Locks implements AsyncDisposable {
   }
 
   /** @internal The planned time of the latest firing that was taken. */
-  lastFiring(schedule: string): Promise<number | undefined> {
+  lastFiring(schedule: string): Promise<LastFiring> {
     return this.#table.lastFiring(schedule);
   }
 

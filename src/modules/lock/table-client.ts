@@ -49,6 +49,12 @@ interface TableClientOptions {
   tryAcquire(name: string, timeoutMs: number): Promise<Lock | undefined>;
 }
 
+/** @internal The latest firing of a schedule. It is pending while its client is still taking the lock. */
+export interface LastFiring {
+  readonly atMs: number | undefined;
+  readonly isPending: boolean;
+}
+
 export class TableClient {
   /** By schedule: the latest firing that a call here is taking or has taken. */
   readonly #claimed = new Map<string, number>();
@@ -79,18 +85,25 @@ export class TableClient {
   async #take(schedule: string, atMs: number, name: string, untilMs: number): Promise<Firing> {
     const { quorum, clock, key, tryAcquire } = this.options;
     const leftMs = () => Math.max(1, untilMs - clock.now());
-    const fire = async () => {
-      const asked = quorum.propose({ type: 'fire', schedule, atMs, key }, { timeoutMs: leftMs(), idempotent: true });
+    const fire = async (confirms: boolean) => {
+      const asked = quorum.propose(
+        { type: 'fire', schedule, atMs, key, confirms },
+        { timeoutMs: leftMs(), idempotent: true },
+      );
       const { outcome } = ((await explained(asked, `schedule ${schedule}`)) ?? {}) as Partial<FireAnswer>;
       return outcome === 'yours' || outcome === 'taken' ? outcome : 'skipped';
     };
-    const first = await fire();
+    const first = await fire(false);
     if (first !== 'yours') return { outcome: first };
     const lock = await tryAcquire(name, leftMs());
-    if (!lock) return { outcome: 'overlap' };
+    if (!lock) {
+      // Without this confirmation, the next firing only starts later.
+      await fire(true).catch(() => {});
+      return { outcome: 'overlap' };
+    }
     try {
       // A later firing may have run meanwhile. This one would then follow it with a higher token.
-      const second = await fire();
+      const second = await fire(true);
       if (second === 'yours') return { outcome: 'granted', lock };
       void lock.release();
       return { outcome: 'skipped' };
@@ -100,10 +113,10 @@ export class TableClient {
     }
   }
 
-  async lastFiring(schedule: string): Promise<number | undefined> {
+  async lastFiring(schedule: string): Promise<LastFiring> {
     checkName(schedule);
-    const { atMs } = await this.#query({ type: 'firing', name: schedule }, {});
-    return typeof atMs === 'number' ? atMs : undefined;
+    const { atMs, isPending } = await this.#query({ type: 'firing', name: schedule }, {});
+    return { atMs: typeof atMs === 'number' ? atMs : undefined, isPending: isPending === true };
   }
 
   /** @param name - `undefined`: all locks. */

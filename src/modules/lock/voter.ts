@@ -57,7 +57,7 @@ export class LockVoter {
     },
     query: (question) => {
       const name = typeof question?.name === 'string' ? question.name : undefined;
-      if (question?.type === 'firing') return { atMs: this.table.firings.latest(name ?? '') ?? null };
+      if (question?.type === 'firing') return this.table.firings.latest(name ?? '');
       return question?.type === 'locks' ? { locks: this.table.held(name) } : null;
     },
     snapshot: () => this.table.snapshot(),

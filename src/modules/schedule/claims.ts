@@ -21,7 +21,7 @@ export class Claims {
   ) {}
 
   /** Returns the planned time of the latest firing that any member has claimed. */
-  latest(): Promise<number | undefined> {
+  latest(): ReturnType<Locks['lastFiring']> {
     return this.locks.lastFiring(this.#key());
   }
 
@@ -40,8 +40,8 @@ export class Claims {
   async takeOver(atMs: number, signal: AbortSignal): Promise<Claim> {
     const { locks } = this;
     const isOver = async () =>
-      ((await locks.lastFiring(this.#key('-done'))) ?? 0) >= atMs ||
-      (await locks.lastFiring(this.#key('-skipped'))) === atMs;
+      ((await locks.lastFiring(this.#key('-done'))).atMs ?? 0) >= atMs ||
+      (await locks.lastFiring(this.#key('-skipped'))).atMs === atMs;
     const guard = await locks.acquire(this.#key(`-guard@${atMs}`), { signal });
     return this.#guarded(guard, atMs, async () => {
       if ((await isOver()) || signal.aborted) return { outcome: 'taken' };

@@ -18,6 +18,8 @@ const CLAIM_MS_MIN = 1000;
 const CLAIM_MS_MAX = 10_000;
 /** Overdue firings are claimed this far apart, or half their period if that is shorter. */
 const SPACING_MS = 1000;
+/** How long a firing waits for the claim of the previous one, whose member may also have crashed. */
+const PENDING_MS = 5000;
 /** How long closing waits for runs before it aborts their signals, and again afterwards. */
 const STOP_MS = 5000;
 
@@ -157,7 +159,7 @@ export class Schedule implements AsyncDisposable {
     const { signal } = this.#stopping;
     while (!signal.aborted && !this.#locks.isClosed && this.#nowMs < this.#nextMs) {
       try {
-        if (((await this.#latest(this.#nextMs, signal)) ?? atMs) < atMs) this.#nextMs = atMs;
+        if (((await this.#latest(this.#nextMs, signal)).atMs ?? atMs) < atMs) this.#nextMs = atMs;
         return;
       } catch {
         // The next firing reports a failure that lasts.
@@ -167,11 +169,11 @@ export class Schedule implements AsyncDisposable {
   }
 
   /** Reads the latest claimed firing, waiting no longer than until a deadline. */
-  async #latest(deadlineMs: number, signal: AbortSignal): Promise<number | undefined> {
-    const read = this.#claims.latest().then((latestMs) => ({ latestMs }));
+  async #latest(deadlineMs: number, signal: AbortSignal): ReturnType<Claims['latest']> {
+    const read = this.#claims.latest();
     const result = await sleep(this.#host.clock, this.#timeoutUntil(deadlineMs), signal, read);
     if (!result) throw new GossipError('ERR_NO_QUORUM', 'a majority of the voters did not respond in time');
-    return result.latestMs;
+    return result;
   }
 
   #timeoutUntil(deadlineMs: number): number {
@@ -216,10 +218,16 @@ export class Schedule implements AsyncDisposable {
     const spacingMs = Math.min(SPACING_MS, (this.#nextMs - atMs) / 2);
     let seenMs: number | undefined;
     for (;;) {
-      const latestMs = await this.#latest(deadlineMs, signal);
-      if (latestMs === undefined || latestMs === seenMs) return true;
+      const { atMs: latestMs, isPending } = await this.#latest(deadlineMs, signal);
+      if (latestMs === undefined) return true;
       if (latestMs >= atMs) return false;
       const nowMs = this.#nowMs;
+      const pendingUntilMs = Math.min(this.#deadlineOf(latestMs), atMs + PENDING_MS, deadlineMs - 2 * spacingMs);
+      if (isPending && nowMs < pendingUntilMs) {
+        await sleep(this.#host.clock, RETRY_MS, signal);
+        continue;
+      }
+      if (latestMs === seenMs) return true;
       const oldestOpenMs = this.#timetable.after(Math.max(latestMs, nowMs - this.#settings.graceMs));
       if (nowMs + 2 * spacingMs >= deadlineMs) return true;
       const isOnTime = oldestOpenMs >= atMs && nowMs - atMs < spacingMs;

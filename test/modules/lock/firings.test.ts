@@ -60,7 +60,7 @@ describe('members', () => {
     await harness.within(Promise.all(granted.map(({ lock }) => lock.release())), 1000);
     expect(await outcomes(T)).toEqual(Array(5).fill('taken'));
     expect(await outcomes(T + 2)).toEqual(['granted', 'taken', 'taken', 'taken', 'taken']);
-    expect(await harness.within(ada.lastFiring('job'), 1000)).toBe(T + 2);
+    expect(await harness.within(ada.lastFiring('job'), 1000)).toEqual({ atMs: T + 2, isPending: false });
   });
 
   test('read holders, tokens and waiters from the voters', async () => {

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Clock, Cluster } from '../../../src/index.js';
 import type { Locks } from '../../../src/modules/lock/index.js';
 import { once, type ScheduledRun, type ScheduleOptions } from '../../../src/modules/schedule/index.js';
@@ -51,6 +51,19 @@ async function jobs(count: number) {
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => from + at);
 
 describe('at most once', () => {
+  test('a firing whose claim is slow is not overtaken', async () => {
+    const { locks, start, shifted, times, events, until, pause } = await jobs(4);
+    const slow = locks[3] as Locks;
+    const tryAcquire = slow.tryAcquire.bind(slow);
+    vi.spyOn(slow, 'tryAcquire').mockImplementationOnce((...args) => pause(1500).then(() => tryAcquire(...args)));
+    await until(0.5);
+    start(3, EACH_SECOND);
+    start(0, EACH_SECOND, { clock: shifted(() => -100) });
+    await until(6.9);
+    expect(slow.tryAcquire).toHaveBeenCalled();
+    expect([times(), events]).toEqual([range(1, 6), []]);
+  });
+
   test.each([1, 2, 3])('skewed members that come and go run each firing once (seed %i)', async (seed) => {
     const { h, member, runs, events, start, shifted, times, until } = await jobs(7);
     const random = new Random(seed);
