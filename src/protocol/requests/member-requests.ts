@@ -7,13 +7,14 @@ import type { MemberId } from '../../base/member-id.js';
 import type { AddressedPacket } from '../../wire/packet.js';
 import type { Answer, Input, Outgoing } from '../input.js';
 import type { KnownMember, MemberRow } from '../membership/row.js';
+import type { Way } from '../stream/fallback.js';
 import { type RequestContext, type RequestInput, Requests } from './requests.js';
 
 interface MemberRequestContext extends RequestContext {
   readonly streams: {
     hopTo(to: KnownMember): MemberRow | undefined;
     lostAtGateway(id: MemberId, messages: number): void;
-    diverts(hop: MemberRow, payloadBytes: number): boolean;
+    wayTo(hop: MemberRow, messageType: number, payloadBytes: number, allowsDatagram: boolean): Way;
     add(
       hop: MemberRow,
       packet: AddressedPacket,
@@ -54,9 +55,12 @@ export class MemberRequests extends Requests {
     const { goRules, self, streams } = this.context;
     const { reliable, ref, payload } = input;
     const hop = reliable === false && row !== self ? undefined : streams.hopTo(row);
+    const way = hop && streams.wayTo(hop, input.messageType, payload.length, !reliable);
     if (row.dialect === 'v1') goRules?.send(row, input, reliable === true, ref);
-    else if (!hop || (!reliable && streams.diverts(hop, payload.length))) super.pass(row, input);
-    else {
+    else if (!hop || way === 'datagram') super.pass(row, input);
+    else if (way === 'none') {
+      this.fail(ref, 'ERR_UNREACHABLE', `this message needs a connection to ${hop.id}; allow TCP to ${hop.address}`);
+    } else {
       // A leaf may get a message from two gateways, and needs the id to notice that.
       const packet = this.addressed('message', row, input, row.via ? this.context.mint() : 0n);
       if (streams.add(hop, packet, { ref, allowsDatagram: !reliable })) return;

@@ -9,6 +9,7 @@ import type { AddressedPacket, Batch, ReplyStatus, Segment, StreamAck, StreamPac
 import type { Context } from '../context.js';
 import type { Effect } from '../effect.js';
 import { isActive, type KnownMember, type MemberRow } from '../membership/row.js';
+import { Fallback, type Way } from './fallback.js';
 import { Incoming, type OpenItem } from './incoming.js';
 import { APPLICATION_LANE, creditBytes, isApplicationLane, laneOf, responseLaneOf } from './lanes.js';
 import { Item, Outgoing, type OutgoingOwner } from './outgoing.js';
@@ -24,10 +25,6 @@ const RETRY_MS = 10;
 const RETRY_MS_MAX = 250;
 /** An unused stream is freed after this long, and at its receiver after twice as long. Source: guess. */
 const IDLE_MS = 60_000;
-/** An established stream keeps its order through an outage of this length, although datagrams pass. Source: guess. */
-const DIVERT_MS = 5000;
-/** The most that a datagram needs beside its payload, with the largest cipher. */
-const DATAGRAM_HEAD_BYTES = 96;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export interface StreamContext
@@ -87,12 +84,14 @@ export class Streams {
   /** Lanes that have lost messages. The receiver is told with the next item. */
   readonly #gaps = new WeakMap<MemberRow, Set<number>>();
   readonly #owner: OutgoingOwner;
+  readonly #fallback: Fallback;
   #order = 0;
   #handled = 0;
   /** A call that waits until the items up to `order` are consumed. */
   #drain: { readonly ref: number; readonly order: number } | undefined;
 
   constructor(private readonly context: StreamContext) {
+    this.#fallback = new Fallback(context);
     this.#owner = {
       limits: context.limits,
       get nowMs() {
@@ -125,12 +124,10 @@ export class Streams {
     return to.via && (hop === self || hop.via || hop.state === 'dead') ? undefined : hop;
   }
 
-  /** Whether a message must go as a datagram, because the path to `hop` carries nothing else. */
-  diverts(hop: MemberRow, payloadBytes: number): boolean {
-    const { limits, nowMs, paths } = this.context;
-    if (!paths.losesConnections(hop.id) || payloadBytes + DATAGRAM_HEAD_BYTES > limits.datagramBytesMax) return false;
+  /** How a message of this member travels to `hop`. */
+  wayTo(hop: MemberRow, messageType: number, payloadBytes: number, allowsDatagram: boolean): Way {
     const outgoing = this.#peers.get(hop.id)?.outgoing;
-    return !outgoing?.isEstablished || outgoing.size === 0 || nowMs - outgoing.unacknowledgedSinceMs >= DIVERT_MS;
+    return this.#fallback.way(hop, outgoing, laneOf(messageType), payloadBytes, allowsDatagram);
   }
 
   /**
@@ -308,6 +305,7 @@ export class Streams {
     const outgoing = peer?.outgoing;
     if (!peer || outgoing?.id !== ack.stream) return;
     this.context.paths.connected(sender);
+    this.#fallback.acknowledged(sender);
     peer.isDown = false;
     peer.doubtMs = NEVER;
     // On a path that drops large packets, each retransmission would silence another connection.
@@ -420,6 +418,7 @@ export class Streams {
     const isStalled =
       nowMs >= context.pausedUntilMs && nowMs - Math.min(outgoing.stalledSinceMs, peer.doubtMs) >= STALL_MS;
     if (isStalled || !row.revision2) {
+      if (isStalled) this.#fallback.stalled(row, outgoing);
       this.#reset(peer, isStalled ? `it made no progress for ${STALL_MS} ms` : 'it has restarted');
       return;
     }
@@ -430,21 +429,7 @@ export class Streams {
       const isLarge = outgoing.flightBytes > context.limits.datagramBytesMax;
       context.pings.verify(row, (alive) => !alive && isLarge && context.paths.doubt(row, 'large'));
     }
-    if (context.paths.losesConnections(row.id)) this.#divert(row, outgoing);
-  }
-
-  /** Sends as datagrams the messages that cannot arrive twice that way. */
-  #divert(row: MemberRow, outgoing: Outgoing): void {
-    const { context } = this;
-    for (const item of outgoing.items()) {
-      const { packet } = item;
-      if (!packet || !item.allowsDatagram || item.isDiverted || !this.diverts(row, packet.payload.length)) continue;
-      if (item.firstSeq >= 0 && !packet.messageId) continue;
-      item.isDiverted = true;
-      const messageId = packet.messageId || context.mint();
-      context.send(row, { ...packet, messageId }, false, item.isAccepted ? undefined : item.ref);
-      item.isAccepted = true;
-    }
+    this.#reportAll(row, this.#fallback.divert(row, outgoing), 'connections to it fail, so they were sent by UDP');
   }
 
   /**
@@ -460,7 +445,7 @@ export class Streams {
     peer.polls = 0;
     peer.isDown = false;
     const kept: Item[] = [];
-    const lost = new Map<string, { id: MemberId; lane: number; refs: number[] }>();
+    const lost: Item[] = [];
     for (const item of items) {
       const { packet, lane, ref } = item;
       if (keeps?.(item)) kept.push(item);
@@ -470,21 +455,28 @@ export class Streams {
       else if (ref === undefined) context.drop('relayedMessagesLost', `to ${packet.to}: ${reason}`);
       else if (!item.isAccepted) {
         context.emit({ type: 'settled', ref, error: new GossipError(code, `${row.id} at ${row.address}: ${reason}`) });
-      } else {
-        const key = `${packet.to} ${lane}`;
-        const group = lost.get(key) ?? { id: packet.to, lane, refs: [] };
-        lost.set(key, group);
-        group.refs.push(ref);
-      }
+      } else lost.push(item);
     }
-    for (const { id, lane, refs } of lost.values()) {
-      if (id === row.id) this.#noteGap(row, lane);
-      this.#report(id, lane, refs, id === row.id ? reason : `its gateway: ${reason}`, code === 'ERR_CLOSED');
-    }
+    this.#reportAll(row, lost, reason, code === 'ERR_CLOSED');
     const keptIds = new Set(kept.map(({ packet }) => packet?.messageId ?? 0n));
     if (code !== 'ERR_CLOSED') context.requests.unreachable(row, reason, keptIds);
     for (const item of kept) this.#add(peer, item.rewound());
     this.#checkDrain();
+  }
+
+  /** Reports accepted messages of this member, once for each receiver and lane. */
+  #reportAll(row: MemberRow, items: readonly Item[], reason: string, isClosing = false): void {
+    const groups = new Map<string, { id: MemberId; lane: number; refs: number[] }>();
+    for (const { packet, lane, ref } of items) {
+      const id = (packet as AddressedPacket).to;
+      const group = groups.get(`${id} ${lane}`) ?? { id, lane, refs: [] };
+      groups.set(`${id} ${lane}`, group);
+      group.refs.push(ref as number);
+    }
+    for (const { id, lane, refs } of groups.values()) {
+      if (id === row.id) this.#noteGap(row, lane);
+      this.#report(id, lane, refs, id === row.id ? reason : `its gateway: ${reason}`, isClosing);
+    }
   }
 
   #noteGap(row: MemberRow, lane: number): void {

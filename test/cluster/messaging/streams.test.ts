@@ -81,10 +81,55 @@ describe('send', () => {
     const unblock = block(b);
     await a.send(b.id, note, 'early');
     await h.until(() => a.health().reasons.some((reason) => reason.includes('allow TCP')), 20_000);
+    await h.clock.advance(1000);
     await a.send(b.id, note, 'late');
     await h.clock.advance(40_000);
     unblock();
-    expect([atB, lost]).toEqual([['early', 'late'], []]);
+    expect(atB).toEqual(['early', 'late']);
+    expect(lost).toEqual([{ id: b.id, messages: 1, reason: 'connections to it fail, so they were sent by UDP' }]);
+  });
+
+  test.each([
+    ['a stream that is in use', 0, 0],
+    ['a stream that was freed', 130_000, 0],
+    ['a new stream with a large message', undefined, 5000],
+  ])('keeps the order through a stall of %s', async (_, idleMs, firstBytes) => {
+    const [h, a, b] = await pair();
+    if (idleMs !== undefined) await a.send(b.id, note, 'before');
+    await h.clock.advance(200 + (idleMs ?? 0));
+    const [atB, lost] = [received(b), losses(a)];
+    const unblock = block(a);
+    const sent = count(30).map((n) => `${n}`.padEnd([firstBytes, 0, 3000][n] ?? 0));
+    for (const [n, text] of sent.entries()) {
+      if (n === 25) {
+        expect([atB, a.health().reasons.join()]).toEqual([[], expect.stringContaining('allow TCP')]);
+        unblock();
+      }
+      await a.send(b.id, note, text);
+      await h.clock.advance(1000);
+    }
+    expect([atB, lost]).toEqual([sent, []]);
+  });
+
+  test('changes to datagrams after reporting the stream, and back', async () => {
+    const [h, a, b] = await pair();
+    await a.send(b.id, note, 'before');
+    await h.clock.advance(200);
+    const [atB, lost] = [received(b), losses(a)];
+    const unblock = block(a);
+    await a.send(b.id, note, 'in flight');
+    await h.clock.advance(31_000);
+    expect(lost).toMatchObject([{ messages: 1 }]);
+    const large = 'x'.repeat(5000);
+    await expect(a.send(b.id, note, large)).rejects.toEqual(code('ERR_UNREACHABLE'));
+    await a.send(b.id, note, 'small');
+    await h.clock.advance(10);
+    expect(atB).toEqual(['small']);
+    unblock();
+    await h.until(() => !a.health().reasons.join().includes('allow TCP'), 15_000);
+    await a.send(b.id, note, large);
+    await h.clock.advance(200);
+    expect(atB).toEqual(['small', large]);
   });
 
   test('keeps a reliable message for the connection that returns', async () => {
