@@ -62,7 +62,8 @@ export class Ring implements Disposable, Iterable<Member> {
     host.onDetach(
       ...MEMBER_EVENTS.map((name) => cluster.on(name, ({ member }) => this.#memberChanged(member))),
       wire.listen((request) => this.#receive(request)),
-      cluster.shell.extend({ drain: () => this.#drain() }),
+      // The handover does not wait for newer modules to close, which may use up the timeout.
+      cluster.shell.extend({ drain: () => this.#drain(), finish: () => void this.#announce() }),
     );
     host.onLeave(() => this.#leave());
   }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { ModuleHost } from '../../../src/cluster/module-host.js';
 import { type Cluster, type ClusterOptions, defineRequest, RequestError } from '../../../src/index.js';
 import { createRing, type Ring, type RingChange } from '../../../src/modules/ring/index.js';
 import { RingWire } from '../../../src/modules/ring/wire.js';
@@ -168,6 +169,20 @@ describe('requests', () => {
 });
 
 describe('leaving', () => {
+  test('the handover does not wait for a slow module', async () => {
+    const { h, members, rings } = await replicas(3);
+    const received: string[] = [];
+    for (const member of members) member.handle(work, ({ data }) => `${received.push(data)}`);
+    const [ring] = rings;
+    const owned = KEYS.filter((key) => ring.owner(key)?.id === members[0].id);
+    ring.on('change', async () => {
+      for (const key of owned) await ring.request(key, work, key);
+    });
+    new ModuleHost(members[0], { kind: 'slow' }).onLeave(() => new Promise(() => {}));
+    await h.within(members[0].leave(), 30_000);
+    expect([received, ring.stats().handlersFailed]).toEqual([owned, 0]);
+  });
+
   test('keys move while the owner drains, and it hands over last', async () => {
     const { h, members, rings } = await replicas(3);
     const steps: string[] = [];
