@@ -49,11 +49,9 @@ async function respond(path) {
   const [, product] = /^\/prices\/([\w-]{1,64})$/.exec(path) ?? [];
   if (product) return Response.json(await ring.request(product, getPrice, product));
   if (path !== '/') return Response.json({ error: 'not found' }, { status: 404 });
-  return Response.json({
-    replicas: ring.size,
-    electionVoters: election.voters.length,
-    lockVoters: locks.voters.length,
-  });
+  // A crashed replica remains a voter for a few seconds, until the leader has replaced it.
+  const running = ({ voters: ids }) => [...ring].filter(({ id }) => ids.includes(id)).length;
+  return Response.json({ replicas: ring.size, electionVoters: running(election), lockVoters: running(locks) });
 }
 
 const server = createServer(async ({ url = '/' }, response) => {

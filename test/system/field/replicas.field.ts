@@ -182,6 +182,8 @@ test('replicas keep one leader and run each job once', { timeout: 240_000 }, asy
     const status = JSON.stringify({ replicas: 5, electionVoters: 5, lockVoters: 5 });
     for (const pod of shop.pods)
       await poll(`voters at ${pod.name}`, () => shop.get(pod, '/')).toMatchObject({ body: status });
+    // A change of voters is visible before it is committed, and a later firing is committed after it.
+    await works();
   };
   const leaderFirst = () => [shop.leader, ...field.shuffle(shop.pods.filter((pod) => pod !== shop.leader))];
 
