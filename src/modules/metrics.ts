@@ -136,7 +136,7 @@ export const MODULE_METRICS = {
     retried: count('run', 'Scheduled runs that this member started again after their runner was lost'),
     failed: count('run', 'Scheduled runs that threw or rejected'),
     skipped: count('firing', 'Firings skipped because of an overlap, a recovery or a missing majority'),
-    missed: count('event', 'Times this member woke up too late for a firing'),
+    missed: count('event', 'Times this member woke up too late for firings, or found that nobody ran them'),
     handlersFailed,
     effectsFailed: count('error', 'Failed calls to the voters after or beside a scheduled run'),
   },

@@ -67,6 +67,8 @@ export interface FireCommand {
 export interface FireAnswer {
   readonly type: 'fired';
   readonly outcome: 'yours' | 'taken' | 'skipped';
+  /** With `yours`: no firing between this time and the one that was taken has been confirmed. */
+  readonly previousMs?: number;
 }
 
 /** A query: the held locks, or one of them; or the latest firing of a schedule. */
@@ -125,10 +127,21 @@ export interface SessionState {
   ended: boolean;
 }
 
+/** The latest firing of a schedule, and the client that took it. */
+export interface FiringRecord {
+  readonly atMs: number;
+  readonly key: string;
+  readonly confirms: boolean;
+  /** The first firing of this schedule that the voters know. */
+  readonly firstMs: number;
+  /** The latest confirmed firing before this one, or else the time just before `firstMs`. */
+  readonly previousMs: number;
+}
+
 /** The firings as a plain value. */
 export interface FiringsState {
   readonly unknownUntilMs: number;
-  readonly latest: readonly Omit<FireCommand, 'type'>[];
+  readonly latest: readonly (FiringRecord & { readonly schedule: string })[];
 }
 
 /** The table as a plain value. */
@@ -182,14 +195,18 @@ function isTurn(value: Fields): boolean {
   return operations.length <= LOCK_LIMITS.operationsMax && operations.every(isOperation);
 }
 
-function isFiring(value: unknown): value is FiringsState['latest'][number] {
+function isFiring(value: unknown): value is Fields {
   return (
     isFields(value) && isText(value.schedule, LOCK_LIMITS.nameLengthMax) && isCount(value.atMs) && isText(value.key, 64)
   );
 }
 
+function isRecord(value: unknown): value is FiringsState['latest'][number] {
+  return isFiring(value) && isCount(value.firstMs) && isCount(value.previousMs);
+}
+
 function isFirings(value: unknown): value is FiringsState {
-  return isFields(value) && isCount(value.unknownUntilMs) && areAll(value.latest, isFiring);
+  return isFields(value) && isCount(value.unknownUntilMs) && areAll(value.latest, isRecord);
 }
 
 function isOperation(value: unknown): boolean {

@@ -4,30 +4,33 @@
  * Voters of released versions ignore these commands. So the commands never change sessions, locks
  * or tokens, which must stay equal on all voters.
  */
-import type { FireAnswer, FireCommand, FiringsState } from './commands.js';
+import type { FireAnswer, FireCommand, FiringRecord, FiringsState } from './commands.js';
 
-/** The schedules that are remembered. A snapshot of that many takes at most 0.5 MB. */
+/** The schedules that are remembered. A snapshot of that many takes at most 0.6 MB. */
 const SCHEDULES_MAX = 1000;
 
 export class Firings {
-  /** By schedule: its latest firing, and the client that took it. */
-  readonly #latest = new Map<string, { atMs: number; key: string; confirms: boolean }>();
+  readonly #latest = new Map<string, FiringRecord>();
   /** Firings up to this time may have run without a record here. */
   #unknownUntilMs = 0;
 
   /** Gives a firing to the first client that asks. That client may repeat the command. */
   fire({ schedule, atMs, key, confirms }: FireCommand): FireAnswer {
     const latest = this.#latest.get(schedule);
+    if (latest && atMs < latest.firstMs) return { type: 'fired', outcome: 'skipped' };
     if (latest && atMs <= latest.atMs && (atMs < latest.atMs || key !== latest.key))
       return { type: 'fired', outcome: 'taken' };
     if (atMs <= this.#unknownUntilMs) return { type: 'fired', outcome: 'skipped' };
+    const previousMs = latest?.confirms && latest.atMs < atMs ? latest.atMs : (latest?.previousMs ?? atMs - 1);
     this.#latest.set(schedule, {
       atMs,
       key,
+      firstMs: latest?.firstMs ?? atMs,
+      previousMs,
       confirms: confirms === true || (latest?.atMs === atMs && latest.confirms),
     });
     if (this.#latest.size > SCHEDULES_MAX) this.#dropOldest();
-    return { type: 'fired', outcome: 'yours' };
+    return { type: 'fired', outcome: 'yours', previousMs };
   }
 
   #dropOldest(): void {
@@ -42,9 +45,9 @@ export class Firings {
   }
 
   /** `isPending`: the client that took the firing has not confirmed it yet. */
-  latest(schedule: string): { atMs: number | null; isPending: boolean } {
+  latest(schedule: string): { atMs: number | null; firstMs: number | null; isPending: boolean } {
     const latest = this.#latest.get(schedule);
-    return { atMs: latest?.atMs ?? null, isPending: latest?.confirms === false };
+    return { atMs: latest?.atMs ?? null, firstMs: latest?.firstMs ?? null, isPending: latest?.confirms === false };
   }
 
   snapshot(): FiringsState {
@@ -55,7 +58,7 @@ export class Firings {
   restore({ unknownUntilMs, latest }: FiringsState): void {
     this.#unknownUntilMs = unknownUntilMs;
     this.#latest.clear();
-    for (const { schedule, atMs, key, confirms } of latest)
-      this.#latest.set(schedule, { atMs, key, confirms: confirms === true });
+    for (const { schedule, atMs, key, confirms, firstMs, previousMs } of latest)
+      this.#latest.set(schedule, { atMs, key, confirms: confirms === true, firstMs, previousMs });
   }
 }

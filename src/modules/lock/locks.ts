@@ -18,6 +18,7 @@ import { Lock } from './lock.js';
 import {
   checkName,
   type Firing,
+  type FiringOptions,
   type HeldLock,
   type LastFiring,
   type LockQuorum,
@@ -251,7 +252,7 @@ export class Locks implements AsyncDisposable {
    * @internal Takes the firing of a schedule that is planned for `atMs`, and a lock for its run. At
    * most one call in the cluster is granted each firing, and none an earlier firing afterwards.
    */
-  claimFiring(schedule: string, atMs: number, options: { lock?: string; timeoutMs?: number } = {}): Promise<Firing> {
+  claimFiring(schedule: string, atMs: number, options: FiringOptions = {}): Promise<Firing> {
     return this.#table.claimFiring(schedule, atMs, options);
   }
 

@@ -53,6 +53,18 @@ interface TableClientOptions {
 export interface LastFiring {
   readonly atMs: number | undefined;
   readonly isPending: boolean;
+  /** The first firing that was taken. */
+  readonly firstMs: number | undefined;
+  /** How long ago the voters got their present leader. */
+  readonly ledMs: number;
+}
+
+/** @internal */
+export interface FiringOptions {
+  readonly lock?: string;
+  readonly timeoutMs?: number;
+  /** Called when this call has taken the firing. Those between `previousMs` and it will never be granted. */
+  readonly onTaken?: (previousMs: number) => void;
 }
 
 export class TableClient {
@@ -62,7 +74,8 @@ export class TableClient {
   constructor(private readonly options: TableClientOptions) {}
 
   /** Takes a firing and then its lock, so that members which lose the firing never block the lock. */
-  async claimFiring(schedule: string, atMs: number, { lock = schedule, timeoutMs = 10_000 }): Promise<Firing> {
+  async claimFiring(schedule: string, atMs: number, options: FiringOptions): Promise<Firing> {
+    const { lock = schedule, timeoutMs = 10_000, onTaken } = options;
     checkName(schedule);
     checkName(lock);
     if (!Number.isSafeInteger(atMs) || atMs < 0)
@@ -75,14 +88,20 @@ export class TableClient {
     claimed.set(schedule, atMs);
     if (claimed.size > LOCK_LIMITS.claimsMax) claimed.delete(claimed.keys().next().value as string);
     try {
-      return await this.#take(schedule, atMs, lock, this.options.clock.now() + timeoutMs);
+      return await this.#take(schedule, atMs, lock, this.options.clock.now() + timeoutMs, onTaken);
     } catch (error) {
       if (claimed.get(schedule) === atMs) claimed.set(schedule, before ?? -1);
       throw error;
     }
   }
 
-  async #take(schedule: string, atMs: number, name: string, untilMs: number): Promise<Firing> {
+  async #take(
+    schedule: string,
+    atMs: number,
+    name: string,
+    untilMs: number,
+    onTaken: FiringOptions['onTaken'],
+  ): Promise<Firing> {
     const { quorum, clock, key, tryAcquire } = this.options;
     const leftMs = () => Math.max(1, untilMs - clock.now());
     const fire = async (confirms: boolean) => {
@@ -90,7 +109,8 @@ export class TableClient {
         { type: 'fire', schedule, atMs, key, confirms },
         { timeoutMs: leftMs(), idempotent: true },
       );
-      const { outcome } = ((await explained(asked, `schedule ${schedule}`)) ?? {}) as Partial<FireAnswer>;
+      const { outcome, previousMs } = ((await explained(asked, `schedule ${schedule}`)) ?? {}) as Partial<FireAnswer>;
+      if (!confirms && typeof previousMs === 'number') onTaken?.(previousMs);
       return outcome === 'yours' || outcome === 'taken' ? outcome : 'skipped';
     };
     const first = await fire(false);
@@ -115,8 +135,9 @@ export class TableClient {
 
   async lastFiring(schedule: string): Promise<LastFiring> {
     checkName(schedule);
-    const { atMs, isPending } = await this.#query({ type: 'firing', name: schedule }, {});
-    return { atMs: typeof atMs === 'number' ? atMs : undefined, isPending: isPending === true };
+    const { atMs, firstMs, isPending, ledMs } = await this.#query({ type: 'firing', name: schedule }, {});
+    const read = (ms: unknown) => (typeof ms === 'number' ? ms : undefined);
+    return { atMs: read(atMs), firstMs: read(firstMs), isPending: isPending === true, ledMs: read(ledMs) ?? 0 };
   }
 
   /** @param name - `undefined`: all locks. */

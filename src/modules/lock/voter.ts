@@ -31,6 +31,8 @@ export class LockVoter {
   /** Sessions with new grants that their members have not been told about. */
   readonly #granted = new Set<number>();
   readonly #driver: Driver<never, Command>;
+  /** When this voter last saw the leader change. */
+  #changedAtMs = 0;
   #wakeAtMs = Number.POSITIVE_INFINITY;
   readonly #stops: (() => void)[] = [];
 
@@ -57,7 +59,8 @@ export class LockVoter {
     },
     query: (question) => {
       const name = typeof question?.name === 'string' ? question.name : undefined;
-      if (question?.type === 'firing') return this.table.firings.latest(name ?? '');
+      if (question?.type === 'firing')
+        return { ...this.table.firings.latest(name ?? ''), ledMs: this.#owner.clock.now() - this.#changedAtMs };
       return question?.type === 'locks' ? { locks: this.table.held(name) } : null;
     },
     snapshot: () => this.table.snapshot(),
@@ -69,11 +72,15 @@ export class LockVoter {
 
   start(quorum: LockQuorum): void {
     this.#quorum = quorum;
-    const { cluster } = this.#owner;
+    const { cluster, clock } = this.#owner;
+    this.#changedAtMs = clock.now();
     const judge = () => void this.#driver.tell({ type: 'tick' });
     this.#stops.push(
       quorum.on('applied', ({ command, result }) => this.#applied(command, result)),
-      quorum.on('leadership', judge),
+      quorum.on('leadership', () => {
+        this.#changedAtMs = clock.now();
+        judge();
+      }),
       cluster.on('state', judge),
       cluster.on('left', judge),
     );

@@ -14,10 +14,12 @@ export type Claim =
   | { readonly outcome: 'taken' | 'overlap' | 'skipped' };
 
 export class Claims {
+  /** @param onTaken - called when this member has taken a firing, with the last one that was granted before. */
   constructor(
     private readonly locks: Locks,
     private readonly name: string,
     private readonly settings: Settings,
+    private readonly onTaken: (atMs: number, previousMs: number) => void,
   ) {}
 
   /** Returns the planned time of the latest firing that any member has claimed. */
@@ -74,7 +76,11 @@ export class Claims {
   }
 
   #fire(atMs: number, timeoutMs?: number): Promise<Claim> {
-    return this.locks.claimFiring(this.#key(), atMs, { lock: this.#runLock(atMs), ...(timeoutMs && { timeoutMs }) });
+    return this.locks.claimFiring(this.#key(), atMs, {
+      lock: this.#runLock(atMs),
+      onTaken: (previousMs) => this.onTaken(atMs, previousMs),
+      ...(timeoutMs && { timeoutMs }),
+    });
   }
 
   /** Records a time as the firing of a second schedule. */

@@ -40,12 +40,16 @@ export interface ScheduleEvents {
    * This member did not start a firing.
    *
    * - `overlap`: an earlier run was still in progress. One member reports it.
-   * - `recovery`: the voters cannot rule out that it ran, or that a later firing did.
+   * - `recovery`: it was due before the voters were ready, after a first start or a recovery, or a
+   *   later firing has started before it.
    * - `no-quorum`: the voters did not grant it within `graceMs`, and `error` says why. A member on
    *   the other side of a partition may have run it.
    */
   skipped: { readonly at: Date; readonly reason: 'overlap' | 'recovery' | 'no-quorum'; readonly error?: unknown };
-  /** This member was more than `graceMs` late for the firings from `since` to `at`. Another may have run them. */
+  /**
+   * The firings from `since` to `at` did not start here. Either this member was more than `graceMs`
+   * late, and another may have run them. Or it has claimed the next firing, and found that nobody did.
+   */
   missed: { readonly since: Date; readonly at: Date };
   /** The function threw or rejected. */
   failed: { readonly at: Date; readonly error: unknown };

@@ -16,9 +16,11 @@ const RETRY_MS = 250;
 /** The bounds of the timeout of one claim. */
 const CLAIM_MS_MIN = 1000;
 const CLAIM_MS_MAX = 10_000;
-/** Overdue firings are claimed this far apart, or half their period if that is shorter. */
-const SPACING_MS = 1000;
-/** How long a firing waits for the claim of the previous one, whose member may also have crashed. */
+/** How long a firing waits for the end of the previous run, or half its period if that is shorter. */
+const OVERLAP_MS = 1000;
+/** How long a new leader of the voters may take to receive the release of a lock. */
+const HANDOVER_MS = 3000;
+/** How long a firing waits for the claim of an earlier one, whose member may also have crashed. */
 const PENDING_MS = 5000;
 /** How long closing waits for runs before it aborts their signals, and again afterwards. */
 const STOP_MS = 5000;
@@ -32,7 +34,7 @@ export class Schedule implements AsyncDisposable {
   readonly #claims: Claims;
   readonly #host: ModuleHost<CounterOf<'schedule'>, GaugeOf<'schedule'>>;
   readonly #events: ModuleEvents<ScheduleEvents>;
-  /** Aborts when closing starts. A firing that is already due is still claimed. */
+  /** Aborts when closing starts. A claim that has begun continues. */
   readonly #stopping = new AbortController();
   /** Aborts when runs and claims must end. */
   readonly #stopped = new AbortController();
@@ -40,6 +42,12 @@ export class Schedule implements AsyncDisposable {
   readonly #end = new End();
   #nextMs: number;
   #running = 0;
+  /** The latest firing that this member has taken, which it must run or report. */
+  #takenMs: number | undefined;
+  /** When `leave()` began. Earlier firings are still claimed, because newer members never do so. */
+  #leftMs = Number.NEGATIVE_INFINITY;
+  /** The latest series of consecutive firings that this member has reported as skipped or missed. */
+  #reported = { fromMs: 0, untilMs: 0 };
 
   /** @internal Use {@link once}. */
   constructor(locks: Locks, name: string, expression: string, run: (run: ScheduledRun) => unknown, settings: Settings) {
@@ -51,12 +59,16 @@ export class Schedule implements AsyncDisposable {
     this.#locks = locks;
     this.#run = run;
     this.#settings = settings;
-    this.#claims = new Claims(locks, name, settings);
+    this.#claims = new Claims(locks, name, settings, (atMs, previousMs) => this.#took(atMs, previousMs));
     this.#host = new ModuleHost(cluster, { kind: 'schedule', name: `${locks.name}/${name}`, clock });
     this.#events = this.#host.events({ skipped: 1, missed: 1, failed: 1 });
     this.#host.report({ gauges: () => ({ running: this.#running }) });
     // Runs finish in the first step of `leave()`, while they can still use all modules.
-    this.#host.onDetach(cluster.shell.extend({ drain: () => this.close() }));
+    const drain = () => {
+      if (!this.#end.begun) this.#leftMs = this.#nowMs;
+      return this.close();
+    };
+    this.#host.onDetach(cluster.shell.extend({ drain }));
     this.#host.onLeave(() => {
       this.#stopped.abort(closed());
       return this.close();
@@ -125,25 +137,21 @@ export class Schedule implements AsyncDisposable {
     while (Number.isFinite(this.#nextMs) && !this.#stopped.signal.aborted) {
       const atMs = this.#nextMs;
       const nowMs = this.#nowMs;
+      if (signal.aborted && atMs > this.#leftMs) return;
       if (this.#locks.isClosed) {
         this.#host.log('warn', 'stopped, because its locks are closed');
         return void this.close();
       }
       if (nowMs < atMs) {
-        if (signal.aborted) return;
         await sleep(this.#host.clock, Math.min(atMs - nowMs, TIMER_MS_MAX), signal);
-        if (signal.aborted) return;
       } else if (nowMs < this.#deadlineOf(atMs)) {
         this.#nextMs = timetable.after(atMs);
         await this.#attempt(atMs);
-        if (signal.aborted) return;
       } else {
         let lastMs = Math.max(atMs, timetable.latest(nowMs - this.#settings.graceMs));
         if (nowMs < this.#deadlineOf(lastMs)) lastMs = Math.max(atMs, timetable.latest(lastMs - 1));
         this.#nextMs = timetable.after(lastMs);
-        const late = `woke up ${Math.round(nowMs - atMs)} ms late (option graceMs)`;
-        this.#host.failed('missed', 'missed a firing', late, 'warn');
-        this.#events.emit('missed', { since: new Date(atMs), at: new Date(lastMs) });
+        this.#miss(atMs, lastMs, `this member woke up ${Math.round(nowMs - atMs)} ms late (option graceMs)`);
       }
     }
   }
@@ -192,12 +200,15 @@ export class Schedule implements AsyncDisposable {
         const claim = hasClaimed ? await this.#claims.claim(atMs, this.#timeoutUntil(deadlineMs)) : undefined;
         if (claim && claim.outcome !== 'taken') this.#settle(atMs, claim);
         else if (this.#settings.retry) this.#spawn(this.#standBy(atMs));
+        // The confirmation failed here, but the voters may have it. No other member would report that.
+        else if (this.#takenMs === atMs) this.#settle(atMs, { outcome: 'skipped' });
         return;
       } catch (error) {
         await sleep(this.#host.clock, RETRY_MS, signal);
-        if (signal.aborted || this.#locks.isClosed) return;
-        if (this.#nowMs < deadlineMs) continue;
-        this.#skip({ at: new Date(atMs), reason: 'no-quorum', error });
+        const hasEnded = signal.aborted || this.#locks.isClosed;
+        if (!hasEnded && this.#nowMs < deadlineMs) continue;
+        if (!hasEnded || this.#takenMs === atMs) this.#skip({ at: new Date(atMs), reason: 'no-quorum', error });
+        if (hasEnded) return;
         // Firings that expired during the last claim have the same cause.
         const untilMs = Math.min(this.#nowMs, deadlineMs + CLAIM_MS_MAX);
         for (; this.#deadlineOf(this.#nextMs) <= untilMs; this.#nextMs = this.#timetable.after(this.#nextMs))
@@ -208,32 +219,31 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * A claim rules out all earlier firings. So when firings are overdue, as after a change of the
-   * voters' leader, this waits until the others have stopped claiming earlier ones. It also
-   * waits briefly for the previous run, whose start or end may have been delayed in the same way.
-   * @returns false if another member has claimed the firing.
+   * A claim rules out all earlier firings. So this waits while another member is claiming one, or may
+   * be about to. It also waits briefly for the previous run, and longer after a change of the voters'
+   * leader, which delays the release of its lock.
+   * @returns false if another member has claimed this firing or a later one.
    */
   async #awaitTurn(atMs: number, deadlineMs: number): Promise<boolean> {
     const { signal } = this.#stopped;
-    const spacingMs = Math.min(SPACING_MS, (this.#nextMs - atMs) / 2);
-    let seenMs: number | undefined;
+    const overlapMs = Math.min(OVERLAP_MS, (this.#nextMs - atMs) / 2);
+    let seen = { state: '', sinceMs: 0 };
     for (;;) {
-      const { atMs: latestMs, isPending } = await this.#latest(deadlineMs, signal);
-      if (latestMs === undefined) return true;
+      const { atMs: latestMs, firstMs = 0, isPending, ledMs } = await this.#latest(deadlineMs, signal);
+      if (latestMs === undefined || atMs < firstMs) return true;
       if (latestMs >= atMs) return false;
       const nowMs = this.#nowMs;
-      const pendingUntilMs = Math.min(this.#deadlineOf(latestMs), atMs + PENDING_MS, deadlineMs - 2 * spacingMs);
-      if (isPending && nowMs < pendingUntilMs) {
-        await sleep(this.#host.clock, RETRY_MS, signal);
-        continue;
+      if (nowMs + 2 * overlapMs >= deadlineMs) return true;
+      const state = `${latestMs} ${isPending}`;
+      if (state !== seen.state) seen = { state, sinceMs: nowMs };
+      const waitedMs = nowMs - seen.sinceMs;
+      const closedMs = Math.max(latestMs, this.#reported.untilMs, nowMs - this.#settings.graceMs);
+      const isBehind = (isPending && nowMs < this.#deadlineOf(latestMs)) || this.#timetable.after(closedMs) < atMs;
+      if (!isBehind || waitedMs >= PENDING_MS) {
+        if (waitedMs >= overlapMs && ledMs >= HANDOVER_MS) return true;
+        if (!(await this.#claims.wouldOverlap(this.#timeoutUntil(deadlineMs), signal))) return true;
       }
-      if (latestMs === seenMs) return true;
-      const oldestOpenMs = this.#timetable.after(Math.max(latestMs, nowMs - this.#settings.graceMs));
-      if (nowMs + 2 * spacingMs >= deadlineMs) return true;
-      const isOnTime = oldestOpenMs >= atMs && nowMs - atMs < spacingMs;
-      if (isOnTime && !(await this.#claims.wouldOverlap(this.#timeoutUntil(deadlineMs), signal))) return true;
-      seenMs = latestMs;
-      await sleep(this.#host.clock, spacingMs, signal);
+      await sleep(this.#host.clock, RETRY_MS, signal);
     }
   }
 
@@ -259,11 +269,43 @@ export class Schedule implements AsyncDisposable {
   #skip(event: ScheduleEvents['skipped']): void {
     const why = {
       overlap: 'an earlier run is still in progress (option overlap)',
-      recovery: 'the voters have no record from that time, or have granted a later firing',
+      recovery:
+        'it was due before the voters were ready, which is normal at a first start and after a recovery, or a later firing started before it',
       'no-quorum': errorMessage(event.error),
     };
-    this.#host.failed('skipped', 'skipped a firing', why[event.reason], 'warn');
+    this.#report('skipped', event.at.getTime(), event.at.getTime(), why[event.reason]);
     this.#events.emit('skipped', event);
+  }
+
+  /** Reports the firings that a claim has ruled out, except those that this member has reported already. */
+  #took(atMs: number, previousMs: number): void {
+    if (this.#takenMs === atMs) return;
+    this.#takenMs = atMs;
+    const { fromMs, untilMs } = this.#reported;
+    for (const [afterMs, beforeMs] of [
+      [previousMs, Math.min(fromMs, atMs)],
+      [Math.max(previousMs, untilMs), atMs],
+    ] as const) {
+      const sinceMs = this.#timetable.after(afterMs);
+      if (sinceMs < beforeMs)
+        this.#miss(sinceMs, this.#timetable.latest(beforeMs - 1), 'the voters have no record of a run on any member');
+    }
+  }
+
+  #miss(sinceMs: number, atMs: number, why: string): void {
+    this.#report('missed', sinceMs, atMs, why);
+    this.#events.emit('missed', { since: new Date(sinceMs), at: new Date(atMs) });
+  }
+
+  /** Counts and logs firings that did not start. Unlike other repeated failures, each is logged. */
+  #report(what: 'skipped' | 'missed', fromMs: number, untilMs: number, why: string): void {
+    const before = this.#reported;
+    if (untilMs > before.untilMs)
+      this.#reported = { fromMs: this.#timetable.after(before.untilMs) < fromMs ? fromMs : before.fromMs, untilMs };
+    const [from, until] = [fromMs, untilMs].map((ms) => new Date(ms).toISOString());
+    const which = from === until ? `the firing of ${from}` : `the firings from ${from} to ${until}`;
+    this.#host.count(what);
+    this.#host.log('warn', `${what} ${which}: ${why}`);
   }
 
   async #execute(atMs: number, claim: Extract<Claim, { lock: unknown }>): Promise<void> {

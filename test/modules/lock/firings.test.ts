@@ -12,6 +12,7 @@ const fire = (table: LockTable, atMs: number, key = 'a', { schedule = 'job', ter
 describe('the table', () => {
   test('gives a firing to one client, which may repeat it', () => {
     const table = new LockTable();
+    fire(table, T + 1, 'b');
     expect([fire(table, T + 2), fire(table, T + 2), fire(table, T + 2, 'b')]).toEqual(['yours', 'yours', 'taken']);
     expect([fire(table, T + 1), fire(table, T + 3, 'b'), fire(table, T + 2)]).toEqual(['taken', 'yours', 'taken']);
   });
@@ -21,6 +22,11 @@ describe('the table', () => {
     expect(fire(table, T)).toBe('skipped');
     expect(fire(table, T + 1, 'a', { term: termAt(T) + 5 })).toBe('yours');
     expect(fire(table, T + 9000, 'a', { term: termAt(T + 9000) })).toBe('skipped');
+  });
+
+  test('skips firings from before the first recorded one', () => {
+    const table = new LockTable();
+    expect([fire(table, T + 2), fire(table, T + 1, 'b')]).toEqual(['yours', 'skipped']);
   });
 
   test('changes nothing that a released voter also keeps', () => {
@@ -60,7 +66,11 @@ describe('members', () => {
     await harness.within(Promise.all(granted.map(({ lock }) => lock.release())), 1000);
     expect(await outcomes(T)).toEqual(Array(5).fill('taken'));
     expect(await outcomes(T + 2)).toEqual(['granted', 'taken', 'taken', 'taken', 'taken']);
-    expect(await harness.within(ada.lastFiring('job'), 1000)).toEqual({ atMs: T + 2, isPending: false });
+    expect(await harness.within(ada.lastFiring('job'), 1000)).toMatchObject({
+      atMs: T + 2,
+      firstMs: T,
+      isPending: false,
+    });
   });
 
   test('read holders, tokens and waiters from the voters', async () => {

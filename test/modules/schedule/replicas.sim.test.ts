@@ -40,6 +40,7 @@ test.each([1, 2])('scaling and a rolling deployment skip no firing (seed %i)', a
       return pause(50);
     });
     schedule.on('skipped', (event) => runs.length > 0 && skipped.push(event));
+    schedule.on('missed', (event) => skipped.push(event));
     live.push(member);
   };
   const stop = async (members: Cluster[]) => {

@@ -120,6 +120,70 @@ describe('at most once', () => {
   });
 });
 
+describe('firings that do not run', () => {
+  test('a survivor reports the claim of a crashed member', async () => {
+    const { locks, member, start, shifted, times, events, until } = await jobs(4);
+    await until(1);
+    start(3, EACH_TEN);
+    start(0, EACH_TEN, { clock: shifted(() => -100) });
+    await until(15);
+    vi.spyOn(locks[3] as Locks, 'tryAcquire').mockImplementation(() => member(3).close().then(failing('crashed')));
+    await until(21);
+    events.length = 0;
+    await until(41);
+    expect([times(), events]).toEqual([[10, 30, 40], ['missed 20-20']]);
+  });
+
+  test('a new member waits for a slow one, and reports a stuck one', async () => {
+    for (const [stallMs, ran, reported] of [
+      [3000, range(1, 14), []],
+      [9000, [1, ...range(4, 14)], ['missed 2-3']],
+    ] as const) {
+      const { locks, start, times, events, until, pause } = await jobs(4);
+      const slow = locks[3] as Locks;
+      const lastFiring = slow.lastFiring.bind(slow);
+      start(3, EACH_SECOND);
+      await until(1.5);
+      vi.spyOn(slow, 'lastFiring').mockImplementationOnce((name) => pause(stallMs).then(() => lastFiring(name)));
+      await until(3.5);
+      start(0, EACH_SECOND);
+      await until(14.9);
+      expect([times(), events]).toEqual([ran, reported]);
+    }
+  });
+
+  test('a leaving member first runs its overdue firings', async () => {
+    const { h, locks, member, start, times, until, pause } = await jobs(4);
+    const slow = locks[3] as Locks;
+    const lastFiring = slow.lastFiring.bind(slow);
+    vi.spyOn(slow, 'lastFiring').mockImplementationOnce((name) => pause(3000).then(() => lastFiring(name)));
+    start(3, EACH_SECOND);
+    await until(3.5);
+    await h.within(member(3).leave(), 5000);
+    expect(times()).toEqual([1, 2, 3]);
+  });
+
+  test('a member that stops reports the firing it took', async () => {
+    const { h, locks, member, start, events, until } = await jobs(4);
+    vi.spyOn(locks[3] as Locks, 'tryAcquire').mockRejectedValue(new Error('no response'));
+    start(3, EACH_TEN);
+    await until(11);
+    await h.within(member(3).leave(), 8000);
+    expect(events).toEqual(['no-quorum 10']);
+  });
+
+  test('each skipped firing is logged with its time', async () => {
+    const { member, start, until, pause } = await jobs(3);
+    const warn = vi.spyOn(member(0).logger, 'warn');
+    start(0, EACH_TEN, {}, () => pause(25_000));
+    await until(35);
+    expect(warn.mock.calls.map(([text]) => /skipped the firing of \S+:(\d\d)\.000Z/.exec(text)?.[1])).toEqual([
+      '20',
+      '30',
+    ]);
+  });
+});
+
 describe('options', () => {
   test.each([
     [{}, [10, 30], ['overlap 20', 'overlap 40']],
@@ -146,17 +210,17 @@ describe('options', () => {
   });
 
   test.each([
-    ['none', [10, 50]],
-    ['last', [10, 40, 50]],
-  ] as const)('catchUp %s after a time without any runner', async (catchUp, ran) => {
-    const { h, start, times, until } = await jobs(3);
+    ['none', [10, 50], 'missed 20-40'],
+    ['last', [10, 40, 50], 'missed 20-30'],
+  ] as const)('catchUp %s after a time without any runner', async (catchUp, ran, reported) => {
+    const { h, start, times, events, until } = await jobs(3);
     const first = start(0, EACH_TEN, { catchUp });
     await until(11);
     await h.within(first.close(), 100);
     await until(45);
     for (const by of [1, 2]) start(by, EACH_TEN, { catchUp });
-    await until(51);
-    expect(times()).toEqual(ran);
+    await until(56);
+    expect([times(), events]).toEqual([ran, [reported]]);
   });
 
   test.each([
