@@ -25,10 +25,11 @@ export default {
     '{bench,demo,tools}/**/*.mjs',
     'tools/**/*.ts',
     '!bench/peers/**',
-    '!test/system/frameworks/projects/**',
     '!tools/typedoc/**',
     '*.{mjs,js,ts}',
   ],
+  // These have packages of their own.
+  ignore: ['test/system/frameworks/projects/**'],
   // Installed by the packages of tools/.
   ignoreDependencies: [
     '@rollup/plugin-node-resolve',
@@ -40,9 +41,10 @@ export default {
     'react',
     'rollup',
     'socket.io',
+    'socket.io-adapter',
     'socket.io-client',
     'webpack',
     'workerd',
   ],
-  ignoreBinaries: ['go', 'unshare', 'WebKitWebDriver', 'Xvfb'],
+  ignoreBinaries: ['go', 'openssl', 'unshare', 'WebKitWebDriver', 'Xvfb'],
 };

@@ -7,7 +7,7 @@ import { GossipError } from '../base/errors.js';
 import { checkKind } from '../base/read-options.js';
 
 /** The longest channel name, in UTF-8. Source: the limit of tags. */
-export const NAME_BYTES_MAX = 255;
+const NAME_BYTES_MAX = 255;
 /** The largest encoded presence state. Source: guess; a name, an avatar URL and a cursor. */
 export const PRESENCE_BYTES_MAX = 1024;
 /** How long presence outlives a broken connection. Source: guess; several reconnect attempts. */

@@ -298,7 +298,7 @@ export function leafRequest(
 }
 
 /** Parses a `Cookie` header. */
-export function readCookies(header: string | null): Record<string, string> {
+function readCookies(header: string | null): Record<string, string> {
   const pairs = (header ?? '').split(';').flatMap((pair) => {
     const at = pair.indexOf('=');
     return at > 0 ? [[pair.slice(0, at).trim(), pair.slice(at + 1).trim()] as const] : [];

@@ -68,7 +68,7 @@ export class Sessions {
       authorize: options.authorize,
       policy: options.policy,
       access: this.access,
-      count: this.count,
+      countConnection: this.count,
       ended: (client) => {
         this.#clients.delete(client);
         this.#checkEmpty();

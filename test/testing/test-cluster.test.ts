@@ -16,7 +16,7 @@ async function start(size: number, options = {}) {
 }
 
 /** As Jest does, which also replaces `queueMicrotask`. */
-function useFakeTimers() {
+function fakeTimers() {
   const timers = ['setTimeout', 'clearTimeout', 'setImmediate', 'setInterval', 'clearInterval'] as const;
   vi.useFakeTimers({ toFake: [...timers, 'Date', 'performance', 'queueMicrotask'] });
 }
@@ -25,7 +25,7 @@ afterEach(() => void vi.useRealTimers());
 
 describe.each(['real', 'fake'])('with %s timers', (timers) => {
   test('members know each other and exchange messages at once', async () => {
-    if (timers === 'fake') useFakeTimers();
+    if (timers === 'fake') fakeTimers();
     const { members } = await start(5);
     expect(members.map(alive)).toEqual(Array(5).fill(5));
     const [a, b] = members;
@@ -38,7 +38,7 @@ describe.each(['real', 'fake'])('with %s timers', (timers) => {
 });
 
 test('a partition splits the views, and healing joins them', async () => {
-  useFakeTimers();
+  fakeTimers();
   const { members, partition, heal } = await start(3);
   partition(members[0]);
   await vi.advanceTimersByTimeAsync(60_000);
@@ -49,7 +49,7 @@ test('a partition splits the views, and healing joins them', async () => {
 });
 
 test('another member leads after the leader has crashed', async () => {
-  useFakeTimers();
+  fakeTimers();
   const { members, crash, add } = await start(3, { tags: ['api'] });
   const options = { name: 'main', voters: { tag: 'api', expect: 3 } };
   const elections = await Promise.all(members.map((member) => createElection(member, options)));
@@ -62,7 +62,7 @@ test('another member leads after the leader has crashed', async () => {
 });
 
 test('an offline client receives what it missed after healing', async () => {
-  useFakeTimers();
+  fakeTimers();
   const { members, connect, partition, heal } = await start(2);
   const [servers, gateway] = [createChannels(members[0]), members[1]];
   const client = connect(
@@ -87,7 +87,7 @@ test('an offline client receives what it missed after healing', async () => {
 });
 
 test('closing needs no timer and leaves none behind', async () => {
-  useFakeTimers();
+  fakeTimers();
   await (await createTestCluster(3)).close();
   vi.runAllTicks();
   expect(vi.getTimerCount()).toBe(0);

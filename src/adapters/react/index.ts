@@ -275,7 +275,7 @@ export function usePresence<State = unknown>(
     channel?.setPresence(owner, state);
     return () => channel?.setPresence(owner, undefined);
   }, [shared, name, state]);
-  return useMemo(() => users ?? new Map(), [users]);
+  return useMemo(() => (users ?? new Map()) as ReadonlyMap<string, readonly State[]>, [users]);
 }
 
 /**

@@ -26,7 +26,8 @@ export interface ClientGateway {
   readonly authorize: Authorize | undefined;
   readonly policy: LeafPolicy;
   readonly access: AccessControl;
-  count(name: string, detail?: string): void;
+  /** Counts `leaf.NAME`, as for the connections of leaves. */
+  countConnection(name: string, detail?: string): void;
   ended(connection: ClientConnection): void;
 }
 
@@ -100,7 +101,7 @@ export class ClientConnection implements SessionLine {
       return;
     }
     const reason = `the client reads too slowly: its queue exceeds limits.queueBytesMax (${queueBytesMax})`;
-    this.gateway.count('sendQueueFull', reason);
+    this.gateway.countConnection('sendQueueFull', reason);
     this.#close(CLOSE.slow, reason, true);
   }
 

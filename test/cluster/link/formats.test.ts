@@ -70,7 +70,7 @@ describe('codecs', () => {
     const logger = recorder();
     const [h, first, second] = await pair({ logger }, { codec: renamed, logger });
     const received = collect(first);
-    const leaf = await h.leafAt(first, {}, { codec: renamed });
+    const leaf = await h.leafAt(first, { expose: [{ message: note, broadcast: true }] }, { codec: renamed });
     for (const sender of [second, leaf]) await h.within(sender.broadcast(note, 7), 1000);
     await h.until(() => received.length === 2, 1000);
     expect(received).toEqual([7, 7]);

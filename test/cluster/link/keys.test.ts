@@ -51,8 +51,8 @@ test('a frame that decompresses beyond the limit is dropped', async () => {
   await h.clock.advance(1000);
   const heard: string[] = [];
   b.on('message', ({ data }) => heard.push(`${data}`));
-  a.broadcast(defineMessage(200), 'x'.repeat(6000));
-  // In the same turn they would be one packet.
+  // Only a best-effort message is never split into smaller frames.
+  void a.send(b.id, defineMessage(200), 'x'.repeat(6000), { reliable: false });
   await h.clock.advance(10);
   a.broadcast(defineMessage(200), 'small');
   await h.clock.advance(1000);

@@ -81,7 +81,12 @@ function watch(cluster: Cluster, [criteria, fits]: (typeof CRITERIA)[number]) {
 class Played {
   readonly closed = new AbortController().signal;
   /** The parts that a module host uses. */
-  readonly shell = { options: { clock: plainClock() }, closed: this.closed, extend: () => {} };
+  readonly shell = {
+    options: { clock: plainClock() },
+    closed: this.closed,
+    extend: () => {},
+    status: { include: () => {} },
+  };
   readonly #rows = new Map<string, Member>();
   readonly #handlers = new Map<string, Set<(event: ClusterEvent) => unknown>>();
   readonly #random: Random;

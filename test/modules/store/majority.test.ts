@@ -52,7 +52,7 @@ test('who has crashed counts, also when the cluster has forgotten it, and for wh
   const { h, members, stores } = await group(4, { tombstoneMs: 60_000 });
   await crash(h, members.slice(2));
   const why =
-    /^1 of 2 members confirmed the write in time; .*; 2 dead or unreachable members count toward the majority until store\.forget\(\) removes them: /;
+    /^1 of 2 members confirmed the write in time; .*; 2 dead or unreachable members count toward the majority until "isogossip forget ID" or store\.forget\(\) removes them: /;
   expect(await outcome(h, stores[0])).toMatch(why);
   await h.clock.advance(120_000);
   expect(members[0]?.members()).toHaveLength(2);

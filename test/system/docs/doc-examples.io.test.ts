@@ -58,7 +58,9 @@ test('the examples run', { timeout: 60_000 }, () => {
   const examples = all.filter(({ name, example }) => example && !ELSEWHERE.includes(name) && !usesFramework(example));
   expect(examples.length).toBeGreaterThan(40);
   const functions = examples.map(({ name, example = '' }) => {
-    const code = example.replace(/^import \{ (.*) \} from ('.*');$/gm, 'const { $1 } = await load($2);');
+    const code = example
+      .replace(/^import \{ (.*) \} from ('.*');$/gm, 'const { $1 } = await load($2);')
+      .replace(/^export /gm, '');
     const given = 'async ({ channels, cluster, locks, storage, sim, transport }: any) =>';
     return `examples[${JSON.stringify(name)}] = ${given} {{\n${code}\n}};`;
   });
