@@ -7,14 +7,18 @@ import type { MemberId } from '../../base/member-id.js';
 import type { AddressedPacket } from '../../wire/packet.js';
 import type { Answer, Input, Outgoing } from '../input.js';
 import type { KnownMember, MemberRow } from '../membership/row.js';
-import type { Way } from '../stream/fallback.js';
 import { type RequestContext, type RequestInput, Requests } from './requests.js';
 
 interface MemberRequestContext extends RequestContext {
   readonly streams: {
     hopTo(to: KnownMember): MemberRow | undefined;
     lostAtGateway(id: MemberId, messages: number): void;
-    wayTo(hop: MemberRow, messageType: number, payloadBytes: number, allowsDatagram: boolean): Way;
+    wayTo(
+      hop: MemberRow,
+      messageType: number,
+      payloadBytes: number,
+      allowsDatagram: boolean,
+    ): 'stream' | 'datagram' | 'none';
     add(
       hop: MemberRow,
       packet: AddressedPacket,
