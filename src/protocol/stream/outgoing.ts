@@ -21,6 +21,10 @@ const PIECE_BYTES_MIN = 256;
 const SEGMENTS_MAX = 1024;
 /** Source: the most that a packet with lists may have. Only a fast path has a window that allows it. */
 const BATCH_BYTES_MAX = 256 * 1024;
+/** Bytes per millisecond of the slowest link that is supported, 128 kbit/s. */
+const RATE_MIN = 16;
+/** The longest wait for a retransmission before the next. Source: a third of the time that ends a stream. */
+const REPEAT_MS_MAX = 10_000;
 const EMPTY = new Uint8Array();
 
 /** A message, request or response in a stream. */
@@ -90,10 +94,11 @@ interface InFlight {
   readonly seq: number;
   readonly pieces: readonly Piece[];
   readonly bytes: number;
-  readonly sentMs: number;
-  readonly flightBytes: number;
-  readonly windowBytes: number;
-  readonly urgent: boolean;
+  /** These four describe its latest transmission. */
+  sentMs: number;
+  flightBytes: number;
+  windowBytes: number;
+  urgent: boolean;
   isRepeated: boolean;
 }
 
@@ -121,7 +126,12 @@ export class Outgoing {
   #nextSeq = 0;
   #acked = 0;
   #round = 0;
-  #mustRepeat = false;
+  /** The next batch to transmit. It is below `#nextSeq` while batches are retransmitted. */
+  #sendSeq = 0;
+  /** Bytes of the batches without an ack that are still to be retransmitted. */
+  #missingBytes = 0;
+  /** Until then, the latest retransmission may still be on its way in a connection that was replaced. */
+  #repeatedUntilMs = Number.NEGATIVE_INFINITY;
   /** When the poll was sent that measures the round trip of a new stream. */
   #measuringMs: number | undefined;
   #handled = 0;
@@ -238,7 +248,8 @@ export class Outgoing {
 
   /** Whether {@link take} has something to return. */
   get canSend(): boolean {
-    return this.#mustRepeat || (this.#turns.size > 0 && this.#flightBytes < this.#window.bytes);
+    const hasData = this.#sendSeq < this.#nextSeq || this.#turns.size > 0;
+    return hasData && this.#flightBytes - this.#missingBytes < this.#window.bytes;
   }
 
   /**
@@ -246,8 +257,7 @@ export class Outgoing {
    * @param isFinal - ignores the window, because no ack will be read any more.
    */
   take(isFinal = false): Batch[] {
-    const batches = this.#mustRepeat ? this.#flight.toArray().map((batch) => this.#repeat(batch)) : [];
-    this.#mustRepeat = false;
+    const batches: Batch[] = [];
     const { limits, nowMs } = this.owner;
     if (this.#nextSeq === 0 && [...this.#turns].some((lane) => lane.acceptedBytes > this.#window.bytes)) {
       // Full batches would show the bandwidth and not the length of the path.
@@ -256,6 +266,10 @@ export class Outgoing {
     }
     const windowBytes = isFinal ? Number.POSITIVE_INFINITY : this.#window.bytes;
     const roomMax = Math.floor(Math.min(windowBytes / 2, fitting(BATCH_BYTES_MAX, limits)));
+    for (const batch of this.#sendSeq < this.#nextSeq ? this.#flight.toArray() : []) {
+      if (this.#flightBytes - this.#missingBytes >= windowBytes) break;
+      if (batch.seq === this.#sendSeq) batches.push(this.#repeat(batch));
+    }
     while (this.#turns.size > 0 && this.#flightBytes < windowBytes) {
       const pieces: Piece[] = [];
       const bytes = this.#fill(pieces, roomMax);
@@ -265,6 +279,7 @@ export class Outgoing {
       const flightBytes = this.#flightBytes;
       const urgent = flightBytes >= windowBytes / 2 || this.#turns.size > 0 || !this.isEstablished;
       const seq = this.#nextSeq++;
+      this.#sendSeq = this.#nextSeq;
       this.#flight.push({ seq, pieces, bytes, sentMs: nowMs, flightBytes, windowBytes, urgent, isRepeated: false });
       const segments = pieces.map(({ segment }) => segment);
       batches.push(this.#batch(seq, urgent, segments));
@@ -274,7 +289,12 @@ export class Outgoing {
 
   /** A batch that only asks for an ack. */
   poll(): Batch {
-    return this.#batch(this.#nextSeq, true, []);
+    return this.#batch(this.#sendSeq, true, []);
+  }
+
+  /** A connection has closed, so a retransmission that is missing will not arrive later. */
+  interrupted(): void {
+    this.#repeatedUntilMs = Number.NEGATIVE_INFINITY;
   }
 
   #batch(seq: number, urgent: boolean, segments: Segment[]): Batch {
@@ -284,7 +304,14 @@ export class Outgoing {
 
   /** A request that has failed meanwhile must not run, so it is withdrawn. */
   #repeat(batch: InFlight): Batch {
-    batch.isRepeated = true;
+    const { nowMs } = this.owner;
+    this.#sendSeq++;
+    this.#missingBytes -= batch.bytes;
+    batch.sentMs = nowMs;
+    batch.flightBytes = this.#flightBytes - this.#missingBytes;
+    batch.windowBytes = this.#window.bytes;
+    batch.urgent = true;
+    this.#repeatedUntilMs = nowMs + Math.min(batch.flightBytes / RATE_MIN, REPEAT_MS_MAX);
     const segments = batch.pieces.map(({ item, segment, isLast }) =>
       this.owner.isWanted(item) ? segment : bare(isLast ? 'void' : 'skip', item.lane),
     );
@@ -363,10 +390,8 @@ export class Outgoing {
     this.#measuringMs = undefined;
     const advances = next > this.#acked;
     if (advances) this.#release(next);
-    if (status === 'missing' && round === this.#round && next === this.#acked && next < this.#nextSeq) {
-      this.#round++;
-      this.#mustRepeat = true;
-    }
+    const isMissing = status === 'missing' && round === this.#round && next === this.#acked && next < this.#sendSeq;
+    if (isMissing && (nowMs >= this.#repeatedUntilMs || !this.#flight.first?.isRepeated)) this.#rewind();
     if (handled !== this.#handled) this.#handledMs = nowMs;
     this.#handled = handled;
     for (const { lane: number, consumed } of credits) {
@@ -381,6 +406,18 @@ export class Outgoing {
     return advances || this.size < size;
   }
 
+  /**
+   * Starts to retransmit, with the smallest window. The batches may only be queued on a link that
+   * has become slow, and sending them all again would keep that link full of copies.
+   */
+  #rewind(): void {
+    this.#round++;
+    this.#sendSeq = this.#acked;
+    this.#missingBytes = this.#flightBytes;
+    this.#window.restart();
+    for (const batch of this.#flight.toArray()) batch.isRepeated = true;
+  }
+
   #release(next: number): void {
     const { nowMs } = this.owner;
     let measured: InFlight | undefined;
@@ -388,8 +425,12 @@ export class Outgoing {
       const batch = this.#flight.shift() as InFlight;
       this.#flightBytes -= batch.bytes;
       for (const { item, isLast } of batch.pieces) if (isLast) item.arrivedMs = nowMs;
-      // The ack of another batch may have been delayed, or may be that of an earlier transmission.
-      if (batch.urgent && !batch.isRepeated) measured = batch;
+      if (batch.seq >= this.#sendSeq) {
+        this.#sendSeq++;
+        this.#missingBytes -= batch.bytes;
+      }
+      // The ack of a batch that is not urgent may have been delayed.
+      else if (batch.urgent) measured = batch;
     }
     if (measured) this.#window.measured(nowMs - measured.sentMs, measured.flightBytes, measured.windowBytes);
     this.#ackedMs = nowMs;

@@ -344,6 +344,7 @@ export class Streams {
       peer.doubtMs = NEVER;
       return false;
     }
+    peer.outgoing.interrupted();
     peer.doubtMs = Math.min(peer.doubtMs, this.context.nowMs);
     peer.isDown ||= failure === 'refused' || (failure === 'failed' && peer.polls > 0);
     this.#pollIn(peer, Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** peer.polls), false);

@@ -19,6 +19,11 @@ export class SendWindow {
 
   constructor(private readonly bytesMax: number) {}
 
+  /** Data was lost or is stuck, so the measured rate no longer holds. */
+  restart(): void {
+    this.bytes = WINDOW_BYTES_MIN;
+  }
+
   /**
    * Takes the round-trip time of a batch.
    * @param flightBytes - the bytes in flight when it was sent, including its own.

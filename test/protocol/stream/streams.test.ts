@@ -70,6 +70,24 @@ describe('flow', () => {
     for (const { out } of [pair.a, pair.b]) expect(out.queueMsMax).toBeLessThan(500);
   });
 
+  test('does not fill a link that became slow with copies', () => {
+    const pair = new StreamPair();
+    const { a, b } = pair;
+    a.send(4_000_000);
+    pair.run(1000);
+    pair.link({ bytesPerS: 125_000 });
+    const [before, large] = [a.out.packets.length, a.send(2_000_000)];
+    for (let s = 0; s < 60 && large.deliveredMs.length === 0; s++) {
+      pair.run(1000);
+      // Pings wait in the queue, so the connection is replaced. A poll on the new one passes the queue.
+      const poll = a.out.packets.filter(({ batch }) => batch?.segments.length === 0).at(-1);
+      if (poll) b.streams.receive(poll, a.row);
+    }
+    expect(large).toMatchObject({ deliveredMs: [expect.any(Number)] });
+    const segments = a.out.packets.slice(before).flatMap(({ batch }) => batch?.segments ?? []);
+    expect(segments.reduce((sum, { payload }) => sum + payload.length, 0)).toBeLessThan(4_500_000);
+  });
+
   test('fills a fast link with a long round trip', () => {
     const pair = new StreamPair().link({ bytesPerS: 12_500_000, latencyMs: 50 });
     const sent = times(15, () => pair.a.send(1_000_000));
