@@ -35,6 +35,8 @@ const MESSAGES: Record<Carrier, string> = {
 };
 /** Probe intervals between two tries until it is certain. Source: guess. */
 const PAUSE = 0.5;
+/** For this many probe intervals, a late ack shows that a connection is only slow. Source: guess. */
+const LATE = 10;
 /** Pieces of news that make a ping large: 10 kB, and compressed 2 kB still. Source: the most that a packet has. */
 const FILLING = 256;
 /** Without a datagram from anybody for so many probe intervals none reach us: in each somebody asks us, or answers. Source: guess. */
@@ -78,9 +80,14 @@ export class Paths {
 
   /** A member has acknowledged data that a connection carried. */
   connected(row: MemberRow): void {
-    if (!this.#failed.reliable.get(row.id)) return;
-    this.#failed.reliable.set(row.id, 0);
-    this.context.incidents.end(CARRIERS.reliable.code, row.id);
+    this.#passed(row, 'reliable');
+  }
+
+  /** A carrier has worked after all, so the tries that have failed prove nothing. */
+  #passed({ id }: MemberRow, carrier: 'reliable' | 'large'): void {
+    if (!this.#failed[carrier].get(id)) return;
+    this.#failed[carrier].set(id, 0);
+    this.context.incidents.end(CARRIERS[carrier].code, id);
   }
 
   /** A carrier has failed toward a member that may live. */
@@ -112,9 +119,11 @@ export class Paths {
 
   #tried(row: MemberRow, carrier: Carrier, lives: boolean): void {
     // Without an answer by either carrier the member is dead, which we shall know soon, or slow: that shows nothing.
-    const failed = (this.#failed[carrier].get(row.id) ?? 0) + Number(lives);
+    // After a pause of our own, the ack may have been waiting to be read.
+    const counts = lives && this.context.nowMs >= this.context.pausedUntilMs;
+    const failed = (this.#failed[carrier].get(row.id) ?? 0) + Number(counts);
     this.#failed[carrier].set(row.id, failed);
-    if (lives && failed === CARRIERS[carrier].tries) {
+    if (counts && failed === CARRIERS[carrier].tries) {
       if (carrier === 'datagram') this.#lost.add(row.id);
       const message = `${row.id} at ${row.address} ${MESSAGES[carrier]}`;
       this.context.incidents.begin({ code: CARRIERS[carrier].code, member: row.id, message });
@@ -132,7 +141,14 @@ export class Paths {
   /** Pings by one carrier, whatever is known of the path. */
   #ping(row: MemberRow, carrier: Carrier, done: (answers: boolean) => void): void {
     const { pings, self, timing } = this.context;
-    const seq = pings.expectAck(row.id, timing.probeIntervalMs * CARRIERS[carrier].patience, done, true);
+    let isOver = false;
+    const end = (answers: boolean) => {
+      if (!isOver) done(answers);
+      else if (answers && (carrier === 'reliable' || carrier === 'large')) this.#passed(row, carrier);
+      isOver = true;
+    };
+    const seq = pings.expectAck(row.id, timing.probeIntervalMs * LATE, end, true);
+    this.context.schedule(timing.probeIntervalMs * CARRIERS[carrier].patience, () => end(false));
     const ping = { type: 'ping', seq, from: self.id, news: [] } as const;
     if (carrier === 'large') this.context.sendAlone(row.address, { ...ping, news: this.#filling(row) });
     else {

@@ -132,6 +132,21 @@ describe('send', () => {
     expect(atB).toEqual(['small', large]);
   });
 
+  test('does not take slow connections for a blocked path', async () => {
+    const logger = recorder();
+    const [h, a, b] = await pair({ logger }, {});
+    const { transport } = a.shell.link;
+    const { send } = transport;
+    transport.send = async (address, frame, options) => {
+      if (!options.reliable) return send(address, frame, options);
+      const copy = frame.slice();
+      h.clock.schedule(3000, () => void send(address, copy, options).catch(() => {}));
+    };
+    await a.send(b.id, note, 'x'.repeat(5000));
+    await h.clock.advance(40_000);
+    expect(logger.lines.filter((line) => line.startsWith('warn'))).toEqual([]);
+  });
+
   test('keeps a reliable message for the connection that returns', async () => {
     const [h, a, b] = await pair();
     const atB = received(b);
