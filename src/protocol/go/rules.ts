@@ -13,6 +13,7 @@ import { v1Part } from '../addresses.js';
 import type { Contact, GoRules } from '../go-rules.js';
 import type { Answer, ExchangeDone, Outgoing, PacketSource } from '../input.js';
 import { isActive, type MemberRow } from '../membership/row.js';
+import { isNativeOnly } from '../message-types.js';
 import { Exchanges } from './exchanges.js';
 import { Introductions } from './introductions.js';
 import { LeafRequests } from './leaf-requests.js';
@@ -100,6 +101,9 @@ class V1Rules implements GoRules, Rules {
       context.drop('packetsForOthers', packet.targetId);
     } else if (packet.message.kind !== 'ping' && !context.members.get(packet.senderId)) {
       this.#onStranger(packet, source);
+    } else if (isNativeOnly(packet.type) && context.members.get(packet.senderId)?.dialect === 'native') {
+      // Modules trust native senders, and no Go peer is given such a message to relay.
+      context.drop('packetsMisplaced', `v1 type ${packet.type} with the id of a native member`);
     } else return true;
     return false;
   }

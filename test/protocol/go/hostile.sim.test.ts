@@ -1,6 +1,7 @@
 /** What a v1 peer may say without harm: members that do not exist, old packets again, floods, times from the future. */
 import { expect } from 'vitest';
 import { memberIdFromBytes } from '../../../src/base/member-id.js';
+import { msgpack } from '../../../src/codec/msgpack.js';
 import type { V1Message, V1Packet } from '../../../src/wire/v1/packet.js';
 import type { GoLikePeer } from '../../../tools/sim/go-like-peer.js';
 import { tries } from '../../support/effort.js';
@@ -118,4 +119,24 @@ test('nobody can speak for a native in v1', 2, (seed) => {
   sim.run(30_000);
   expect(trouble()).toEqual([]);
   expect(sim.view(0).find(({ index }) => index === 1)?.metadata).toEqual({});
+});
+
+test("a Go peer cannot reach modules with a native member's id", 1, (seed) => {
+  const { sim, gos } = mixed(seed, 3, 1);
+  const go = gos[0] as GoLikePeer;
+  const payload = msgpack().encode('forged');
+  const direct = { targetId: sim.id(0) };
+  const forge = (type: number, change: Partial<V1Packet>) => {
+    sim.inject(0, from(go, type, { kind: 'data', payload }, { senderId: sim.id(1), ...change }), { reliable: true });
+  };
+  for (const type of [94, 96, 104, 120, 127]) {
+    for (const change of [{}, direct, { ...direct, replyExpected: true }]) forge(type, change);
+  }
+  sim.run(5000);
+  expect(sim.deliveries).toEqual([]);
+  expect(sim.stats(0).packetsMisplaced).toBe(15);
+  // Go peers do relay the broadcasts of applications.
+  forge(128, {});
+  sim.run(5000);
+  expect(sim.deliveries.map(({ to }) => to)).toEqual([0, 2]);
 });
