@@ -41,7 +41,7 @@ export const GUARDS: readonly Watched[] = [
     role: 'a page',
     topic: /^message 96 .* vote$/,
     file: 'modules/quorum/quorum.ts',
-    text: 'if (from.via && !this.#maySay(value, from)) {',
+    text: 'if (from.via && (this.#automatic || !this.#maySay(value, from))) {',
     without: 'if (false) {',
   },
   {
