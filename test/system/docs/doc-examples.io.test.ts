@@ -9,7 +9,7 @@ import { ts } from '../../support/typescript.js';
 import { documented } from './doc-examples.js';
 
 /** Examples for other platforms, which are only compiled here. The tests of those platforms run the same calls. */
-const ELSEWHERE = ['bunWebSockets', 'hibernatingWebSockets', 'indexedDbStorage', 'sharedTabs'];
+const ELSEWHERE = ['bunWebSockets', 'connect', 'hibernatingWebSockets', 'indexedDbStorage', 'sharedTabs'];
 
 const all = documented();
 
@@ -40,6 +40,7 @@ const AROUND = `
     const other = await createCluster({ transport: network.transport(), tags: ['worker'] });
     other.on(isogossip.defineMessage(1000), () => {});
     other.handle(isogossip.defineRequest(1001), ({ data }) => data.length);
+    other.handle(isogossip.defineRequest('add'), ({ data }) => data.length);
     other.handle(isogossip.defineRequest(1002), () => new Uint8Array(1));
     const cluster = await createCluster({ transport: network.transport(), join: other.address });
     while (cluster.members({ state: 'alive' }).length < 2) await new Promise(setImmediate);
