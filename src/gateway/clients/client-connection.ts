@@ -116,7 +116,7 @@ export class ClientConnection implements SessionLine {
   }
 
   #options(): WebSocketConnectionOptions {
-    const { clients, count } = this.gateway;
+    const { clients, countConnection: count } = this.gateway;
     return {
       limits: clients.connectionLimits,
       highWaterBytes: this.#limits.queueBytesMax / SLOW_SHARE,
