@@ -51,7 +51,7 @@ test('a flood of broadcasts, in which members crash, part and join', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 5036dc04d1f907e7, told df375e0c, counters 896b1456"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 16e8573df23b7042, told c8ffbccf, counters f8b7c2ad"`);
 });
 
 test('Go peers among members', () => {

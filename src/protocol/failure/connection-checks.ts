@@ -41,6 +41,8 @@ interface Use {
 export class ConnectionChecks {
   /** Pings by the reliable carrier without an ack, by their sequence numbers. */
   readonly #pings = new Map<number, object>();
+  /** Until when the ping on a member's new connection may take. */
+  readonly #renewedUntilMs = new WeakMap<MemberRow, number>();
   #used = new Map<MemberId, Use>();
 
   constructor(private readonly context: CheckContext) {}
@@ -48,13 +50,17 @@ export class ConnectionChecks {
   /** A ping was sent by the reliable carrier. */
   pinged(row: MemberRow, seq: number): void {
     const { context } = this;
-    const timer = context.schedule(context.timing.probeIntervalMs * SILENT, () => {
+    const silentMs = context.timing.probeIntervalMs * SILENT;
+    const timer = context.schedule(silentMs, () => {
       this.#pings.delete(seq);
       // After a pause of our own its ack may wait to be read.
       if (context.nowMs < context.pausedUntilMs) return;
+      // Otherwise each silent ping would start its own series of new connections, which overloads a slow member for good.
+      if (context.nowMs < (this.#renewedUntilMs.get(row) ?? 0)) return;
       context.count('connectionsRenewed');
       context.emit({ type: 'renew', address: row.address });
       if (isHelping(seq) || !isActive(row)) return;
+      this.#renewedUntilMs.set(row, context.nowMs + silentMs);
       context.paths.doubt(row, 'reliable');
       // Neither the old connection nor a new one: that is evidence against a suspect, as a failed dial is. It makes no new suspects: an
       // isolated member would soon suspect all others.

@@ -229,6 +229,15 @@ test('a connection without an ack is replaced, and the member is pinged by the n
   context.pings.verify(context.row(1));
   expect(brief(context.pass(1801))).toEqual(['ping m1 reliably', 'ping m1 reliably']);
   expect(effects).toEqual([{ type: 'renew', address: 'm1' }]);
+  // Further silent pings do not add to the rate of new connections.
+  for (let n = 0; n < 10; n++) {
+    context.pings.verify(context.row(1));
+    context.pass(100);
+  }
+  context.pass(5000);
+  effects.length = 0;
+  context.pass(1800);
+  expect(effects).toEqual([{ type: 'renew', address: 'm1' }]);
 });
 
 test('datagrams to a member are lost when six get no ack and connections carry them, though it is slow now and then', () => {
