@@ -11,6 +11,7 @@ test.each(some(GUARDS))('$role finds out that $file lacks a guard', async ({ rol
   const play = await broken(guard);
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
     const troubles = await play(role, seed, topic).catch((error) => [String(error)]);
+    expect(troubles.join()).not.toContain('no recorded packet');
     if (troubles.length > 0) return;
   }
   expect.fail('nobody found out');

@@ -25,7 +25,7 @@ export const GUARDS: readonly Watched[] = [
   },
   {
     role: 'a stranger',
-    topic: /count propose/,
+    topic: /^message 130$/,
     file: 'protocol/history.ts',
     text: 'return false;\n    }\n    ofSender.add(messageId);',
     without: 'return direct;\n    }\n    ofSender.add(messageId);',

@@ -14,7 +14,7 @@ import type { Packet } from '../../../src/protocol/input.js';
 import { Random } from '../../../src/protocol/random.js';
 import { gossipV1 } from '../../../src/v1.js';
 import { ALL_PACKETS } from '../../../src/wire/native/gateway-packets.js';
-import type { MemberRecord, NativePacket } from '../../../src/wire/packet.js';
+import type { MemberRecord, NativePacket, StreamPacket } from '../../../src/wire/packet.js';
 import type { V1Message, V1Packet, V1State } from '../../../src/wire/v1/packet.js';
 import { Wire } from '../../../src/wire/wire.js';
 import { mutate } from '../../support/mutate.js';
@@ -87,11 +87,14 @@ export class Words {
     this.bender = new Bender(this.random, () => [...words, this.time(), this.time() + (1n << 44n)]);
     for (const frame of world.frames) this.#hear(sealed.decode(frame, false) as Packet, frame);
     for (const frame of world.pageFrames) this.#hear(open.decode(frame, false) as Packet, frame);
-    this.#topic = this.bender.pick([...this.#kinds.keys()].filter((kind) => topic.test(kind)));
+    const topics = [...this.#kinds.keys()].filter((kind) => topic.test(kind));
+    if (topics.length === 0) throw new Error(`no recorded packet matches ${topic}`);
+    this.#topic = this.bender.pick(topics);
   }
 
   #hear(packet: Packet, frame: Uint8Array): void {
     if (packet.dialect === 'v1') return;
+    if (packet.type === 'stream') for (const one of itemsOf(packet)) this.#hear(one, frame);
     if (packet.type === 'relay') {
       for (const one of packet.messages)
         this.#keep(`gossip ${kindOf(one)}`, { packet: { ...packet, messages: [one] }, frame });
@@ -145,6 +148,11 @@ export class Words {
     const to = 'to' in own && random.below(4) === 0 ? { to: bender.pick(this.world.servers).cluster.id } : {};
     if (own.type === 'relay') return { ...own, messages: own.messages.map((one) => this.#bent(one, address)) };
     if ('messageType' in own) return { ...this.#bent(own as Carrier, address), ...to };
+    if (own.type === 'stream' && own.batch && random.below(4) > 0) {
+      // Only the segments of a batch that opens a new stream are read.
+      const batch = { ...own.batch, stream: this.time(), seq: 0, round: 0, opening: 0n };
+      return bender.bend({ ...own, batch }, random.below(3)) as NativePacket;
+    }
     return bender.bend({ ...own, ...to }, random.below(3)) as NativePacket;
   }
 
@@ -199,6 +207,15 @@ export class Words {
     }
     return mutate(this.random.uint32(), this.world.frames.slice(0, 100), 4);
   }
+}
+
+/** The whole messages and requests in a stream packet, in the form in which released members send them. */
+function itemsOf({ from, receiver: to, batch }: StreamPacket): Carrier[] {
+  return (batch?.segments ?? []).flatMap(({ kind: type, route, messageId, code, total, payload }) =>
+    (type === 'message' || type === 'request') && total === payload.length
+      ? [{ type, from, to, ...route, messageId, messageType: code as number, payload }]
+      : [],
+  );
 }
 
 /** Of what kind a message is: those of one type may mean very different things. */

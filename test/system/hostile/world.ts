@@ -102,6 +102,9 @@ export class World {
       await this.within((await this.within(locks.acquire('each'), 20_000)).release(), 5000);
       cluster.handle({ type: 200, schema: undefined, answerSchema: undefined }, ({ data }) => data);
       cluster.broadcast({ type: 129, schema: undefined }, { hello: i });
+      // A datagram, which no stream protects from being replayed.
+      const next = this.servers[(i + 1) % VOTERS.length] as Server;
+      await cluster.send(next.cluster.id, { type: 130, schema: undefined }, i, { reliable: false });
       await this.within(
         cluster.request(this.page.id, { type: 200, schema: undefined, answerSchema: undefined }, i).catch(() => {}),
         5000,
