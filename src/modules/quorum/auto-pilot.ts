@@ -91,6 +91,8 @@ export class Pilot {
   #settleUntilMs = NEVER;
   /** When a leader was last heard, or else when this member began to wait for one. */
   #ledAtMs: number;
+  /** When another member last led. Replicas that only it knew need time to find its successor. */
+  #followedAtMs = NEVER;
   #polledAtMs = NEVER;
   #polls: number;
   #steered = { key: '', atMs: NEVER };
@@ -400,8 +402,12 @@ export class Pilot {
     const next = (names: readonly string[]) => names[turn % names.length];
     this.#polledAtMs = this.nowMs;
     if (this.leader !== undefined) this.#ask(this.leader);
-    else if (this.origin)
-      this.#ask(next([...new Set([...this.voters, ...votersOf(this.#electorate(this.origin)).map(nameOf)])]));
+    else if (this.origin) {
+      const voters = [...new Set([...this.voters, ...votersOf(this.#electorate(this.origin)).map(nameOf)])];
+      // All of them are asked before any is reported as missing.
+      const isLastCall = !this.problem && this.nowMs - this.#ledAtMs >= (LOST - 1) * this.options.leaseMs;
+      for (const name of isLastCall ? voters : [next(voters)]) this.#ask(name);
+    }
     if (this.options.isCandidate || this.leader === undefined) this.#ask(next(this.options.tagged()));
   }
 
@@ -424,6 +430,7 @@ export class Pilot {
     const hasGrown = leader?.needs && !log.configuration.next && this.voters.length >= Math.min(expect, VOTERS_MAX);
     if (replica.isPaused && nowMs >= this.#holdUntilMs && (hasGrown || nowMs >= this.#settleUntilMs))
       this.#input({ type: 'resume' });
+    if (following) this.#followedAtMs = nowMs;
     if (!leader) return;
     if (term < this.#floor) this.#input({ type: 'raise', term: this.#floor });
     const wanted = this.#peers.wanted(replica, origin, this.#leavingAtMs !== undefined, tagged(), nowMs);
@@ -446,7 +453,8 @@ export class Pilot {
       const unknown = tagged().filter((name) => !peers.isLeaving(name));
       if (this.nowMs >= this.#polledAtMs + leaseMs / 16)
         for (const name of [...candidates, ...unknown]) this.#ask(name);
-      if (candidates.length === 0 && (unknown.length === 0 || forMs >= SETTLE * leaseMs)) {
+      const knowsAll = unknown.length === 0 && this.nowMs >= this.#followedAtMs + leaseMs;
+      if (candidates.length === 0 && (knowsAll || forMs >= SETTLE * leaseMs)) {
         this.#end();
         this.#exit(peers.names);
       }

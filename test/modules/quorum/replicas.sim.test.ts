@@ -186,6 +186,12 @@ const SCENARIOS: Record<string, Scenario> = {
 
 const { SEED, SEEDS = tries(400, 160), FROM = 1 } = process.env;
 const ALL = Object.entries(SCENARIOS);
+const worldOf = (seed: number) => new ReplicasWorld(seed, [1, 1, 2, 3, 3][seed % 5] as number);
+
+test.each([
+  [947, 'scaling keeps the quorum, also when most pods leave at once'],
+  [1404, 'crashed voters are replaced while a majority is left'],
+])('seed %i: %s', (seed, name) => (SCENARIOS[name] as Scenario)(worldOf(seed)));
 
 test.each(ALL)(
   '%s',
@@ -193,7 +199,7 @@ test.each(ALL)(
     const count = SEED ? 1 : Math.ceil(Number(SEEDS) / ALL.length);
     let leaderships = 0;
     for (let seed = Number(SEED ?? FROM), left = count; left > 0; seed++, left--) {
-      const world = new ReplicasWorld(seed, [1, 1, 2, 3, 3][seed % 5] as number);
+      const world = worldOf(seed);
       await scenario(world).catch((error) => {
         error.message += `\nreplay: SEED=${seed} npx vitest run test/modules/quorum/replicas.sim -t '${name}'`;
         throw error;
