@@ -78,6 +78,9 @@ test.each([
   }
   const [[page], [, other]] = tabs as [[Page, string], [Page, string]];
   await ask(page, 'sees', [other]);
-  expect(await ask(page, 'sum', other, [2, 3])).toBe(5);
+  const sum = ask(page, 'sum', other, [2, 3]);
+  // The example's `expose` has no requests between tabs.
+  if (startGateway === edgeExample) await expect(sum).rejects.toThrow(/the gateway does not allow it/);
+  else expect(await sum).toBe(5);
   expect(carrying.size).toBe(connections);
 });
