@@ -18,7 +18,7 @@ export interface HeldLock {
   readonly waiting: number;
 }
 
-/** @internal The result of `Locks.claimFiring`. */
+/** The result of `Locks.claimFiring`. */
 export type Firing =
   | { readonly outcome: 'granted'; readonly lock: Lock }
   /**
@@ -28,7 +28,7 @@ export type Firing =
    */
   | { readonly outcome: 'taken' | 'overlap' | 'skipped' };
 
-/** @internal */
+/** */
 export type LockQuorum = HostedQuorum<Command, Answer, Question, unknown>;
 
 /** @throws GossipError `ERR_OPTION` */
@@ -49,7 +49,7 @@ interface TableClientOptions {
   tryAcquire(name: string, timeoutMs: number): Promise<Lock | undefined>;
 }
 
-/** @internal The latest firing of a schedule. It is pending while its client is still taking the lock. */
+/** The latest firing of a schedule. It is pending while its client is still taking the lock. */
 export interface LastFiring {
   readonly atMs: number | undefined;
   readonly isPending: boolean;
@@ -59,7 +59,7 @@ export interface LastFiring {
   readonly ledMs: number;
 }
 
-/** @internal */
+/** */
 export interface FiringOptions {
   readonly lock?: string;
   readonly timeoutMs?: number;

@@ -80,6 +80,8 @@ const HELLO = /^isogossip 1 (\S+)( window)?$/;
 const HELLO_ROOM = 32;
 /** The side that accepts appends this to the address in its hello, which older peers do not read. */
 const PACED = '#paced';
+
+const NOT_READING = 'the peer sends but does not read';
 /** Progress is reported at most this often. Source: well below the shortest deadline of a leaf. */
 const PROGRESS_MS = 100;
 /** Bytes of an incomplete message that count as progress. Source: 0.25 s at 128 kbit/s. */
@@ -386,7 +388,7 @@ export class WebSocketConnection {
         // Acknowledgements pile up for a peer that sends and never reads.
         if (this.#frames.overheadBytes(this.#buffered) <= 2 * this.#options.limits.sendQueueBytesMax)
           this.#progressed();
-        else this.#refuse('stalledConnections', CLOSE.full, 'the peer sends but does not read');
+        else this.#refuse('stalledConnections', CLOSE.full, NOT_READING);
       },
     });
   }
@@ -418,7 +420,7 @@ export class WebSocketConnection {
     const text = this.#tells && this.usable ? this.#window.due() : undefined;
     if (text === undefined) return;
     if (this.retainedBytes + text.length > this.#options.limits.sendQueueBytesMax) {
-      this.#refuse('stalledConnections', CLOSE.full, 'the peer sends but does not read');
+      this.#refuse('stalledConnections', CLOSE.full, NOT_READING);
       return;
     }
     try {
