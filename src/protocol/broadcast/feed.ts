@@ -70,6 +70,8 @@ export class Feed {
   /** The neighbor has missed messages or announcements, and gets an offer when the queue is empty. */
   #owesOffer = false;
   #failedMs: number | undefined;
+  /** When probing began. That is later than the failure if nothing was owed then. */
+  #probingSinceMs: number | undefined;
   /** Losses that only a receipt revealed, since a message was last confirmed. */
   #losses = 0;
   #probeTimer: object | undefined;
@@ -97,7 +99,7 @@ export class Feed {
       },
       recovered: () => {
         context.timers.cancel(this.#probeTimer);
-        this.#failedMs = this.#probeTimer = undefined;
+        this.#failedMs = this.#probingSinceMs = this.#probeTimer = undefined;
         this.offer();
       },
     });
@@ -242,7 +244,7 @@ export class Feed {
 
   #flow(): void {
     const { receipts } = this;
-    if (this.#failedMs !== undefined) this.#probeSoon(this.#failedMs);
+    if (this.#failedMs !== undefined) this.#probeSoon();
     while (receipts.hasRoom && this.#names.length + this.#queue.length > 0) {
       if (this.#names.length > 0) this.#sendNames();
       else this.#sendMessages(receipts.window.bytes / 2);
@@ -251,19 +253,21 @@ export class Feed {
     if (this.#owesOffer && this.#names.length + this.#queue.length === 0) this.offer();
   }
 
-  #probeSoon(failedMs: number): void {
+  #probeSoon(): void {
     const { context } = this;
     if (this.#probeTimer || !(this.#owesOffer || this.#queue.length > 0)) return;
-    const ageMs = context.nowMs - failedMs;
+    const sinceMs = this.#probingSinceMs ?? context.nowMs;
+    this.#probingSinceMs = sinceMs;
+    const ageMs = context.nowMs - sinceMs;
     const delayMs =
       this.#losses > 0 && ageMs === 0
         ? PROBE_MAX_MS * 2 ** (this.#losses - 1)
         : Math.min(Math.max(ageMs, PROBE_MIN_MS), PROBE_MAX_MS);
     this.#probeTimer = context.schedule(ageMs < OUTAGE_MS ? delayMs : STALLED_MS / 3, () => {
       this.#probeTimer = undefined;
-      if (context.nowMs - failedMs >= STALLED_MS) this.#abandon();
+      if (context.nowMs - sinceMs >= STALLED_MS) this.#abandon();
       this.receipts.probe();
-      this.#probeSoon(failedMs);
+      this.#probeSoon();
     });
   }
 

@@ -8,7 +8,7 @@ import type { Simulation } from '../../../src/testing/index.js';
 import { activeView, until, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
-const test = seeded();
+const test = seeded(8);
 
 const GATEWAYS = 3;
 const MEMBERS = 6;
