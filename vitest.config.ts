@@ -49,7 +49,7 @@ const seeded: Options = { setupFiles: ['test/support/seeds.ts'] };
  */
 const pure: Options = { ...seeded, isolate: false, testTimeout: 180_000 };
 
-/** The projects of `npm test`. They run at the same time. */
+/** The projects that need only the root's `npm ci`. They can run at the same time. */
 const main: Options[] = [
   { ...pure, name: 'unit', include: ['test/**/*.test.ts'], exclude: [...IO, ...SIM, ...MEMORY] },
   { ...pure, name: 'sim', include: SIM },

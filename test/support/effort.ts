@@ -1,5 +1,5 @@
 /**
- * How much the tests try, and with which seeds. CI and `CI=1 npm test` try everything, other runs a
+ * How much the tests try, and with which seeds. With `CI=1` they try everything, and otherwise a
  * share. Seeds are fixed unless the environment says otherwise: `SEED=n` uses that seed alone,
  * `SEEDS=n` uses n seeds, and `FROM=n` starts at seed n instead of 1.
  */

@@ -6,7 +6,7 @@ import { test } from 'vitest';
 import { RUN_SEED, tries } from '../effort.js';
 
 /**
- * @param few - seeds outside of CI.
+ * @param few - seeds without `CI=1`.
  * @returns a function that declares one test and calls it with each seed.
  */
 export function seeded(
