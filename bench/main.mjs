@@ -1,6 +1,6 @@
 // `npm run bench`: isogossip beside the Go library, hashicorp/memberlist, moleculer and js-libp2p's gossipsub, all measured on
 // this machine in one run. README.md says how each figure is made and what it counts; page.mjs makes docs/performance.md of it.
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -112,6 +112,7 @@ const QUICK = {
   rooms: { clients: 200, actions: 400 },
 };
 
+const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 const startedMs = performance.now();
 
 function progress(text) {
@@ -127,6 +128,7 @@ async function run({ quick, json, only, beside }) {
   const { kinds, skipped } = OURS_ALONE.includes(only) ? { kinds: [], skipped: [] } : findKinds(scratch, progress);
   const namespace = await openNamespace();
   namespace.close?.();
+  if (kinds.length === 0) kinds.push({ name: 'isogossip', version });
   const report = { quick, date: new Date().toISOString().slice(0, 10), machine: machine(), kinds: kinds.map(named) };
   const loads = [];
   const take = async (part, measure) => {

@@ -399,7 +399,8 @@ const page = `# Performance
 
 - Date and host: ${taken}.
 - Versions: ${versions}. "gossip" is the Go library github.com/paularlott/gossip.
-- Load average at the end of each benchmark: ${load.join(', ')}. ${process.env.PAGE_NOTE ?? 'Other programs shared the benchmark host, which made the results worse.'}
+- Load average at the end of each benchmark: ${load.join(', ')}. Other programs shared the host in the earlier runs, which made their results worse.
+- Results from an earlier run are those of isogossip 0.1.0.
 
 The benchmarks run every library with its default options and one process per member. For time, traffic and memory, an "${RATIO}" ratio below 1 means that isogossip needs less than the other library.
 

@@ -6,6 +6,8 @@ import { installNpm, root } from './processes.mjs';
 import { brokerVersion, cpuUs, inScene, missingBroker, sum } from './scene.mjs';
 
 const REDIS_ADAPTER = 'Socket.IO with Redis';
+/** Keeps each process below a usual limit of open files. */
+const CLIENTS_PER_PROCESS = 10_000;
 const MEASURES = {
   chatUs: ['CPU per chat message', 'µs'],
   presenceUs: ['CPU per presence update', 'µs'],
@@ -54,7 +56,7 @@ function bundleAdapter() {
     outfile: join(root, 'bench/peers/dist.adapter/adapter.mjs'),
     bundle: true,
     format: 'esm',
-    packages: 'external',
+    external: ['node:*', 'socket.io-adapter'],
     plugins: [{ name: 'keep the rest of dist', setup: ({ onResolve }) => onResolve({ filter: /^\.\.\// }, keep) }],
   });
 }
@@ -65,7 +67,13 @@ function play(settings) {
     const brokers = kind === 'redis' ? [await broker('redis')] : [];
     const startServer = (index) => start('rooms-server.mjs', { ...settings, index });
     const servers = await Promise.all(Array.from({ length: settings.servers }, (_, index) => startServer(index)));
-    const users = await start('rooms-clients.mjs', settings);
+    const parts = Math.ceil(clients / CLIENTS_PER_PROCESS);
+    const startPart = (_, part) => start('rooms-clients.mjs', { ...settings, clients: clients / parts, part });
+    const programs = await Promise.all(Array.from({ length: parts }, startPart));
+    const shared = (numbers) => numbers.map((number) => number / parts);
+    const users = {
+      call: (name, ...numbers) => Promise.all(programs.map((one) => one.call(name, ...shared(numbers)))),
+    };
     const total = async (name) => sum(await Promise.all(servers.map((server) => server.call(name))));
     const usedUs = () => cpuUs([...servers, ...brokers]);
     const perAction = async (name, times, perSecond) => {

@@ -1,7 +1,7 @@
-// All clients of ../rooms.mjs, in rooms of ten that are spread over the servers.
+// Clients of ../rooms.mjs, in rooms of ten that are spread over the servers.
 import { built, HOST, paced, serve, TEXT, until } from './commands.mjs';
 
-const { kind, clients: count, servers } = JSON.parse(process.argv[2]);
+const { kind, clients: count, servers, part } = JSON.parse(process.argv[2]);
 const ROOM_SIZE = 10;
 let received = 0;
 let sent = 0;
@@ -28,13 +28,15 @@ async function channelClient(user, name, urls) {
 async function socketIoClient(user, room, urls) {
   const socket = io(urls[0], { transports: ['websocket'], forceNew: true, auth: { user, room, status: 0 } });
   const present = new Map();
-  const add = (one) => present.set(one.id, one);
+  // The list from fetchSockets can still have a socket whose 'gone' event has arrived.
+  const gone = new Set();
+  const add = (one) => gone.has(one.id) || present.set(one.id, one);
   // A load balancer would pick another server.
   socket.io.on('reconnect_attempt', (attempt) => Object.assign(socket.io, { uri: urls[attempt % urls.length] }));
   socket.on('chat', () => received++);
   socket.on('present', add);
   socket.on('all', (all) => all.forEach(add));
-  socket.on('gone', (id) => present.delete(id));
+  socket.on('gone', (id) => gone.add(id) && present.delete(id));
   socket.on('disconnect', () => present.clear());
   await new Promise((resolve) => socket.once('all', resolve));
   return {
@@ -56,9 +58,9 @@ const pick = (n) => (n * 37) % count;
 
 async function open(i) {
   const urls = Array.from({ length: servers }, (_, k) => `ws://${HOST}:${8080 + ((i + k) % servers)}`);
-  statuses.set(`user-${i}`, 0);
+  statuses.set(`user-${part}-${i}`, 0);
   const create = kind === 'channels' ? channelClient : socketIoClient;
-  clients[i] = await create(`user-${i}`, `room-${Math.floor(i / ROOM_SIZE)}`, urls);
+  clients[i] = await create(`user-${part}-${i}`, `room-${part}-${Math.floor(i / ROOM_SIZE)}`, urls);
 }
 
 function isCurrent(client) {
@@ -76,7 +78,7 @@ serve({
   presence: (times, perSecond) =>
     paced(times, perSecond, () => {
       const i = pick(++lastStatus);
-      statuses.set(`user-${i}`, lastStatus);
+      statuses.set(`user-${part}-${i}`, lastStatus);
       clients[i].setStatus(lastStatus);
     }),
   settled: () =>

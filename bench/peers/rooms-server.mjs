@@ -76,7 +76,9 @@ async function redis() {
   const { createAdapter } = await import('@socket.io/redis-adapter');
   const { Redis } = await import('ioredis');
   const client = new Redis(BROKER_PORT, HOST);
-  const io = await socketIo(createAdapter(client, client.duplicate()));
+  const subscriber = client.duplicate();
+  await Promise.all([client, subscriber].map((one) => once(one, 'ready')));
+  const io = await socketIo(createAdapter(client, subscriber));
   // The response to the ping shows that Redis has all earlier commands.
   return () => io.close().then(() => client.ping());
 }
