@@ -5,6 +5,5 @@
 export type { AutomaticVoters, RecoverOptions } from '../quorum/index.js';
 export { LOCK_LIMITS } from './commands.js';
 export { createLocks, type LocksOptions } from './create-locks.js';
-export type { Lock } from './lock.js';
+export type { HeldLock, Lock } from './lock.js';
 export type { AcquireOptions, Locks } from './locks.js';
-export type { HeldLock } from './table-client.js';

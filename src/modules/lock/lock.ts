@@ -1,6 +1,7 @@
 /** A lock, as its holder has it. */
 
 import { GossipError } from '../../base/errors.js';
+import type { MemberId } from '../../index.js';
 
 /** The part of `Locks` that a lock uses. */
 export interface LockOwner {
@@ -93,4 +94,15 @@ export class Lock implements AsyncDisposable {
     const how = this.#released ? 'was released' : 'was lost: it was not renewed by a majority of the voters in time';
     return new GossipError('ERR_LOCK_LOST', `lock ${this.name} ${how}`);
   }
+}
+
+/** A lock that is held, as the voters know it. */
+export interface HeldLock {
+  readonly name: string;
+  /** The id of the member that holds it. */
+  readonly holder: MemberId;
+  /** The holder's fencing token. */
+  readonly token: number;
+  /** How many acquisitions are waiting for it. */
+  readonly waiting: number;
 }

@@ -14,12 +14,11 @@ import { isNamed } from '../quorum/names.js';
 import { moduleMessage } from '../wire-types.js';
 import { type ClientEffect, type ClientInput, LockClient, type RefusalCode } from './client.js';
 import { type Answer, type Call, type Command, isAnswer } from './commands.js';
-import { Lock } from './lock.js';
+import { type HeldLock, Lock } from './lock.js';
 import {
   checkName,
   type Firing,
   type FiringOptions,
-  type HeldLock,
   type LastFiring,
   type LockQuorum,
   TableClient,

@@ -2,21 +2,10 @@
 import { isWhole } from '../../base/carried.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
-import type { Clock, MemberId } from '../../index.js';
+import type { Clock } from '../../index.js';
 import type { HostedQuorum } from '../quorum/quorum.js';
 import { type Answer, type Command, type FireAnswer, hasControl, LOCK_LIMITS, type Question } from './commands.js';
-import type { Lock } from './lock.js';
-
-/** A lock that is held, as the voters know it. */
-export interface HeldLock {
-  readonly name: string;
-  /** The id of the member that holds it. */
-  readonly holder: MemberId;
-  /** The holder's fencing token. */
-  readonly token: number;
-  /** How many acquisitions are waiting for it. */
-  readonly waiting: number;
-}
+import type { HeldLock, Lock } from './lock.js';
 
 /** The result of `Locks.claimFiring`. */
 export type Firing =
@@ -28,7 +17,6 @@ export type Firing =
    */
   | { readonly outcome: 'taken' | 'overlap' | 'skipped' };
 
-/** */
 export type LockQuorum = HostedQuorum<Command, Answer, Question, unknown>;
 
 /** @throws GossipError `ERR_OPTION` */
@@ -59,7 +47,6 @@ export interface LastFiring {
   readonly ledMs: number;
 }
 
-/** */
 export interface FiringOptions {
   readonly lock?: string;
   readonly timeoutMs?: number;
