@@ -406,7 +406,7 @@ describe('nothing is left lying about', () => {
       [
         '**/node_modules',
         '**/dist',
-        'dist.*',
+        '**/dist.*',
         'docs/api',
         '.ci/out',
         'test/support/vectors/**/*.json',
