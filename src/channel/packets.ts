@@ -10,7 +10,7 @@ import { bool, type Field, oneOf, struct, type Table, union, varint } from '../w
 import { ticket } from '../wire/native/ticket.js';
 import type { ChannelMessage, Position, PresenceChange } from './port.js';
 
-/** What a gateway allows on one connection. */
+/** The gateway's limits for one connection. */
 export interface Terms {
   /** How many calls, and how many bytes of them, may wait for their results. */
   readonly messages: number;

@@ -1,4 +1,4 @@
-/** What `isogossip/client` exports on every platform, beside `connect`. */
+/** The exports of `isogossip/client` that all platforms share. Each adds its own `connect`. */
 export { GossipError, type GossipErrorCode } from '../base/errors.js';
 export type { Publication, Subscription, SubscriptionEvents } from '../channel/subscription.js';
 export { defineMessage, defineRequest, type MessageType, type RequestType } from '../cluster/messaging/message.js';

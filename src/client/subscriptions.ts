@@ -22,7 +22,7 @@ export interface SubscribeOptions<State = unknown> {
   signal?: AbortSignal;
 }
 
-/** What subscriptions need of their client or leaf. */
+/** The client or leaf that owns the subscriptions. */
 export interface Host {
   readonly clock: Clock;
   readonly codec: Codec;

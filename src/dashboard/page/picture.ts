@@ -1,6 +1,6 @@
 /**
  * The cluster as a picture: members are nodes that arrange themselves (d3-force), tabs hang on their gateways, messages
- * travel as dots. What a state is, shape, colour and a word say together. It shows what it is given and decides nothing.
+ * travel as dots. Shape, colour and a label each show a member's state. It only draws its input.
  */
 import {
   forceCollide,
@@ -49,7 +49,7 @@ interface Edge {
 /** Left, top, right, bottom. */
 type Box = readonly [number, number, number, number];
 
-/** What somebody says. */
+/** A speech bubble with a member's message. */
 interface Bubble {
   group: SVGElement;
   box: SVGElement;
@@ -72,7 +72,7 @@ const STILL_MS = 1400;
 const DOTS_MAX = 150;
 const BUBBLE_MS = 5000;
 const BUBBLE_CHARS = 30;
-/** What a node needs around its centre, with its words below. */
+/** The space around a node's centre, including its label. */
 const ROOM = { x: 56, top: 68, bottom: 64 };
 /** The usual size of text, for which the picture is drawn. */
 const TEXT_PX = 16;

@@ -19,7 +19,7 @@ import { type Authorize, type ConnectionLimits, decide, type LeafPolicy, leafReq
 import type { Clients, Frame } from './clients.js';
 import { ClientSession, SECRET_BYTES, type SessionLine } from './session.js';
 
-/** What a client's connection needs of its gateway. */
+/** The parts of a gateway that a client's connection uses. */
 export interface ClientGateway {
   readonly clients: Clients;
   readonly limits: ConnectionLimits;

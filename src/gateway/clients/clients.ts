@@ -1,5 +1,5 @@
 /**
- * What the channel sessions of one gateway share: the hub, the application's callbacks, one timer, and
+ * State shared by the channel sessions of a gateway: the hub, the application's callbacks, one timer, and
  * the frames that go to many of them, each of which is encoded once.
  */
 import { isolate } from '../../base/async-context.js';
