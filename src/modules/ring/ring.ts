@@ -237,6 +237,10 @@ export class Ring implements Disposable, Iterable<Member> {
       while (this.#work.size > 0 && !closed.aborted) await Promise.allSettled(this.#work);
     }
     this.close();
+    // Without a response, callers would take this member for an owner that has no ring open.
+    new RingWire(this.#cluster, this.#tag).listen(({ kind, refuse, respond }) =>
+      kind === 'call' ? refuse() : respond(Uint8Array.of(IS_LEAVING)),
+    );
   }
 
   async #track<T>(work: Promise<T>): Promise<T> {

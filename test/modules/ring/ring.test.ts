@@ -169,6 +169,20 @@ describe('requests', () => {
 });
 
 describe('leaving', () => {
+  test('a member stays no owner while its other modules close', async () => {
+    const h = new Harness();
+    const [a, b] = (await h.members(2, () => tagged)) as [Cluster, Cluster];
+    new ModuleHost(b, { kind: 'slow' }).onLeave(() => new Promise(() => {}));
+    const [ring] = [a, b].map((member) => createRing(member, { tag: 'api' })) as [Ring];
+    for (const member of [a, b]) serve(member);
+    const key = keyOf(ring, b);
+    await h.within(ring.request(key, work, ''), 1000);
+    const left = b.leave({ timeoutMs: 5000 });
+    await h.clock.advance(1500);
+    expect(await h.within(ring.request(key, work, ''), 100)).toBe(a.id);
+    await h.within(left, 10_000);
+  });
+
   test('the handover does not wait for a slow module', async () => {
     const { h, members, rings } = await replicas(3);
     const received: string[] = [];
