@@ -20,6 +20,8 @@ export interface Call {
   packet: CallPacket;
   /** Absent when the caller no longer waits. */
   settle: Settle | undefined;
+  /** The former connection on which this request may be running. */
+  runsOn?: object | undefined;
 }
 
 /** Bounds the wait for a result. */
@@ -62,9 +64,9 @@ export class Calls {
     return this.#window.sent.size > 0;
   }
 
-  /** Whether a former gateway owes us a result. */
-  get hasFormer(): boolean {
-    return this.#calls.size > this.#window.sent.size + this.#window.waiting.size;
+  /** The requests to which a former connection owes a response. */
+  owedBy(connection: object): Call[] {
+    return [...this.#calls.values()].filter(({ runsOn }) => runsOn === connection);
   }
 
   /** Queues a call. `settle` runs exactly once, possibly before this returns. */
@@ -122,14 +124,15 @@ export class Calls {
 
   /**
    * Stops sending on the connection.
-   * @param lastRequest - the requests up to this number may have started. They stay with that gateway.
+   * @param lastRequest - the requests up to this number may have started. They stay with `connection`.
    */
-  pause(lastRequest: number): void {
+  pause(lastRequest: number, connection?: object): void {
     this.line = undefined;
     const { calls, sent } = this.#window;
     for (const call of calls) {
       if (!call.settle) this.#remove(call);
       else if (sent.has(call) && call.packet.kind === 'request' && call.packet.call <= lastRequest) {
+        call.runsOn = connection;
         this.#window.remove(call);
       }
     }
@@ -137,10 +140,9 @@ export class Calls {
   }
 
   /** Fails the requests that stayed with a gateway whose connection has ended. */
-  abandon(why: string): void {
-    const { sent, waiting } = this.#window;
+  abandon(connection: object, why: string): void {
     const error = new GossipError('ERR_UNREACHABLE', `the request may or may not have run: ${why}`);
-    for (const call of this.#calls.values()) if (!sent.has(call) && !waiting.has(call)) this.cancel(call, error);
+    for (const call of this.owedBy(connection)) this.cancel(call, error);
   }
 
   /** Fails the calls that match, or all. */

@@ -51,8 +51,10 @@ export class Connector {
   readonly #writer = new Writer();
   /** The connection that is in use or being opened. */
   #current: WebSocketConnection | undefined;
-  /** A connection whose gateway has asked us to move. */
-  #former: WebSocketConnection | undefined;
+  /** Connections whose gateways have asked us to move. They stay while they owe a response. */
+  readonly #formers = new Set<WebSocketConnection>();
+  /** The former connection that delivers messages until the next one is admitted. */
+  #serving: WebSocketConnection | undefined;
   #phase: 'paused' | 'connecting' | 'admitted' | 'closed' = 'paused';
   #wasAdmitted = false;
   /** Identifies the attempt, so that a late ticket does not start an old one. */
@@ -88,7 +90,7 @@ export class Connector {
     this.#isHidden = hidden;
     if (look || !hidden) this.wake();
     else if (asleep && this.#phase !== 'closed') {
-      this.#dropFormer('the page was hidden');
+      for (const former of this.#formers) this.#dropFormer(former, 'the page was hidden');
       this.#lost('the page was hidden');
       this.#stopTimer();
     }
@@ -96,8 +98,8 @@ export class Connector {
 
   /** Says goodbye, which ends the client's presence at once. */
   async close(): Promise<void> {
-    const connection = this.#phase === 'admitted' ? this.#current : this.#former;
-    const all = [this.#current, this.#former];
+    const connection = this.#phase === 'admitted' ? this.#current : this.#serving;
+    const all = [this.#current, ...this.#formers];
     this.#phase = 'closed';
     this.#attempts++;
     if (connection) {
@@ -156,7 +158,7 @@ export class Connector {
       },
       onClose: (_quietly, reason, code) => {
         if (this.#phase === 'closed') this.#onClosed();
-        else if (connection === this.#former) this.#dropFormer(reason);
+        else if (this.#formers.has(connection)) this.#dropFormer(connection, reason);
         else if (connection === this.#current) {
           const isOld = reason.includes(OLD_REASON);
           const why = isOld ? 'it does not support isogossip/client; upgrade isogossip on the server' : reason;
@@ -168,7 +170,7 @@ export class Connector {
   }
 
   #send(connection: WebSocketConnection | undefined, packet: ToGateway): void {
-    this.#hasSent = true;
+    this.#hasSent ||= connection === this.#current;
     // A write fails only when the connection ends, which `onClose` reports.
     connection?.write(TO_GATEWAY.encode(packet, this.#writer)).catch(() => {});
   }
@@ -176,16 +178,17 @@ export class Connector {
   #receive(connection: WebSocketConnection, packet: ToClient): void {
     const { subscriptions } = this;
     if (this.#phase === 'closed') return;
-    if (connection === this.#former) {
+    if (this.#formers.has(connection)) {
       const isResult = packet.kind === 'done' || packet.kind === 'failed';
-      if (isResult || this.#phase !== 'admitted') subscriptions.receive(packet);
-      this.#releaseFormer();
+      if (isResult || connection === this.#serving) subscriptions.receive(packet);
+      if (packet.kind === 'position') this.#send(connection, { kind: 'pong' });
+      if (connection !== this.#serving) this.#releaseFormers();
       return;
     }
     this.#silentChecks = this.#pingedAt = 0;
     if (packet.kind === 'welcome') this.#welcome(connection, packet);
     else if (packet.kind === 'refused') this.#lost(packet.reason, true);
-    else if (packet.kind === 'move') this.#move(packet.lastRequest);
+    else if (packet.kind === 'move') this.#move(connection, packet.lastRequest);
     else subscriptions.receive(packet);
     if (packet.kind === 'position' && packet.position) {
       // Timers may be suspended in a hidden page, so the gateway's packets trigger our sign of life.
@@ -198,12 +201,13 @@ export class Connector {
     const tookMs = this.options.clock.now() - this.#startedMs;
     this.#phase = 'admitted';
     this.#wasAdmitted = true;
+    this.#serving = undefined;
     this.#reconnect.failures = 0;
     this.#watch(welcome.pingIntervalMs / CHECK_MS, PING_CHECKS + tookMs / CHECK_MS);
     this.options.admitted(welcome);
     if (this.#phase !== 'admitted') return;
     this.subscriptions.begin({ terms: welcome.terms, send: (packet) => this.#send(connection, packet) });
-    this.#releaseFormer();
+    this.#releaseFormers();
   }
 
   #watch(intervalChecks: number, pingChecks: number): void {
@@ -221,27 +225,31 @@ export class Connector {
     this.#send(this.#current, { kind: 'ping' });
   }
 
-  #move(lastRequest: number): void {
-    this.#dropFormer('the gateway has closed');
-    this.subscriptions.calls.pause(lastRequest);
-    this.#former = this.#current;
+  #move(connection: WebSocketConnection, lastRequest: number): void {
+    this.subscriptions.calls.pause(lastRequest, connection);
+    this.#formers.add(connection);
+    this.#serving = connection;
     this.#current = undefined;
     this.#reconnect.advance(false);
-    this.#pause(false);
+    // No random pause: a closing gateway paces its clients.
+    void this.#connect();
   }
 
-  /** Ends the former connection once it has nothing more to give. */
-  #releaseFormer(): void {
-    if (this.#phase === 'admitted' && !this.subscriptions.calls.hasFormer) this.#dropFormer('');
+  /** Ends the former connections that have nothing more to give. */
+  #releaseFormers(): void {
+    for (const former of this.#formers) {
+      if (former !== this.#serving && this.subscriptions.calls.owedBy(former).length === 0)
+        this.#dropFormer(former, '');
+    }
   }
 
-  #dropFormer(why: string): void {
-    const former = this.#former;
-    if (!former) return;
-    this.#former = undefined;
+  #dropFormer(former: WebSocketConnection, why: string): void {
+    this.#formers.delete(former);
     former.destroy(why);
-    this.subscriptions.calls.abandon(why);
-    if (this.#phase !== 'admitted') this.options.lost(new GossipError('ERR_UNREACHABLE', why), false);
+    this.subscriptions.calls.abandon(former, why);
+    if (former !== this.#serving) return;
+    this.#serving = undefined;
+    this.options.lost(new GossipError('ERR_UNREACHABLE', why), false);
   }
 
   /** Gives up the connection or the attempt. */
@@ -254,13 +262,14 @@ export class Connector {
     this.#current = undefined;
     connection?.destroy(why);
     reconnect.advance(refused || !wasAdmitted);
-    if (wasAdmitted || reconnect.hasTriedAll) this.#dropFormer(why);
+    if (reconnect.hasTriedAll) this.#serving = undefined;
+    this.#releaseFormers();
     this.#pause(refused);
-    if (wasAdmitted) {
-      calls.pause(Infinity);
-      calls.abandon(why);
+    if (wasAdmitted && connection) {
+      calls.pause(Infinity, connection);
+      calls.abandon(connection, why);
     }
-    if (!this.#former) this.options.lost(error, reconnect.hasTriedAll);
+    if (!this.#serving) this.options.lost(error, reconnect.hasTriedAll);
   }
 
   #pause(refused: boolean): void {

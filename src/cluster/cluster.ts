@@ -384,8 +384,8 @@ export class Cluster implements AsyncDisposable {
   /**
    * Leaves the cluster gracefully, in three steps. Calling it again has no further effect.
    *
-   * 1. Running request handlers finish, and a gateway moves its leaves to other gateways. New
-   *    requests fail with `ERR_UNREACHABLE`. Stores, locks and elections keep working.
+   * 1. Running request handlers finish, and a gateway moves its browsers to other gateways. New
+   *    requests of members fail with `ERR_UNREACHABLE`. Stores, locks and elections keep working.
    * 2. The `closed` signal aborts. Stores, locks, elections and quorums close, newest first: data is
    *    saved, locks are released, and leadership is handed over.
    * 3. The member waits until its messages are acknowledged, or reports them with the `lost` event.

@@ -42,7 +42,7 @@ export interface Extension {
   /** Reasons why the member is not ready. */
   notReady?(): readonly string[];
   /** First step of `leave()`: finishes the application's work, while modules keep serving. */
-  drain?(): Promise<void> | undefined;
+  drain?(timeoutMs: number): Promise<void> | undefined;
   /** Second step of `leave()`: closes modules, while the member can still send and receive. */
   finish?(): Promise<void> | undefined;
   /** Third step of `leave()`: waits until other members have what was sent to them. */
@@ -332,7 +332,7 @@ export class Shell {
     const draining = [
       this.answers.finish(),
       this.backlog.done(),
-      ...Array.from(this.#extensions, (one) => one.drain?.()),
+      ...Array.from(this.#extensions, (one) => one.drain?.(timeoutMs)),
     ];
     return wait(draining, timeoutMs)?.then(finish) ?? finish();
   }

@@ -8,6 +8,7 @@ import type { MemberId } from '../base/member-id.js';
 import { type Kinds, readOptions } from '../base/read-options.js';
 import type { Cluster } from '../cluster/cluster.js';
 import type { Member } from '../cluster/events.js';
+import { LEAVE_MS } from '../cluster/shell.js';
 import { GatewayRules } from '../protocol/gateway/gateway-rules.js';
 import type { Machine } from '../protocol/machine.js';
 import type { Core } from '../protocol/member.js';
@@ -131,15 +132,13 @@ export interface Gateway extends WebSocketAcceptor, AsyncDisposable {
    */
   disconnect(who: { user: string } | Member | MemberId): Promise<void>;
   /**
-   * Hands its leaves over to other gateways, then closes. Idempotent. `cluster.leave()` does this
+   * Hands its leaves and clients over to other gateways, then closes. Idempotent. `cluster.leave()` does this
    * too.
    */
   close(): Promise<void>;
 }
 
-/** How long leaves have to go to another gateway when this one closes. Source: guess, several times what that takes. */
-const HAND_OVER_MS = 5000;
-/** After that, how long those that are still here have to end their connection. Source: as the transports' flush. */
+/** After the handover, how long those that are still here have to end their connection. Source: as the transports' flush. */
 const CLOSE_MS = 1000;
 
 /** The largest `resumeMs`. Source: members keep broadcasts for so long. */
@@ -280,12 +279,8 @@ function run(
   const peers = new GatewayPeers(cluster, sessions.access);
   let handedOver: Promise<void> | undefined;
   let stopped: Promise<void> | undefined;
-  const handOver = () => {
-    sessions.stopAccepting();
-    handedOver ??= (async () => {
-      shell.input({ type: 'leaf', event: { kind: 'hand-over' } });
-      await sessions.emptied(HAND_OVER_MS);
-    })();
+  const handOver = (timeoutMs: number) => {
+    handedOver ??= sessions.handOver(timeoutMs);
     return sessions.size > 0 ? handedOver : undefined;
   };
   const stop = (graceful: boolean) => {
@@ -315,7 +310,7 @@ function run(
     await peers.disconnect(who);
   };
   const close = async () => {
-    if (!closed.aborted) await handOver();
+    if (!closed.aborted) await handOver(LEAVE_MS);
     if (core.leaves.host === rules) {
       shell.input({ type: 'leaf', event: { kind: 'close' } });
       core.leaves.host = undefined;

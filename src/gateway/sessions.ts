@@ -22,6 +22,7 @@ import { AccessControl } from './access-control.js';
 import { allowsOrigin, type Origins } from './admission.js';
 import { ClientConnection, type ClientGateway } from './clients/client-connection.js';
 import { Clients } from './clients/clients.js';
+import { Moves } from './clients/moves.js';
 import type { ClientsOptions } from './clients/options.js';
 import type { Exposure } from './exposure.js';
 import { LeafFilter } from './leaf-filter.js';
@@ -37,6 +38,11 @@ export interface SessionsOptions extends Pick<GatewayShell, 'limits' | 'policy' 
 }
 
 const CHECK_MS = 1000;
+/** A handover ends after so many checks in which no browser has left and no request has run. Source: guess. */
+const IDLE_CHECKS = 5;
+/** The shares of a handover's timeout after which all clients are asked to move, and after which it ends. */
+const ASK_ALL_SHARE = 0.7;
+const END_SHARE = 0.9;
 
 export class Sessions {
   readonly pressure: LeafPressure;
@@ -46,6 +52,7 @@ export class Sessions {
   readonly #clients = new Set<ClientConnection>();
   readonly #gateway: GatewayShell;
   readonly #onEmpty = new Set<() => void>();
+  #moves: Moves | undefined;
   #last = 0;
   #isOpen = false;
   #tick: ReturnType<typeof setInterval> | undefined;
@@ -71,6 +78,7 @@ export class Sessions {
       countConnection: this.count,
       ended: (client) => {
         this.#clients.delete(client);
+        this.#moves?.ended(client);
         this.#checkEmpty();
       },
     };
@@ -144,10 +152,24 @@ export class Sessions {
     (this.#tick as { unref?(): void }).unref?.();
   }
 
-  /** Refuses new connections from now on, and asks those that use channels to move. */
-  stopAccepting(): void {
+  /** Refuses new connections, and moves the browsers to other gateways for as long as that advances. */
+  async handOver(timeoutMs: number): Promise<void> {
+    const { clients } = this.#gateway;
     this.#isOpen = false;
-    this.#gateway.clients.handOver();
+    clients.handOver();
+    this.member.input({ type: 'leaf', event: { kind: 'hand-over' } });
+    const moves = new Moves(this.#clients);
+    this.#moves = moves;
+    const startMs = performance.now();
+    const untilMs = (share: number) => startMs + share * timeoutMs - performance.now();
+    for (let idle = 0; this.size > 0 && idle < IDLE_CHECKS && untilMs(END_SHARE) > 0; ) {
+      const { size } = this;
+      const askAllMs = untilMs(ASK_ALL_SHARE);
+      if (askAllMs <= 0 || idle === IDLE_CHECKS - 1) moves.askAll();
+      await this.emptied(Math.min(CHECK_MS, askAllMs > 0 ? askAllMs : untilMs(END_SHARE)));
+      idle = this.size < size || clients.requests > 0 ? 0 : idle + 1;
+      moves.tick();
+    }
   }
 
   perform(effect: LeafEffect | NetworkEffect): void {

@@ -1,7 +1,8 @@
 /** Clients whose connections break, whose gateways restart or die, and whose tickets expire. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Subscription } from '../../src/client/index.js';
 import { code } from '../support/cluster-harness.js';
+import { ScriptedClient } from './scripted.js';
 import { ask, chat, clientWorld, range, record } from './world.js';
 
 type World = Awaited<ReturnType<typeof clientWorld>>;
@@ -147,6 +148,68 @@ test('requests finish once while their gateway shuts down', async () => {
   const stopped = w.stop(w.servers[0]);
   expect(await w.wait(Promise.all([running, crossing, stopped]), 10_000)).toEqual([0, 1, undefined]);
   expect([calls, statuses]).toEqual([['running', 'crossing'], []]);
+});
+
+/** Runs the timers of a gateway's handover, which are real ones, in virtual time. */
+function followClock({ h }: World): void {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  const step = () => {
+    vi.advanceTimersByTime(100);
+    cancel = h.clock.schedule(100, step);
+  };
+  let cancel = h.clock.schedule(100, step);
+  onTestFinished(() => {
+    cancel();
+    vi.useRealTimers();
+  });
+}
+
+test('no request fails while a busy gateway admits slowly', async () => {
+  const w = await clientWorld(1);
+  let freeMs = 0;
+  const busy = await w.addServer({
+    authorize: async ({ ticket }) => {
+      freeMs = Math.max(freeMs, w.h.clock.now()) + 80;
+      await new Promise<void>((done) => w.h.clock.schedule(freeMs - w.h.clock.now(), done));
+      return { user: ticket };
+    },
+  });
+  for (const { cluster } of w.servers) cluster.handle(ask, () => 'done');
+  const clients = range(150).map((at) => w.client(`user${at}`));
+  await w.wait(Promise.all(clients.map((client) => client.ready())));
+  const statuses: string[] = [];
+  for (const client of clients) client.on('status', ({ status }) => statuses.push(status));
+  followClock(w);
+  const stopped = w.stop(w.servers[0]);
+  await w.h.clock.advance(100);
+  await w.wait(Promise.all(clients.map((client) => client.request(ask, 1))), 5000);
+  await w.wait(stopped, 15_000);
+  expect([statuses, busy.cluster.stats()['gateway.clients']]).toEqual([[], 150]);
+});
+
+test('frozen clients do not keep others from moving', async () => {
+  const w = await clientWorld(2);
+  for (const at of range(100)) new ScriptedClient(w.servers[0].gateway, `frozen${at}`);
+  const ada = w.client('ada');
+  await w.wait(ada.ready());
+  followClock(w);
+  const stopped = w.stop(w.servers[0]);
+  await w.h.until(() => ada.route.connections === 2, 3000);
+  await w.wait(stopped, 8000);
+});
+
+test.each(['moves again', 'finds no gateway'])('a slow request finishes when its client %s', async (what) => {
+  const w = await clientWorld(3);
+  w.servers[0].cluster.handle(ask, () => new Promise((done) => w.h.clock.schedule(8000, () => done('done'))));
+  const ada = w.client('ada');
+  const running = ada.request(ask, 1);
+  await w.h.clock.advance(100);
+  followClock(w);
+  if (what === 'finds no gateway') ada.route.to = undefined;
+  const stopped = w.stop(w.servers[0]);
+  await w.h.clock.advance(1000);
+  const [response] = await w.wait(Promise.all([running, stopped, w.stop(w.servers[1])]), 10_000);
+  expect(response).toBe('done');
 });
 
 test('after a kill, messages arrive once or a gap is raised', async () => {

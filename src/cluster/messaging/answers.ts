@@ -142,7 +142,9 @@ export class Answers {
     // No handler has the bare number of a malformed name.
     const { key: type, data } = readNamed(messageType, effect.payload) ?? { key: messageType, data: EMPTY };
     const entry = this.#handlers.get(type);
-    if (this.#onIdle && !isModuleType(messageType)) this.#reply(exchange, 'unreachable');
+    // A draining gateway serves its clients, which have negative exchanges, until it asks them to move.
+    const isDrained = this.#onIdle && (exchange >= 0 || this.#closed);
+    if (isDrained && !isModuleType(messageType)) this.#reply(exchange, 'unreachable');
     // Go peers use the numbers of our modules for requests of their own.
     else if (from?.protocol === 'v1' && isNativeOnly(messageType)) this.#reply(exchange, 'no-handler');
     else if (intercept && from) intercept(effect, from);

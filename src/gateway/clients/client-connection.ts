@@ -83,6 +83,11 @@ export class ClientConnection implements SessionLine {
     this.#endAuthorizing();
   }
 
+  /** Asks the client to connect again. */
+  handOver(): void {
+    this.#session?.handOver();
+  }
+
   tick(nowMs: number): void {
     if (this.#isHeard) this.#heardMs = nowMs;
     this.#isHeard = false;
@@ -168,7 +173,7 @@ export class ClientConnection implements SessionLine {
     const tags = tagsOf([], admission, limits);
     if (typeof tags === 'string') return tags;
     const user = tags.find((tag) => tag.startsWith(USER_TAG))?.slice(USER_TAG.length);
-    const refusal = grant.admit({ id, user, expiresAt: admission.expiresAt }, this.#renew.bind(this));
+    const refusal = grant.admit({ id, user, expiresAt: admission.expiresAt }, this.handOver.bind(this));
     if (refusal !== undefined) return refusal;
     if (Object.keys(admission.limits ?? {}).length > 0) this.#limits = { ...this.#limits, ...admission.limits };
     const identity = { from: { id, user, tags }, name: user ?? id };
@@ -188,10 +193,6 @@ export class ClientConnection implements SessionLine {
       }
     });
     return this.#grant;
-  }
-
-  #renew(): void {
-    this.#session?.handOver();
   }
 
   #endAuthorizing(): void {

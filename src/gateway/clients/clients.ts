@@ -20,6 +20,7 @@ export type Frame = Uint8Array<ArrayBuffer>;
 export type Types = Pick<Exposure, 'mayPublish' | 'mayReceive' | 'mayRequest'>;
 
 interface Session {
+  readonly isOfLeaf: boolean;
   tick(nowMs: number): void;
   handOver(): void;
   /** The same client has connected again. */
@@ -88,10 +89,10 @@ export class Clients {
     this.#stopRevokes?.();
   }
 
-  /** Asks all clients to move to another gateway. */
+  /** Prepares leaves for their move to another gateway. Clients are asked by their connections. */
   handOver(): void {
     this.isHandingOver = true;
-    for (const session of this.#sessions) session.handOver();
+    for (const session of this.#sessions) if (session.isOfLeaf) session.handOver();
   }
 
   encode(packet: ToClient): Frame {

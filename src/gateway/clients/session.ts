@@ -105,6 +105,10 @@ export class ClientSession implements SubscriberSession {
     return this.#phase === 'leaving';
   }
 
+  get isOfLeaf(): boolean {
+    return !this.line.close;
+  }
+
   get #channelsMax(): number {
     return this.limits.channelsMax ?? CHANNEL_LIMITS.channelsMax;
   }
