@@ -11,6 +11,8 @@ import { SendWindow } from '../protocol/leaf/outbox.js';
 /** Calls that may wait for a connection or for room, and their bytes. */
 const WAITING_MAX = 10_000;
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+/** The largest request that may overtake messages. Source: with its header, it fits the pacer's smallest piece. */
+const URGENT_BYTES_MAX = 3500;
 
 /** The end of a call: an error, or the payload of its result. */
 type Settle = (error: GossipError | undefined, payload?: Uint8Array, isTemporary?: boolean) => void;
@@ -33,7 +35,8 @@ export interface WaitOptions {
 /** A connection on which a gateway has admitted us. */
 export interface Line {
   readonly terms: Terms;
-  send(packet: ToGateway): void;
+  /** @param isUrgent - it may overtake packets that wait for a slow link. */
+  send(packet: ToGateway, isUrgent?: boolean): void;
 }
 
 export function toError({ cause, code, message }: Failure): GossipError {
@@ -52,6 +55,8 @@ export class Calls {
   /** By number. Requests that a former gateway still runs are here, but not in the window. */
   readonly #calls = new Map<number, Call>();
   #last = 0;
+  /** The number of the latest request that was sent without overtaking. */
+  #queuedRequest = 0;
 
   constructor(private readonly clock: Clock) {}
 
@@ -118,6 +123,7 @@ export class Calls {
     const isFirst = ({ packet }: Call) => packet.kind === 'subscribe';
     this.#window.restart([...calls.filter(isFirst), ...calls.filter((call) => !isFirst(call))]);
     this.line = line;
+    this.#queuedRequest = 0;
     this.problem = undefined;
     this.#flow();
   }
@@ -155,6 +161,15 @@ export class Calls {
     this.#window.remove(call);
   }
 
+  /** A small request overtakes messages, but no request: `move` relies on their order. */
+  #overtakes(call: Call): boolean {
+    if (call.packet.kind !== 'request') return false;
+    const queued = this.#calls.get(this.#queuedRequest);
+    const isUrgent = bytesOf(call) <= URGENT_BYTES_MAX && !(queued && this.#window.sent.has(queued));
+    if (!isUrgent) this.#queuedRequest = call.packet.call;
+    return isUrgent;
+  }
+
   #flow(): void {
     for (let call = this.#window.next; call && this.line; call = this.#window.next) {
       const { terms } = this.line;
@@ -163,7 +178,7 @@ export class Calls {
         this.cancel(call, new GossipError('ERR_TOO_LARGE', `data of ${bytesOf(call)} bytes exceeds ${limit}`));
       } else if (this.#window.hasRoom(call, terms)) {
         this.#window.send(call);
-        this.line.send(call.packet);
+        this.line.send(call.packet, this.#overtakes(call));
       } else return;
     }
   }

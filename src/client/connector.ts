@@ -147,6 +147,7 @@ export class Connector {
       idleTimeoutMs: Infinity,
       role: 'dialled',
       ownAddress: '-',
+      isClient: true,
       count() {},
       onHello: () => {
         this.#send(connection, { kind: 'hello', secret: this.#secret, codec: codec.name, ticket });
@@ -169,10 +170,10 @@ export class Connector {
     this.#current = connection;
   }
 
-  #send(connection: WebSocketConnection | undefined, packet: ToGateway): void {
+  #send(connection: WebSocketConnection | undefined, packet: ToGateway, isUrgent?: boolean): void {
     this.#hasSent ||= connection === this.#current;
     // A write fails only when the connection ends, which `onClose` reports.
-    connection?.write(TO_GATEWAY.encode(packet, this.#writer)).catch(() => {});
+    connection?.write(TO_GATEWAY.encode(packet, this.#writer), isUrgent).catch(() => {});
   }
 
   #receive(connection: WebSocketConnection, packet: ToClient): void {
@@ -206,7 +207,7 @@ export class Connector {
     this.#watch(welcome.pingIntervalMs / CHECK_MS, PING_CHECKS + tookMs / CHECK_MS);
     this.options.admitted(welcome);
     if (this.#phase !== 'admitted') return;
-    this.subscriptions.begin({ terms: welcome.terms, send: (packet) => this.#send(connection, packet) });
+    this.subscriptions.begin({ terms: welcome.terms, send: this.#send.bind(this, connection) });
     this.#releaseFormers();
   }
 

@@ -22,6 +22,8 @@ interface Holder {
   readonly id: MemberId;
   readonly user?: string | undefined;
   readonly expiresAt?: number | Date | undefined;
+  /** The most connections that the user may have. */
+  readonly connectionsMax?: number | undefined;
 }
 
 /** Closes a connection. After an expiry the browser should reconnect at once. */
@@ -44,12 +46,20 @@ export class Grant {
    * @param renew - asks the browser to connect again, shortly before the access expires.
    * @returns the reason if the connection must be refused.
    */
-  admit({ id, user, expiresAt }: Holder, renew: () => void): string | undefined {
+  admit(
+    { id, user, expiresAt, connectionsMax = Number.POSITIVE_INFINITY }: Holder,
+    renew: () => void,
+  ): string | undefined {
     const { clock, pending, admitted } = this.owner;
     const disconnected = pending.get(this);
     this.close();
     const names = user ? [nameOf({ id }), nameOf({ user })] : [nameOf({ id })];
     if (names.some((name) => disconnected?.includes(name))) return DISCONNECTED;
+    const connections = (user && admitted.get(nameOf({ user }))?.length) || 0;
+    // A browser that reconnects or renews its ticket has two connections for a moment.
+    if (connections >= connectionsMax * (admitted.has(nameOf({ id })) ? 2 : 1)) {
+      return `the user has too many connections; the gateway's limits.connectionsPerUserMax is ${connectionsMax}`;
+    }
     if (expiresAt !== undefined) {
       const endMs = Number(expiresAt);
       const leftMs = endMs - clock.epochMs - clock.now();

@@ -118,13 +118,26 @@ export interface LeafLimits<Type extends number | string = number> {
   channelsMax?: number;
   /** New subscriptions per second, after a first burst of `channelsMax`. Default: 20. */
   subscribesPerS?: number;
+  /**
+   * Bytes per second of missed channel messages that this gateway replays for one user, after a burst
+   * of a minute's worth. Above it, the user's subscriptions resume later. Default: 1 MiB.
+   */
+  replayBytesPerS?: number;
+  /**
+   * Connections that one `user` may have at this gateway. Default: 256; no limit for leaves if the
+   * gateway has no option `expose`.
+   */
+  connectionsPerUserMax?: number;
 }
 
 /** The limits of one leaf or client. */
 export type ConnectionLimits = LeafLimits<number | string>;
 
 /** The defaults of the limits for channels. */
-export const CHANNEL_LIMITS = { channelsMax: 128, subscribesPerS: 20 } as const;
+export const CHANNEL_LIMITS = { channelsMax: 128, subscribesPerS: 20, replayBytesPerS: 1024 * 1024 } as const;
+
+/** The default of `connectionsPerUserMax`. Source: guess; far above the tabs and devices of a person. */
+export const CONNECTIONS_PER_USER_MAX = 256;
 
 /** The default limits for each leaf. */
 export const LEAF_LIMITS: LeafLimits = {
@@ -170,6 +183,8 @@ export function readLeafLimits(limits: Partial<ConnectionLimits> | undefined): P
       receiveTypes: 'list',
       channelsMax: 'positive',
       subscribesPerS: 'positive',
+      replayBytesPerS: 'positive',
+      connectionsPerUserMax: 'positive',
     },
     'option limits',
     'limits.',

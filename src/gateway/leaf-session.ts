@@ -23,6 +23,7 @@ import type { AccessControl, Grant } from './access-control.js';
 import {
   type Admission,
   type Authorize,
+  CONNECTIONS_PER_USER_MAX,
   type ConnectionLimits,
   decide,
   type LeafPolicy,
@@ -352,7 +353,8 @@ export class LeafSession {
     if (typeof tags === 'string') return tags;
     const user = tags.find((tag) => tag.startsWith(USER_TAG))?.slice(USER_TAG.length);
     const renew = () => gateway.event({ kind: 'renew', session: this.number });
-    const refusal = this.#grant?.admit({ id, user, expiresAt: admission.expiresAt }, renew);
+    const connectionsMax = limits.connectionsPerUserMax ?? (gateway.filter && CONNECTIONS_PER_USER_MAX);
+    const refusal = this.#grant?.admit({ id, user, expiresAt: admission.expiresAt, connectionsMax }, renew);
     if (refusal !== undefined) return refusal;
     // A leaf that reconnects requests the id that it was given.
     if (id !== record.id && gateway.member(id)?.state === 'alive') {

@@ -15,7 +15,15 @@ import {
   type WebSocketConnectionOptions,
 } from '../../transport/websocket/connection.js';
 import type { AccessControl, Grant } from '../access-control.js';
-import { type Authorize, type ConnectionLimits, decide, type LeafPolicy, leafRequest, tagsOf } from '../admission.js';
+import {
+  type Authorize,
+  CONNECTIONS_PER_USER_MAX,
+  type ConnectionLimits,
+  decide,
+  type LeafPolicy,
+  leafRequest,
+  tagsOf,
+} from '../admission.js';
 import type { Clients, Frame } from './clients.js';
 import { ClientSession, SECRET_BYTES, type SessionLine } from './session.js';
 
@@ -95,14 +103,14 @@ export class ClientConnection implements SessionLine {
     if (nowMs - this.#heardMs > silentMs) this.connection.destroy('the client has stopped responding');
   }
 
-  send(frame: Frame): void {
+  send(frame: Frame, isUrgent = false): void {
     const { connection } = this;
     if (!connection.usable) return;
     const { queueBytesMax } = this.#limits;
     const queued = connection.retainedBytes;
     // One frame always fits, or a large message would disconnect every subscriber again at each resume.
     if (queued === 0 || queued + frame.length <= queueBytesMax) {
-      connection.write(frame).catch(ignore);
+      connection.write(frame, isUrgent).catch(ignore);
       return;
     }
     const reason = `the client reads too slowly: its queue exceeds limits.queueBytesMax (${queueBytesMax})`;
@@ -173,9 +181,10 @@ export class ClientConnection implements SessionLine {
     const tags = tagsOf([], admission, limits);
     if (typeof tags === 'string') return tags;
     const user = tags.find((tag) => tag.startsWith(USER_TAG))?.slice(USER_TAG.length);
-    const refusal = grant.admit({ id, user, expiresAt: admission.expiresAt }, this.handOver.bind(this));
-    if (refusal !== undefined) return refusal;
     if (Object.keys(admission.limits ?? {}).length > 0) this.#limits = { ...this.#limits, ...admission.limits };
+    const connectionsMax = this.#limits.connectionsPerUserMax ?? CONNECTIONS_PER_USER_MAX;
+    const refusal = grant.admit({ id, user, expiresAt: admission.expiresAt, connectionsMax }, this.handOver.bind(this));
+    if (refusal !== undefined) return refusal;
     const identity = { from: { id, user, tags }, name: user ?? id };
     const policy = admission.policy ?? this.gateway.policy;
     const { exposure } = clients.options;

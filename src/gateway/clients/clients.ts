@@ -12,6 +12,7 @@ import type { Shell } from '../../cluster/shell.js';
 import { Writer } from '../../wire/native/bytes.js';
 import type { Exposure } from '../exposure.js';
 import type { ClientsOptions } from './options.js';
+import { ReplayBudget } from './replay-budget.js';
 
 /** A frame that may be sent to many clients, and must not be changed. */
 export type Frame = Uint8Array<ArrayBuffer>;
@@ -43,6 +44,7 @@ export class Clients {
   /** Each client enforces its own queue limit. */
   readonly connectionLimits: Limits;
   readonly undecided = new Set<Undecided>();
+  readonly replays = new ReplayBudget();
   /** Requests of all clients that are running. */
   requests = 0;
   isHandingOver = false;
@@ -137,6 +139,7 @@ export class Clients {
       this.#position = this.positionFrame();
       for (const session of this.#sessions) session.tick(nowMs);
       this.#position = undefined;
+      this.replays.expire(nowMs);
     };
     this.#stopTimer = isolate(() => this.clock.schedule(Math.min(TICK_MS, this.options.pingIntervalMs), tick));
   }

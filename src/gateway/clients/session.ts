@@ -20,7 +20,8 @@ type Of<Kind> = Extract<ToGateway, { kind: Kind }>;
 
 /** The connection of a session. */
 export interface SessionLine {
-  send(frame: Frame): void;
+  /** @param isUrgent - a small frame may overtake those that wait for a slow link. */
+  send(frame: Frame, isUrgent?: boolean): void;
   /** Ends the connection, which then calls {@link ClientSession.end}. */
   expel(why: 'abusive' | 'refused', reason: string): void;
   /** Closes a connection that has no other use than its session, which has ended. */
@@ -215,6 +216,11 @@ export class ClientSession implements SubscriberSession {
     return this.#replayBytes <= this.limits.queueBytesMax / 2;
   }
 
+  replayed(bytes: number): void {
+    const { replays, clock } = this.clients;
+    replays.spend(this.name, bytes, this.limits.replayBytesPerS ?? CHANNEL_LIMITS.replayBytesPerS, clock.now());
+  }
+
   forget(subscription: number): void {
     this.#subscribers.delete(subscription);
   }
@@ -315,8 +321,12 @@ export class ClientSession implements SubscriberSession {
   #result(packet: CallPacket, result?: Uint8Array | GossipError, cause?: Failure['cause']): void {
     const { call } = packet;
     this.#openBytes -= payloadBytes(packet);
-    if (result instanceof GossipError) this.answer({ kind: 'failed', call, failure: toFailure(result, cause) });
-    else this.answer({ kind: 'done', call, payload: result });
+    const response: ToClient =
+      result instanceof GossipError
+        ? { kind: 'failed', call, failure: toFailure(result, cause) }
+        : { kind: 'done', call, payload: result };
+    this.#open--;
+    this.line.send(this.clients.encode(response), packet.kind === 'request');
   }
 
   #refuse(packet: CallPacket, counter: string, code: GossipErrorCode, message: string, cause?: Failure['cause']): void {

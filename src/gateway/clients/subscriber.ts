@@ -25,6 +25,8 @@ export interface SubscriberSession {
   mayReceive(type: TypeKey): boolean;
   /** Whether a missed message of this size still fits the send queue. */
   mayReplay(bytes: number): boolean;
+  /** Counts a replay against the user's `replayBytesPerS`. */
+  replayed(bytes: number): void;
   forget(subscription: number): void;
   /** Sends a position soon. */
   resumed(): void;
@@ -90,6 +92,7 @@ export class ClientSubscriber implements Subscriber {
       if (!this.reads && !this.watches && !this.#writes) throw this.#denial('access');
       // A subscription that resumes goes on with the rights that it still has.
       if (presence && !this.watches && !position) throw this.#denial('presence');
+      if (position && this.reads) this.#checkReplayBudget();
       this.port.attach(this, { position, presence: this.watches ? presence : undefined });
       this.#isResuming = position !== undefined;
     } catch (error) {
@@ -102,6 +105,15 @@ export class ClientSubscriber implements Subscriber {
     const { authorizeChannel } = clients.options;
     if (!authorizeChannel || this.port.isServerOnly(this.channel)) return {};
     return readAccess(await clients.call('authorizeChannel', () => authorizeChannel(from, this.channel)));
+  }
+
+  /** The client tries again later, from the same position. */
+  #checkReplayBudget(): void {
+    const { replays, clock, shell } = this.session.clients;
+    if (!replays.isSpent(this.user, clock.now())) return;
+    const message = "the user's replays of missed messages exceed the gateway's limits.replayBytesPerS";
+    shell.drop('leafOverRate', `client ${this.session.from.id}: ${message}`);
+    throw new GossipError('ERR_OVERLOADED', message);
   }
 
   #denial(right: string): GossipError {
@@ -206,6 +218,10 @@ export class ClientSubscriber implements Subscriber {
 
   presence(changes: readonly PresenceChange[]): void {
     this.session.deliver(this.#number, this.session.clients.presenceFrame(changes));
+  }
+
+  replayed(bytes: number): void {
+    this.session.replayed(bytes);
   }
 
   gap(): void {

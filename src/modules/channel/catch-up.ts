@@ -18,6 +18,8 @@ const WAIT_TICKS = 2000 / TICK_MS;
 const REPLAY_BYTES_MAX = 4 * 1024 * 1024;
 /** A link with this backlog gets no replays, so resuming subscribers cannot crowd out live messages. */
 const REPLAY_BACKLOG_MAX = 16 * 1024 * 1024;
+/** The cost of replaying a message, beside its payload. Source: estimate. */
+const MESSAGE_BYTES = 256;
 
 /** A subscriber that is not ready yet. */
 interface Starting {
@@ -188,10 +190,13 @@ export class CatchUp {
       subscriber.ready({ epoch: isComplete ? epoch : 0, time: since }, subscriber.watches ? list : []);
       if (starting.position) this.env.count('resumes');
       if (!isComplete && room.ready.has(subscriber)) rooms.gap(subscriber);
+      let bytes = 0;
       for (const message of subscriber.reads ? messages : []) {
-        if (message.time > since && message.sender !== subscriber.sender && room.ready.has(subscriber))
-          subscriber.message(message);
+        if (message.time <= since) continue;
+        bytes += message.payload.length + MESSAGE_BYTES;
+        if (message.sender !== subscriber.sender && room.ready.has(subscriber)) subscriber.message(message);
       }
+      if (starting.position && bytes > 0) subscriber.replayed?.(bytes);
     }
     this.env.wake();
   }

@@ -102,6 +102,8 @@ export interface WebSocketConnectionOptions {
   role: 'dialled' | 'accepted';
   /** The address we say is ours, or `-`. */
   ownAddress: string;
+  /** Omits the marks that tell a gateway where a leaf's urgent frames belong. */
+  isClient?: boolean;
   /** The peer said hello: frames may be sent. `address` is where it says it can be dialled. */
   onHello(address: string | undefined): void;
   onFrame(frame: Uint8Array): void;
@@ -370,7 +372,7 @@ export class WebSocketConnection {
   #pace(): void {
     this.#pacer = new Pacer({
       frameBytesMax: this.#options.limits.frameBytesMax,
-      marksPlaces: this.#isOfLeaf,
+      marksPlaces: this.#isOfLeaf && !this.#options.isClient,
       send: (message) => {
         try {
           this.#send(message);
