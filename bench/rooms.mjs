@@ -8,13 +8,17 @@ import { brokerVersion, cpuUs, inScene, missingBroker, sum } from './scene.mjs';
 const REDIS_ADAPTER = 'Socket.IO with Redis';
 /** Keeps each process below a usual limit of open files. */
 const CLIENTS_PER_PROCESS = 10_000;
+/** One ping interval of Socket.IO, and five of ours. */
+const IDLE_S = 25;
 const MEASURES = {
   chatUs: ['CPU per chat message', 'µs'],
   presenceUs: ['CPU per presence update', 'µs'],
   restartUs: ['CPU per graceful restart', 'µs'],
+  idleUs: ['CPU per idle second', 'µs'],
   chatBytes: ['bytes to clients per chat message', 'B'],
   presenceBytes: ['bytes to clients per presence update', 'B'],
-  heapBytes: ['server heap per client', 'B'],
+  idleBytes: ['bytes to clients per idle second', 'B'],
+  heapBytes: ['server heap per further client', 'B'],
 };
 
 /** @returns rows of `{ what, unit, ours, theirs, peer }`. A lost message or a wrong presence list fails the run. */
@@ -85,16 +89,21 @@ function play(settings) {
     };
 
     await sleep(1000);
-    const emptyBytes = await total('heap');
-    await users.call('connect');
-    await users.call('settled');
-    const result = { heapBytes: ((await total('heap')) - emptyBytes) / clients };
+    const connectHalf = async () => {
+      await users.call('connect', clients / 2);
+      await users.call('settled');
+      return total('heap');
+    };
+    // The first half pays for what is allocated once, such as compiled code.
+    const halfBytes = await connectHalf();
+    const result = { heapBytes: ((await connectHalf()) - halfBytes) / (clients / 2) };
     // The first round warms up the JIT compiler.
-    await perAction('chat', 1.5 * actions, 800);
+    await perAction('chat', 5 * actions, 800);
     Object.assign(result, await perAction('chat', actions, 200));
     if (settings.presence) {
-      await perAction('presence', actions / 2, 800);
+      await perAction('presence', 2 * actions, 800);
       Object.assign(result, await perAction('presence', actions / 4, 50));
+      Object.assign(result, await perAction('idle', IDLE_S, 1));
     }
     if (settings.restart) {
       const beforeUs = usedUs();

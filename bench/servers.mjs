@@ -54,8 +54,8 @@ function measure(kind, job, rounds, tls) {
       if (call !== 'request') await members[1].call('received', sent);
       return (cpuUs(all) - beforeUs) / times;
     };
-    // Warms up the JIT compiler of both systems.
-    await round({ call, times: 10_000, atOnce: 4 });
+    // Warms up the JIT compiler, one at a time so that code that runs once per packet gets hot too.
+    await round({ call, times: 30_000, atOnce: 1 });
     await round(job);
     const results = [];
     for (let i = 0; i < rounds; i++) results.push(await round(job));

@@ -1,4 +1,5 @@
 // Clients of ../rooms.mjs, in rooms of ten that are spread over the servers.
+import { setTimeout as sleep } from 'node:timers/promises';
 import { built, HOST, paced, serve, TEXT, until } from './commands.mjs';
 
 const { kind, clients: count, servers, part } = JSON.parse(process.argv[2]);
@@ -68,12 +69,12 @@ function isCurrent(client) {
   return present.length === ROOM_SIZE && present.every(({ user, status }) => statuses.get(user) === status);
 }
 
+let opened = 0;
 let lastStatus = 0;
 serve({
-  connect: () =>
-    paced(count / ROOM_SIZE, 100, (room) =>
-      Promise.all(Array.from({ length: ROOM_SIZE }, (_, k) => open(room * ROOM_SIZE + k))),
-    ),
+  connect: (more) =>
+    paced(more / ROOM_SIZE, 100, () => Promise.all(Array.from({ length: ROOM_SIZE }, () => open(opened++)))),
+  idle: (times, perSecond) => sleep((1000 * times) / perSecond),
   chat: (times, perSecond) => paced(times, perSecond, () => clients[pick(sent)].say({ n: sent++, text: TEXT })),
   presence: (times, perSecond) =>
     paced(times, perSecond, () => {
