@@ -14,6 +14,7 @@ import type { Credit, Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
 import { isForApplication, isModuleType, withName } from '../protocol/message-types.js';
 import { encodeValue } from '../wire/env.js';
+import { Writer } from '../wire/native/bytes.js';
 import type { MemberState } from '../wire/packet.js';
 import type { ClusterEvent, Member } from './events.js';
 import type { OpenLink } from './link/open-link.js';
@@ -88,6 +89,8 @@ export class Shell {
   readonly inbox: Inbox;
   readonly answers: Answers;
   readonly backlog: Backlog;
+  /** Writes the payloads that have a name. */
+  readonly payloads = new Writer();
   readonly #pressure: Pressure | undefined;
   readonly #counterNames: readonly string[];
   readonly #extensions = new Set<Extension>();
@@ -275,7 +278,7 @@ export class Shell {
   encode(data: unknown, name?: string): Uint8Array {
     /** The most that a frame needs beside its payload, for header, ids, tag and cipher. */
     const OVERHEAD_BYTES = 2048;
-    const payload = withName(name, encodeValue(data ?? null, this.options));
+    const payload = withName(name, encodeValue(data ?? null, this.options), this.payloads);
     const { frameBytesMax, decompressedBytesMax } = this.options.limits;
     const bytesMax = Math.min(frameBytesMax, decompressedBytesMax) - OVERHEAD_BYTES;
     checkBytes('data', payload.length, bytesMax, 'frameBytesMax or decompressedBytesMax');

@@ -15,7 +15,6 @@ export const NAMED = 120;
  */
 const NAME_MARK = 0xc1;
 
-const ENCODER = /* @__PURE__ */ new TextEncoder();
 const DECODER = /* @__PURE__ */ new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** The identity of a message or request type: its name, or else its number. */
@@ -53,16 +52,21 @@ export function isUrgentFromLeaf(packet: { readonly type: unknown; readonly mess
   return packet.type === 'bye' || isLeaseType(packet.messageType ?? 0);
 }
 
+/** The `Writer` of the wire format, whose small results share memory. */
+interface PayloadWriter {
+  u8(value: number): void;
+  string(value: string, prefix: 'u8'): void;
+  raw(value: Uint8Array): void;
+  finish(): Uint8Array;
+}
+
 /** Puts a name of at most 255 bytes before encoded data. */
-export function withName(name: string | undefined, data: Uint8Array): Uint8Array {
+export function withName(name: string | undefined, data: Uint8Array, writer: PayloadWriter): Uint8Array {
   if (name === undefined) return data;
-  const bytes = ENCODER.encode(name);
-  const payload = new Uint8Array(2 + bytes.length + data.length);
-  payload[0] = NAME_MARK;
-  payload[1] = bytes.length;
-  payload.set(bytes, 2);
-  payload.set(data, 2 + bytes.length);
-  return payload;
+  writer.u8(NAME_MARK);
+  writer.string(name, 'u8');
+  writer.raw(data);
+  return writer.finish();
 }
 
 /** Splits a payload into its type and its encoded data. @returns `undefined` if the name is malformed. */

@@ -1,10 +1,12 @@
 /** A scripted leaf sends random packets, and so do the servers. Only what `expose` grants may pass. */
+
 import { expect, test } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { defineMessage, defineRequest } from '../../src/index.js';
 import { readNamed, withName } from '../../src/protocol/message-types.js';
 import { Random } from '../../src/protocol/random.js';
+import { Writer } from '../../src/wire/native/bytes.js';
 import type { NativePacket } from '../../src/wire/packet.js';
 import { seedOf } from '../support/effort.js';
 import { Stranger } from './stranger.js';
@@ -81,7 +83,7 @@ test.each([1, 2])('nothing passes without a grant, seed %i', async (seed) => {
     const [type, name] = [pick(TYPES), pick(INSTANCES)];
     const data = codec.encode({ n: name, q: name, locks: name, m: { do: pick(['propose', 'change']) } });
     const isNamed = typeof type === 'string';
-    return { messageType: isNamed ? 120 : type, payload: withName(isNamed ? type : undefined, data) };
+    return { messageType: isNamed ? 120 : type, payload: withName(isNamed ? type : undefined, data, new Writer()) };
   };
   const forge = (from: string): NativePacket => {
     const [type, messageId] = [pick([...KINDS, 'reply'] as const), world.messageId()];

@@ -54,7 +54,7 @@ export async function runRequest(
   const from = asMember(clients, user);
   const response = await (typeof type === 'number'
     ? shell.answers.call(type, payload, from)
-    : shell.answers.call(NAMED, withName(type, payload), from));
+    : shell.answers.call(NAMED, withName(type, payload, shell.payloads), from));
   if (response.status === 'ok') return response.payload;
   const [code, why] = FAILURES[response.status];
   return readFailure(response.payload, shell.options) ?? new GossipError(code, `the gateway ${why}`);

@@ -56,6 +56,8 @@ const LAYOUTS = {
   missing: { id: 'string' },
   /** A hub that cannot reach the receiver. */
   missedBy: { id: 'string' },
+  /** A leaving hub has evicted the channel's messages up to `time`. */
+  logEvicted: { ageMs: 'number', channel: 'string', time: 'number' },
 } as const;
 
 interface FieldTypes {
@@ -115,7 +117,7 @@ export class Encoder {
       if (kind === 'bytes') w.bytes(value as Uint8Array);
       else if (kind === 'flag') w.u8(Number(value));
       else if (typeof value === 'number') writeNumber(w, value);
-      else writeString(w, (value as string | undefined) ?? '');
+      else w.string((value as string | undefined) ?? '');
     }
     return w.finish();
   }
@@ -184,13 +186,4 @@ function readNumber(r: Reader): number {
   const value = r.varint() * LOW + r.varint();
   if (!Number.isSafeInteger(value)) throw new GossipError('ERR_PACKET', 'a number exceeds 53 bits');
   return value;
-}
-
-/** `TextEncoder` takes longer for a short ASCII string than the rest of a publish. */
-function writeString(w: Writer, text: string): void {
-  if (/[\x80-\uffff]/.test(text)) w.string(text);
-  else {
-    w.varint(text.length);
-    for (let at = 0; at < text.length; at++) w.u8(text.charCodeAt(at));
-  }
 }

@@ -12,6 +12,9 @@ const LONG = new DataView(new ArrayBuffer(8));
 /** Short packets share memory of this size: one of its own for each takes longer than to write it. Source: Node's Buffer.poolSize. */
 const SHARED_BYTES = 8192;
 
+/** `TextEncoder` takes longer for an ASCII string up to this length than a loop does. */
+const SHORT_LENGTH = 64;
+
 /** Appends fields to memory that is never written again; `finish` returns what was written, and begins anew behind it. */
 export class Writer {
   #bytes = new Uint8Array();
@@ -57,9 +60,17 @@ export class Writer {
     this.raw(value);
   }
 
-  string(value: string): void {
-    if (value) this.bytes(UTF8.encode(value));
-    else this.u8(0);
+  /** @param prefix - the type of the length that precedes it. */
+  string(value: string, prefix: 'varint' | 'u8' = 'varint'): void {
+    if (value.length > SHORT_LENGTH || /[\x80-\uffff]/.test(value)) {
+      const bytes = UTF8.encode(value);
+      this[prefix](bytes.length);
+      this.raw(bytes);
+      return;
+    }
+    this.u8(value.length);
+    const at = this.#take(value.length);
+    for (let i = 0; i < value.length; i++) this.#bytes[at + i] = value.charCodeAt(i);
   }
 
   raw(value: Uint8Array): void {

@@ -1,5 +1,6 @@
 /** The `stream` packet as bytes. `docs/protocol.md` shows the layout. */
 import { GossipError } from '../../base/errors.js';
+import type { WireEnv } from '../env.js';
 import {
   type Batch,
   type ReplyStatus,
@@ -8,6 +9,7 @@ import {
   type StreamAck,
   type StreamPacket,
 } from '../packet.js';
+import { Writer } from './bytes.js';
 import { bool, type Field, type Fields, hlc, id, list, messageType, oneOf, struct, u8, varint } from './fields.js';
 import { replyStatus } from './packet-codec.js';
 
@@ -39,6 +41,13 @@ function optional<T>(field: Field<T>): Field<T | undefined> {
   };
 }
 
+/** Allocating a buffer costs more than the rest of reading a small message. Credit bounds what the pool retains. */
+function pooledCopy(bytes: Uint8Array, env: WireEnv): Uint8Array {
+  env.copies ??= new Writer();
+  env.copies.raw(bytes);
+  return env.copies.finish();
+}
+
 /** Written out instead of as a table, because every message passes here. */
 const segment: Field<Segment> = {
   write(w, { kind, lane, route, messageId, code, total, payload }, env) {
@@ -66,8 +75,9 @@ const segment: Field<Segment> = {
     if (kind === 'reply') code = replyStatus.read(r, env);
     else if (kind === 'message' || kind === 'request') code = messageType.read(r, env);
     const total = bits & IS_SPLIT ? r.varint() : undefined;
-    // A message that waits for its handler must not retain the frame. Pieces are copied when they are joined.
-    const payload = r.bytes(r.left, kind === 'more' ? 'subarray' : 'slice');
+    const view = r.bytes(r.left);
+    // A message that waits must not retain the frame. Pieces are copied when they are joined.
+    const payload = kind === 'more' ? view : route ? new Uint8Array(view) : pooledCopy(view, env);
     return { kind, lane, route, messageId, code, total: total ?? payload.length, payload };
   },
 };

@@ -1,10 +1,12 @@
 /** Messages and requests by name, and errors that a handler passes to its caller. */
+
 import { describe, expect, test } from 'vitest';
 import { json } from '../../../src/codec/json.js';
 import { defineMessage, defineRequest, RequestError } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { NAMED, readNamed, withName } from '../../../src/protocol/message-types.js';
 import { gossipV1 } from '../../../src/v1.js';
+import { Writer } from '../../../src/wire/native/bytes.js';
 import { gatewayWorld } from '../../gateway/world.js';
 import { alone, code, failing, pair, recorder } from '../../support/cluster-harness.js';
 import { MemoryGoPeer } from '../../support/memory-go-peer.js';
@@ -65,7 +67,7 @@ describe('a type by name', () => {
     'is not read from the malformed payload %j',
     (bytes) => {
       expect(readNamed(NAMED, Uint8Array.from(bytes))).toBeUndefined();
-      expect(readNamed(NAMED, withName('a', Uint8Array.from(bytes)))?.key).toBe('a');
+      expect(readNamed(NAMED, withName('a', Uint8Array.from(bytes), new Writer()))?.key).toBe('a');
     },
   );
 });
