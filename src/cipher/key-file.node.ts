@@ -83,6 +83,9 @@ export function readKeyFile(path: string, options: KeyFileOptions = {}): Uint8Ar
   try {
     bytes = readFileSync(path);
   } catch (cause) {
+    // The cause is left out too, because it repeats the path.
+    if (/^[\s,"']*[\da-f]{32}[\da-f\s,"']*$/i.test(path))
+      throw invalid(source, 'it looks like a key; it must be the path of a file that contains the key');
     const [why] = errorMessage(cause).split(', ');
     const isDenied = (cause as { code?: unknown }).code === 'EACCES';
     const fix = isDenied ? `; make it readable for the user of this process (uid ${process.getuid?.()})` : '';

@@ -18,8 +18,9 @@ export const VARIABLES = {
 /** The value of a variable, or `undefined` if it is unset or empty. */
 export function readVariable(environment: Environment, setting: keyof typeof VARIABLES): string | undefined {
   const value = environment[VARIABLES[setting]]?.trim();
-  // `docker run --env-file` and `set` on Windows keep the quotes.
-  return value?.replace(/^(["'])(.*)\1$/s, '$2').trim() || undefined;
+  // `docker run --env-file` and `set` on Windows keep the quotes. Each seed may have its own.
+  const unquoted = setting === 'join' ? value?.replace(/["']/g, '') : value?.replace(/^(["'])(.*)\1$/s, '$2');
+  return unquoted?.trim() || undefined;
 }
 
 /** Keys, and the file to watch for changes if they came from one. */
@@ -39,6 +40,10 @@ export function readKeyVariables(environment: Environment, cipher: KeyFileOption
     throw new GossipError('ERR_KEY', `${VARIABLES.key} and ${VARIABLES.keyFile} are both set; unset one`);
   if (file) return { keys: readKeyFile(file, { cipher, source: VARIABLES.keyFile }), file };
   if (!key && environment[VARIABLES.key] === undefined) return { keys: [] };
+  if (key && /^(\.{0,2}|~|[a-z]:)[/\\]/i.test(key))
+    throw new GossipError('ERR_KEY', `${VARIABLES.key}: it must be hexadecimal; for a path, set ${VARIABLES.keyFile}`);
+  // Many environment files cannot hold a line break, and a rotation needs two keys.
+  const lines = key?.replace(/,|\\n/g, '\n');
   // An empty key is an error: a missing secret must not turn encryption off.
-  return { keys: parseKeys(key ?? '', { cipher, source: VARIABLES.key }) };
+  return { keys: parseKeys(lines ?? '', { cipher, source: VARIABLES.key }) };
 }

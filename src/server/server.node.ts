@@ -13,7 +13,8 @@ import type { Cluster, ClusterOptions } from '../index.js';
 import { isLoopback, parseBind } from '../transport/address.js';
 import { type SocketTransportOptions, socketTransport } from '../transport/socket/socket.node.js';
 import { type Environment, type Keys, readKeyVariables, readVariable, VARIABLES } from './environment.node.js';
-import { shareMember } from './shared-members.js';
+import { findMistakes } from './mistakes.node.js';
+import { findMember, shareMember } from './shared-members.js';
 
 /** All properties may also be `undefined`, as values of `process.env` are. */
 type Loose<T> = { [Name in keyof T]?: T[Name] | undefined };
@@ -54,8 +55,9 @@ export interface StartClusterOptions
  * starts a single member on loopback.
  *
  * Calling it again returns the running member, so that it survives a hot reload. A request handler
- * that is set after such a call replaces the earlier one. To run several members in one process,
- * give each its own port, or pass `bind: '127.0.0.1:0'`.
+ * that is set after such a call replaces the earlier one. A call without options also finds a member
+ * that was started with options, and does not wait for its `setup`. To run several members in one
+ * process, give each its own port, or pass `bind: '127.0.0.1:0'`.
  *
  * @throws GossipError `ERR_KEY` if it would listen beyond loopback without a key, and the errors of
  *   `createCluster`. No socket is left open.
@@ -81,7 +83,8 @@ export async function startCluster(given: StartClusterOptions = {}): Promise<Clu
     setup: 'function',
     env: 'object',
   };
-  const { env = process.env, setup, ...explicit } = readOptions(given, kinds);
+  const read = readOptions(given, kinds);
+  const { env = process.env, setup, ...explicit } = read;
   const options: Settings = {
     join: readVariable(env, 'join'),
     bind: readVariable(env, 'bind'),
@@ -91,11 +94,12 @@ export async function startCluster(given: StartClusterOptions = {}): Promise<Clu
   };
   try {
     const hasPort = options.bind !== undefined && parseBind(options.bind).port !== 0;
-    const identity = hasPort
-      ? [options.bind]
-      : [options.bind, readAddresses(options.join), options.clusterName, options.id];
+    const identity = JSON.stringify(
+      hasPort ? [options.bind] : [options.bind, readAddresses(options.join), options.clusterName, options.id],
+    );
+    const running = Object.keys(read).length === 0 ? await findMember(identity) : undefined;
     const isShared = hasPort || explicit.bind === undefined;
-    return await shareMember(isShared ? JSON.stringify(identity) : undefined, () => start(options, env), setup);
+    return running ?? (await shareMember(isShared ? identity : undefined, () => start(options, env), setup));
   } catch (error) {
     throw nameVariables(error, options, explicit);
   }
@@ -119,6 +123,7 @@ async function start(settings: Settings, env: Environment): Promise<Cluster> {
   // A static import would move that entry's code into one more file for every member to load.
   const { createCluster } = await import('../index.node.js');
   const cluster = await createCluster({ ...rest, transport, cipher, logger } as ClusterOptions);
+  for (const warning of findMistakes(settings, env)) cluster.logger.warn(warning);
   if (file !== undefined && !cluster.closed.aborted) {
     const stop = watchKeyFile(file, (changed) => cipher?.keyring.replace?.(changed), {
       onError: ({ message }) => cluster.logger.error(`the keys were not changed: ${message}`),
@@ -140,11 +145,14 @@ function readKeys({ key, keyFile, cipher }: Settings, env: Environment): Keys {
 /** Adds the variable to an error that quotes its value, because the caller passed no such option. */
 function nameVariables(error: unknown, options: Settings, explicit: Settings): unknown {
   if (!(error instanceof GossipError) || error.code === 'ERR_KEY') return error;
-  const setting = (['join', 'bind', 'advertise', 'clusterName'] as const).find(
-    (name) =>
-      explicit[name] === undefined &&
-      options[name] !== undefined &&
-      (error.message.startsWith(`option ${name}`) || error.message.includes(String(options[name]))),
-  );
-  return setting ? new GossipError(error.code, `${VARIABLES[setting]}: ${error.message}`, { cause: error }) : error;
+  const { message } = error;
+  const names = (['join', 'bind', 'advertise', 'clusterName'] as const).filter((name) => options[name] !== undefined);
+  const setting =
+    names.find((name) => message.startsWith(`option ${name}`) || message.startsWith(`${name}:`)) ??
+    // The longest value decides, because `:8000` is also a part of `host:8000`.
+    names
+      .filter((name) => message.includes(String(options[name])))
+      .sort((a, b) => String(options[b]).length - String(options[a]).length)[0];
+  if (!setting || explicit[setting] !== undefined) return error;
+  return new GossipError(error.code, `${VARIABLES[setting]}: ${message}`, { cause: error });
 }

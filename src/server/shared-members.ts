@@ -17,47 +17,71 @@ interface Shared {
   cleanup?: unknown;
 }
 
+/** The place of one identity. */
+interface Slot {
+  shared?: Shared | undefined;
+  /** Resolves when the calls so far have ended. */
+  queue: Promise<unknown>;
+}
+
 const MEMBERS = Symbol.for('isogossip.members');
+
+function slots(): Map<string, Slot> {
+  const global = globalThis as { [MEMBERS]?: Map<string, Slot> };
+  global[MEMBERS] ??= new Map();
+  return global[MEMBERS];
+}
+
+/**
+ * Returns the running member with this identity or, if the identity was never used, the first running
+ * member. It does not wait for the `setup` of a running member, because that may be the caller.
+ */
+export async function findMember(identity: string): Promise<Cluster | undefined> {
+  const own = slots().get(identity);
+  for (const slot of own ? [own] : [...slots().values()]) {
+    if (!slot.shared || !isRunning(slot.shared.cluster)) await slot.queue;
+    if (slot.shared && isRunning(slot.shared.cluster)) return reload(slot.shared);
+  }
+  return undefined;
+}
 
 /**
  * Returns the running member with this identity, or starts one. Calls with one identity run in order.
  * @param identity - `undefined` always starts a new member.
  */
-export async function shareMember(
+export function shareMember(
   identity: string | undefined,
   start: () => Promise<Cluster>,
   setup: Setup | undefined,
 ): Promise<Cluster> {
-  const global = globalThis as { [MEMBERS]?: Map<unknown, Promise<Shared | undefined>> };
-  global[MEMBERS] ??= new Map();
-  const members = global[MEMBERS];
-  const key = identity ?? Symbol();
-  const previous = members.get(key);
-  let shared: Shared | undefined;
+  const slot: Slot = (identity !== undefined && slots().get(identity)) || { queue: Promise.resolve() };
+  if (identity !== undefined) slots().set(identity, slot);
 
-  const open = async (): Promise<Cluster> => {
-    shared = await previous;
-    if (shared && !isRunning(shared.cluster)) {
+  const opened = slot.queue.then(async () => {
+    if (slot.shared && !isRunning(slot.shared.cluster)) {
       // Waits until its port is free.
-      await shared.cluster.leave();
-      shared = undefined;
+      await slot.shared.cluster.leave();
+      slot.shared = undefined;
     }
-    const isNew = !shared;
-    shared ??= share(await start());
-    shared.stale = new Set(shared.handlers.values());
+    const isNew = !slot.shared;
+    slot.shared ??= share(await start());
+    const cluster = reload(slot.shared);
     try {
-      if (setup) await runSetup(shared, setup);
+      if (setup) await runSetup(slot.shared, setup);
     } catch (error) {
-      if (isNew) await shared.cluster.leave();
+      if (isNew) await cluster.leave();
       throw error;
     }
-    return shared.cluster;
-  };
-
-  const opened = open();
-  const settled = () => shared;
-  if (identity !== undefined) members.set(key, opened.then(settled, settled));
+    return cluster;
+  });
+  slot.queue = opened.catch(() => {});
   return opened;
+}
+
+/** Allows the caller to replace the request handlers that are set now. */
+function reload(shared: Shared): Cluster {
+  shared.stale = new Set(shared.handlers.values());
+  return shared.cluster;
 }
 
 function isRunning(cluster: Cluster): boolean {

@@ -1,9 +1,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { inspect } from 'node:util';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { readArgs } from '../../src/cli/args.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
+import { findMistakes } from '../../src/server/mistakes.node.js';
 import { type StartClusterOptions, startCluster } from '../../src/server/server.node.js';
 import { freePort } from '../support/io/free-port.js';
 
@@ -78,10 +80,51 @@ describe('configuration', () => {
     [{ ISOGOSSIP_KEY: '' }, /^ISOGOSSIP_KEY: there is no key/],
     [{ ISOGOSSIP_KEY: KEY, ISOGOSSIP_KEY_FILE: 'key' }, /both set/],
     [{ ISOGOSSIP_KEY_FILE: 'missing' }, /^ISOGOSSIP_KEY_FILE missing: it cannot be read/],
+    [{ ISOGOSSIP_KEY: '/run/secrets/key' }, /^ISOGOSSIP_KEY: .*set ISOGOSSIP_KEY_FILE/],
+    [{ ISOGOSSIP_ADVERTISE: '0.0.0.0:8000' }, /^ISOGOSSIP_ADVERTISE: /],
+    [{ ISOGOSSIP_BIND: '127.0.0.1', ISOGOSSIP_ADVERTISE: '127.0.0.1:$(PORT)' }, /^ISOGOSSIP_ADVERTISE: /],
     [{ ISOGOSSIP_BIND: 'localhost:http' }, /^ISOGOSSIP_BIND: /],
     [{ ISOGOSSIP_JOIN: 'localhost:1,localhost:99999' }, /^ISOGOSSIP_JOIN: /],
   ])('names the variable in the error for %j', async (env, message) => {
     await expect(start({ env })).rejects.toThrow(message);
+  });
+
+  test('keeps a key out of the error about a key file', async () => {
+    const error = await start({ env: { ISOGOSSIP_KEY_FILE: KEY } }).catch((thrown) => thrown);
+    expect(error.message).toMatch(/^ISOGOSSIP_KEY_FILE: it looks like a key/);
+    expect(inspect(error)).not.toContain(KEY);
+  });
+
+  test.each([',', ', ', '\\n', '\n'])('reads several keys separated by %j', async (separator) => {
+    const cluster = await start({ env: { ISOGOSSIP_KEY: KEY + separator + OTHER_KEY } });
+    expect(cluster.stats().keys).toBe(2);
+  });
+
+  test('joins seeds that are quoted one by one', async () => {
+    const [a, b] = await Promise.all([start({ bind }), start({ bind })]);
+    const cluster = await start({ env: { ISOGOSSIP_JOIN: `"${a.address}", "${b.address}"` } });
+    expect(await cluster.waitFor({ members: 3 })).toHaveLength(3);
+  });
+
+  test('warns about unknown variables, except those from Kubernetes', async () => {
+    const printed = vi.spyOn(console, 'error').mockImplementation(() => {});
+    const kubernetes = { ISOGOSSIP_SERVICE_HOST: 'a', ISOGOSSIP_PORT: 'tcp://a:1', ISOGOSSIP_PORT_1_TCP_ADDR: 'a' };
+    await start({ env: { ...kubernetes, ISOGOSSIP_KEYFILE: 'secret', ISOGOSSIP_SEEDS: 'secret', ISOGOSSIP_JOIN: '' } });
+    expect(printed.mock.calls).toEqual([
+      [expect.stringMatching(/ignoring ISOGOSSIP_KEYFILE, ISOGOSSIP_SEEDS; .*ISOGOSSIP_JOIN.*ISOGOSSIP_KEY_FILE/)],
+    ]);
+    expect(printed.mock.calls.join()).not.toContain('secret');
+  });
+
+  test.each([
+    [{ join: 'shop:8000' }, 1],
+    [{ join: 'localhost:8000,10.0.0.7' }, 1],
+    [{ join: 'srv+_shop._tcp.example' }, 1],
+    [{ join: 'localhost:8000, 127.0.0.1, [::1]:8000, :8000' }, 0],
+    [{ join: 'shop:8000', bind: ':8000' }, 0],
+    [{}, 0],
+  ])('warns if only the seeds are beyond loopback: %j', (settings, count) => {
+    expect(findMistakes(settings, {})).toEqual(Array(count).fill(expect.stringContaining('set ISOGOSSIP_BIND')));
   });
 
   test('suggests the option that a misspelled one means', async () => {
@@ -102,6 +145,32 @@ describe('configuration', () => {
     const flagged = readArgs(['member', '--join', 'd:4', '--key', OTHER_KEY], env);
     expect(flagged).toMatchObject({ join: ['d:4'], keys: [new Uint8Array(32).fill(0xcd)] });
     expect(flagged).not.toHaveProperty('keyFile');
+  });
+});
+
+describe('a call without options', () => {
+  beforeEach(() => void Reflect.deleteProperty(globalThis, Symbol.for('isogossip.members')));
+
+  test('returns the member that was started with options', async () => {
+    const starting = start({ bind: `127.0.0.1:${await freePort()}`, clusterName: 'shop' });
+    const found = await startCluster();
+    started.push(found);
+    expect(found.id).toBe((await starting).id);
+  });
+
+  test('returns the member inside its own setup', async () => {
+    let inner: Cluster | undefined;
+    const outer = await start({ setup: async () => (inner = await startCluster()) });
+    expect(inner).toBe(outer);
+  });
+
+  test('replaces its own closed member, and not with another', async () => {
+    const first = await start();
+    const other = await start({ clusterName: 'other' });
+    await first.close();
+    const second = await startCluster();
+    started.push(second);
+    expect([first.id, other.id]).not.toContain(second.id);
   });
 });
 

@@ -1,0 +1,46 @@
+/** Finds settings that are valid, but probably leave a member alone or unencrypted by accident. */
+import { readAddresses } from '../base/read-options.js';
+import { isLoopback, parseAddress } from '../transport/address.js';
+import { type Environment, VARIABLES } from './environment.node.js';
+
+/** Returns a warning for each mistake. They never contain a variable's value, which may be a key. */
+export function findMistakes(settings: { join?: unknown; bind?: unknown }, environment: Environment): string[] {
+  const warnings: string[] = [];
+  const unknown = unknownVariables(environment);
+  if (unknown.length > 0)
+    warnings.push(`ignoring ${unknown.join(', ')}; the valid variables are ${Object.values(VARIABLES).join(', ')}`);
+  if (settings.bind === undefined && readAddresses(settings.join).some(isRemote)) {
+    warnings.push(
+      'this member listens only on loopback, so seeds on other hosts cannot reach it; ' +
+        `set ${VARIABLES.bind} to an address such as :8000`,
+    );
+  }
+  return warnings;
+}
+
+function unknownVariables(environment: Environment): string[] {
+  const known: string[] = Object.values(VARIABLES);
+  try {
+    return Object.keys(environment).filter(
+      (name) => name.startsWith('ISOGOSSIP_') && !known.includes(name) && !isServiceLink(name, environment[name]),
+    );
+  } catch {
+    // Deno refuses to list the variables if only some of them are allowed.
+    return [];
+  }
+}
+
+/** Kubernetes sets these variables for each Service, whose name may start with `isogossip`. */
+function isServiceLink(name: string, value = ''): boolean {
+  return /_SERVICE_(HOST|PORT)|_PORT_\d+_/.test(name) || (name.endsWith('_PORT') && /^(tcp|udp):/.test(value));
+}
+
+function isRemote(seed: string): boolean {
+  try {
+    const address = parseAddress(seed, { defaultPort: 1 });
+    return !('host' in address && isLoopback(address.host));
+  } catch {
+    // A member's address may have several parts. Invalid seeds are reported by `createCluster`.
+    return false;
+  }
+}
