@@ -62,6 +62,7 @@ export async function createTestCluster(
   size: number,
   options: TestMemberOptions | ((index: number) => TestMemberOptions) = {},
 ): Promise<TestCluster> {
+  checkKind('size', size, 'number');
   if (!Number.isInteger(size) || size < 1)
     throw new GossipError('ERR_OPTION', `createTestCluster needs the number of members, such as 3, not ${size}`);
   const test = new MemoryCluster(typeof options === 'function' ? options : () => options);
@@ -81,6 +82,9 @@ class MemoryCluster implements TestCluster {
   /** The group of each listed member, by address. */
   #groups = new Map<string, number>();
   #started = 0;
+  /** Resolves when all calls of `add` so far have ended. */
+  #adding: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
   /** Ends each turn without a timer, so that messages arrive while fake timers stand still. */
   readonly #clock: Clock = Object.assign(plainClock(), {
     afterTurn: (run: () => void) => void Promise.resolve().then(run),
@@ -131,7 +135,16 @@ class MemoryCluster implements TestCluster {
     };
   }
 
-  add = async (options: TestMemberOptions = {}): Promise<Cluster> => (await this.start(1, options))[0] as Cluster;
+  add = async (options: TestMemberOptions = {}): Promise<Cluster> => {
+    this.#checkOpen();
+    const starting = this.start(1, options);
+    this.#adding = Promise.allSettled([this.#adding, starting]);
+    return (await starting)[0] as Cluster;
+  };
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw new GossipError('ERR_CLOSED', 'this test cluster is closed; create a new one');
+  }
 
   partition: TestCluster['partition'] = (...groups) => {
     const listed = groups.flatMap((group, index) => [group].flat().map((one) => ({ one, index })));
@@ -154,6 +167,7 @@ class MemoryCluster implements TestCluster {
   }
 
   connect: TestCluster['connect'] = (gateways, { headers, ...options } = {}) => {
+    this.#checkOpen();
     const list = [gateways].flat();
     for (const gateway of list) checkKind('gateway.accept', gateway?.accept, 'function');
     const sockets = new TestSockets(list, headers);
@@ -163,6 +177,8 @@ class MemoryCluster implements TestCluster {
   };
 
   close = async (): Promise<void> => {
+    this.#isClosed = true;
+    await this.#adding;
     await Promise.all([...this.#clients.keys(), ...this.members].map((one) => one.close()));
   };
 

@@ -35,6 +35,16 @@ describe.each(['real', 'fake'])('with %s timers', (timers) => {
     await a.broadcast(chat, 'hello');
     expect(await Promise.all(received)).toMatchObject(Array(4).fill({ data: 'hello' }));
   });
+
+  test('a broadcast has arrived after one turn', async () => {
+    if (timers === 'fake') fakeTimers();
+    const { members } = await start(5);
+    const received = vi.fn();
+    for (const member of members.slice(1)) member.on(chat, received);
+    await members[0].broadcast(chat, 'hello');
+    await (timers === 'fake' ? vi.advanceTimersByTimeAsync(0) : new Promise((resolve) => setTimeout(resolve)));
+    expect(received).toHaveBeenCalledTimes(4);
+  });
 });
 
 test('a partition splits the views, and healing joins them', async () => {
@@ -93,7 +103,25 @@ test('closing needs no timer and leaves none behind', async () => {
   expect(vi.getTimerCount()).toBe(0);
 });
 
+test('closing also ends a member that is still starting', async () => {
+  fakeTimers();
+  const { add, close, members, partition } = await start(1);
+  partition(members[0]);
+  const adding = add();
+  await close();
+  expect(members.map(({ closed }) => closed.aborted)).toEqual([true, true]);
+  await adding;
+});
+
+test('a closed cluster starts no member or client', async () => {
+  const { add, close, connect } = await start(1);
+  await close();
+  await expect(add()).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  expect(() => connect([])).toThrow(/test cluster is closed/);
+});
+
 test('refuses a wrong size and a foreign member', async () => {
+  await expect(createTestCluster('3' as never)).rejects.toThrow(/the string "3"/);
   await expect(createTestCluster(0)).rejects.toThrow(/number of members/);
   const { partition } = await start(1);
   expect(() => partition([0 as never])).toThrow(/not a member/);
