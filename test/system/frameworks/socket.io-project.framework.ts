@@ -17,17 +17,18 @@ afterAll(async () => {
   await project?.remove();
 });
 
-test('a rolling restart loses nothing between connected clients', async () => {
+test('a rolling restart loses nothing, and a script reaches all clients', async () => {
   const ports = await Promise.all([0, 1, 2].map(async () => ({ http: await freePort(), gossip: await freePort() })));
-  const start = ({ http, gossip }: (typeof ports)[number]) => {
+  const run = (file: string, { http, gossip }: (typeof ports)[number]) => {
     const env = {
       PORT: String(http),
       ISOGOSSIP_BIND: `127.0.0.1:${gossip}`,
       ISOGOSSIP_JOIN: ports.map((one) => `127.0.0.1:${one.gossip}`).join(),
       ISOGOSSIP_KEY: 'ab'.repeat(32),
     };
-    return new Program(process.execPath, ['server.mjs'], env, project.folder);
+    return new Program(process.execPath, [file], env, project.folder);
   };
+  const start = (port: (typeof ports)[number]) => run('server.mjs', port);
   const servers = ports.map(start);
   const clients = ports.map(({ http }) => {
     const socket = io(`http://127.0.0.1:${http}`, {
@@ -69,5 +70,11 @@ test('a rolling restart loses nothing between connected clients', async () => {
       10_000,
     );
   }
+
+  const script = run('announce.mjs', { http: 0, gossip: 0 });
+  expect(await script.ended, script.printed).toBe(0);
+  await vi.waitFor(() => {
+    for (const { received } of clients) expect(received).toContain('the report is ready');
+  }, 10_000);
   expect(servers.map(({ printed }) => printed).join('')).not.toMatch(/Socket\.IO adapter|error/);
 });
