@@ -48,6 +48,12 @@ export const OPTIONS = {
     value: 'HOST:PORT',
     help: 'also accept leaves (such as browser tabs) over WebSocket here',
   },
+  expose: {
+    type: 'string',
+    multiple: true,
+    value: 'TYPE',
+    help: 'with --gateway: a message or request type for leaves; repeatable',
+  },
   codec: { type: 'string', value: 'NAME', help: 'msgpack (default), msgpack-raw or json' },
   cipher: { type: 'string', value: 'NAME', help: 'aes-gcm (default when a key is given) or secretbox' },
   key: {
@@ -108,6 +114,7 @@ export interface MemberArgs {
   transport: 'socket' | 'http' | 'ws';
   path: string;
   gateway?: string;
+  exposedTypes?: (number | string)[];
   codec: 'msgpack' | 'msgpack-raw' | 'json';
   cipher?: 'aes-gcm' | 'secretbox';
   keys: Uint8Array[];
@@ -137,7 +144,10 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
   if (values.version) return 'version';
   const [command, ...rest] = positionals;
   if (command === undefined) throw bad('no command: try "isogossip member", or "isogossip --help"');
-  if (command !== 'member') throw bad(`unknown command "${command}": the command comes first; see isogossip --help`);
+  if (command !== 'member') {
+    const why = command === argv[0] ? `unknown command "${command}"` : 'the command must come before its options';
+    throw bad(`${why}; see isogossip --help`);
+  }
   if (rest.length > 0) throw bad(`unexpected "${rest.join(' ')}" after "member"`);
   for (const name of ['bind', 'advertise', 'gateway', 'id', 'path', 'bearer', 'key-file'] as const) {
     if (values[name]?.trim() === '') throw bad(`--${name} is empty; leave it out or give it a value`);
@@ -151,6 +161,7 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
   const clusterName = values['cluster-name'] ?? readVariable(environment, 'clusterName');
   if (cipher && keys.length === 0) throw bad(`--cipher needs --key HEX, --key-file FILE or ${VARIABLES.key}`);
   if (!compressor && values['compress-min'] !== undefined) throw bad('--compress-min needs --compressor');
+  if (values.expose && values.gateway === undefined) throw bad('--expose needs --gateway');
   if (values['accept-unnamed'] && !clusterName) throw bad('--accept-unnamed needs --cluster-name');
   if (transport !== 'http' && values.bearer !== undefined) throw bad('--bearer needs --transport http');
   if (transport === 'socket' && values.path !== undefined) throw bad('--path needs --transport http or ws');
@@ -170,7 +181,7 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
     keys,
     tags: values.tag ?? [],
     metadata: Object.fromEntries((values.meta ?? []).map(metadataEntry)),
-    echoTypes: (values.echo ?? []).map((text) => (/^\s*[a-z]/i.test(text) ? text : (integer('echo', text) as number))),
+    echoTypes: (values.echo ?? []).map((text) => messageType('echo', text)),
     json: values.json ?? false,
     ...(advertise !== undefined && { advertise }),
     ...(defaultPort !== undefined && { defaultPort }),
@@ -180,6 +191,7 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
     ...(values['accept-unnamed'] && { acceptUnnamed: true }),
     ...(values['allow-admin-without-key'] && { allowAdminWithoutKey: true }),
     ...(values.gateway !== undefined && { gateway: values.gateway }),
+    ...(values.expose && { exposedTypes: values.expose.map((text) => messageType('expose', text)) }),
     ...(keys.length > 0 && { cipher: cipher ?? 'aes-gcm' }),
     ...(keyFile !== undefined && { keyFile }),
     ...(compressor && { compressor }),
@@ -274,6 +286,10 @@ export function integer(name: string, value: string | undefined): number | undef
   if (value === undefined) return undefined;
   if (!/^\d{1,9}$/.test(value)) throw bad(`--${name} must be a whole number, not "${value}"`);
   return Number(value);
+}
+
+function messageType(name: string, text: string): number | string {
+  return /^\s*[a-z]/i.test(text) ? text : (integer(name, text) as number);
 }
 
 function metadataEntry(text: string): [string, unknown] {

@@ -9,7 +9,7 @@ import { msgpackRaw } from '../codec/msgpack-raw.js';
 import { deflate } from '../compressor/deflate.js';
 import { snappy } from '../compressor/snappy.js';
 import type { GatewayOptions } from '../gateway/gateway.js';
-import type { ClusterOptions, Logger, Transport } from '../index.js';
+import { type ClusterOptions, defineMessage, defineRequest, type Logger, type Transport } from '../index.js';
 import { httpTransport } from '../transport/http/http.js';
 import { httpListener } from '../transport/http/listener.node.js';
 import { systemResolver } from '../transport/resolver.node.js';
@@ -56,10 +56,15 @@ export async function clusterOptions(args: MemberArgs, logger: Logger): Promise<
 
 /**
  * The options for `createGateway`, if the command is to run a gateway.
- * @throws GossipError `ERR_ADDRESS`: nothing was opened.
+ * @throws GossipError `ERR_ADDRESS`, `ERR_OPTION`: nothing was opened.
  */
-export async function gatewayOptions({ gateway }: MemberArgs): Promise<GatewayOptions | undefined> {
-  return gateway === undefined ? undefined : { listen: (await webSockets()).webSocketListener({ bind: gateway }) };
+export async function gatewayOptions({ gateway, exposedTypes }: MemberArgs): Promise<GatewayOptions | undefined> {
+  if (gateway === undefined) return undefined;
+  const expose = exposedTypes?.flatMap((type) => [
+    { message: defineMessage(type), broadcast: true, direct: true },
+    defineRequest(type),
+  ]);
+  return { listen: (await webSockets()).webSocketListener({ bind: gateway }), ...(expose && { expose }) };
 }
 
 async function transportOf(args: MemberArgs): Promise<Transport> {

@@ -15,8 +15,8 @@ import { jsonText } from './values.js';
 interface Run {
   /** The parsed options, by their names on the command line. */
   readonly values: Readonly<Record<string, string | boolean | (string | boolean)[] | undefined>>;
-  /** The value of {@link Command.argument}. */
-  readonly argument: string;
+  /** The values of {@link Command.argument}. */
+  readonly args: readonly [string, ...string[]];
   /** Connects to the cluster. The connection is closed when the command ends. */
   connect(): Promise<Operator>;
   /** Writes lines to standard output, without control characters. */
@@ -36,6 +36,8 @@ export interface Command {
   readonly summary: string;
   /** The placeholder of its one required argument, if it has one. */
   readonly argument?: string;
+  /** The argument may be given several times. */
+  readonly isRepeatable?: true;
   readonly options?: Readonly<Record<string, Option>>;
   /** It needs no cluster, and has no connection options. */
   readonly isOffline?: true;
@@ -46,6 +48,10 @@ export interface Command {
 /** Errors in the command line, which exit with 2. All others exit with 1. */
 const USAGE_ERRORS = ['ERR_OPTION', 'ERR_ADDRESS'];
 
+function usageOf(name: string, { argument, isRepeatable }: Command): string {
+  return argument ? `${name} ${argument}${isRepeatable ? '...' : ''}` : name;
+}
+
 /** The start of the help text. */
 export function commandList(commands: Readonly<Record<string, Command>>): string {
   const line = (usage: string, summary: string) => `  ${usage.padEnd(12)}  ${summary}`;
@@ -53,7 +59,7 @@ export function commandList(commands: Readonly<Record<string, Command>>): string
     'isogossip COMMAND [options]    "isogossip COMMAND --help" lists its options',
     '',
     line('member', 'run one cluster member'),
-    ...Object.entries(commands).map(([name, { argument = '', summary }]) => line(`${name} ${argument}`, summary)),
+    ...Object.entries(commands).map(([name, command]) => line(usageOf(name, command), command.summary)),
   ].join('\n');
 }
 
@@ -74,17 +80,17 @@ export async function runCommand(name: string, command: Command, argv: readonly 
     } as const;
     const parsed = parse<Record<string, Option>>(argv, { ...MEMBER_ONLY_OPTIONS, ...options });
     const values: Run['values'] = parsed.values;
-    const usage = ['isogossip', name, command.argument].filter(Boolean).join(' ');
+    const usage = `isogossip ${usageOf(name, command)}`;
     if (values.help) {
       write(output, [`${usage} [options]     ${command.summary}`, '', ...optionLines(options)]);
       return 0;
     }
     const [argument = '', ...extra] = command.argument ? parsed.positionals : ['', ...parsed.positionals];
-    if (extra.length > 0) throw bad(`unexpected "${extra.join(' ')}" after "${usage}"`);
+    if (extra.length > 0 && !command.isRepeatable) throw bad(`unexpected "${extra.join(' ')}" after "${usage}"`);
     if (command.argument && argument === '') throw bad(`${command.argument} is missing: ${usage}`);
     return await command.run({
       values,
-      argument,
+      args: [argument, ...extra],
       async connect() {
         admin ??= await connect(values as ConnectionValues, process.env);
         return admin;
@@ -102,8 +108,10 @@ export async function runCommand(name: string, command: Command, argv: readonly 
         void (await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM'), output.broken])),
     });
   } catch (error) {
-    write(errors, [`isogossip ${name}: ${forShell(errorMessage(error))}`]);
-    const { code } = error as GossipError;
+    const { code, cause } = error as GossipError;
+    const isLate = code === 'ERR_TIMEOUT' || (cause as GossipError | undefined)?.code === 'ERR_TIMEOUT';
+    const hint = isLate ? '; on a slow link, raise --timeout' : '';
+    write(errors, [`isogossip ${name}: ${forShell(errorMessage(error))}${hint}`]);
     return USAGE_ERRORS.includes(code) || (code === 'ERR_KEY' && !admin) ? 2 : 1;
   } finally {
     await Promise.all([output.flushed(), errors.flushed(), admin?.close()]);

@@ -66,6 +66,7 @@ function transportFor(join: readonly string[], values: ConnectionValues, environ
     .map((setting) => /(?:^|:)([1-9]\d*)$/.exec(readVariable(environment, setting) ?? '')?.[1])
     .find(Boolean);
   const portless = join.find((address) => !/^srv\+|:\d+$/i.test(address));
+  if (portless && /^\d+$/.test(portless)) throw bad(`${portless} has no host; write HOST:${portless}`);
   const defaultPort = integer('default-port', values['default-port'] ?? (portless && ownPort));
   if (portless && defaultPort === undefined) throw bad(`${portless} has no port; write ${portless}:PORT`);
   return socketTransport({

@@ -21,10 +21,12 @@ const EXIT_USAGE = 2;
 
 async function main(): Promise<number> {
   try {
-    const [name = '', ...rest] = process.argv.slice(2);
+    const typed = process.argv.slice(2);
+    const argv = typed[0] === 'help' ? [...typed.slice(1), '--help'] : typed;
+    const [name = '', ...rest] = argv;
     const command = Object.hasOwn(COMMANDS, name) && COMMANDS[name];
     if (command) return await runCommand(name, command, rest);
-    const args = readArgs(process.argv.slice(2), process.env);
+    const args = readArgs(argv, process.env);
     if (args === 'help') console.log(`${commandList(COMMANDS)}\n\n${helpText()}`);
     else if (args === 'version') console.log(packageVersion());
     else await member(args);

@@ -38,7 +38,7 @@ export function createDeadline(timeoutMs: number, what: string, callerSignal?: A
   };
   const timer = setTimeout(
     () => {
-      controller.abort(new GossipError('ERR_TIMEOUT', `${what} within ${timeoutMs} ms`));
+      controller.abort(new GossipError('ERR_TIMEOUT', `${what} within ${Math.round(timeoutMs)} ms`));
     },
     Math.min(timeoutMs, TIMER_MS_MAX),
   );

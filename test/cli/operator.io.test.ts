@@ -1,15 +1,17 @@
 /** The operator's commands as processes: their output, their exit status, and their questions. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
-import { type Cluster, type ClusterOptions, createCluster } from '../../src/index.js';
+import { type Cluster, type ClusterOptions, createCluster, defineRequest } from '../../src/index.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { socketTransport } from '../../src/transport/socket/socket.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 
 const MAIN = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 const KEY = '11'.repeat(32);
@@ -106,6 +108,63 @@ test('exits with one line that names the cause', async () => {
   const [closed, noJoin] = await Promise.all([run(['doctor', '--join', address]), run(['keys'])]);
   expect(closed).toMatchObject({ code: 1, stderr: expect.stringMatching(`nothing listens at ${address}`) });
   expect(noJoin).toMatchObject({ code: 2, stderr: expect.stringMatching(/pass --join/) });
+});
+
+test('status prints a shared note once, and few of many locks', async () => {
+  const members = [await start({ tags: ['api'] }), await start({ tags: ['api'] })] as const;
+  const [locks] = await Promise.all([
+    createLocks(members[0], { voters: [members[0].address], leaseMs: 500 }),
+    ...members.map((one) => createElection(one, { name: 'jobs', voters: { tag: 'api', expect: 3 } })),
+  ]);
+  await Promise.all(Array.from({ length: 52 }, (_, n) => locks.acquire(`job/${n}`, { timeoutMs: 15_000 })));
+  const waits = (one: Cluster) => one.health().reasons.join().includes('only 2 of the 3');
+  await vi.waitUntil(() => members.every(waits), { timeout: 15_000 });
+  const { stdout } = await run(['status']);
+  expect(stdout.match(/only 2 of the 3/g)).toHaveLength(1);
+  expect(stdout.match(/^job\//gm)).toHaveLength(50);
+  expect(stdout).toContain('and 2 more');
+});
+
+test('forget takes several ids, and continues after a refusal', async () => {
+  const [alive, ...dead] = [await start(), await start(), await start()] as const;
+  await Promise.all(dead.map((one) => one.close()));
+  await vi.waitUntil(() => dead.every(({ id }) => alive.member(id)?.state === 'dead'), { timeout: 15_000 });
+  const { code, stderr } = await run(['forget', dead[0].id, alive.id, dead[1].id]);
+  expect(code).toBe(1);
+  expect(stderr).toContain(`${alive.id} is alive`);
+  expect(dead.map(({ id }) => alive.member(id))).toEqual([undefined, undefined]);
+});
+
+test('member --expose lets leaves use only the listed types', async () => {
+  const flags = '--json --gateway 127.0.0.1:0 --expose ping --echo ping --echo secret';
+  const child = spawn(process.execPath, [MAIN, 'member', ...flags.split(' ')], { env: variables() });
+  const closed = once(child, 'close');
+  try {
+    const [line] = await once(createInterface({ input: child.stdout }), 'line');
+    const { id, address, gateway } = JSON.parse(line);
+    await using leaf = await createCluster({ transport: webSocketTransport({ gateways: [gateway] }) });
+    await leaf.waitFor({ members: 2 });
+    expect(await leaf.request(id, defineRequest('ping'), 1)).toBe(1);
+    await expect(leaf.request(id, defineRequest('secret'), 1)).rejects.toMatchObject({ code: 'ERR_REFUSED' });
+    expect(await run(['doctor', '--join', address])).toMatchObject({ code: 0 });
+  } finally {
+    child.kill();
+    await closed;
+  }
+});
+
+test('explains a bare port, a timeout, and a command', async () => {
+  const silent = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1');
+  onTestFinished(() => void silent.close());
+  await once(silent, 'listening');
+  const [port, slow, help] = await Promise.all([
+    run(['members', '--join', '8001']),
+    run(['members', '--join', `127.0.0.1:${(silent.address() as AddressInfo).port}`, '--timeout', '200']),
+    run(['help', 'forget']),
+  ]);
+  expect(port.stderr).toContain('write HOST:8001');
+  expect(slow.stderr).toContain('raise --timeout');
+  expect(help.stdout).toMatch(/^isogossip forget ID/);
 });
 
 test('keygen prints a key and nothing else', async () => {

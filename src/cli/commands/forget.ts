@@ -1,21 +1,42 @@
-/** `isogossip forget ID` removes a dead member everywhere. It exits with 1 if a live member was missed. */
+/** `isogossip forget ID...` removes dead members everywhere. It exits with 1 if any may still be counted. */
+import type { GossipError } from '../../base/errors.js';
 import { forgetMember } from '../../modules/admin/repairs.js';
 import { plural, unansweredSection } from '../columns.js';
 import type { Command } from '../command.js';
 
+/** Errors about one id. Any other error would repeat for the remaining ids. */
+const REFUSALS = ['ERR_REFUSED', 'ERR_UNKNOWN_MEMBER'];
+
 export const forget: Command = {
-  summary: 'remove a dead member everywhere, also from store majorities',
+  summary: 'remove dead members everywhere, also from store majorities',
   argument: 'ID',
-  async run({ connect, argument, show, note }) {
-    const result = await forgetMember((await connect()).session, argument.trim().toLowerCase());
-    const { id, forgottenBy, unanswered } = result;
-    show(result, () => [`Removed ${id} at ${plural(forgottenBy.length, 'member')}.`, ...unansweredSection(unanswered)]);
-    note(
-      'Make sure that its process is really stopped. If it still runs behind a partition, both sides',
-      'can reach a majority and accept conflicting writes.',
-    );
-    if (unanswered.length === 0) return 0;
-    note(`${plural(unanswered.length, 'member')} may still count it; run the command again when they respond.`);
-    return 1;
+  isRepeatable: true,
+  async run({ connect, args, show, note }) {
+    const { session } = await connect();
+    let [removed, status] = [0, 0];
+    for (const id of new Set(args.map((one) => one.trim().toLowerCase()))) {
+      const result = await forgetMember(session, id).catch((error: GossipError) => {
+        if (!REFUSALS.includes(error.code)) throw error;
+        note(`isogossip forget: ${error.message}`);
+      });
+      if (!result || result.unanswered.length > 0) status = 1;
+      if (!result) continue;
+      removed++;
+      const { forgottenBy, unanswered } = result;
+      show(result, () => [
+        `Removed ${id} at ${plural(forgottenBy.length, 'member')}.`,
+        ...unansweredSection(unanswered),
+      ]);
+      if (unanswered.length > 0) {
+        note(`${plural(unanswered.length, 'member')} may still count it; run the command again when they respond.`);
+      }
+    }
+    if (removed > 0) {
+      note(
+        'Make sure that each removed process is really stopped. If one still runs behind a partition,',
+        'both sides can reach a majority and accept conflicting writes.',
+      );
+    }
+    return status;
   },
 };

@@ -1,6 +1,7 @@
 /** `isogossip recover NAME` restarts a quorum that has lost its majority, once the operator agrees. */
 import { GossipError } from '../../index.js';
 import { planRecovery } from '../../modules/admin/repairs.js';
+import { quorumLabel } from '../../modules/admin/status.js';
 import { oneOf } from '../args.js';
 import type { Command } from '../command.js';
 
@@ -11,10 +12,10 @@ export const recover: Command = {
     kind: { type: 'string', value: 'KIND', help: 'election, locks or quorum, if several have this name' },
     yes: { type: 'boolean', help: 'do not ask: the missing voters are stopped for good' },
   },
-  async run({ connect, argument, values, show, note, ask }) {
+  async run({ connect, args: [wanted], values, show, note, ask }) {
     const wantedKind = oneOf('kind', values.kind as string | undefined, ['election', 'locks', 'quorum']);
-    const { kind, name, missing, run } = await planRecovery((await connect()).session, argument, wantedKind);
-    const label = `${kind} "${name}"`;
+    const { kind, name, missing, run } = await planRecovery((await connect()).session, wanted, wantedKind);
+    const label = quorumLabel(kind, name);
     note(
       `The ${label} has no leader. These voters are missing:`,
       ...missing.map(({ id, address }) => `  ${id} at ${address}`),

@@ -1,7 +1,11 @@
 /** `isogossip status` prints each member's health, and the leaders, locks, stores and gateways. */
+import { groupBy } from '../../modules/admin/status.js';
 import type { ClusterReport } from '../../modules/admin/types.js';
 import { addressOf, columns, section, unansweredSection } from '../columns.js';
 import type { Command } from '../command.js';
+
+/** The table shows this many locks of each set. */
+const LOCKS_MAX = 50;
 
 export const status: Command = {
   summary: 'show health, leaders, held locks, stores and gateways',
@@ -14,15 +18,17 @@ export const status: Command = {
 
 function tables({ members, unanswered, quorums, stores, gateways }: ClusterReport): string[] {
   const name = addressOf([...members, ...unanswered]);
+  const notes = members.flatMap(({ address, health }) => health.reasons.map((text) => ({ address, text })));
   return [
     ...columns(
-      ['MEMBER', 'ID', 'STATUS', 'READY', 'NOTES'],
-      members.map(({ address, id, health }) => [
-        address,
-        id,
-        health.status,
-        health.ready ? 'yes' : 'no',
-        health.reasons.join('; '),
+      ['MEMBER', 'ID', 'STATUS', 'READY'],
+      members.map(({ address, id, health }) => [address, id, health.status, health.ready ? 'yes' : 'no']),
+    ),
+    ...section(
+      ['REPORTED BY', 'NOTE'],
+      groupBy(notes, ({ text }) => text).map(([{ address, text }, ...others]) => [
+        others.length > 0 ? `${address} and ${others.length} more` : address,
+        text,
       ]),
     ),
     ...unansweredSection(unanswered),
@@ -39,11 +45,13 @@ function tables({ members, unanswered, quorums, stores, gateways }: ClusterRepor
     ...section(
       ['LOCK', 'OF', 'HOLDER', 'TOKEN', 'WAITING'],
       quorums.flatMap((one) =>
-        (one.held ?? []).map((lock) => [lock.name, one.name, name(lock.holder), lock.token, lock.waiting]),
+        (one.held ?? [])
+          .slice(0, LOCKS_MAX)
+          .map((lock) => [lock.name, one.name, name(lock.holder), lock.token, lock.waiting]),
       ),
     ),
     ...quorums.flatMap(({ name: of, held, heldCount }) =>
-      held && heldCount > held.length ? `and ${heldCount - held.length} more locks of ${of}` : [],
+      held && heldCount > LOCKS_MAX ? `and ${heldCount - LOCKS_MAX} more of "${of}"; --json lists ${held.length}` : [],
     ),
     ...section(
       ['STORE', 'ENTRIES', 'BYTES', 'REPLICAS', 'MISSING REPLICAS'],

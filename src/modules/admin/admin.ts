@@ -8,7 +8,7 @@ import { Caller } from './caller.js';
 import type { Result } from './calls.js';
 import { confirmed, diagnose } from './diagnose.js';
 import { examine } from './examine.js';
-import { type Entry, Session } from './session.js';
+import { type Entry, Session, withoutRestarted } from './session.js';
 import { summarize } from './status.js';
 import { mergeJournals } from './timeline.js';
 import type { Admin, Timeline } from './types.js';
@@ -19,6 +19,8 @@ export const TIMEOUT_MS = 3000;
 const ENTRIES_MAX = 64;
 /** The pause before findings are checked again. Source: guess, enough for an election. */
 const RECHECK_MS = 2000;
+/** The characters `HTTP`, read as the length of a frame. */
+const HTTP_AS_LENGTH = 0x50545448;
 
 /** An {@link Admin} with its session, which the functions of `repairs.ts` take. */
 export interface Operator extends Admin {
@@ -92,6 +94,10 @@ async function explain(error: GossipError, address: string, transport: Transport
   if (/ECONNREFUSED/.test(errorMessage(error))) {
     return new GossipError('ERR_UNREACHABLE', `nothing listens at ${address}: the connection was refused`);
   }
+  if (errorMessage(error).includes(`a frame of ${HTTP_AS_LENGTH} bytes`)) {
+    const fix = "pass the member's own port, or its full http:// or ws:// address";
+    return new GossipError('ERR_UNREACHABLE', `${address} is an HTTP server; ${fix}`);
+  }
   if (error.code !== 'ERR_TIMEOUT') return error;
   /** The start of a Go peer's request. Every release responds to it or closes the connection at once. */
   const GO_REQUEST = Uint8Array.of(0x10, 0x40, 0, 0, 0, 0);
@@ -100,8 +106,10 @@ async function explain(error: GossipError, address: string, transport: Transport
     (failure) => /without a response|status 400/.test(errorMessage(failure)),
   );
   const older = 'an older version of isogossip or the Go library';
+  // Our HTTP listener also closes the connection, so it looks the same.
+  const fix = 'join an upgraded member, or pass its URL if it uses the HTTP or WebSocket transport';
   return reacts
-    ? new GossipError('ERR_REFUSED', `${address} ignores admin requests, so it runs ${older}; join an upgraded member`)
+    ? new GossipError('ERR_REFUSED', `${address} ignores admin requests, so it runs ${older}; ${fix}`)
     : new GossipError('ERR_TIMEOUT', `no response from ${address}: it is paused, behind a firewall, or runs ${older}`);
 }
 
@@ -111,16 +119,16 @@ function operate(session: Session, close: () => Promise<void>): Operator {
     close,
     members: () => session.members(false),
     async status() {
-      const { answers, unanswered } = await session.askAll(await session.members(true), 'report', () => ({}));
-      return summarize(
-        answers.map(({ result }) => result),
-        unanswered,
-      );
+      const members = await session.members(true);
+      const { answers, unanswered } = await session.askAll(members, 'report', () => ({ held: true }));
+      const reports = answers.map(({ result }) => result);
+      return summarize(reports, withoutRestarted(unanswered, reports));
     },
     async events(): Promise<Timeline> {
       const members = await session.members(true);
       const { answers, unanswered } = await session.askAll(members, 'events', () => ({}));
-      return { events: mergeJournals(answers, members), unanswered };
+      const responders = answers.map(({ member }) => member);
+      return { events: mergeJournals(answers, members), unanswered: withoutRestarted(unanswered, responders) };
     },
     async doctor() {
       let facts = await examine(session);
@@ -130,7 +138,8 @@ function operate(session: Session, close: () => Promise<void>): Operator {
         facts = await examine(session);
         findings = confirmed(findings, diagnose(facts));
       }
-      return { findings, checked: facts.reports.length, unanswered: facts.unanswered };
+      const { reports, unanswered } = facts;
+      return { findings, checked: reports.length, unanswered: withoutRestarted(unanswered, reports) };
     },
   };
 }

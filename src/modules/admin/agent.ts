@@ -119,9 +119,9 @@ export class Agent {
       return { id, address, clusterName: shell.options.clusterName };
     },
     members: (args) => describeMembers(this.#host, this.#journal, args),
-    report: async ({ token }) => {
+    report: async ({ token, held }) => {
       const heard = typeof token === 'string' ? this.#listen(token) : null;
-      return { ...(await describeSelf(this.#host, this.#journal)), heard };
+      return { ...(await describeSelf(this.#host, this.#journal, held === true)), heard };
     },
     probe: ({ token, targets, timeoutMs }) => {
       const rows = targets.slice(0, TARGETS_MAX).flatMap((id) => this.#peer(id) ?? []);

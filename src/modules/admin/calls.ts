@@ -49,8 +49,8 @@ interface Calls {
   hello: [object, MemberRef & { clusterName: string }];
   /** One page of the member table, by id. `brief` leaves out leaves, tags and metadata. */
   members: [{ after: string; brief: boolean }, { members: MemberInfo[]; more: boolean }];
-  /** With a `token`, the member records test datagrams that carry it from now on. */
-  report: [{ token?: string }, Report];
+  /** With a `token`, the member records test datagrams that carry it from now on. `held` lists the held locks. */
+  report: [{ token?: string; held?: boolean }, Report];
   probe: [{ token: string; targets: readonly string[]; timeoutMs: number }, PathTest[]];
   /** `nowMs` and the times of the entries are from the member's monotonic clock. */
   events: [object, { nowMs: number; entries: readonly JournalEntry[] }];

@@ -44,7 +44,11 @@ export function describeMembers(
   return { members, more: members.length < rows.length };
 }
 
-export async function describeSelf(host: ModuleHost, journal: Journal): Promise<Omit<Report, 'heard'>> {
+export async function describeSelf(
+  host: ModuleHost,
+  journal: Journal,
+  listsHeld: boolean,
+): Promise<Omit<Report, 'heard'>> {
   const { shell } = host.cluster;
   const { core, options } = shell;
   const keys = (await options.cipher?.keyring.fingerprints?.()) ?? [];
@@ -86,7 +90,7 @@ export async function describeSelf(host: ModuleHost, journal: Journal): Promise<
       : null,
     quorums: (describe(['election', 'locks', 'quorum']) as QuorumReport[]).map((one) => ({
       ...one,
-      held: one.held?.slice(0, HELD_MAX) ?? null,
+      held: listsHeld && one.held ? one.held.slice(0, HELD_MAX) : null,
       heldCount: one.held?.length ?? 0,
     })),
     stores: describe(['store']) as unknown as StoreReport[],

@@ -1,6 +1,6 @@
 /** Finds the faults of a cluster. It is a pure function of what the members have reported. */
 import type { PathTest, Report } from './calls.js';
-import { groupBy, quorumsOf } from './status.js';
+import { groupBy, quorumLabel, quorumsOf } from './status.js';
 import type { Finding, MemberInfo, Unanswered } from './types.js';
 
 /** A test of the path from one member to another, in that direction only. */
@@ -178,6 +178,7 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
   );
   return quorumsOf(reports).flatMap((all): Finding[] => {
     const [{ kind, name, automatic }] = all;
+    const label = `the ${quorumLabel(kind, name)}`;
     const troubled = all.filter(({ problems }) => problems.length > 0);
     const problem = troubled[0]?.problems[0];
     const hasLeader = all.some(({ leads, leader }) => leads || (leader !== null && !away.has(leader)));
@@ -188,7 +189,7 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
       const lost = voters.filter((voter) => !running.has(voter));
       if (2 * lost.length >= voters.length) {
         const repair = automatic ? `run "isogossip recover ${name}"` : 'call recoverQuorum() with a new voter list';
-        const message = `the ${kind} "${name}" has lost its majority: the voters ${names(lost)} are missing`;
+        const message = `${label} has lost its majority; missing voters: ${names(lost)}`;
         const fix = `bring them back; if they are stopped for good, ${repair}`;
         const members = lost.map((voter) => unanswered.find(({ address }) => address === voter)?.id ?? voter);
         return [{ code: 'quorum-lost', members, message, fix }];
@@ -199,8 +200,11 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
       {
         code: 'quorum-problem',
         members: ids(problem ? troubled.map(({ member }) => member) : open),
-        message: `the ${kind} "${name}" ${problem ? `reports: ${problem}` : 'has no leader'}`,
-        fix: 'start all voters with the same voters option, and repair any blocked path between them',
+        message: `${label} ${problem ? `reports: ${problem}` : 'has no leader'}`,
+        fix:
+          automatic && voters.length === 0
+            ? 'run at least voters.expect members that have the tag and open it, and check their join addresses'
+            : 'start all voters with the same voters option, and repair any blocked path between them',
       },
     ];
   });
@@ -247,6 +251,11 @@ function gateways({ reports }: Examination, names: Names): Finding[] {
   if (members.length === 0) return [];
   const message = `the gateway at ${names(members)} has no expose option, so its leaves can use all messages and stores`;
   return [
-    { code: 'gateway-open', members, message, fix: 'pass expose to createGateway, listing what browsers may use' },
+    {
+      code: 'gateway-open',
+      members,
+      message,
+      fix: 'list what browsers may use: pass expose to createGateway, or --expose to isogossip member',
+    },
   ];
 }

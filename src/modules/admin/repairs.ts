@@ -1,8 +1,8 @@
 /** The operations that only the CLI has: forgetting a member, recovering a quorum, and listing keys. */
 import { GossipError } from '../../base/errors.js';
 import { type Report, TIMEOUT_MS_MAX } from './calls.js';
-import type { Session } from './session.js';
-import { quorumsOf } from './status.js';
+import { type Session, withoutRestarted } from './session.js';
+import { quorumLabel, quorumsOf } from './status.js';
 import type { MemberRef, Unanswered } from './types.js';
 
 /** The members that have forgotten a member, and those that may still count it. */
@@ -19,6 +19,10 @@ export interface Forgotten {
 export async function forgetMember(session: Session, id: string): Promise<Forgotten> {
   const members = await session.members(true);
   const target = members.find((member) => member.id === id);
+  const there = members.filter(({ address }) => address === id).map((one) => `${one.id} is ${one.state}`);
+  if (!target && there.length > 0) {
+    throw new GossipError('ERR_UNKNOWN_MEMBER', `${id} is an address; pass the id: ${there.join(', ')}`);
+  }
   const isAlive = (why: string) =>
     new GossipError('ERR_REFUSED', `${id} ${why}; only a member whose process is stopped can be forgotten`);
   if (target?.state === 'alive' || target?.state === 'suspect') throw isAlive(`is ${target.state}`);
@@ -77,7 +81,7 @@ export async function planRecovery(session: Session, name: string, wantedKind?: 
   }
   const [{ kind, automatic }] = views;
   if (other) throw new GossipError('ERR_OPTION', `pass --kind ${kind} or --kind ${other[0].kind}: both have this name`);
-  const label = `the ${kind} "${name}"`;
+  const label = `the ${quorumLabel(kind, name)}`;
   if (!automatic) throw new GossipError('ERR_REFUSED', `${label} has a fixed voter list; use recoverQuorum() for it`);
   const leader = views.find(({ leads }) => leads)?.member;
   if (leader) throw new GossipError('ERR_REFUSED', `${label} needs no recovery: ${leader.address} leads it`);
@@ -112,7 +116,11 @@ export async function listKeys(
     heldBy: reports.filter((report) => report.keys.includes(fingerprint)).map(({ id }) => id),
     usedBy: reports.filter((report) => report.keys[0] === fingerprint).map(({ id }) => id),
   }));
-  return { keys, members: reports.map(({ id, address }) => ({ id, address })), unanswered };
+  return {
+    keys,
+    members: reports.map(({ id, address }) => ({ id, address })),
+    unanswered: withoutRestarted(unanswered, reports),
+  };
 }
 
 function checkAllowed(reports: readonly Report[]): void {

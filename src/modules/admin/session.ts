@@ -136,6 +136,8 @@ export class Session {
         try {
           if (excuse) unanswered.push({ id, address, ...excuse });
           else {
+            // Trying the routes in turn would take two timeouts for a member that is paused or gone.
+            if (member.state !== 'alive' && !this.#routes.has(id)) await this.findRoute(member);
             const result = await this.ask(member, op, argsOf(member), timeoutMs);
             answers.push({ member, result, sentMs, receivedMs: Date.now() });
           }
@@ -157,6 +159,12 @@ export class Session {
 
 export function byAddress(a: MemberRef, b: MemberRef): number {
   return a.address < b.address ? -1 : Number(a.address > b.address);
+}
+
+/** Leaves out dead members at whose address another member has responded. They were restarted. */
+export function withoutRestarted(unanswered: readonly Unanswered[], responders: readonly MemberRef[]): Unanswered[] {
+  const taken = new Set(responders.map(({ address }) => address));
+  return unanswered.filter(({ reason, address }) => reason !== 'dead' || !taken.has(address));
 }
 
 function relay(through: Route, { id }: MemberRef): Route {

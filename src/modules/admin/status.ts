@@ -26,6 +26,11 @@ export function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Grou
   return [...groups.values()].sort((a, b) => b.length - a.length);
 }
 
+/** The name of a quorum in a sentence. */
+export function quorumLabel(kind: string, name: string): string {
+  return `${kind === 'locks' ? 'set of locks' : kind} "${name}"`;
+}
+
 /** For each quorum, the views of the members that have it open. */
 export function quorumsOf(reports: readonly Report[]): Group<QuorumReport & { readonly member: Report }>[] {
   const all = reports.flatMap((member) => member.quorums.map((quorum) => ({ ...quorum, member })));

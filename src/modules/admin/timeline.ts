@@ -49,9 +49,16 @@ interface Context {
 function keysOfChanges(): (entry: Logged) => string {
   /** The latest token that each member has logged for each quorum. */
   const tokens = new Map<string, number>();
+  /** How often each member has forgotten another. A forgotten member that still runs joins again. */
+  const forgotten = new Map<string, number>();
   return (entry) => {
     if (entry.type === 'stalled') return `stalled ${entry.at} ${entry.atMs}`;
-    if (entry.type === 'joined') return `joined ${entry.id}`;
+    if (entry.type === 'joined' || entry.type === 'forgotten') {
+      const pair = `${entry.at} ${entry.id}`;
+      const times = forgotten.get(pair) ?? 0;
+      if (entry.type === 'forgotten') forgotten.set(pair, times + 1);
+      return `${entry.type} ${entry.id} ${times}`;
+    }
     if (entry.type !== 'leader') return `${entry.type} ${entry.id} ${entry.incarnation}`;
     const where = `${entry.at} ${entry.of}`;
     if (entry.token === null) return `no leader after ${tokens.get(where)} ${entry.of}`;

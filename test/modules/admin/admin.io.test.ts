@@ -1,4 +1,7 @@
 /** Admin requests against real members: transports, keys, replay, older versions, and the repairs. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { createGateway } from '../../../src/gateway/gateway.js';
@@ -7,6 +10,7 @@ import { type AdminOptions, adminOf, connectAdmin } from '../../../src/modules/a
 import type { ResponseBody } from '../../../src/modules/admin/calls.js';
 import { encodeFrame, REQUEST, randomId, readBody } from '../../../src/modules/admin/frames.js';
 import { forgetMember, listKeys } from '../../../src/modules/admin/repairs.js';
+import { createLocks } from '../../../src/modules/lock/index.js';
 import { createStore } from '../../../src/modules/store/store.js';
 import { httpTransport } from '../../../src/transport/http/http.js';
 import { httpListener } from '../../../src/transport/http/listener.node.js';
@@ -171,6 +175,37 @@ test('forget refuses a live member, and restores a store majority', async () => 
   expect(await forgetMember(admin.session, other.id)).toMatchObject({ unanswered: [] });
   await write(10_000);
   expect(survivor.member(other.id)).toBeUndefined();
+});
+
+test('a restarted member is not listed as giving no answer', async () => {
+  const [survivor, victim] = await start(2);
+  await crash(victim, survivor);
+  const admin = await connect(survivor);
+  expect((await admin.status()).unanswered).toMatchObject([{ id: victim.id }]);
+  await expect(forgetMember(admin.session, victim.address)).rejects.toThrow(`pass the id: ${victim.id} is dead`);
+  await start(1, () => ({ transport: socketTransport({ bind: victim.address }), join: survivor.address }));
+  await survivor.waitFor({ members: 2 });
+  expect(survivor.member(victim.id)?.state).toBe('dead');
+  const results = await Promise.all([admin.status(), admin.events(), admin.doctor(), listKeys(admin.session)]);
+  expect(results.flatMap(({ unanswered }) => unanswered)).toEqual([]);
+});
+
+test('only status transfers the list of held locks', async () => {
+  const [member] = await start(1, () => ({ tags: ['api'] }));
+  const locks = await createLocks(member, { voters: { tag: 'api', expect: 1 }, leaseMs: 500 });
+  await locks.acquire('nightly', { timeoutMs: 15_000 });
+  const admin = await connect(member);
+  expect((await admin.status()).quorums).toMatchObject([{ held: [{ name: 'nightly' }] }]);
+  expect((await admin.session.ask(member, 'report', {})).quorums).toMatchObject([{ held: null, heldCount: 1 }]);
+});
+
+test('says so when a join address is a web server', async () => {
+  const members = async (address: string) => (await connect({ address })).members();
+  const [member] = await start(1, () => ({ transport: TRANSPORTS.http() }));
+  await expect(members(new URL(member.address).host)).rejects.toThrow(/pass its URL/);
+  await using web = createServer().listen(0, '127.0.0.1');
+  await once(web, 'listening');
+  await expect(members(`127.0.0.1:${(web.address() as AddressInfo).port}`)).rejects.toThrow(/is an HTTP server/);
 });
 
 test('a member without stores does not count toward majorities', async () => {

@@ -111,6 +111,13 @@ describe('names', () => {
   ])('%s', (_, faults, expected) => expect(found(faults)).toEqual(expected));
 });
 
+test('advises more members for a quorum that is not founded', () => {
+  const waiting = election({ kind: 'locks', voters: [], problems: ['no quorum has been founded yet'] });
+  expect(diagnose(facts({ reports: { a: waiting } }))).toMatchObject([
+    { message: expect.stringMatching(/^the set of locks "jobs" reports/), fix: expect.stringMatching(/voters.expect/) },
+  ]);
+});
+
 test('drops findings that the earlier diagnosis did not have', () => {
   const skew = { a: { aheadMs: 9000 } };
   const later = diagnose(facts({ reports: skew, path: (from, to) => from + to === 'ab' && { udp: 'failed' } }));

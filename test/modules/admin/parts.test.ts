@@ -81,6 +81,40 @@ test('the timeline merges a suspicion with its evidence and stalls', () => {
   expect(events[1]?.message).toMatch(/^b:1 suspected c:1: no response to pings, confirmed by 1 more; /);
 });
 
+test('the timeline shows that a forgotten member has returned', () => {
+  let nowMs = 0;
+  const journals = [0, 1].map(() => new Journal(plainClock(() => nowMs++)));
+  for (const journal of journals) journal.changed(row('c', 'alive'), 'unknown');
+  for (const journal of journals) journal.forgot(row('c', 'dead'));
+  for (const journal of journals) journal.changed(row('c', 'alive'), 'unknown');
+  const answers = journals.map(({ entries }, n) => ({
+    ...{ member: member(`m${n}`), sentMs: 0, receivedMs: 0 },
+    result: { nowMs, entries },
+  }));
+  expect(mergeJournals(answers, []).map(({ type, seenBy }) => `${type} ${seenBy}`)).toEqual([
+    'joined 2',
+    'forgotten 2',
+    'joined 2',
+  ]);
+});
+
+test('tries all routes to a dead member at the same time', async () => {
+  const dead: MemberInfo = { ...member('b'), state: 'dead' };
+  let [inFlight, most] = [0, 0];
+  const silent = async () => {
+    most = Math.max(most, ++inFlight);
+    await Promise.resolve();
+    inFlight--;
+    throw new Error('no response');
+  };
+  const route: Route = async ({ op }) => (op === 'members' ? { members: [dead], more: false } : silent());
+  const entries = async () => new Map([['a:1', Promise.resolve({ ...member('a'), route })]]);
+  const session = new Session({ call: silent } as unknown as Caller, entries, 1000);
+  const { unanswered } = await session.askAll(await session.members(true), 'report', () => ({}), { triesDead: true });
+  expect(unanswered).toMatchObject([{ id: 'b', reason: 'dead' }]);
+  expect(most).toBe(2);
+});
+
 test('asks 1,000 members with 64 calls in flight', async () => {
   const members = Array.from({ length: 1000 }, (_, n) => member(`m${n}`));
   let [inFlight, most] = [0, 0];
