@@ -8,6 +8,9 @@ import type { Link } from './link.js';
 import type { Bequest, Log } from './log.js';
 import type { Peers } from './peers.js';
 
+/** How long a leaving hub waits for hubs that are starting. Source: below the least time that `leave()` gives it. */
+const STARTING_MS = 2000;
+
 export class Handover {
   hasSaidBye = false;
   /** Set while this hub is leaving. */
@@ -15,6 +18,9 @@ export class Handover {
   /** The hub that was offered the log and has not responded. */
   #heir: Link | undefined;
   #isLogSafe = false;
+  /** The heir's copy of the log does not show that messages may be missing. */
+  #isCopyStale = false;
+  #waitUntilMs = 0;
   readonly #offered = new WeakSet<Link>();
   /** The links on which `bye` is not acknowledged yet. */
   readonly #unconfirmed = new Set<Link>();
@@ -28,7 +34,13 @@ export class Handover {
 
   leave(done: () => void): void {
     this.#done = done;
+    this.#waitUntilMs = this.env.now() + STARTING_MS;
     this.env.wake();
+  }
+
+  /** This hub may have missed messages. */
+  missed(): void {
+    this.#isCopyStale = true;
   }
 
   opened(link: Link): void {
@@ -44,7 +56,7 @@ export class Handover {
     if (op.op === 'tookOver' && this.#heir === link) {
       this.#heir = undefined;
       this.#isLogSafe = op.isAccepted;
-    } else if (op.op === 'logEntry' || op.op === 'logFloor' || op.op === 'handOver') {
+    } else if (op.op === 'logEntry' || op.op === 'logEvicted' || op.op === 'logFloor' || op.op === 'handOver') {
       const incoming = this.#incoming.get(link) ?? { ops: [], isComplete: false };
       this.#incoming.set(link, incoming);
       if (op.op === 'handOver') incoming.isComplete = true;
@@ -67,6 +79,7 @@ export class Handover {
       }
     }
     if (!this.#done || this.#heir) return;
+    if (!this.hasSaidBye && this.#isAnyStarting()) return;
     if (!this.hasSaidBye && !this.#offerLog()) {
       this.hasSaidBye = true;
       for (const link of this.peers.links.values()) this.#sayBye(link);
@@ -75,6 +88,12 @@ export class Handover {
     const done = this.#done;
     this.#done = undefined;
     done();
+  }
+
+  /** A hub that is starting needs this one's epochs, and may be the only possible heir. */
+  #isAnyStarting(): boolean {
+    const { links } = this.peers;
+    return this.env.now() < this.#waitUntilMs && this.peers.ids().some((id) => !links.get(id)?.isActive);
   }
 
   /** @returns false if that is not needed or not possible. */
@@ -86,13 +105,15 @@ export class Handover {
     if (!heir) return false;
     this.#heir = heir;
     this.#offered.add(heir);
+    this.#isCopyStale = false;
     for (const op of this.log.export(this.env.now())) this.peers.send(heir, op);
     this.peers.send(heir, { op: 'handOver' });
     return true;
   }
 
   #sayBye(link: Link): void {
-    this.peers.send(link, { op: 'bye', isLogSafe: this.#isLogSafe, hasPublished: this.log.isUsed });
+    const isLogSafe = this.#isLogSafe && !(this.log.isUsed && this.#isCopyStale);
+    this.peers.send(link, { op: 'bye', isLogSafe, hasPublished: this.log.isUsed });
     this.#unconfirmed.add(link);
     link.whenProcessed(() => this.#unconfirmed.delete(link));
   }

@@ -68,6 +68,7 @@ export class Hub {
       },
       missed: () => {
         this.log.raiseFloor(this.peers.clock.next());
+        this.#handover.missed();
         for (const room of this.rooms.all.values()) for (const one of room.ready.keys()) this.rooms.gap(one);
       },
     });

@@ -23,6 +23,10 @@ export class Link {
   echo = 0;
   /** Whether both sides know each other's interest. */
   isSynced = false;
+  /** Whether this hub has responded to the peer's `hello`. */
+  isIntroduced = false;
+  /** Whether the peer has finished starting, and so has taken over this hub's epochs. */
+  isActive = false;
   /** The hubs that the peer is linked to, and those that it cannot reach. */
   readonly hubs = new Set<MemberId>();
   readonly missing = new Set<MemberId>();

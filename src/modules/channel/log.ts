@@ -6,17 +6,21 @@ import { decodeRecord, type OpOf } from './frames.js';
 const KEEP_MS = 75_000;
 /** Source: as `limits.broadcastCacheBytesMax`. */
 const BYTES_MAX = 16 * 1024 * 1024;
+/** A full log shrinks to this size, so that the search for its largest channels is rare. */
+const SHRUNK_BYTES = BYTES_MAX - BYTES_MAX / 8;
 /** Memory of an entry beside its record. Source: estimate for 64-bit V8. */
 const ENTRY_BYTES = 200;
-/** Channels share this many records of what was evicted, so a busy channel rarely affects a quiet one. */
+/** Channels share this many records of what has expired. */
 const BUCKETS = 1024;
 
 interface Entry {
   readonly time: number;
   readonly atMs: number;
-  readonly record: Uint8Array;
+  /** `undefined` if the channel's messages up to this one were evicted. */
+  record: Uint8Array | undefined;
   readonly channel: ChannelLog;
-  /** The next entry of any channel. */
+  /** Its neighbors among all channels. */
+  previous: Entry | undefined;
   next: Entry | undefined;
   /** Its neighbors in the channel. */
   older: Entry | undefined;
@@ -26,6 +30,8 @@ interface Entry {
 interface ChannelLog {
   readonly name: string;
   readonly bucket: number;
+  bytes: number;
+  oldest: Entry | undefined;
   newest: Entry | undefined;
   /** The identity under which this hub publishes in the channel. */
   sender: string | undefined;
@@ -33,7 +39,7 @@ interface ChannelLog {
 }
 
 /** The log of a leaving hub. */
-export type Bequest = readonly (OpOf<'logEntry'> | OpOf<'logFloor'>)[];
+export type Bequest = readonly OpOf<'logEntry' | 'logEvicted' | 'logFloor'>[];
 
 export class Log {
   bytes = 0;
@@ -54,17 +60,20 @@ export class Log {
     return { sender: channel.sender, seq: ++channel.seq };
   }
 
-  append(name: string, time: number, record: Uint8Array, atMs: number): void {
+  append(name: string, time: number, record: Uint8Array | undefined, atMs: number): void {
     const channel = this.#channel(name);
-    const entry: Entry = { time, atMs, record, channel, next: undefined, older: channel.newest, newer: undefined };
-    if (channel.newest) channel.newest.newer = entry;
+    const previous = this.#newest;
+    const older = channel.newest;
+    const entry: Entry = { time, atMs, record, channel, previous, next: undefined, older, newer: undefined };
+    if (older) older.newer = entry;
+    else channel.oldest = entry;
     channel.newest = entry;
-    if (this.#newest) this.#newest.next = entry;
+    if (previous) previous.next = entry;
+    else this.#oldest = entry;
     this.#newest = entry;
-    this.#oldest ??= entry;
     this.isUsed = true;
-    this.bytes += record.length + ENTRY_BYTES;
-    while (this.#oldest && this.bytes > BYTES_MAX) this.#evict(this.#oldest);
+    this.#count(channel, (record?.length ?? 0) + ENTRY_BYTES);
+    if (this.bytes > BYTES_MAX) this.#shrink();
   }
 
   /** @returns the newest records after `since` that fit, oldest first. Others up to `floor` may be missing. */
@@ -73,8 +82,8 @@ export class Log {
     let floor = this.#floors[hash(name) % BUCKETS] ?? 0;
     let bytes = 0;
     for (let entry = this.#channels.get(name)?.newest; entry && entry.time > since; entry = entry.older) {
-      bytes += entry.record.length;
-      if (bytes > bytesMax) {
+      bytes += entry.record?.length ?? 0;
+      if (!entry.record || bytes > bytesMax) {
         floor = Math.max(floor, entry.time);
         break;
       }
@@ -89,13 +98,15 @@ export class Log {
   }
 
   expire(nowMs: number): void {
-    while (this.#oldest && nowMs - this.#oldest.atMs > KEEP_MS) this.#evict(this.#oldest);
+    while (this.#oldest && nowMs - this.#oldest.atMs > KEEP_MS) this.#drop(this.#oldest);
   }
 
   export(nowMs: number): Bequest {
     const ops: Bequest[number][] = [];
     for (let entry = this.#oldest; entry; entry = entry.next) {
-      ops.push({ op: 'logEntry', ageMs: Math.floor(nowMs - entry.atMs), record: entry.record });
+      const { record, channel, time } = entry;
+      const ageMs = Math.floor(nowMs - entry.atMs);
+      ops.push(record ? { op: 'logEntry', ageMs, record } : { op: 'logEvicted', ageMs, channel: channel.name, time });
     }
     for (const [bucket, time] of this.#floors.entries()) if (time > 0) ops.push({ op: 'logFloor', bucket, time });
     return ops;
@@ -103,11 +114,12 @@ export class Log {
 
   /** Merges the log of a leaving hub into this one. @throws GossipError `ERR_PACKET`; nothing was changed. */
   inherit(ops: Bequest, nowMs: number): void {
-    const all: { name: string; time: number; record: Uint8Array; atMs: number }[] = [];
+    const all: { name: string; time: number; record: Entry['record']; atMs: number }[] = [];
     for (const op of ops) {
-      if (op.op !== 'logEntry') continue;
-      const { channel, time } = decodeRecord(op.record);
-      all.push({ name: channel, time, record: op.record, atMs: nowMs - op.ageMs });
+      if (op.op === 'logFloor') continue;
+      const record = op.op === 'logEntry' ? op.record : undefined;
+      const { channel, time } = op.op === 'logEntry' ? decodeRecord(op.record) : op;
+      all.push({ name: channel, time, record, atMs: nowMs - op.ageMs });
     }
     for (const op of ops) if (op.op === 'logFloor') this.#forget(op.bucket % BUCKETS, op.time);
     for (let entry = this.#oldest; entry; entry = entry.next) {
@@ -125,19 +137,65 @@ export class Log {
   #channel(name: string): ChannelLog {
     let channel = this.#channels.get(name);
     if (!channel) {
-      channel = { name, bucket: hash(name) % BUCKETS, newest: undefined, sender: undefined, seq: 0 };
+      const bucket = hash(name) % BUCKETS;
+      channel = { name, bucket, bytes: 0, oldest: undefined, newest: undefined, sender: undefined, seq: 0 };
       this.#channels.set(name, channel);
     }
     return channel;
   }
 
-  #evict({ channel, next, newer, record, time }: Entry): void {
-    this.#oldest = next;
-    if (!next) this.#newest = undefined;
+  /** Evicts from the largest channels first, so that a busy channel causes no gap in a quiet one. */
+  #shrink(): void {
+    let level = 0;
+    let evictedTime = 0;
+    for (const { bytes } of this.#channels.values()) level = Math.max(level, bytes);
+    while (this.bytes > SHRUNK_BYTES) {
+      level *= 0.75;
+      for (const channel of this.#channels.values()) {
+        while (channel.oldest && channel.bytes > level && this.bytes > SHRUNK_BYTES) {
+          evictedTime = Math.max(evictedTime, this.#evict(channel.oldest));
+        }
+      }
+    }
+    // Records share buffers, so the older ones that remain would keep the evicted ones in memory.
+    for (let entry = this.#oldest; entry && entry.time < evictedTime; entry = entry.next) {
+      const { record } = entry;
+      if (record && record.length < record.buffer.byteLength) entry.record = new Uint8Array(record);
+    }
+  }
+
+  /** Frees the oldest record of a channel. Its entry stays as a marker. @returns its timestamp. */
+  #evict(oldest: Entry): number {
+    const entry = oldest.record ? oldest : oldest.newer;
+    if (!entry) this.#drop(oldest);
+    else {
+      this.#count(entry.channel, -(entry.record?.length ?? 0));
+      entry.record = undefined;
+      if (entry !== oldest) this.#unlink(oldest);
+    }
+    return (entry ?? oldest).time;
+  }
+
+  #drop(oldest: Entry): void {
+    this.#unlink(oldest);
+    this.#forget(oldest.channel.bucket, oldest.time);
+  }
+
+  /** Removes the oldest entry of a channel. */
+  #unlink({ channel, previous, next, newer, record }: Entry): void {
+    if (previous) previous.next = next;
+    else this.#oldest = next;
+    if (next) next.previous = previous;
+    else this.#newest = previous;
+    channel.oldest = newer;
     if (newer) newer.older = undefined;
     else this.#channels.delete(channel.name);
-    this.bytes -= record.length + ENTRY_BYTES;
-    this.#forget(channel.bucket, time);
+    this.#count(channel, -(record?.length ?? 0) - ENTRY_BYTES);
+  }
+
+  #count(channel: ChannelLog, bytes: number): void {
+    channel.bytes += bytes;
+    this.bytes += bytes;
   }
 
   #forget(bucket: number, time: number): void {

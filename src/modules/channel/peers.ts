@@ -163,6 +163,7 @@ export class Peers {
         if (!this.#wasActive) this.found(op.id);
         break;
       case 'epoch':
+        link.isActive = true;
         if (!this.#wasActive) link.epochs.add(op.epoch);
         break;
       case 'hello':
@@ -198,10 +199,15 @@ export class Peers {
 
   /** Of two hubs that start together, the second to get here learns of the first. */
   #introduce(link: Link): void {
+    link.isIntroduced = true;
     for (const { id, isHeard } of this.links.values()) if (isHeard) this.send(link, { op: 'hub', id });
     for (const id of this.unreachable.keys()) if (id !== link.id) this.send(link, { op: 'missing', id });
-    if (this.isActive) for (const epoch of [...this.#epochs, this.#epoch]) this.send(link, { op: 'epoch', epoch });
+    if (this.isActive) this.#sendEpochs(link);
     this.send(link, { op: 'synced', hasPublished: this.owner.hasPublished() });
+  }
+
+  #sendEpochs(link: Link): void {
+    for (const epoch of [...this.#epochs, this.#epoch]) this.send(link, { op: 'epoch', epoch });
   }
 
   /** A hub that was alone and has not published waits for its first peer, like a new one. */
@@ -295,6 +301,8 @@ export class Peers {
     this.isActive = true;
     this.#wasActive = true;
     for (const link of this.links.values()) this.#acceptFrom(link);
+    // The others get them in response to their `hello`.
+    for (const link of this.links.values()) if (link.isIntroduced) this.#sendEpochs(link);
   }
 
   /** Sends all frames that are due. @returns when the next one is. */

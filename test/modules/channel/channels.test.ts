@@ -161,9 +161,9 @@ describe('delivery', () => {
 
 describe('restarts', () => {
   test.each([
-    ['has expired', 1, 80_000],
-    ['was evicted by newer messages', 40, 0],
-  ])('a resume reports a gap if a message %s', async (_, count, awayMs) => {
+    ['has expired', 1, 80_000, ['room', 'busy']],
+    ['was evicted by newer messages of its channel', 40, 0, ['busy']],
+  ])('a resume reports a gap if a message %s', async (_, count, awayMs, expected) => {
     const { h, all } = await hubs(2);
     await h.clock.advance(2500);
     const position = all[1].port?.position();
@@ -171,10 +171,10 @@ describe('restarts', () => {
     for (const _ of range(count)) void all[0].publish('busy', chat, new Uint8Array(500_000));
     await h.clock.advance(awayMs);
     const gaps: string[] = [];
-    for (const name of ['room', 'quiet'])
+    for (const name of ['room', 'busy', 'quiet'])
       all[1].port?.attach({ ...browser(name), gap: () => gaps.push(name) }, { position });
     await h.clock.advance(100);
-    expect(gaps).toEqual(['room']);
+    expect(gaps).toEqual(expected);
   });
 
   test('a forged position causes a gap', async () => {

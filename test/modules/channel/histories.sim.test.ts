@@ -6,9 +6,9 @@ import { Browser, type Server, World } from './world.js';
 const each = seeded(5);
 const CHANNELS = ['a', 'b', '__proto__'];
 
-function setUp(seed: number): World {
+function setUp(seed: number, servers = 3 + (seed % 2)): World {
   const world = new World(seed);
-  for (let i = 0; i < 3 + (seed % 2); i++) world.start();
+  for (let i = 0; i < servers; i++) world.start();
   for (let i = 0; i < 7; i++) open(world);
   world.advance(3000);
   return world;
@@ -93,6 +93,51 @@ each('graceful restarts cause no gap and no presence flicker', 30, async (seed) 
   expect(world.browsers.flatMap(({ gapsMs }) => gapsMs)).toEqual([]);
   expect(flickers).toEqual([]);
   await check(world);
+});
+
+/** Replaces all servers four times. The old ones leave when `wait` returns. */
+function replaceAll(world: World, wait: () => void): void {
+  for (let round = 0; round < 4; round++) {
+    const old = world.serving;
+    for (const _ of old) world.start();
+    wait();
+    for (const server of old) server.leave();
+    while (old.some(({ state }) => state !== 'stopped')) live(world, 30);
+  }
+}
+
+each('servers may leave as soon as they know their successors', 30, async (seed) => {
+  const world = setUp(seed, 1 + (seed % 2));
+  const knowsAll = ({ hub }: Server) =>
+    world.serving.every((one) => one.hub === hub || hub.peers.ids().includes(one.name));
+  live(world, 1000);
+  replaceAll(world, () => {
+    while (!world.serving.every(knowsAll)) world.advance(1);
+  });
+  await check(world);
+  expect(world.browsers.flatMap(({ gapsMs }) => gapsMs)).toEqual([]);
+});
+
+each('servers that leave before any successor lose nothing silently', 30, async (seed) => {
+  const world = setUp(seed);
+  live(world, 1000);
+  replaceAll(world, () => live(world, world.random.below(100)));
+  await check(world);
+});
+
+each('an heir learns of a loss after the log was sent', 5, (seed) => {
+  const world = setUp(seed, 3);
+  const leaving = world.serving[0] as Server;
+  const [other, heir] = [...leaving.hub.peers.links.keys()].map((id) =>
+    world.servers.find(({ name }) => name === id),
+  ) as [Server, Server];
+  leaving.publish('a');
+  world.partition(leaving, heir, 500);
+  leaving.leave();
+  world.advance(10);
+  leaving.hub.peers.gone(other.name, true);
+  world.advance(2000);
+  expect(heir.hub.log.read('a', 0, 1000).floor).toBeGreaterThan(0);
 });
 
 each('a browser that is away for a minute misses nothing', 5, async (seed) => {
