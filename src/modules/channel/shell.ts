@@ -220,9 +220,17 @@ export class HubShell {
     this.#timerMs = hub.wakeAtMs;
     this.#cancelTimer = host.clock.schedule(Math.max(0, hub.wakeAtMs - this.#ranMs), () => {
       this.#timerMs = Number.POSITIVE_INFINITY;
+      this.#noteTransfers();
       this.#run();
     });
   };
+
+  /** On a slow link, one frame can take longer than a hub may be silent. */
+  #noteTransfers(): void {
+    const { streams } = this.cluster.shell.core as { streams?: { isReceiving(id: MemberId, type: number): boolean } };
+    for (const link of this.hub.peers.links.values())
+      if (streams?.isReceiving(link.id, FRAME.type)) link.silentTicks = 0;
+  }
 
   #leave(): Promise<void> | undefined {
     const { host, hub } = this;

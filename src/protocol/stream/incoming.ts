@@ -51,6 +51,11 @@ export class Incoming {
     return [...this.#lanes.values()].every(({ open }) => open.size === 0);
   }
 
+  /** Whether some pieces of an item in this lane have arrived, and others have not. */
+  hasPartial(lane: number): boolean {
+    return this.#lanes.get(lane)?.partial !== undefined;
+  }
+
   /**
    * Takes a batch, and calls `deliver` for each item that it completes.
    * @returns `invalid` if the sender has broken a rule: the stream must then be ended.

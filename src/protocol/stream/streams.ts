@@ -361,6 +361,12 @@ export class Streams {
     return this.#peers.get(id)?.isDown === true;
   }
 
+  /** Whether a large message of this type is arriving from a member. */
+  isReceiving(id: MemberId, messageType: number): boolean {
+    const peer = this.#peers.get(id);
+    return !!peer?.incoming?.hasPartial(laneOf(messageType)) && this.context.nowMs - peer.receivedMs < STALL_MS;
+  }
+
   /** A member has another state or incarnation, or was removed. */
   changed(row: MemberRow): void {
     const { context } = this;

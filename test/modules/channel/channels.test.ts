@@ -61,6 +61,29 @@ describe('delivery', () => {
     expect([here, there]).toEqual([range(500), range(500)]);
   });
 
+  test('delivers a message that takes a minute to arrive', async () => {
+    const h = new Harness();
+    const narrow = (index: number) => {
+      const transport = h.network.transport({ address: `m${index}` });
+      const send = transport.send.bind(transport);
+      let freeMs = 0;
+      transport.send = async (address, frame, options) => {
+        if (!options.reliable) return send(address, frame, options);
+        // 128 kbit/s.
+        freeMs = Math.max(freeMs, h.clock.now()) + frame.length / 16;
+        h.clock.schedule(freeMs - h.clock.now(), () => void send(address, frame, options).catch(() => {}));
+      };
+      return { transport };
+    };
+    const [a, b] = (await h.members(2, narrow)).map((member) => createChannels(member)) as [Channels, Channels];
+    const [seen] = await listen(h, b);
+    await h.clock.advance(1000);
+    void a.publish('room', chat, 'x'.repeat(1_000_000));
+    void a.publish('room', chat, 'after');
+    await h.clock.advance(80_000);
+    expect(seen.map((data) => String(data).slice(0, 5))).toEqual(['xxxxx', 'after']);
+  });
+
   test('sends only to members with a subscriber', async () => {
     const { h, all } = await hubs(3);
     const [seen, room] = await listen(h, all[1], 'räum 🏠');
