@@ -70,6 +70,7 @@ class GossipAdapter extends ClusterAdapterWithHeartbeat {
   readonly #restoring = new Map<string, { offset: string; rooms: string[] }>();
   /** The other servers that the base class knows. */
   readonly #servers = new Set<string>();
+  readonly #unwatch: () => void;
 
   constructor(namespace: Namespace, cluster: Cluster, channels: Channels, key: string) {
     super(namespace, { heartbeatInterval: 2 ** 31 - 1, heartbeatTimeout: Number.POSITIVE_INFINITY });
@@ -81,12 +82,15 @@ class GossipAdapter extends ClusterAdapterWithHeartbeat {
       serversChanged: (uids) => this.#setServers(uids),
       gap: () => this.#recovery?.reset(),
     });
+    // The timers of the base class would keep the process alive.
+    this.#unwatch = cluster.on('status', ({ status }) => status === 'closed' && super.close());
   }
 
   /** Sends no first heartbeat: presence and the cluster's failure detection list the servers. */
   override init(): void {}
 
   override async close(): Promise<void> {
+    this.#unwatch();
     super.close();
     await this.#bus.close();
   }

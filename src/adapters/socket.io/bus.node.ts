@@ -1,6 +1,7 @@
 /**
  * Connects one Socket.IO namespace to the same namespace at other servers. Messages for all servers
- * use one channel, whose presence lists the servers. Each server has a second channel for responses.
+ * use one channel, whose presence lists the servers and counts the messages that each failed to send.
+ * Each server has a second channel for responses.
  */
 import { createHash } from 'node:crypto';
 import { type Cluster, defineMessage } from '../../index.js';
@@ -19,6 +20,9 @@ export interface BusOwner<Message> {
   gap(): void;
 }
 
+/** The presence state of a server. */
+type ServerState = [memberId: string, dropped: number];
+
 const PACKET = defineMessage<Packed>('socket.io');
 /** Longer names are hashed, because a channel's name has at most 255 bytes. */
 const NAME_LENGTH_MAX = 64;
@@ -31,6 +35,9 @@ export class Bus<Message> {
   #responses: Subscription | undefined;
   /** Messages that wait for the subscriptions. */
   #waiting: Packed[] | undefined = [];
+  #dropped = 0;
+  /** The latest count of each other server. */
+  #droppedBy = new Map<string, number>();
   #loggedAtMs = Number.NEGATIVE_INFINITY;
   #unlogged = 0;
   readonly #unwatch: () => void;
@@ -53,6 +60,10 @@ export class Bus<Message> {
     return !this.#waiting;
   }
 
+  get #state(): ServerState {
+    return [this.cluster.id, this.#dropped];
+  }
+
   async #subscribe(): Promise<void> {
     const { channels, name, uid, owner } = this;
     const listen = (subscription: Subscription) => {
@@ -64,17 +75,15 @@ export class Bus<Message> {
       this.#responses = listen(subscription);
     });
     const shared = channels
-      .subscribe(`${CHANNEL_PREFIX}#${key}`, { user: uid, presence: this.cluster.id })
+      .subscribe(`${CHANNEL_PREFIX}#${key}`, { user: uid, presence: this.#state })
       .then((subscription) => {
         this.#shared = listen(subscription);
         subscription.on('presence', () => this.#listServers());
-        subscription.on('gap', () => {
-          owner.gap();
-          this.#failed('events from another server may have been lost');
-        });
+        subscription.on('gap', () => this.#missed());
       });
     await Promise.all([responses, shared]);
     this.#listServers();
+    if (this.#dropped > 0) this.#shared?.setPresence(this.#state);
     const waiting = this.#waiting ?? [];
     this.#waiting = undefined;
     for (const packed of waiting) this.#publish(packed);
@@ -83,11 +92,23 @@ export class Bus<Message> {
   /** Presence keeps the entries of a dead member for a while, so the member's state decides. */
   #listServers(): void {
     const uids = new Set<string>();
-    for (const [uid, [id]] of this.#shared?.users() ?? []) {
-      const state = this.cluster.member(id as string)?.state;
-      if (uid !== this.uid && (state === 'alive' || state === 'suspect')) uids.add(uid);
+    const droppedBefore = this.#droppedBy;
+    this.#droppedBy = new Map();
+    for (const [uid, states] of this.#shared?.users() ?? []) {
+      if (uid === this.uid) continue;
+      const [id, dropped] = states[0] as ServerState;
+      const state = this.cluster.member(id)?.state;
+      if (state === 'alive' || state === 'suspect') uids.add(uid);
+      this.#droppedBy.set(uid, dropped);
+      // What was dropped before this server subscribed was not meant for it.
+      if (!this.#waiting && dropped > (droppedBefore.get(uid) ?? 0)) this.#missed();
     }
     this.owner.serversChanged(uids);
+  }
+
+  #missed(): void {
+    this.owner.gap();
+    this.#failed('events from another server may have been lost');
   }
 
   /** Sends a message to all other servers, or to one. Failures are logged. */
@@ -98,13 +119,21 @@ export class Bus<Message> {
       else if (this.#waiting) this.#waiting.push(packed);
       else this.#publish(packed);
     } catch (error) {
-      this.#notSent(error);
+      if (to === undefined) this.#drop(error);
+      else this.#notSent(error);
     }
   }
 
   #publish(packed: Packed): void {
-    this.#shared?.publish(PACKET, packed).catch(this.#notSent);
+    this.#shared?.publish(PACKET, packed).catch(this.#drop);
   }
+
+  /** Presence reaches the other servers also when messages are refused. */
+  readonly #drop = (error: unknown): void => {
+    this.#notSent(error);
+    this.#dropped++;
+    this.#shared?.setPresence(this.#state);
+  };
 
   readonly #notSent = (error: unknown): void => this.#failed('a message was not sent to the other servers', error);
 

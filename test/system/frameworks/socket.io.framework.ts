@@ -162,6 +162,14 @@ describe('connection state recovery', () => {
     await until(() => expect(b.names()).toEqual(['seen', 'missed', 'local', 'live']));
   });
 
+  test.each([3_500_000, 5_000_000])('fails after another server has dropped %i bytes', async (length) => {
+    const { a, reconnect } = await disconnected();
+    a.client.close();
+    a.io.to('red').emit('dropped', 'x'.repeat(length));
+    await a.io.fetchSockets();
+    expect(await reconnect()).toBe(false);
+  });
+
   test('includes events that arrive while a middleware runs', async () => {
     const { b, reconnect } = await disconnected({ skipMiddlewares: false });
     b.io.use((_, done) => {
