@@ -14,6 +14,8 @@ const INTERVALS = {
   status: { leastMs: 2000, perMemberMs: 20 },
   events: { leastMs: 4000, perMemberMs: 60 },
   doctor: { leastMs: 60_000, perMemberMs: 300 },
+  /** The doctor's, while the dead servers differ from those at its last check. */
+  recheck: { leastMs: 10_000, perMemberMs: 60 },
 };
 /** How long a poll waits for calls in flight. It then gets their previous results. */
 const WAIT_MS = 500;
@@ -25,6 +27,8 @@ const RATE_GAP_MS = 30_000;
 /** Returns a function that resolves to the current {@link View} as JSON. */
 export function createFeed(admin: Admin, now: () => number): () => Promise<Reading<string>> {
   let servers = 0;
+  /** The ids of the dead servers: now, and when the doctor last started. */
+  let [dead, deadAtCheck] = ['', ''];
   const interval = (call: keyof typeof INTERVALS) => () =>
     Math.max(INTERVALS[call].leastMs, servers * INTERVALS[call].perMemberMs);
   const meter = createRateMeter();
@@ -32,7 +36,13 @@ export function createFeed(admin: Admin, now: () => number): () => Promise<Readi
   async function readMembers() {
     const list = await admin.members();
     servers = list.filter(({ via }) => !via).length;
+    dead = list.flatMap(({ id, via, state }) => (!via && state === 'dead' ? id : [])).join();
     return list;
+  }
+
+  function readDoctor() {
+    deadAtCheck = dead;
+    return admin.doctor();
   }
 
   async function readStatus() {
@@ -45,7 +55,7 @@ export function createFeed(admin: Admin, now: () => number): () => Promise<Readi
   const members = createReader(readMembers, interval('members'), now);
   const status = createReader(readStatus, interval('status'), now);
   const events = createReader(() => admin.events(), interval('events'), now);
-  const doctor = createReader(() => admin.doctor(), interval('doctor'), now);
+  const doctor = createReader(readDoctor, () => interval(dead === deadAtCheck ? 'doctor' : 'recheck')(), now);
 
   async function readView(): Promise<string> {
     await within(WAIT_MS, Promise.all([members, status, events, doctor].map((reader) => reader.refresh())));

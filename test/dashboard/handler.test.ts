@@ -49,6 +49,16 @@ test('asks a large cluster less often', async () => {
   expect(calls).toMatchObject({ status: 2, events: 1, doctor: 1 });
 });
 
+test('the doctor checks again soon after a death, and once', async () => {
+  const { calls, data, poll } = setUp(3);
+  await poll();
+  data.members = [member(0), member(1), member(2, { state: 'dead' })];
+  for (let ms = 0; ms < 12_000; ms += 2000) await poll();
+  expect(calls.doctor).toBe(2);
+  for (let ms = 0; ms < 40_000; ms += 2000) await poll();
+  expect(calls.doctor).toBe(2);
+});
+
 test('a slow call neither delays the page nor runs twice', async () => {
   const { calls, data, poll } = setUp(3);
   data.before = (call) => (call === 'doctor' || call === 'status' ? new Promise(() => {}) : Promise.resolve());

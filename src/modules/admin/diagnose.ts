@@ -52,10 +52,13 @@ export function diagnose(facts: Examination): Finding[] {
   ];
 }
 
-/** Keeps the findings that an earlier diagnosis had too. An election or a lost packet is no fault. */
+/**
+ * Keeps the findings that an earlier diagnosis had too. An election or a lost packet is no fault.
+ * A death is always kept, because the failure detector has already confirmed it.
+ */
 export function confirmed(earlier: readonly Finding[], later: readonly Finding[]): Finding[] {
   const seen = new Set(earlier.flatMap(({ code, members }) => members.map((id) => `${code} ${id}`)));
-  return later.filter(({ code, members }) => members.some((id) => seen.has(`${code} ${id}`)));
+  return later.filter(({ code, members }) => code === 'member-dead' || members.some((id) => seen.has(`${code} ${id}`)));
 }
 
 function idsOf(findings: readonly Finding[]): Set<string> {

@@ -124,6 +124,10 @@ test('drops findings that the earlier diagnosis did not have', () => {
   expect(confirmed(diagnose(facts({ reports: skew })), later).map(({ code }) => code)).toEqual(['clock-skew']);
 });
 
+test('reports a member that dies between the two diagnoses', () => {
+  expect(confirmed([], diagnose(facts({ away: { c: 'dead' } })))).toMatchObject([{ code: 'member-dead' }]);
+});
+
 test('tests few paths among 1,000 members, and all doubted ones', () => {
   const reports = Array.from({ length: 1000 }, (_, n) => ({ id: `m${n}`, doubts: n === 3 ? ['m700'] : [] }));
   const targets = chooseTargets(reports, []);
