@@ -45,7 +45,7 @@ export interface Extension {
   /** First step of `leave()`: finishes the application's work, while modules keep serving. */
   drain?(timeoutMs: number): Promise<void> | undefined;
   /** Second step of `leave()`: closes modules, while the member can still send and receive. */
-  finish?(): Promise<void> | undefined;
+  finish?(timeoutMs: number): Promise<void> | undefined;
   /** Third step of `leave()`: waits until other members have what was sent to them. */
   flush?(): Promise<unknown> | undefined;
   /** Last step of `leave()` and `close()`: releases its resources. Nothing can be sent any more. */
@@ -329,8 +329,9 @@ export class Shell {
     };
     const finish = () => {
       this.#closing.abort(closed());
-      const finishing = Array.from(this.#extensions, (one) => one.finish?.());
-      return wait(finishing, Math.max(untilMs - clock.now(), Math.min(timeoutMs, FINISH_MS)))?.then(flush) ?? flush();
+      const finishMs = Math.max(untilMs - clock.now(), Math.min(timeoutMs, FINISH_MS));
+      const finishing = Array.from(this.#extensions, (one) => one.finish?.(finishMs));
+      return wait(finishing, finishMs)?.then(flush) ?? flush();
     };
     const draining = [
       this.answers.finish(),

@@ -41,8 +41,8 @@ const CHECK_MS = 1000;
 /** A handover ends after so many checks in which no browser has left and no request has run. Source: guess. */
 const IDLE_CHECKS = 5;
 /** The shares of a handover's timeout after which all clients are asked to move, and after which it ends. */
-const ASK_ALL_SHARE = 0.7;
-const END_SHARE = 0.9;
+const ASK_ALL_SHARE = 0.6;
+const END_SHARE = 0.8;
 
 export class Sessions {
   readonly pressure: LeafPressure;

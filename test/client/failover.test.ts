@@ -187,6 +187,22 @@ test('no request fails while a busy gateway admits slowly', async () => {
   expect([statuses, busy.cluster.stats()['gateway.clients']]).toEqual([[], 150]);
 });
 
+test('a slow move does not replay what was delivered meanwhile', async () => {
+  const w = await clientWorld(1);
+  await w.addServer({
+    limits: { queueBytesMax: 32_000 },
+    authorize: () => new Promise((done) => w.h.clock.schedule(4500, () => done({ user: 'ada' }))),
+  });
+  const seen = record(await w.wait(w.client('ada').subscribe('room')));
+  const stopped = w.stop(w.servers[0]);
+  for (const at of range(50)) {
+    void w.servers[1].channels.publish('room', chat, at);
+    await w.h.clock.advance(100);
+  }
+  await w.wait(stopped);
+  expect(seen).toEqual(range(50));
+});
+
 test('frozen clients do not keep others from moving', async () => {
   const w = await clientWorld(2);
   for (const at of range(100)) new ScriptedClient(w.servers[0].gateway, `frozen${at}`);

@@ -156,7 +156,8 @@ export class ClientSession implements SubscriberSession {
     this.#subscribes = Math.min(this.#subscribesMax, this.#subscribes + (earned || 0));
     this.#tickedMs = nowMs;
     this.#replayBytes = 0;
-    if (nowMs - this.#pingedMs >= this.clients.options.pingIntervalMs) {
+    // A client that moves resumes from its last position, and a long replay ends in a gap.
+    if (this.#phase === 'moving' || nowMs - this.#pingedMs >= this.clients.options.pingIntervalMs) {
       this.#pingedMs = nowMs;
       this.#sendPosition();
     }

@@ -18,6 +18,8 @@ const CONTROL = /* @__PURE__ */ moduleRequest<{ c: string; user?: string; channe
 const NAME = '1';
 /** How long a probe or a revocation waits for a member. */
 const CONTROL_MS = 2000;
+/** The end of the timeout of `leave()` that is reserved for the handover. */
+const HANDOVER_MS = 3000;
 /** The end of a join has no event. */
 const JOIN_POLL_MS = 10;
 /** A frame's header, and the cluster's overhead around it. */
@@ -86,7 +88,16 @@ export class HubShell {
       }),
     });
     host.notReadyUntil(new Promise<void>((resolve) => (this.#onActive = resolve)), 'connecting to the other servers');
-    host.onLeave(() => this.#leave());
+    let leaving: Promise<void> | undefined;
+    const leave = () => (leaving ??= this.#leave());
+    // Newer modules close first, and may use up the time. Leaving without a handover causes gaps.
+    const finish = (timeoutMs: number) => {
+      const waitMs = timeoutMs - Math.min(HANDOVER_MS, timeoutMs * 0.75);
+      if (!leaving && Number.isFinite(waitMs)) host.onDetach(host.clock.schedule(waitMs, leave));
+      return undefined;
+    };
+    host.onLeave(leave);
+    host.onDetach(cluster.shell.extend({ finish }));
     this.#listen();
   }
 

@@ -1,6 +1,7 @@
 /** Channels between real members, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import type { Subscriber } from '../../../src/channel/port.js';
+import { ModuleHost } from '../../../src/cluster/module-host.js';
 import { json } from '../../../src/codec/json.js';
 import { type ClusterOptions, defineMessage, type GossipError, type Schema } from '../../../src/index.js';
 import { type Channels, createChannels, type Subscription } from '../../../src/modules/channel/index.js';
@@ -198,6 +199,16 @@ describe('restarts', () => {
       all[1].port?.attach({ ...browser(name), gap: () => gaps.push(name) }, { position });
     await h.clock.advance(100);
     expect(gaps).toEqual(expected);
+  });
+
+  test('a slow module does not use up the time for the handover', async () => {
+    const { h, all } = await hubs(2);
+    const [seen] = await listen(h, all[0]);
+    await all[1].publish('room', chat, 'last');
+    new ModuleHost(all[1].cluster, { kind: 'slow' }).onLeave(() => new Promise(() => {}));
+    await h.within(all[1].cluster.leave(), 30_000);
+    await h.clock.advance(1000);
+    expect(seen).toEqual(['last']);
   });
 
   test('a forged position causes a gap', async () => {
