@@ -56,27 +56,27 @@ export class Driver<Input, Effect> {
    */
   ask(input: Input | Tick): boolean {
     if (this.#stopped) return false;
-    // Effects call handlers and create timers and sockets, none of which belong to the caller.
-    isolate(() => this.#run(input));
+    const effects = this.#driven.handle(input);
+    if (this.#effects) for (const effect of effects) this.#effects.push(effect);
+    else if (effects.length > 0 || this.#driven.wakeAtMs() !== this.#wakeAtMs) {
+      // Effects call handlers and create timers and sockets, none of which belong to the caller.
+      isolate(() => this.#perform(effects));
+    }
     return true;
   }
 
-  #run(input: Input | Tick): void {
-    const effects = this.#driven.handle(input);
-    if (this.#effects) for (const effect of effects) this.#effects.push(effect);
-    else {
-      this.#effects = effects;
-      // Those of inputs that come meanwhile are at its end. By numbers: an iterator is a third of what an idle member allocates.
-      for (let at = 0; at < effects.length; at++) {
-        const effect = effects[at] as Effect;
-        try {
-          this.#driven.perform(effect);
-        } catch (error) {
-          this.#driven.failed(error, effect);
-        }
+  #perform(effects: Effect[]): void {
+    this.#effects = effects;
+    // Those of inputs that come meanwhile are at its end. By numbers: an iterator is a third of what an idle member allocates.
+    for (let at = 0; at < effects.length; at++) {
+      const effect = effects[at] as Effect;
+      try {
+        this.#driven.perform(effect);
+      } catch (error) {
+        this.#driven.failed(error, effect);
       }
-      this.#effects = undefined;
     }
+    this.#effects = undefined;
     this.arm();
   }
 

@@ -8,7 +8,10 @@ import { scan } from './msgpack-scan.js';
 import { encodeTime, type FineDate, TIME } from './time.js';
 import { KEPT_BYTES_MAX, kindOf } from './value.js';
 
-/** Up to 255 bytes follow, after their number. Where they are all there is, the library takes longer: of a hundred bytes 0.2 µs to write, 0.3 µs to read. */
+/**
+ * Bytes with a length of one byte; the next two codes have lengths of two and four. A value that is
+ * only bytes bypasses the library, which is slower for short ones and copies long ones twice.
+ */
 const BYTES = 0xc4;
 
 /**
@@ -46,11 +49,14 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
     return pool.subarray(taken - length, taken);
   };
   return (value) => {
-    if (value instanceof Uint8Array && value.length < 256) {
-      const alone = reserve(value.length + 2);
-      alone[0] = BYTES;
-      alone[1] = value.length;
-      alone.set(value, 2);
+    if (value instanceof Uint8Array) {
+      const { length } = value;
+      const form = length < 256 ? 0 : length < 65_536 ? 1 : 2;
+      const headBytes = 1 + (1 << form);
+      const alone = reserve(headBytes + length);
+      alone[0] = BYTES + form;
+      for (let at = 1; at < headBytes; at++) alone[at] = length >>> (8 * (headBytes - 1 - at));
+      alone.set(value, headBytes);
       return alone;
     }
     if (skip > 0) {

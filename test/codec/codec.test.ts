@@ -173,6 +173,11 @@ describe.each([
     expect(code(() => codec.decode(hex('c1')))).toBe('ERR_CODEC');
   });
 
+  test.each([0, 255, 256, 65_535, 65_536])('encodes %i bytes alone as it does in an array', (length) => {
+    const bytes = new Uint8Array(length).fill(7);
+    expect(toHex(codec.encode(bytes))).toBe(toHex(codec.encode([bytes]).subarray(1)));
+  });
+
   test('a Buffer is taken as bytes, and none is handed out', () => {
     const decoded = codec.decode(Buffer.from(codec.encode({ b: Buffer.from([0xff, 1]) }))) as { b: Uint8Array };
     expect(Object.getPrototypeOf(decoded.b)).toBe(Uint8Array.prototype);

@@ -19,7 +19,7 @@ const CALL_BYTES = 512;
 interface Call {
   readonly bytes: number;
   run(): unknown;
-  next?: Call;
+  next: Call | undefined;
 }
 
 export class Backlog {
@@ -47,7 +47,7 @@ export class Backlog {
    * and returns true if it leaves no work for microtasks.
    */
   add(payloadBytes: number, run: () => unknown): void {
-    const call: Call = { bytes: payloadBytes + CALL_BYTES, run };
+    const call: Call = { bytes: payloadBytes + CALL_BYTES, run, next: undefined };
     if (this.#last) this.#last.next = call;
     else this.#first = call;
     this.#last = call;
@@ -89,6 +89,8 @@ export class Backlog {
         if (!mayCall && this.bytes <= this.bytesMax) break;
         this.#first = call.next;
         if (!call.next) this.#last = undefined;
+        // A finished call in the old generation would keep all later ones alive until a full collection.
+        call.next = undefined;
         this.bytes -= call.bytes;
         if (call.run() === true && mayCall) this.#batchCalls -= 1 - FINISHED_SHARE;
       }

@@ -134,8 +134,7 @@ export class FrameReader {
   /** Makes room by doubling, never beyond the frame's length: at most twice what has arrived, and exact in the end. */
   #reserve(bytes: number): void {
     if (bytes <= this.#frame.length) return;
-    const size = bytes === this.#length ? bytes : Math.max(bytes, this.#frame.length * 2, FIRST_BYTES);
-    const larger = new Uint8Array(Math.min(size, this.#length));
+    const larger = new Uint8Array(Math.min(Math.max(2 * bytes, FIRST_BYTES), this.#length));
     larger.set(this.#frame.subarray(0, this.#have));
     this.#frame = larger;
   }
