@@ -366,7 +366,9 @@ export class Outgoing {
     const isLast = item.offset === total;
     if (!isFirst) return { item, segment: { ...bare('more', lane), total: bytes, payload }, isLast };
     // Until the path is known to work, a datagram may follow. The id shows the receiver that it is a copy.
-    if (item.allowsDatagram && !this.isEstablished && !packet.messageId) {
+    // A large message gets none: on a slow link, its id would be too old when the last piece arrives.
+    const mayBeCopied = item.allowsDatagram && !this.isEstablished && total <= this.owner.limits.datagramBytesMax;
+    if (mayBeCopied && !packet.messageId) {
       packet = item.packet = { ...packet, messageId: this.owner.mint() };
     }
     const code = packet.type === 'reply' ? packet.status : packet.messageType;

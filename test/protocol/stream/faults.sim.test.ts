@@ -54,6 +54,16 @@ test('a large message arrives at 128 kbit/s, and nobody dies', 2, (seed) => {
   expect(sim.events.filter(({ state }) => state === 'dead')).toEqual([]);
 });
 
+test('a first message arrives although it outlasts the history', 1, (seed) => {
+  const sim = connected(seed, 2);
+  sim.network.throttle(1, 16_000);
+  const payload = sim.wire.env.codec.encode(numbered(0, 2_500_000));
+  // Without `reliable`, as `cluster.send()` by default.
+  sim.at(0).ask((ref) => ({ type: 'send', to: sim.id(1), messageType: 128, payload, reliable: undefined, ref }));
+  sim.run(220_000);
+  expect(arrived(sim)).toEqual([0]);
+});
+
 test('each of 1,500 concurrent requests gets a response', 1, (seed) => {
   const sim = connected(seed, 2);
   sim.handlerTime(1, 1);
