@@ -12,6 +12,7 @@ import type { RequestOptions, SendOptions, TransportHost } from '../transport.js
 import { checkLength, invalid, parseUrlAddress, type UrlAddress } from '../url-address.js';
 import { FRAME_BYTES_MIN, FRAMES, ONE_FRAME, readBody } from './body.js';
 import { Outbox, packFrames } from './outbox.js';
+import { ResponseTimes } from './response-times.js';
 
 /** The transport's settings, as the client needs them. */
 export interface HttpClientOptions {
@@ -22,8 +23,6 @@ export interface HttpClientOptions {
   timeoutMs: number;
 }
 
-/** A repeated request gets twice this time, and each further one twice as much. Source: guess. */
-const RETRY_MS = 125;
 /** A larger body may take longer than a probe on a slow link. Source: 0.5 s at 128 kbit/s. */
 const LARGE_BYTES = 8192;
 /** How long `close` waits for frames in flight. Source: the Transport contract. */
@@ -33,12 +32,13 @@ const FLUSH_MS = 1_000;
 export class HttpClient {
   /** The deadlines of all requests in flight. */
   readonly #deadlines = new Set<Deadline>();
-  /** In-flight POST requests, by native peer. `renew` aborts them. */
-  readonly #posting = new Map<string, AbortController>();
-  /** Native peers to which a large body is being posted. */
-  readonly #uploading = new Set<string>();
+  /** In-flight POST requests to native peers, for `renew`. */
+  readonly #posting = new Set<{ readonly address: string; repeatWhenOverdue(): void }>();
+  readonly #times: ResponseTimes;
   readonly #queues: SendQueues;
-  readonly #outbox = new Outbox((address, frames) => this.#postBatch(address, frames).catch(rethrowForSend));
+  readonly #outbox = this.#newOutbox();
+  /** Pings and acks pass a request in flight here, in one more request at a time. */
+  readonly #urgentOutbox = this.#newOutbox();
   #isClosed = false;
 
   constructor(
@@ -46,16 +46,22 @@ export class HttpClient {
     private readonly options: HttpClientOptions,
   ) {
     this.#queues = new SendQueues(host);
+    this.#times = new ResponseTimes(host.limits.connectionsMax);
   }
 
   /** As `Transport.send`, but it may also throw synchronously. */
   send(address: string, frame: Uint8Array, { connection, urgent }: SendOptions): Promise<void> {
     this.#check(address, frame);
+    const outbox = urgent && this.#outbox.has(address) ? this.#urgentOutbox : this.#outbox;
     return this.#queues.add(address, frame, (queued) =>
-      connection === 'single' || (urgent && this.#uploading.has(address))
+      connection === 'single'
         ? this.#upload(address, [queued]).then(() => {}, rethrowForSend)
-        : this.#outbox.send(address, queued, this.host.limits.frameBytesMax),
+        : outbox.send(address, queued, this.host.limits.frameBytesMax),
     );
+  }
+
+  #newOutbox(): Outbox {
+    return new Outbox((address, frames) => this.#postBatch(address, frames).catch(rethrowForSend));
   }
 
   async request(address: string, frame: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
@@ -65,9 +71,9 @@ export class HttpClient {
     throw new GossipError('ERR_TIMEOUT', `${address} sent an empty response`);
   }
 
-  /** Repeats the request in flight to a peer, because its connection has gone silent. */
+  /** Repeats the requests in flight to a peer, once they take much longer than the earlier ones. */
   renew(address: string): void {
-    this.#posting.get(address)?.abort();
+    for (const post of this.#posting) if (post.address === address) post.repeatWhenOverdue();
   }
 
   async close(): Promise<void> {
@@ -86,26 +92,37 @@ export class HttpClient {
 
   /** Posts to a native peer, and again after `renew`. The peer ignores duplicates. */
   async #postBatch(address: string, frames: readonly Uint8Array[]): Promise<unknown> {
-    if (bytesOf(frames) > LARGE_BYTES) {
-      this.#uploading.add(address);
-      return retryKept(() => this.#upload(address, frames)).finally(() => this.#uploading.delete(address));
-    }
-    const endMs = performance.now() + this.options.timeoutMs;
+    if (bytesOf(frames) > LARGE_BYTES) return retryKept(() => this.#upload(address, frames));
+    const overdueMs = this.#times.overdueMs(address);
+    const endMs = performance.now() + this.#timeoutMs(address);
     for (let tries = 0; ; tries++) {
       const silent = new AbortController();
-      this.#posting.set(address, silent);
+      const startMs = performance.now();
+      let timer: ReturnType<typeof setTimeout> | undefined;
+      const repeatWhenOverdue = () => {
+        timer ??= setTimeout(() => silent.abort(), Math.max(0, startMs + overdueMs * 2 ** tries - performance.now()));
+      };
+      const post = { address, repeatWhenOverdue };
+      this.#posting.add(post);
       // Fetch may have pooled other connections that are just as silent.
-      const timer = tries > 0 ? setTimeout(() => silent.abort(), RETRY_MS * 2 ** tries) : undefined;
-      const timeoutMs = Math.max(1, Math.round(endMs - performance.now()));
+      if (tries > 0) repeatWhenOverdue();
+      const timeoutMs = Math.max(1, Math.round(endMs - startMs));
       try {
-        return await retryKept(() => this.#post(address, frames, { timeoutMs, signal: silent.signal }));
+        await retryKept(() => this.#post(address, frames, { timeoutMs, signal: silent.signal }));
+        return this.#times.add(address, performance.now() - startMs);
       } catch (error) {
         if (!silent.signal.aborted) throw error;
       } finally {
         clearTimeout(timer);
-        this.#posting.delete(address);
+        this.#posting.delete(post);
       }
     }
+  }
+
+  /** A peer that is known to be slow gets up to twice the time. */
+  #timeoutMs(address: string): number {
+    const { timeoutMs } = this.options;
+    return Math.min(2 * timeoutMs, Math.max(timeoutMs, 3 * this.#times.overdueMs(address)));
   }
 
   /**

@@ -21,6 +21,11 @@ export class Outbox {
   /** @param post - carries frames to a peer. What it rejects with has become of all of them. */
   constructor(private readonly post: (peer: string, frames: readonly Uint8Array[]) => Promise<unknown>) {}
 
+  /** Whether an exchange with a peer is in flight. */
+  has(peer: string): boolean {
+    return this.#boxes.has(peer);
+  }
+
   /**
    * Sends a frame, which must not be changed any more, after those before it.
    * @param bytesMax - of frames that go together, lengths included.
