@@ -63,6 +63,8 @@ export class Feed {
   #queue: Held[] = [];
   /** Bytes of the first message that have left in pieces. */
   #offset = 0;
+  /** Where the transfer of a large message continued after the latest failure. */
+  #resumed = { serial: -1, offset: 0 };
   /** Messages that are queued or unconfirmed. */
   readonly #owed = new Set<Held>();
   readonly #watchers = new Map<Held, ((isSent: boolean) => void)[]>();
@@ -72,7 +74,7 @@ export class Feed {
   #failedMs: number | undefined;
   /** When probing began. That is later than the failure if nothing was owed then. */
   #probingSinceMs: number | undefined;
-  /** Losses that only a receipt revealed, since a message was last confirmed. */
+  /** Losses that only a receipt revealed, since a message or a piece was last confirmed. */
   #losses = 0;
   #probeTimer: object | undefined;
   #paceTimer: object | undefined;
@@ -215,12 +217,30 @@ export class Feed {
   fail(): void {
     if (this.#failedMs !== undefined) return;
     this.#failedMs = this.context.nowMs;
-    this.#offset = 0;
     this.#names = [];
     this.#owesOffer = this.owner.offer(this.id).length > 0;
+    const { unconfirmedBytes } = this.receipts;
     const unconfirmed = this.receipts.fail();
+    const oldest = unconfirmed[0] ?? this.#queue[0];
+    const sentBytes = unconfirmed[0]?.payload.length ?? this.#offset;
+    const offset = oldest ? this.#resumeAt(oldest, sentBytes - unconfirmedBytes) : 0;
+    this.#offset = 0;
     for (const held of unconfirmed) this.#owed.delete(held);
     this.add(unconfirmed);
+    if (this.#queue[0] === oldest) this.#offset = offset;
+  }
+
+  /** Where a message continues. On a slow link, one that started over after each failure might never arrive. */
+  #resumeAt({ serial }: Held, confirmedBytes: number): number {
+    let offset = this.#resumed.serial === serial ? this.#resumed.offset : 0;
+    if (confirmedBytes > offset) {
+      offset = confirmedBytes;
+      this.#losses = Math.min(this.#losses, 1);
+    }
+    // The neighbor may have discarded the earlier pieces.
+    else if (this.#losses === LOSSES_MAX - 1) offset = 0;
+    this.#resumed = { serial, offset };
+    return offset;
   }
 
   /** Frees the queue of a link that is out of order. The cache repairs what it can later. */

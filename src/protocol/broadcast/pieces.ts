@@ -1,4 +1,4 @@
-/** Reassembles large broadcasts. Each neighbor sends one at a time, in order. */
+/** Reassembles large broadcasts. Each neighbor sends one at a time, and repeats pieces after a loss. */
 import type { MemberId } from '../../base/member-id.js';
 import type { ChainedMessage, MessageName } from '../../wire/packet.js';
 import type { Context } from '../context.js';
@@ -10,14 +10,14 @@ import { BUNDLE } from './bundle.js';
  */
 const RACE_MS = 1000;
 
-/** Senders cut no smaller pieces, except the last. Smaller ones would cost more memory than their bytes. */
+/** Senders cut no smaller pieces, except the last. */
 const PIECE_BYTES_MIN = 64;
 /** Source: twice what a sender puts in one bundle. */
 const BUNDLE_BYTES_MAX = 131_072;
 
 interface Assembly extends MessageName {
   readonly total: number;
-  readonly pieces: Uint8Array[];
+  buffer: Uint8Array;
   bytes: number;
   readonly startedMs: number;
   latestMs: number;
@@ -26,10 +26,16 @@ interface Assembly extends MessageName {
 export class Pieces {
   readonly #byPeer = new Map<MemberId, Assembly>();
 
-  constructor(private readonly context: Pick<Context, 'drop' | 'limits' | 'nowMs'>) {}
+  constructor(private readonly context: Pick<Context, 'drop' | 'limits' | 'members' | 'nowMs'>) {}
+
+  /** Whether all bytes before a piece have arrived. */
+  follows(from: MemberId, piece: MessageName, offset: number): boolean {
+    const assembly = this.#byPeer.get(from);
+    return offset === 0 || (assembly !== undefined && isSame(assembly, piece) && offset <= assembly.bytes);
+  }
 
   /**
-   * Adds a piece. One that does not continue the message is ignored: the sender notices the loss.
+   * Adds a piece. One that does not continue the message is ignored.
    * @returns the whole payload, if this was the last piece.
    */
   add(from: MemberId, piece: ChainedMessage, offset: number, total: number): Uint8Array | undefined {
@@ -42,23 +48,25 @@ export class Pieces {
       return undefined;
     }
     if (offset === 0) {
-      this.#byPeer.set(from, { origin, messageId, total, pieces: [], bytes: 0, startedMs: nowMs, latestMs: nowMs });
+      const buffer = new Uint8Array();
+      this.#byPeer.set(from, { origin, messageId, total, buffer, bytes: 0, startedMs: nowMs, latestMs: nowMs });
     }
     const assembly = this.#byPeer.get(from);
-    if (!assembly || !isSame(assembly, piece) || assembly.bytes !== offset || assembly.total !== total)
-      return undefined;
-    assembly.pieces.push(payload);
-    assembly.bytes += payload.length;
-    assembly.latestMs = nowMs;
-    if (assembly.bytes < total) return undefined;
-    this.drop(from);
-    const whole = new Uint8Array(total);
-    let at = 0;
-    for (const one of assembly.pieces) {
-      whole.set(one, at);
-      at += one.length;
+    const end = total - left;
+    if (assembly?.total !== total || !this.follows(from, piece, offset) || end <= assembly.bytes) return undefined;
+    if (end > assembly.buffer.length) {
+      // Memory grows with what has arrived, not with what was announced.
+      const grown = new Uint8Array(Math.min(total, 4 * end));
+      grown.set(assembly.buffer.subarray(0, assembly.bytes));
+      assembly.buffer = grown;
     }
-    return whole;
+    assembly.buffer.set(payload, offset);
+    assembly.bytes = end;
+    assembly.latestMs = nowMs;
+    this.context.members.heard(from);
+    if (left > 0) return undefined;
+    this.drop(from);
+    return assembly.buffer;
   }
 
   /** The neighbor that is ahead of this one with the same message, once their race is over. */

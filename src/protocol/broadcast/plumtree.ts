@@ -142,10 +142,13 @@ export class Plumtree {
 
   onRelay({ from, messages, offset, total }: Incoming<'relay'>, source: PacketSource): void {
     const [piece] = messages;
-    this.feeds.received(from);
+    const isKnown = total > 0 && piece !== undefined && this.#has(piece);
+    // A piece behind a missing one is not confirmed, so that its sender goes back.
+    const isWasted = piece && !isKnown && this.isEager(from) && !this.#pieces.follows(from, piece, offset);
+    if (!isWasted) this.feeds.received(from);
     if (total === 0 || !piece) this.onGossip({ from, messages }, source);
     else if (!this.feeds.get(from)) this.context.drop('packetsMisplaced', 'relay');
-    else if (this.cache.get(piece.origin, piece.messageId) || this.context.broadcasts.order.isWaiting(piece)) {
+    else if (isKnown) {
       // The announcement stops the remaining pieces.
       if (!this.#pieces.drop(from) && offset > 0) return;
       this.feeds.get(from)?.announce([piece]);
@@ -160,6 +163,10 @@ export class Plumtree {
       this.#pieces.drop(from);
       this.#prune(from);
     }
+  }
+
+  #has(name: MessageName): boolean {
+    return this.cache.get(name.origin, name.messageId) !== undefined || this.context.broadcasts.order.isWaiting(name);
   }
 
   onGossip({ from, messages }: { from: MemberId; messages: readonly Pushed[] }, source: PacketSource): void {

@@ -229,6 +229,18 @@ describe('at 128 kbit/s', () => {
     expect(gaps(sim)).toEqual([]);
   });
 
+  test('a large broadcast continues where its connection broke', 2, (seed) => {
+    const sim = settled(seed, 2);
+    sim.network.throttle(0, KBIT_128);
+    flood(sim, 1, 1_000_000);
+    for (let s = 0; s < 100; s += 10) {
+      sim.run(10_000);
+      sim.restartProxy(1, 100);
+    }
+    expect(numbers(sim, 1)).toEqual([0]);
+    expect(gaps(sim)).toEqual([]);
+  });
+
   test('the largest broadcast arrives although it outlasts the history', 1, (seed) => {
     const sim = settled(seed, 2);
     sim.network.throttle(0, KBIT_128);
