@@ -13,6 +13,7 @@ import { Core, type CoreConfig } from '../protocol/member.js';
 import type { KnownMember } from '../protocol/membership/row.js';
 import type { NativePacket } from '../wire/packet.js';
 import { peekFrame, type Wire } from '../wire/wire.js';
+import type { Audit } from './audit.js';
 import { Buffers } from './buffers.js';
 import type { Carrier } from './carrier.js';
 import type { Scheduled } from './event-queue.js';
@@ -35,6 +36,7 @@ import { noTraffic } from './traffic.js';
 
 /** The simulation that a member belongs to. */
 export interface MemberOwner {
+  readonly audit: Audit;
   readonly carrier: Carrier;
   readonly wire: Wire;
   readonly nativeWire: Wire;
@@ -175,6 +177,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   crash(how: 'killed' | 'silent'): void {
     const { carrier } = this.owner;
     if (this.process !== 'running') return;
+    this.owner.audit.ended(this);
     this.process = how;
     this.life++;
     this.#ticksMs.length = 0;
@@ -231,7 +234,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
   input(input: Input): void {
     if (this.process !== 'running') return;
     const { core } = this;
-    for (const effect of core.handle(input, this.#clockMs, this.config.epochMs)) this.#perform(effect);
+    for (const effect of this.owner.audit.handle(this, input, this.#clockMs, this.config.epochMs))
+      this.#perform(effect);
     this.#arm(core);
     if (core.left) this.crash('killed');
   }

@@ -20,6 +20,7 @@ import { Random } from '../protocol/random.js';
 import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import type { MemberRecord, MemberState } from '../wire/packet.js';
 import { Wire } from '../wire/wire.js';
+import { Audit } from './audit.js';
 import { Carrier } from './carrier.js';
 import { encodeFrame } from './frames.js';
 import { SimulatedMember } from './member.js';
@@ -60,6 +61,8 @@ export class Simulation {
   readonly losses: Loss[] = [];
   /** The simulated network. Its loss, delay and blocked links can be changed at any time. */
   readonly network: Network;
+  /** @internal */
+  readonly audit = new Audit((id) => this.indexOf(id));
   /** @internal */
   readonly carrier: Carrier;
   /** @internal */
@@ -493,14 +496,19 @@ export class Simulation {
 
   /** Delivers a raw frame to a member. */
   injectFrame(member: number, frame: Uint8Array, source: PacketSource = { reliable: false }): void {
+    this.audit.isValid = false;
     this.at(member).receive(frame, source);
   }
 
-  /** Advances virtual time by `ms`. */
+  /**
+   * Advances virtual time by `ms`.
+   * @throws Error if the library has lost a message without a report, or delivered one twice.
+   */
   run(ms: number): void {
     const untilMs = this.nowMs + ms;
     while (this.carrier.nextMs <= untilMs) this.carrier.step();
     this.carrier.nowMs = untilMs;
+    this.audit.check();
   }
 
   /**

@@ -1,0 +1,170 @@
+/**
+ * The invariant of every simulation: a message was delivered once, or its loss was reported. It
+ * holds at any moment and under any fault, so it needs no quiet end of a run:
+ *
+ * - A direct message arrives at most once. When its sender's streams no longer hold it, it has
+ *   arrived, was rejected, or was reported as lost.
+ * - Once a full member has received a broadcast of an origin, it gets those that are sent afterwards
+ *   once and in order, or reports a gap.
+ *
+ * Whether a leaf gets its messages, and a member the last broadcast, is known only after faults
+ * have ended. `tools/sim/ledger.ts` checks that.
+ */
+import type { Effect } from '../protocol/effect.js';
+import type { Input } from '../protocol/input.js';
+import type { Machine } from '../protocol/machine.js';
+import { Core } from '../protocol/member.js';
+
+/** So many delivered messages are remembered. */
+const KEPT = 20_000;
+/** Only the start and the end of a payload are hashed. Messages with the same hash are counted together. */
+const HASHED_BYTES = 128;
+
+interface Party {
+  readonly index: number;
+  readonly life: number;
+  readonly core: Machine;
+}
+
+/** Direct messages with the same sender, receiver and hash. */
+interface Account {
+  readonly to: number;
+  sent: number;
+  delivered: number;
+  /** Rejected, reported as lost, best-effort, or sent by a process that has ended. */
+  excused: number;
+  /** The receiver's process at the first delivery. A later one may get a message again. */
+  life?: number;
+}
+
+/** The broadcasts of one member, as hashes. */
+interface Series {
+  readonly hashes: number[];
+  /** By receiver: the index of the first broadcast that it is owed, and of the next. */
+  readonly places: Map<number, { readonly first: number; next: number }>;
+}
+
+export class Audit {
+  readonly #accounts = new Map<string, Account>();
+  #accountsMax = 2 * KEPT;
+  /** By sender and `ref`: the messages that its streams may still hold. */
+  readonly #open = new Map<Party, Map<number, Account>>();
+  readonly #series = new Map<number, Series>();
+  #failure: string | undefined;
+  /** Cleared when packets are forged, which can cause any delivery or loss. */
+  isValid = true;
+
+  constructor(private readonly indexOf: (id: string) => number) {}
+
+  /** Passes an input to a member's core, and notes what is sent, delivered and reported. */
+  handle(member: Party, input: Input, nowMs: number, epochMs: number): Effect[] {
+    const { core } = member;
+    const streams = input.type === 'send' && core instanceof Core ? core.streams : undefined;
+    const items = streams?.items ?? 0;
+    const effects = core.handle(input, nowMs, epochMs);
+    if (input.type === 'send') this.#sent(member, input, (streams?.items ?? 0) > items);
+    else if (input.type === 'broadcast') this.#broadcast(member, input);
+    for (const effect of effects) {
+      if (effect.type === 'message') this.#delivered(member, effect);
+      else if (effect.type === 'stream-lost') this.#excuse(member, effect.refs);
+      else if (effect.type === 'settled' && effect.error) this.#excuse(member, [effect.ref]);
+      else if (effect.type === 'missed') this.#gap(member, effect.origin ? this.indexOf(effect.origin) : undefined);
+    }
+    return effects;
+  }
+
+  /** @param isStreamed - a stream has taken it. Otherwise it is best-effort. */
+  #sent(from: Party, input: Extract<Input, { type: 'send' }>, isStreamed: boolean): void {
+    const to = this.indexOf(input.to);
+    const key = `${from.index} ${to} ${hash(input)}`;
+    const account = this.#accounts.get(key) ?? { to, sent: 0, delivered: 0, excused: 0 };
+    this.#accounts.set(key, account);
+    account.sent++;
+    if (!isStreamed || from.core.members.get(input.to)?.via) account.excused++;
+    else this.#open.set(from, (this.#open.get(from) ?? new Map()).set(input.ref, account));
+    if (this.#accounts.size < this.#accountsMax) return;
+    for (const [old, { sent, delivered }] of this.#accounts) {
+      if (delivered === sent && this.#accounts.size > KEPT) this.#accounts.delete(old);
+    }
+    this.#accountsMax = this.#accounts.size + KEPT;
+  }
+
+  #broadcast({ index, core }: Party, input: Extract<Input, { type: 'broadcast' }>): void {
+    if (input.tag || !(core instanceof Core)) return;
+    const series: Series = this.#series.get(index) ?? { hashes: [], places: new Map() };
+    this.#series.set(index, series);
+    series.hashes.push(hash(input));
+  }
+
+  /** Direct messages were rejected or reported as lost. */
+  #excuse(from: Party, refs: readonly number[]): void {
+    const open = this.#open.get(from);
+    for (const ref of refs) {
+      const account = open?.get(ref);
+      if (account && open?.delete(ref)) account.excused++;
+    }
+  }
+
+  /** A member has reported a gap in the broadcasts of one origin, or of any. */
+  #gap(member: Party, origin: number | undefined): void {
+    for (const [index, { places }] of this.#series) if ((origin ?? index) === index) places.delete(member.index);
+  }
+
+  /** A process has ended. */
+  ended(member: Party): void {
+    this.#excuse(member, [...(this.#open.get(member)?.keys() ?? [])]);
+    this.#open.delete(member);
+    this.#series.get(member.index)?.places.clear();
+    this.#gap(member, undefined);
+  }
+
+  #delivered(to: Party, message: Extract<Effect, { type: 'message' }>): void {
+    const from = this.indexOf(message.from);
+    if (message.direct) {
+      const account = this.#accounts.get(`${from} ${to.index} ${hash(message)}`);
+      if (!account) return;
+      account.life ??= to.life;
+      if (++account.delivered > account.sent && account.life === to.life) {
+        this.#failure ??= `member ${to.index} got a message of ${from} twice`;
+      }
+      return;
+    }
+    const series = this.#series.get(from);
+    if (!series || message.tag || !(to.core instanceof Core)) return;
+    const { hashes, places } = series;
+    const [place, own] = [places.get(to.index), hash(message)];
+    if (!place) places.set(to.index, { first: hashes.length, next: hashes.length });
+    else if (hashes[place.next] === own) place.next++;
+    else {
+      const at = hashes.indexOf(own);
+      // It is not known which of several equal broadcasts this is.
+      if (at !== hashes.lastIndexOf(own)) places.delete(to.index);
+      else if (at > place.next) this.#failure ??= `member ${to.index} missed a broadcast of ${from} without a report`;
+      else if (at >= place.first) this.#failure ??= `member ${to.index} got a broadcast of ${from} twice`;
+    }
+  }
+
+  /** @throws Error if the invariant is broken. */
+  check(): void {
+    for (const [from, open] of this.#open) {
+      if ((from.core as Core).streams.items > 0) continue;
+      for (const { to, sent, delivered, excused } of open.values()) {
+        if (delivered + excused < sent)
+          this.#failure ??= `a message of ${from.index} to ${to} was lost without a report`;
+      }
+      this.#open.delete(from);
+    }
+    if (this.#failure && this.isValid) throw new Error(`a bug in isogossip: ${this.#failure}`);
+  }
+}
+
+/** FNV-1a. */
+function hash({ messageType, payload }: { messageType: number; payload: Uint8Array }): number {
+  const { length } = payload;
+  let sum = Math.imul(length, 65_599) + messageType;
+  for (let at = 0; at < length; at++) {
+    if (at === HASHED_BYTES) at = Math.max(at, length - HASHED_BYTES);
+    sum = Math.imul(sum ^ (payload[at] as number), 16_777_619);
+  }
+  return sum;
+}
