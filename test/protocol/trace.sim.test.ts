@@ -51,7 +51,7 @@ test('a flood of broadcasts, in which members crash, part and join', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames b503be4c1a76e4f7, told 2d24ced2, counters 7b87988a"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames f1625645a801ed1f, told 566b909e, counters edd998bc"`);
 });
 
 test('Go peers among members', () => {

@@ -241,6 +241,18 @@ describe('at 128 kbit/s', () => {
     expect(gaps(sim)).toEqual([]);
   });
 
+  test('a broadcast that a false death interrupts arrives or is reported', 3, (seed) => {
+    const sim = settled(seed, 2);
+    sim.network.throttle(0, KBIT_128);
+    for (const member of [0, 1]) sim.broadcast(member, numbered(member, 3_000_000));
+    sim.run(130_000);
+    sim.cut(1, 0, 'one');
+    until(sim, () => sim.state(0, 1) === 'dead' || sim.state(1, 0) === 'dead', 60_000);
+    sim.heal();
+    const knows = (member: number) => at(sim, member).length > 0 || gaps(sim).some(([one]) => one === member);
+    until(sim, () => knows(0) && knows(1), 500_000);
+  });
+
   test('the largest broadcast arrives although it outlasts the history', 1, (seed) => {
     const sim = settled(seed, 2);
     sim.network.throttle(0, KBIT_128);
