@@ -187,6 +187,8 @@ describeLeaves('leaves', () => {
   test('one that is killed is suspect, then dead, and alive when it is back', { timeout: 120_000 }, async () => {
     const { go, other, gateway, iso, url } = await startCluster();
     const leaf = await startLeaf([url], [go, other, gateway, iso]);
+    // A leaf that disconnects before its first packet has left, and is not suspected.
+    await asks(leaf, go);
     const killedAt = performance.now();
     leaf.kill();
     await leaf.exited;
