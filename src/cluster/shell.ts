@@ -227,8 +227,10 @@ export class Shell {
     // The link counts a packet that fails, and releases the sender that waits for its response.
     const taken = input.type === 'packet' ? this.#driver.ask(input) : this.#driver.tell(input);
     if (!taken) return undefined;
-    const mayWait = input.type === 'packet' && input.source.mayWait;
-    return mayWait ? (this.backlog.below(BACKLOG_BYTES) ?? this.room()) : undefined;
+    if (input.type !== 'packet' || !input.source.mayWait) return undefined;
+    // A flood is cheaper to keep in the socket than as waiting calls. Its window bounds what a ping waits behind.
+    const pause = input.packet.type === 'relay' ? this.backlog.pause : undefined;
+    return this.backlog.below(BACKLOG_BYTES) ?? this.room() ?? pause;
   }
 
   /** Passes an input of the application to the core. @throws GossipError `ERR_CLOSED`, and the core's errors. */

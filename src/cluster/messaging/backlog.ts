@@ -31,7 +31,8 @@ export class Backlog {
   #spentMs = 0;
   #batchCalls = 0;
   #batchStartMs = 0;
-  #isPaused = false;
+  /** Set while the handlers yield. Resolves when they continue. */
+  #pause: Promise<undefined> | undefined;
   #isRunning = false;
   /** Callers that wait until the backlog has at most so many bytes. */
   readonly #waiters = new Map<(value: undefined) => void, number>();
@@ -41,6 +42,11 @@ export class Backlog {
     private readonly clock: Clock,
     private readonly bytesMax: number,
   ) {}
+
+  /** Resolves in the next turn of the event loop; `undefined` unless the handlers wait for it. */
+  get pause(): Promise<undefined> | undefined {
+    return this.#pause;
+  }
 
   /**
    * Calls `run` after all earlier calls: at once, unless handlers are busy. `run` must not throw,
@@ -101,7 +107,7 @@ export class Backlog {
   }
 
   #mayCall(callsMax: number): boolean {
-    if (this.#isPaused || this.#batchCalls >= callsMax) return false;
+    if (this.#pause || this.#batchCalls >= callsMax) return false;
     const nowMs = this.clock.now();
     if (this.#batchCalls++ === 0) {
       this.#batchStartMs = nowMs;
@@ -115,15 +121,19 @@ export class Backlog {
     for (let i = 0; i < FIRST_MICROTASKS + 2 * this.#batchCalls; i++) await undefined;
     this.#spentMs += clock.now() - this.#batchStartMs;
     this.#batchCalls = 0;
-    this.#isPaused = this.#spentMs >= SLICE_MS;
-    if (!this.#isPaused) {
+    if (this.#spentMs < SLICE_MS) {
       this.#resume();
       return;
     }
+    let endPause = (_: undefined) => {};
+    this.#pause = new Promise((resolve) => {
+      endPause = resolve;
+    });
     const nextTurn = () => {
-      this.#isPaused = false;
+      this.#pause = undefined;
       this.#spentMs = 0;
       this.#resume();
+      endPause(undefined);
     };
     if (clock.afterTurn) clock.afterTurn(nextTurn);
     else clock.schedule(0, nextTurn);

@@ -41,6 +41,19 @@ describe('Backlog', () => {
     expect([calls, clock.pending, backlog.bytes]).toEqual([upTo(100), 0, 0]);
   });
 
+  test('offers a pause that ends with the next turn', async () => {
+    const base = new VirtualClock();
+    const clock = workClock(base);
+    const backlog = new Backlog(clock, 1e6);
+    let calls = 0;
+    for (const _ of upTo(3)) backlog.add(0, () => ++calls && clock.work(6));
+    await settled();
+    const resumed = backlog.pause?.then(() => calls);
+    expect(calls).toBe(2);
+    await base.advance(1);
+    expect([await resumed, backlog.pause]).toEqual([3, undefined]);
+  });
+
   test('stays within its limit without dropping a call', async () => {
     const base = new VirtualClock();
     const clock = workClock(base);
