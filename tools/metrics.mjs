@@ -8,11 +8,13 @@ const INTRO = `# Metrics
 \`cluster.stats()\` returns the numbers on this page. Counters start at 0 and only increase, while gauges are current values. A *leaf* is a member
 that connects through a gateway, such as a browser tab. A *Go member* runs the Go gossip library.
 
-A member drops invalid input, counts each kind separately, and logs the first occurrence of each kind. Transport counters are named \`transport.NAME\`,
-and a gateway has the same counters for its connections to leaf members, named \`leaf.NAME\`.
+A member drops invalid network input, has a separate counter for each kind of invalid input, and logs the first occurrence of each kind. Each
+\`transport.NAME\` counter has a \`leaf.NAME\` counterpart, which counts the same events on a gateway's connections to browser tabs and other leaves.
 
-Metrics that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are sums over all instances of that module at this member. Elections and
-locks are built on quorums, so the \`quorum.*\` metrics include their activity. Each store, quorum or other module instance has a \`stats()\` method that returns its own numbers, without the prefix.
+Metrics that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are totals for the local member: for example, \`store.*\`
+adds up all of its open stores. The \`quorum.*\` metrics include the activity of elections and locks, because both are built on the quorum module. To
+get the metrics of a single store, quorum or other instance, call its own \`stats()\` method, which omits the prefix (such as \`store.\`) from the
+names.
 
 \`isogossip/metrics\` exports the kind, unit and description of every metric. This example registers all metrics with \`prom-client\`:
 
