@@ -62,15 +62,16 @@ export class Writer {
 
   /** @param prefix - the type of the length that precedes it. */
   string(value: string, prefix: 'varint' | 'u8' = 'varint'): void {
-    if (value.length > SHORT_LENGTH || /[\x80-\uffff]/.test(value)) {
+    if (!value) this.u8(0);
+    else if (value.length <= SHORT_LENGTH && !/[\x80-\uffff]/.test(value)) {
+      this.u8(value.length);
+      const at = this.#take(value.length);
+      for (let i = 0; i < value.length; i++) this.#bytes[at + i] = value.charCodeAt(i);
+    } else {
       const bytes = UTF8.encode(value);
       this[prefix](bytes.length);
       this.raw(bytes);
-      return;
     }
-    this.u8(value.length);
-    const at = this.#take(value.length);
-    for (let i = 0; i < value.length; i++) this.#bytes[at + i] = value.charCodeAt(i);
   }
 
   raw(value: Uint8Array): void {
