@@ -19,8 +19,11 @@ const ROUTE_BYTES = 32;
 const PIECE_BYTES_MIN = 256;
 /** Source: the most that a packet may have. */
 const SEGMENTS_MAX = 1024;
-/** Source: the most that a packet with lists may have. Only a fast path has a window that allows it. */
-const BATCH_BYTES_MAX = 256 * 1024;
+/**
+ * A batch is retransmitted whole, so it must still pass when a fast link becomes slow.
+ * Source: measured; 4 s at 128 kbit/s, and a quarter of it nearly doubles the CPU time of large messages.
+ */
+const BATCH_BYTES_MAX = 64 * 1024;
 /** Bytes per millisecond of the slowest link that is supported, 128 kbit/s. */
 const RATE_MIN = 16;
 /** The longest wait for a retransmission before the next. Source: a third of the time that ends a stream. */

@@ -41,6 +41,19 @@ describe('flow', () => {
     expect(pair.b.received).toEqual(times(5000, (n) => n));
   });
 
+  test('makes progress when a fast link becomes slow and unstable', () => {
+    const pair = established();
+    times(4, () => pair.a.send(1_000_000));
+    pair.run(1000);
+    Object.assign(pair.a.out, SLOW);
+    const sent = pair.a.send(600_000);
+    times(12, () => {
+      pair.run(12_000);
+      pair.a.disconnect();
+    });
+    expect([sent.deliveredMs.length, sent.isReported]).toEqual([1, undefined]);
+  });
+
   test('serves a module while the application has no credit', () => {
     const pair = new StreamPair();
     pair.b.handlerMs = (lane) => (lane === 0 ? 1000 : 0);
