@@ -77,8 +77,7 @@ const FULL = {
     settleMs: 3000,
   },
   requests: { turns: 7, roundMs: 1000 },
-  // V8 compiles what has run often, which takes an idle member a quarter of an hour.
-  idle: { sizes: all(3, 10, 30), settleMs: 1_200_000, windowMs: 60_000 },
+  idle: { sizes: all(3, 10, 30), settleMs: 120_000, windowMs: 60_000 },
   memory: { sizes: [1, 1000, 10_000, 20_000], rounds: 3, settleMs: 15_000 },
   codec: { turns: 3, rounds: 3, roundMs: 300 },
   leaves: { numbers: [1000, 10_000], settleMs: 5000, windowMs: 30_000 },

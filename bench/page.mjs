@@ -423,7 +423,7 @@ ${paragraphs(asked(), brokers)}
 
 ## Idle cost
 
-The idle figures are per member, measured 20 minutes after startup. Byte counts come from the kernel and include IP headers.
+The idle figures are per member, measured two minutes after startup. Byte counts come from the kernel and include IP headers.
 
 ${idleCost()}
 
