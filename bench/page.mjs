@@ -386,7 +386,7 @@ const brokers = paragraphs(
   ),
   compared(
     'Beside Socket.IO',
-    'Two servers have 2,000 clients in rooms of ten. CPU time is the sum over all server processes, including Redis and idle work. isogossip encrypts between servers, and Redis does not. The adapter rows run the same Socket.IO application with 400 clients on both adapters.',
+    'Two servers have 2,000 clients in rooms of ten, which send 200 chat messages or 50 presence updates per second. CPU time is the sum over all server processes, including Redis and idle work. isogossip encrypts between servers, and Redis does not. The adapter rows run the same Socket.IO application with 400 clients on both adapters.\n\nAt these rates, each message wakes every server that it reaches, and about half of the CPU time of isogossip goes into the encrypted and acknowledged hop between servers. The sending server encrypts a message once for each receiving server, so the cost grows with the number of servers. The rows for 20,000 clients keep the same message rates, and so include ten times the idle cost: a gateway pings each client every 5 s (`pingIntervalMs`), and Socket.IO every 25 s.',
     rooms,
   ),
 );
@@ -399,8 +399,8 @@ const page = `# Performance
 
 - Date and host: ${taken}.
 - Versions: ${versions}. "gossip" is the Go library github.com/paularlott/gossip.
-- Load average at the end of each benchmark: ${load.join(', ')}. Other programs shared the host in the earlier runs, which made their results worse.
-- Results from an earlier run are those of isogossip 0.1.0.
+- Load average at the end of each benchmark: ${load.join(', ')}. The host is a virtual machine that shares its cores with others, so times and their ratios can differ by half between runs. Byte counts are stable.
+- Results that are marked as coming from an earlier run are those of isogossip 0.1.0, and other programs shared the host during that run.
 
 The benchmarks run every library with its default options and one process per member. For time, traffic and memory, an "${RATIO}" ratio below 1 means that isogossip needs less than the other library.
 
@@ -423,7 +423,7 @@ ${paragraphs(asked(), brokers)}
 
 ## Idle cost
 
-The idle figures are per member, measured two minutes after startup. Byte counts come from the kernel and include IP headers.
+The idle figures are per member, measured two minutes after startup. Byte counts come from the kernel and include IP headers. All clusters run at once, which causes the high load average of this benchmark. The members use no modules. Each election or set of locks adds about 8 kB/s of heartbeats, summed over three voters.
 
 ${idleCost()}
 
