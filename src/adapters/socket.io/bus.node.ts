@@ -100,7 +100,7 @@ export class Bus<Message> {
       const state = this.cluster.member(id)?.state;
       if (state === 'alive' || state === 'suspect') uids.add(uid);
       this.#droppedBy.set(uid, dropped);
-      // What was dropped before this server subscribed was not meant for it.
+      // Ignore messages that were dropped before this server subscribed.
       if (!this.#waiting && dropped > (droppedBefore.get(uid) ?? 0)) this.#missed();
     }
     this.owner.serversChanged(uids);
