@@ -43,14 +43,16 @@ export function readOptions<T extends object>(options: T | null | undefined, kin
   if (typeof options !== 'object')
     wrong(group ? `option ${group.slice(0, -1)}` : 'the options argument', options, 'object');
   for (const name of Object.keys(options)) {
-    if (options[name as keyof T] != null) checkKnown(`option ${group}${name}`, name, kinds);
+    if (Object.hasOwn(kinds, name) || options[name as keyof T] == null) continue;
+    checkKnown(`option ${group}${name}`, name, kinds);
   }
   // By their names: a getter of a class is none of its object's keys.
   for (const name in kinds) {
     const value = options[name];
     if (value == null) continue;
-    checkKind(group + name, value, kinds[name]);
-    read[name] = kinds[name] === 'address' ? typedAddress(value) : value;
+    const kind = kinds[name];
+    if (!KINDS[kind][1](value)) wrong(`option ${group}${name}`, value, kind);
+    read[name] = kind === 'address' ? typedAddress(value) : value;
   }
   return read as T;
 }

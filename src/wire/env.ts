@@ -3,7 +3,7 @@
  * (compressing, sealing). Whatever a plug-in throws leaves here as a GossipError.
  */
 
-import { attempt, GossipError } from '../base/errors.js';
+import { attempt, GossipError, toGossipError } from '../base/errors.js';
 import type { Limits } from '../base/limits.js';
 import type { MemberId } from '../base/member-id.js';
 import type { Cipher } from '../cipher/cipher.js';
@@ -53,12 +53,20 @@ export function ownBytesMax(limits: Limits): number {
 
 /** Encodes a value with the codec. @throws GossipError `ERR_CODEC` */
 export function encodeValue(value: unknown, { codec }: WireEnv): Uint8Array {
-  return attempt(codec.name, 'ERR_CODEC', () => codec.encode(value));
+  try {
+    return codec.encode(value);
+  } catch (error) {
+    throw toGossipError(error, 'ERR_CODEC', `${codec.name}: `);
+  }
 }
 
 /** Decodes a value with the codec. @throws GossipError `ERR_CODEC` */
 export function decodeValue(bytes: Uint8Array, { codec }: WireEnv): unknown {
-  return attempt(codec.name, 'ERR_CODEC', () => codec.decode(bytes));
+  try {
+    return codec.decode(bytes);
+  } catch (error) {
+    throw toGossipError(error, 'ERR_CODEC', `${codec.name}: `);
+  }
 }
 
 /**

@@ -30,7 +30,11 @@ export class Backlog {
   /** Time that handlers have taken since the last yield, without the present batch. */
   #spentMs = 0;
   #batchCalls = 0;
+  /** The calls of the present batch, each counted in full. */
+  #started = 0;
   #batchStartMs = 0;
+  /** The present batch has used up the slice. */
+  #isOverdue = false;
   /** Set while the handlers yield. Resolves when they continue. */
   #pause: Promise<undefined> | undefined;
   #isRunning = false;
@@ -107,20 +111,25 @@ export class Backlog {
   }
 
   #mayCall(callsMax: number): boolean {
-    if (this.#pause || this.#batchCalls >= callsMax) return false;
+    if (this.#pause || this.#isOverdue || this.#batchCalls >= callsMax) return false;
+    this.#batchCalls++;
+    // The first calls of a batch were quick. Reading the clock for each further one slows a flood by a sixth.
+    if (++this.#started > BATCH_CALLS && this.#started % BATCH_CALLS !== 0) return true;
     const nowMs = this.clock.now();
-    if (this.#batchCalls++ === 0) {
+    if (this.#started === 1) {
       this.#batchStartMs = nowMs;
       void this.#endBatch();
     }
-    return this.#spentMs + nowMs - this.#batchStartMs < SLICE_MS;
+    this.#isOverdue = this.#spentMs + nowMs - this.#batchStartMs >= SLICE_MS;
+    return !this.#isOverdue;
   }
 
   async #endBatch(): Promise<void> {
     const { clock } = this;
     for (let i = 0; i < FIRST_MICROTASKS + 2 * this.#batchCalls; i++) await undefined;
     this.#spentMs += clock.now() - this.#batchStartMs;
-    this.#batchCalls = 0;
+    this.#batchCalls = this.#started = 0;
+    this.#isOverdue = false;
     if (this.#spentMs < SLICE_MS) {
       this.#resume();
       return;

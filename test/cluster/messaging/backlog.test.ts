@@ -54,6 +54,23 @@ describe('Backlog', () => {
     expect([await resumed, backlog.pause]).toEqual([3, undefined]);
   });
 
+  test.each([0, 15, 16, 17, 100, 250, 1000])('yields when handlers become slow after %i quick ones', async (quick) => {
+    const base = new VirtualClock();
+    const clock = workClock(base);
+    const backlog = new Backlog(clock, 1e6);
+    let calls = 0;
+    for (const n of upTo(quick + 200)) {
+      backlog.add(0, () => {
+        calls++;
+        if (n >= quick) clock.work(20);
+        return true;
+      });
+    }
+    await base.advance(1);
+    expect(calls).toBe(quick + 200);
+    expect(clock.longestMs).toBeLessThanOrEqual(quick < 15 ? 20 : 16 * 20);
+  });
+
   test('stays within its limit without dropping a call', async () => {
     const base = new VirtualClock();
     const clock = workClock(base);
