@@ -70,7 +70,7 @@ export type Input =
   | { type: 'ticket'; attempt: number; ticket: string | GossipError }
   /** An event of a leaf's connection, at its gateway. */
   | { type: 'leaf'; event: LeafEvent }
-  /** At a leaf: a long transfer to or from its gateway advances. */
+  /** A long transfer to or from an address advances. */
   | { type: 'progress'; address: string }
   /**
    * A leaf's page was hidden or shown. `look`: the page may have stood still or been offline, so the leaf checks whether its gateway still

@@ -95,6 +95,9 @@ const INPUTS: Routes<Input> = {
       core.prober.ask(row, 'closed');
     }
   },
+  progress: ({ members, suspicion }, { address }) => {
+    if (suspicion.size > 0) for (const row of members.atAddress(address)) suspicion.progressed(row);
+  },
   moved: (core, { address }) => {
     core.emit({ type: 'log', level: 'info', message: `this member's address changed to ${address}` });
     core.members.updateSelf({ address });

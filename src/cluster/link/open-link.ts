@@ -52,7 +52,7 @@ export class OpenLink {
       sealed: !!this.wire.env.cipher,
       receive: (frame, source) => this.receive(frame, source),
       disconnected: (address) => this.owner?.input({ type: 'disconnected', address }),
-      progress: (address) => this.transport.gateways && this.owner?.input({ type: 'progress', address }),
+      progress: (address) => this.owner?.input({ type: 'progress', address }),
       isAlive: (address) => this.owner?.isAlive?.(address) ?? false,
       moved: (address) => this.owner?.input({ type: 'moved', address }),
       count: (name, detail) => this.owner?.drop(`transport.${name}`, detail ?? ''),

@@ -13,6 +13,11 @@ import type { MemberRow } from '../membership/row.js';
 import type { LocalHealth } from './local-health.js';
 import type { Pings } from './pings.js';
 
+/** A verdict waits this long after progress on a slow link. Source: measured; TCP's retransmissions pause for several seconds. */
+const SLOW_MS = 10_000;
+/** The cipher does not cover progress, so it counts only this long after a packet. Source: 1 MiB takes 66 s at 128 kbit/s. */
+const UNPROVEN_MS_MAX = 90_000;
+
 interface SuspicionContext extends Context {
   readonly health: LocalHealth;
   readonly pings: Pings;
@@ -33,6 +38,7 @@ interface Suspicion {
 
 export class SuspicionTable {
   readonly #running = new Map<MemberId, Suspicion>();
+  readonly #slowUntilMs = new WeakMap<MemberRow, number>();
 
   constructor(private readonly context: SuspicionContext) {}
 
@@ -93,6 +99,16 @@ export class SuspicionTable {
     context.schedule(pauseMs, () => {
       if (this.#running.get(row.id) === suspicion) context.prober.ask(row, 'closed');
     });
+  }
+
+  /**
+   * A transfer to or from a member advances. If it is a suspect, the link has become slow, and its
+   * refutation waits behind the bytes in flight.
+   */
+  progressed(row: MemberRow): void {
+    const { nowMs } = this.context;
+    if (row.state !== 'suspect' || nowMs - Math.max(row.stateMs, row.heardMs) > UNPROVEN_MS_MAX) return;
+    this.#slowUntilMs.set(row, nowMs + SLOW_MS);
   }
 
   /** The member is not in the table any more. */
@@ -159,6 +175,7 @@ export class SuspicionTable {
       nowMs < pausedUntilMs ||
       // The suspect has sent something since. Source: simulation; where one of 16 is not heard for a while, 68 false deaths, 73 without this.
       row.heardMs > suspicion.startMs ||
+      nowMs < (this.#slowUntilMs.get(row) ?? 0) ||
       // Our own link fails again and again, but we hear others: they will tell us if this member is dead.
       (self.state === 'dead' && !health.isIsolated) ||
       // Our own link may be at fault. If that goes on for long, the others are gone.

@@ -150,7 +150,7 @@ export class WebSocketPool {
         onHello();
       },
       onFrame: (frame) => void host.receive(frame, { reliable: true, carriage: 'native', respond, ...where }),
-      onProgress: () => dialledAt !== undefined && host.progress?.(dialledAt),
+      onProgress: () => where.address !== undefined && !where.claim && host.progress?.(where.address),
       onClose: (quietly, reason) => {
         this.#remove(connection, where, quietly);
         onEnd(reason);

@@ -62,13 +62,16 @@ async function sidecar(port: () => number) {
 
 for (const [name, transport] of Object.entries(TRANSPORTS)) {
   /** Two members, each behind a proxy of its own. */
-  async function start<P extends Proxy>(context: TestContext, proxyFor: (port: () => number) => Promise<P>) {
+  async function start<P extends Proxy>(
+    context: TestContext,
+    proxyFor: (port: () => number) => Promise<P>,
+    // Probes share the faulty connections, and a member that is declared dead would end the stream.
+    timing = { suspicionMult: 30 },
+  ) {
     const proxies: P[] = [];
     const member = async (): Promise<Cluster> => {
       const port = await freePort();
       const proxy = await proxyFor(() => port);
-      // Probes share the faulty connections, and a member that is declared dead would end the stream.
-      const timing = { suspicionMult: 30 };
       const cluster = await createCluster({ transport: transport(`127.0.0.1:${port}`, proxy.address), timing });
       context.onTestFinished(() => cluster.close().then(proxy.close));
       proxies.push(proxy);
@@ -94,6 +97,23 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     await a.request(b.id, call, 0, { timeoutMs: 25_000 });
     context.expect([received, states]).toEqual([[new Uint8Array(64_000)], []]);
   });
+
+  if (name === 'WebSocket') {
+    test.concurrent('WebSocket members survive a sudden drop to 128 kbit/s', { timeout: 30_000 }, async (context) => {
+      const { a, b, proxies, received } = await start(context, (port) => throttle(port, 1e8), { suspicionMult: 2 });
+      // This opens the windows.
+      await a.send(b.id, note, new Uint8Array(1_000_000));
+      await a.request(b.id, call, 0);
+      const states: string[] = [];
+      for (const member of [a, b]) member.on('state', (event) => states.push(event.member.state));
+      for (const proxy of proxies) proxy.setRate(16_000);
+      await a.send(b.id, note, new Uint8Array(100_000));
+      await a.request(b.id, call, 0, { timeoutMs: 25_000 });
+      context.expect(received).toHaveLength(2);
+      context.expect(states).toContain('suspect');
+      context.expect(states).not.toContain('dead');
+    });
+  }
 
   test.concurrent.for(['restart', 'swallow'] as const)(
     `${name} loses nothing when proxies %s`,

@@ -155,6 +155,32 @@ describe('suspicion', () => {
     expect(row(1).state).toBe('suspect');
   });
 
+  test('a transfer that advances postpones the verdict for a limited time', () => {
+    for (const [transferS, deadS] of [
+      [20, 30],
+      [300, 100],
+    ] as const) {
+      const { pass, row, table } = suspicions(1);
+      table.suspect(row(1), [], false);
+      let seconds = 0;
+      while (row(1).state === 'suspect') {
+        if (seconds <= transferS) table.progressed(row(1));
+        pass(1000);
+        seconds++;
+      }
+      expect(seconds).toBeGreaterThanOrEqual(deadS);
+      expect(seconds).toBeLessThanOrEqual(deadS + 2);
+    }
+  });
+
+  test('progress before a suspicion does not postpone the verdict', () => {
+    const { pass, row, table } = suspicions(1);
+    table.progressed(row(1));
+    table.suspect(row(1), [], false);
+    pass(1801);
+    expect(row(1).state).toBe('dead');
+  });
+
   test('hard evidence is a verdict when it is found twice, with a pause and no packet between', () => {
     for (const answers of [false, true]) {
       const { pass, row, table } = suspicions(1, 2, 3, 4);

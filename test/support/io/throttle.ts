@@ -37,6 +37,9 @@ export async function throttle(port: () => number, bytesPerS: number) {
   return {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     connections: () => connections,
+    setRate(rate: number) {
+      bytesPerS = rate;
+    },
     close() {
       server.close();
       for (const socket of sockets) socket.destroy();
