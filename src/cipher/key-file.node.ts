@@ -142,7 +142,8 @@ export function watchKeyFile(
     }
   };
   const reload = () => void load().catch(print);
-  watchFile(path, { interval: POLL_MS, persistent: false }, reload);
+  // All members of a process share one watcher for a path, and Node.js warns above ten listeners.
+  watchFile(path, { interval: POLL_MS, persistent: false }, reload).setMaxListeners?.(0);
   // `watchFile` takes its first sample asynchronously, and misses a change before that.
   const first = versionOf(path);
   const check = setTimeout(() => !hasLoaded && versionOf(path) !== first && reload(), 2 * POLL_MS).unref();

@@ -58,3 +58,11 @@ test('a failed rotation is reported once and retried', { timeout: 20_000 }, asyn
   expect(onError.mock.calls).toEqual([[new Error('busy')]]);
   expect(printed.mock.calls).toEqual([[expect.stringContaining('the logger failed')]]);
 });
+
+test('many watchers of one file cause no warning', () => {
+  const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warned.mockRestore());
+  const path = save(A);
+  for (let i = 0; i < 20; i++) onTestFinished(watchKeyFile(path, () => {}));
+  expect(warned).not.toHaveBeenCalled();
+});
