@@ -10,7 +10,7 @@ import type { ResolvedLogger } from '../base/logger.js';
 import type { MemberId } from '../base/member-id.js';
 import { AsyncQueue, Subscribers } from '../base/subscribers.js';
 import type { Effect, LeafEffect, MembershipChange, NetworkEffect } from '../protocol/effect.js';
-import type { Credit, Input } from '../protocol/input.js';
+import type { Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
 import { isForApplication, isModuleType, withName } from '../protocol/message-types.js';
 import { encodeValue } from '../wire/env.js';
@@ -20,6 +20,7 @@ import type { ClusterEvent, Member } from './events.js';
 import type { OpenLink } from './link/open-link.js';
 import { Answers } from './messaging/answers.js';
 import { Backlog } from './messaging/backlog.js';
+import { Credits } from './messaging/credits.js';
 import { Inbox } from './messaging/inbox.js';
 import { PendingCalls } from './messaging/pending-calls.js';
 import type { Pressure } from './messaging/pressure.js';
@@ -96,6 +97,7 @@ export class Shell {
   readonly #extensions = new Set<Extension>();
   readonly #queues = new Set<AsyncQueue<ClusterEvent>>();
   readonly #calls = new PendingCalls(this);
+  readonly #credits = new Credits((credits) => this.#driver.tell({ type: 'consumed', credits }));
   readonly #driver: Driver<Input, Effect>;
   readonly #view = new MemberView();
   readonly #closing = new AbortController();
@@ -106,8 +108,6 @@ export class Shell {
   /** Set when `leave()` has work to wait for. */
   #leaving: Promise<void> | undefined;
   #isLeaveCalled = false;
-  /** Credit of delivered messages and requests, which returns to the core in one input. */
-  #credits: Credit[] = [];
   #refusesCalls = false;
   #isChangeScheduled = false;
 
@@ -340,7 +340,8 @@ export class Shell {
       this.backlog.done(),
       ...Array.from(this.#extensions, (one) => one.drain?.(timeoutMs)),
     ];
-    return wait(draining, timeoutMs)?.then(finish) ?? finish();
+    const catchUp = () => wait([this.#credits.catchUp(this.backlog)], untilMs - clock.now())?.then(finish) ?? finish();
+    return wait(draining, timeoutMs)?.then(catchUp) ?? finish();
   }
 
   /** @param graceful - sends the leave message first. */
@@ -354,7 +355,7 @@ export class Shell {
       const calls = this.backlog.clear();
       if (calls > 0) this.logger.warn('closed before all received messages were handled', { messages: calls });
       this.answers.close(closed(), graceful);
-      this.#returnCredits();
+      this.#credits.close();
       this.#driver.tell({ type: graceful ? 'leave' : 'close' });
       this.#driver.stop();
       if (graceful) {
@@ -452,21 +453,11 @@ export class Shell {
     } catch (error) {
       this.#effectFailed(error, effect);
     }
-    if (credit && checked) void checked.then(() => this.#consumed(credit));
-    else if (credit) this.#consumed(credit);
+    if (credit && checked) void checked.then(() => this.#credits.add(credit));
+    else if (credit) this.#credits.add(credit);
     // Modules pass their messages on to handlers that the inbox does not see.
     const isPlain = effect.type === 'message' && !isModuleType(effect.messageType);
     return isPlain && !checked && this.inbox.asyncCalls === asyncCalls;
-  }
-
-  #consumed(credit: Credit): void {
-    if (this.#credits.push(credit) === 1) void Promise.resolve().then(() => this.#returnCredits());
-  }
-
-  #returnCredits(): void {
-    const credits = this.#credits;
-    this.#credits = [];
-    if (credits.length > 0) this.#driver.tell({ type: 'consumed', credits });
   }
 
   /** Schedules one `change` event for all changes of this moment. */

@@ -132,6 +132,25 @@ describe('a member with a backlog', () => {
     expect(handled).toEqual(upTo(100));
   });
 
+  test('catches up with a faster sender before it leaves', async () => {
+    const { h, a, b, handled, logger } = await busyPair();
+    let accepted = 0;
+    let lost = 0;
+    a.on('lost', ({ messages }) => {
+      lost += messages;
+    });
+    b.on(job, ({ data }) => data === 500 && void b.leave());
+    const sending = async () => {
+      for (; ; accepted++) await a.send(b.id, job, accepted);
+    };
+    await expect(h.within(sending(), 20_000)).rejects.toMatchObject({ code: 'ERR_UNREACHABLE' });
+    await h.clock.advance(2000);
+    expect(logger.lines.join()).not.toContain('closed before');
+    // The last ack gives credit to the waiting call, just before the leave is announced.
+    expect(lost).toBe(1);
+    expect(handled).toEqual(upTo(accepted - 1));
+  });
+
   test('logs the messages that close() leaves unhandled', async () => {
     const { h, a, b, handled, logger } = await busyPair();
     for (const n of upTo(100)) void a.broadcast(job, n);
