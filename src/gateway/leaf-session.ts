@@ -14,7 +14,12 @@ import { idOfProof } from '../cluster/uuid.js';
 import type { LeafEvent } from '../protocol/gateway/leaf-host.js';
 import { isUrgentFromLeaf, readNamed } from '../protocol/message-types.js';
 import { USER_TAG } from '../protocol/user-tag.js';
-import { CLOSE, WebSocketConnection, type WebSocketLike } from '../transport/websocket/connection.js';
+import {
+  CLOSE,
+  WebSocketConnection,
+  type WebSocketConnectionOptions,
+  type WebSocketLike,
+} from '../transport/websocket/connection.js';
 import type { AcceptedInfo } from '../transport/websocket/websocket.js';
 import { decodeValue, encodeValue, type NativeEnv } from '../wire/env.js';
 import { decodeOpenFrame } from '../wire/native/open-frame.js';
@@ -111,6 +116,7 @@ export class LeafSession {
   #drained: Promise<boolean> | undefined;
   /** The largest frame since the queue was short. It does not count against `limits.queueBytesMax`. */
   #largestBytes = 0;
+  readonly #options: WebSocketConnectionOptions;
   /** Absent if the leaf gets no confirmations. */
   #order: LeafOrder | undefined;
   readonly #bornMs: number;
@@ -133,19 +139,10 @@ export class LeafSession {
     this.#limits = gateway.limits;
     this.#bornMs = gateway.clock.now();
     this.#allowance = new Allowance(gateway.limits, this.#bornMs);
-    // `authorize` may change this limit while the connection is open.
-    const queueBytesMax = () => this.#limits.queueBytesMax;
-    const largestBytes = () => this.#largestBytes;
-    this.connection = new WebSocketConnection(socket, {
-      limits: {
-        ...gateway.env.limits,
-        get sendQueueBytesMax() {
-          return queueBytesMax() + largestBytes();
-        },
-      },
-      get highWaterBytes() {
-        return queueBytesMax() / SLOW_SHARE;
-      },
+    const { frameBytesMax, stringBytesMax } = gateway.env.limits;
+    this.#options = {
+      limits: { frameBytesMax, stringBytesMax, sendQueueBytesMax: 0 },
+      highWaterBytes: 0,
       timeoutMs: ATTACH_MS,
       idleTimeoutMs: IDLE_MS,
       role: 'accepted',
@@ -170,7 +167,9 @@ export class LeafSession {
         this.#cancelMetadata();
         if (!this.#isAuthorizing) gateway.ended(this);
       },
-    });
+    };
+    this.#limitQueue();
+    this.connection = new WebSocketConnection(socket, this.#options);
   }
 
   /** Applies the deadlines. */
@@ -192,6 +191,7 @@ export class LeafSession {
     const { connection } = this;
     if (!connection.usable) return;
     this.#largestBytes = Math.max(this.#drained ? this.#largestBytes : 0, frame.length);
+    this.#limitQueue();
     const sent = connection.write(frame, this.#order?.isUrgent(packet));
     sent.catch((error: GossipError) => {
       if (error.code === 'ERR_OVERLOADED')
@@ -205,6 +205,13 @@ export class LeafSession {
     );
     this.gateway.pressure.add(this.#id, this.#drained, connection.retainedBytes > this.#limits.queueBytesMax / 2);
     if (isNew) this.#setSlow(true);
+  }
+
+  /** Updates the connection's limits. Getters would turn each session's options into a slow hash table. */
+  #limitQueue(): void {
+    const { queueBytesMax } = this.#limits;
+    this.#options.limits.sendQueueBytesMax = queueBytesMax + this.#largestBytes;
+    this.#options.highWaterBytes = queueBytesMax / SLOW_SHARE;
   }
 
   #endSlow(isDrained: boolean): boolean {
@@ -367,6 +374,7 @@ export class LeafSession {
     const access = new LeafAccess(id, policy, gateway);
     this.#id = id;
     this.#limits = limits;
+    this.#limitQueue();
     this.#allowance = new Allowance(limits, gateway.clock.now());
     this.#access = access;
     const expel = this.#expel.bind(this);

@@ -89,7 +89,7 @@ const PARTIAL_BYTES = 4096;
 
 /** What a connection is for and whom it tells. */
 export interface WebSocketConnectionOptions {
-  limits: Limits;
+  limits: Pick<Limits, 'frameBytesMax' | 'sendQueueBytesMax' | 'stringBytesMax'>;
   /** It must be open and have said hello within this time; a full queue must move within it. */
   timeoutMs: number;
   /** Without traffic in either direction for this time, the connection ends. */
