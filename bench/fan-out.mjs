@@ -26,6 +26,8 @@ export async function measureFanOut({ receivers, rounds, root, onProgress }) {
     const urls = await server.line();
     await run('leaves-clients', urls.gateway, String(receivers)).line();
     await run('fan-out-clients', urls.ws, String(receivers)).line();
+    // Leaves enter the gateway's member table at a limited rate.
+    for (let tries = 0; tries < 600 && (await server.ask('gateway 0')).receivers < receivers; tries++) await sleep(50);
     const rows = [];
     for (const messages of TOGETHER) {
       const taken = { gateway: [], ws: [] };
