@@ -7,6 +7,7 @@
 import type { MemberId } from '../../base/member-id.js';
 import type { MessageName } from '../../wire/packet.js';
 import type { Context } from '../context.js';
+import { isActive } from '../membership/row.js';
 import { AGE_MS, NOBODY } from './message-cache.js';
 
 /** Pending messages at most. Source: what a cache of the default size holds. Further ones are found by the order. */
@@ -34,7 +35,7 @@ const TRIAL_INTERVALS = 3;
 const TRIAL_GROWTH = 4;
 /** A peer that has neither sent a message nor refused it is asked again after this time. Source: guess. */
 const ASK_AGAIN_MS = 2000;
-/** How long later messages wait for one whose peers are silent. Source: guess, about the time to declare them dead. */
+/** How long later messages wait for one that no peer is sure to respond about. Source: guess. */
 const BLOCKING_MS = 10_000;
 
 interface PendingGraft extends MessageName {
@@ -189,7 +190,12 @@ export class PendingGrafts {
     // The news of an unknown origin may be on its way, and the report of a loss names the origin.
     const isHopeless = pending.isRefused && (asked.length === 0 || isBlocking) && members.get(origin) !== undefined;
     const patienceMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
-    if (nowMs - pending.hopeMs >= patienceMs) return false;
+    // A live peer sends the message or refuses it, however congested its link is. Released members never refuse.
+    const isAwaited = asked.some((id) => {
+      const row = members.get(id);
+      return row?.revision2 && isActive(row);
+    });
+    if (nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : patienceMs)) return false;
     // Our graft may have been lost. A released member would send the message again although it is on its way.
     if (nowMs - pending.askedMs >= (isFlowing ? BLOCKING_MS : ASK_AGAIN_MS)) {
       sources.push(...asked.filter((id) => members.get(id)?.revision2 && members.get(id)?.state !== 'dead'));
