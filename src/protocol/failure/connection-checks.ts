@@ -12,6 +12,7 @@ import type { NativePacket } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 import { isActive, type MemberRow } from '../membership/row.js';
 import { recordBytes } from '../packet-bytes.js';
+import type { Congestion } from './congestion.js';
 import { isHelping, type Pings } from './pings.js';
 
 /** So many probe intervals without an ack make a connection silent. Source: guess, 1.8 s in LAN, many round trips. */
@@ -21,13 +22,15 @@ const SILENT = 2;
  * less than when each connection is checked one interval after any use.
  */
 const PAUSE = 2;
+/** For this many probe intervals, the ack of a silent ping still shows congestion. Source: guess. */
+const LATE = 20;
 /** Packets that nobody waits for: answers to pings, and what keeps a connection open when nothing else is said. */
 const UNCHECKED: ReadonlySet<NativePacket['type']> = new Set(['ping', 'ack', 'neighbour', 'join', 'join-reply']);
 
 interface CheckContext extends Context {
   readonly pings: Pings;
   readonly prober: { ask(row: MemberRow, evidence: 'failed'): void };
-  readonly paths: { doubt(row: MemberRow, carrier: 'reliable' | 'large'): void };
+  readonly paths: { readonly congestion: Congestion; doubt(row: MemberRow, carrier: 'reliable' | 'large'): void };
 }
 
 /** The use of one connection since the last check. */
@@ -40,9 +43,11 @@ interface Use {
 
 export class ConnectionChecks {
   /** Pings by the reliable carrier without an ack, by their sequence numbers. */
-  readonly #pings = new Map<number, object>();
+  readonly #pings = new Map<number, { readonly id: MemberId; readonly sentMs: number; timer: object }>();
   /** Until when the ping on a member's new connection may take. */
   readonly #renewedUntilMs = new WeakMap<MemberRow, number>();
+  /** When each member was last pinged by its connection. */
+  readonly #pingedMs = new WeakMap<MemberRow, number>();
   #used = new Map<MemberId, Use>();
 
   constructor(private readonly context: CheckContext) {}
@@ -50,9 +55,10 @@ export class ConnectionChecks {
   /** A ping was sent by the reliable carrier. */
   pinged(row: MemberRow, seq: number): void {
     const { context } = this;
-    const silentMs = context.timing.probeIntervalMs * SILENT;
+    const { nowMs: sentMs, paths, timing } = context;
+    const silentMs = timing.probeIntervalMs * SILENT * paths.congestion.stretch(row.id);
     const timer = context.schedule(silentMs, () => {
-      this.#pings.delete(seq);
+      ping.timer = context.schedule(timing.probeIntervalMs * LATE, () => this.#pings.delete(seq));
       // After a pause of our own its ack may wait to be read.
       if (context.nowMs < context.pausedUntilMs) return;
       // Otherwise each silent ping would start its own series of new connections, which overloads a slow member for good.
@@ -61,7 +67,7 @@ export class ConnectionChecks {
       context.emit({ type: 'renew', address: row.address });
       if (isHelping(seq) || !isActive(row)) return;
       this.#renewedUntilMs.set(row, context.nowMs + silentMs);
-      context.paths.doubt(row, 'reliable');
+      paths.doubt(row, 'reliable');
       // Neither the old connection nor a new one: that is evidence against a suspect, as a failed dial is. It makes no new suspects: an
       // isolated member would soon suspect all others.
       const sinceMs = context.nowMs;
@@ -69,13 +75,19 @@ export class ConnectionChecks {
         if (!alive && row.state === 'suspect' && row.heardMs < sinceMs) context.prober.ask(row, 'failed');
       });
     });
-    this.#pings.set(seq, timer);
+    this.#pingedMs.set(row, sentMs);
+    const ping = { id: row.id, sentMs, timer };
+    this.#pings.set(seq, ping);
   }
 
   /** A ping got its ack, or could not be sent. */
-  ended(seq: number): void {
-    this.context.timers.cancel(this.#pings.get(seq));
+  ended(seq: number, isAcked = false): void {
+    const ping = this.#pings.get(seq);
+    if (!ping) return;
+    const { nowMs, paths, timers, timing } = this.context;
+    timers.cancel(ping.timer);
     this.#pings.delete(seq);
+    if (isAcked && nowMs - ping.sentMs > timing.probeIntervalMs) paths.congestion.late(ping.id, ping.sentMs);
   }
 
   /** Something was sent. A connection that carried it is checked soon, if that is worth a ping. */
@@ -96,12 +108,15 @@ export class ConnectionChecks {
   }
 
   #check(): void {
-    const { members, paths, pings } = this.context;
+    const { members, nowMs, paths, pings, timing } = this.context;
     const used = this.#used;
     this.#used = new Map();
     for (const [id, { isLarge, isWorthPing }] of used) {
       const row = members.get(id);
       if (!isWorthPing || row?.dialect !== 'native') continue;
+      const stretch = paths.congestion.stretch(id);
+      const pauseMs = timing.probeIntervalMs * PAUSE * stretch;
+      if (stretch > 1 && nowMs - (this.#pingedMs.get(row) ?? -pauseMs) < pauseMs) continue;
       // Some paths lose large packets.
       pings.verify(row, (alive) => {
         if (!alive && isLarge) paths.doubt(row, 'large');

@@ -10,6 +10,7 @@ import type { NativePacket, News } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 import type { Incidents } from '../incidents.js';
 import { isActive, type MemberRow } from '../membership/row.js';
+import { Congestion, STRETCH } from './congestion.js';
 import type { Pings } from './pings.js';
 
 /**
@@ -56,7 +57,11 @@ export class Paths {
   /** When a datagram last came, from anybody. */
   datagramMs = Number.NEGATIVE_INFINITY;
 
-  constructor(private readonly context: PathContext) {}
+  readonly congestion: Congestion;
+
+  constructor(private readonly context: PathContext) {
+    this.congestion = new Congestion(context);
+  }
 
   /** Whether what is for a member must not be sent by datagrams. */
   losesDatagrams({ id, tcpOnly }: { id: MemberId; tcpOnly?: boolean | undefined }): boolean {
@@ -75,7 +80,8 @@ export class Paths {
   largePackets(id: MemberId): 'pass' | 'doubted' | 'lost' {
     const failed = this.#failed.large.get(id);
     if (failed === undefined) return 'pass';
-    return failed < CARRIERS.large.tries ? 'doubted' : 'lost';
+    if (failed >= CARRIERS.large.tries) return 'lost';
+    return this.congestion.isLikely(id) ? 'pass' : 'doubted';
   }
 
   /** A member has acknowledged data that a connection carried. */
@@ -99,10 +105,13 @@ export class Paths {
 
   #trySoon(row: MemberRow, carrier: Carrier): void {
     const isCertain = (this.#failed[carrier].get(row.id) ?? 0) >= CARRIERS[carrier].tries;
-    this.context.schedule(this.context.timing.probeIntervalMs * (isCertain ? CARRIERS[carrier].pause : PAUSE), () => {
+    const pause = isCertain ? CARRIERS[carrier].pause : PAUSE * this.congestion.stretch(row.id);
+    this.context.schedule(this.context.timing.probeIntervalMs * pause, () => {
       // A TCP-only member has no UDP socket to test. Its ack was only late.
       const isUnused = carrier === 'datagram' && row.tcpOnly;
       if (isUnused || this.context.members.get(row.id) !== row || !isActive(row)) this.#trust(row, carrier);
+      // A full queue drops large packets first, and the test would fill it further.
+      else if (carrier === 'large' && !isCertain && this.congestion.isLikely(row.id)) this.#trust(row, carrier);
       else
         this.#ping(row, carrier, (passes) => {
           if (passes) this.#trust(row, carrier);
@@ -140,15 +149,19 @@ export class Paths {
 
   /** Pings by one carrier, whatever is known of the path. */
   #ping(row: MemberRow, carrier: Carrier, done: (answers: boolean) => void): void {
-    const { pings, self, timing } = this.context;
+    const { nowMs: sentMs, pings, self, timing } = this.context;
     let isOver = false;
     const end = (answers: boolean) => {
       if (!isOver) done(answers);
-      else if (answers && (carrier === 'reliable' || carrier === 'large')) this.#passed(row, carrier);
+      else if (answers && (carrier === 'reliable' || carrier === 'large')) {
+        this.#passed(row, carrier);
+        this.congestion.late(row.id, sentMs);
+      }
       isOver = true;
     };
-    const seq = pings.expectAck(row.id, timing.probeIntervalMs * LATE, end, true);
-    this.context.schedule(timing.probeIntervalMs * CARRIERS[carrier].patience, () => end(false));
+    const intervalMs = timing.probeIntervalMs * (this.congestion.isLikely(row.id) ? STRETCH : 1);
+    const seq = pings.expectAck(row.id, intervalMs * LATE, end, true);
+    this.context.schedule(intervalMs * CARRIERS[carrier].patience, () => end(false));
     const ping = { type: 'ping', seq, from: self.id, news: [] } as const;
     if (carrier === 'large') this.context.sendAlone(row.address, { ...ping, news: this.#filling(row) });
     else {

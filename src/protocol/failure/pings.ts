@@ -32,7 +32,7 @@ export type PingDone = (alive: boolean, refused: boolean, unsent?: boolean) => v
 export interface PingContext extends Context {
   readonly health: { readonly score: number };
   readonly news: { take(to: MemberRow): readonly News[] };
-  readonly connections: { pinged(row: MemberRow, seq: number): void; ended(seq: number): void };
+  readonly connections: { pinged(row: MemberRow, seq: number): void; ended(seq: number, isAcked?: boolean): void };
   readonly goRules: { ping(row: MemberRow, timeoutMs: number, done: (alive: boolean) => void): void } | undefined;
 }
 
@@ -119,7 +119,7 @@ export class Pings {
 
   onAck({ seq, from }: Extract<NativePacket, { type: 'ack' }>, isMember: boolean): void {
     const pending = this.#pending.get(seq);
-    this.context.connections.ended(seq);
+    this.context.connections.ended(seq, true);
     if (pending) {
       if (!pending.acked(from)) this.context.drop('acksFromOthers', from);
     } else if (isMember) this.context.count('lateAcks');

@@ -8,6 +8,7 @@ import type { MemberId } from '../../base/member-id.js';
 import type { AddressedPacket, Batch, ReplyStatus, Segment, StreamAck, StreamPacket } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 import type { Effect } from '../effect.js';
+import type { Congestion } from '../failure/congestion.js';
 import { isActive, type KnownMember, type MemberRow } from '../membership/row.js';
 import { Fallback, type Way } from './fallback.js';
 import { Incoming, type OpenItem } from './incoming.js';
@@ -42,6 +43,7 @@ export interface StreamContext
     unreachable(row: KnownMember, why: string, except?: ReadonlySet<bigint>): void;
   };
   readonly paths: {
+    readonly congestion: Pick<Congestion, 'late' | 'stretch'>;
     losesConnections(id: MemberId): boolean;
     largePackets(id: MemberId): 'pass' | 'doubted' | 'lost';
     connected(row: MemberRow): void;
@@ -64,6 +66,7 @@ class Peer {
   /** When an ack leaves without a batch. */
   ackAtMs = NEVER;
   pollAtMs = NEVER;
+  polledMs = 0;
   mustPoll = false;
   /** Polls since the last progress. */
   polls = 0;
@@ -320,7 +323,9 @@ export class Streams {
       const isSafe = ({ packet, lastSeq }: Item) => lastSeq < 0 || lastSeq >= unseenSeq || packet?.type === 'reply';
       this.#reset(peer, 'it has restarted', isSafe);
     } else {
+      const sinceMs = outgoing.unacknowledgedSinceMs;
       const isProgress = outgoing.acknowledge(ack);
+      if (isProgress && this.context.nowMs - sinceMs > POLL_MS) this.context.paths.congestion.late(sender.id, sinceMs);
       if (isProgress) this.context.members.heard(sender.id);
       if (isProgress || outgoing.unacknowledgedSinceMs === NEVER) {
         peer.polls = 0;
@@ -421,18 +426,23 @@ export class Streams {
     const { nowMs } = context;
     const { row } = peer;
     const outgoing = peer.outgoing as Outgoing;
+    const waitedMs = nowMs - outgoing.unacknowledgedSinceMs;
+    // On a congested link, batches wait behind those of other streams, and polls would delay them further.
+    const stretch = waitedMs > 0 && !peer.isDown ? context.paths.congestion.stretch(row.id) : 1;
+    const stalledMs = nowMs - Math.min(outgoing.stalledSinceMs, peer.doubtMs);
     // After a pause of our own, acks may be waiting to be read.
-    const isStalled =
-      nowMs >= context.pausedUntilMs && nowMs - Math.min(outgoing.stalledSinceMs, peer.doubtMs) >= STALL_MS;
+    const isStalled = nowMs >= context.pausedUntilMs && stalledMs >= STALL_MS * stretch;
     if (isStalled || !row.revision2) {
       if (isStalled) this.#fallback.stalled(row, outgoing);
       this.#reset(peer, isStalled ? `it made no progress for ${STALL_MS} ms` : 'it has restarted');
       return;
     }
-    peer.mustPoll = true;
     peer.pollAtMs = nowMs + POLL_MS;
+    if (stretch > 1 && peer.doubtMs === NEVER && Math.min(waitedMs, nowMs - peer.polledMs) < POLL_MS * stretch) return;
+    peer.mustPoll = true;
+    peer.polledMs = nowMs;
     // A ping without an ack has the connection replaced, and starts the search for the fault.
-    if (nowMs - outgoing.unacknowledgedSinceMs >= POLL_MS && !peer.isDown && isActive(row) && row !== context.self) {
+    if (waitedMs >= POLL_MS && !peer.isDown && isActive(row) && row !== context.self) {
       const isLarge = outgoing.flightBytes > context.limits.datagramBytesMax;
       context.pings.verify(row, (alive) => !alive && isLarge && context.paths.doubt(row, 'large'));
     }

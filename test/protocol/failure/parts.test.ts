@@ -1,5 +1,6 @@
 /** The parts of failure detection, each made alone with a fake context: no cluster, and no other part than it needs. */
 import { describe, expect, test } from 'vitest';
+import { Congestion } from '../../../src/protocol/failure/congestion.js';
 import { ConnectionChecks } from '../../../src/protocol/failure/connection-checks.js';
 import { DeadMembers } from '../../../src/protocol/failure/dead-members.js';
 import { LocalHealth } from '../../../src/protocol/failure/local-health.js';
@@ -240,10 +241,10 @@ test('a connection without an ack is replaced, and the member is pinged by the n
   const effects: unknown[] = [];
   const context = withPings([1], {
     emit: (effect: object) => void effects.push(effect),
-    paths: { doubt() {} },
     prober: { ask() {} },
   });
-  const connections = new ConnectionChecks(context);
+  const paths = { congestion: new Congestion(context), doubt() {} };
+  const connections = new ConnectionChecks(Object.assign(context, { paths }));
   Object.assign(context.connections, {
     pinged: (row: MemberRow, seq: number) => connections.pinged(row, seq),
     ended: (seq: number) => connections.ended(seq),

@@ -1,0 +1,60 @@
+/**
+ * Tells a congested link from a broken one. Both leave pings and batches without an ack, but the
+ * remedies for a broken one (polls, new connections, test packets) make congestion worse.
+ *
+ * A broken path gives no acks, and an outage ends with one burst of late ones. Only on a congested
+ * path is an ack late again for something that was sent after the previous late ack.
+ */
+import type { MemberId } from '../../base/member-id.js';
+import type { Context } from '../context.js';
+
+/** A late ack counts for this many probe intervals. Source: guess, above a stretched ping's time. */
+const MEMORY = 20;
+/** Timeouts are this many times as long on a congested path. Source: measured, 20 peers at 128 kbit/s. */
+export const STRETCH = 5;
+/** When this many members are affected, the cause is probably a link that all share. Source: guess. */
+const SHARED = 3;
+
+export class Congestion {
+  /** When each member's latest late ack arrived, and its latest repeated one. Oldest first. */
+  readonly #late = new Map<MemberId, number>();
+  readonly #slow = new Map<MemberId, number>();
+
+  constructor(private readonly context: Pick<Context, 'nowMs' | 'pausedUntilMs' | 'timing'>) {}
+
+  /** A connection has brought a late ack for something that has waited since `sinceMs`. */
+  late(id: MemberId, sinceMs: number): void {
+    const { nowMs, pausedUntilMs } = this.context;
+    // After a pause of our own, the ack may have been waiting to be read.
+    if (nowMs < pausedUntilMs) return;
+    const previousMs = this.#recent(this.#late).get(id);
+    if (previousMs !== undefined && sinceMs < previousMs) return;
+    for (const times of previousMs === undefined ? [this.#late] : [this.#late, this.#slow]) {
+      times.delete(id);
+      times.set(id, nowMs);
+    }
+  }
+
+  /** The factor for the timeouts of connections to a member: 1 unless the path is congested. */
+  stretch(id: MemberId): number {
+    return this.#affects(this.#slow, id) ? STRETCH : 1;
+  }
+
+  /** Whether the path to a member shows the first signs of congestion. */
+  isLikely(id: MemberId): boolean {
+    return this.#affects(this.#late, id);
+  }
+
+  #affects(times: Map<MemberId, number>, id: MemberId): boolean {
+    return times.size > 0 && (this.#recent(times).has(id) || times.size >= SHARED);
+  }
+
+  #recent(times: Map<MemberId, number>): Map<MemberId, number> {
+    const { nowMs, timing } = this.context;
+    for (const [id, atMs] of times) {
+      if (nowMs - atMs < timing.probeIntervalMs * MEMORY) break;
+      times.delete(id);
+    }
+    return times;
+  }
+}
