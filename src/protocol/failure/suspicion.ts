@@ -10,6 +10,7 @@ import type { Context, MemberLookup } from '../context.js';
 import { log } from '../log.js';
 import type { Members } from '../membership/members.js';
 import type { MemberRow } from '../membership/row.js';
+import { type Congestion, STRETCH } from './congestion.js';
 import type { LocalHealth } from './local-health.js';
 import type { Pings } from './pings.js';
 
@@ -21,6 +22,7 @@ const UNPROVEN_MS_MAX = 90_000;
 interface SuspicionContext extends Context {
   readonly health: LocalHealth;
   readonly pings: Pings;
+  readonly paths: { readonly congestion: Pick<Congestion, 'stretch'> };
   readonly prober: { ask(row: MemberRow, evidence: 'closed'): void };
   readonly news: { addState(row: MemberRow, by: MemberId): void };
   readonly members: MemberLookup & Pick<Members, 'hasAlivePeer' | 'mergeState'>;
@@ -165,7 +167,7 @@ export class SuspicionTable {
   }
 
   #deadline(id: MemberId, suspicion: Suspicion): void {
-    const { health, members, nowMs, pausedUntilMs, pings, self, timing } = this.context;
+    const { health, members, nowMs, paths, pausedUntilMs, pings, self, timing } = this.context;
     const row = members.get(id);
     if (this.#running.get(id) !== suspicion || !row) return;
     // The deadline has moved, or the timer came a rounding step early.
@@ -175,7 +177,9 @@ export class SuspicionTable {
       nowMs < pausedUntilMs ||
       // The suspect has sent something since. Source: simulation; where one of 16 is not heard for a while, 68 false deaths, 73 without this.
       row.heardMs > suspicion.startMs ||
+      // Its refutation waits in the queue of a slow or congested link.
       nowMs < (this.#slowUntilMs.get(row) ?? 0) ||
+      (!row.via && paths.congestion.stretch(id) > 1 && nowMs < row.stateMs + suspicion.minMs * STRETCH) ||
       // Our own link fails again and again, but we hear others: they will tell us if this member is dead.
       (self.state === 'dead' && !health.isIsolated) ||
       // Our own link may be at fault. If that goes on for long, the others are gone.

@@ -1,5 +1,5 @@
 /** One member offers more than its link carries, and all its peers are behind that link. */
-import { expect } from 'vitest';
+import { test as example, expect } from 'vitest';
 import type { Simulation } from '../../../src/testing/index.js';
 import { connected, until, upTo } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
@@ -9,14 +9,18 @@ const KBIT_128 = 16_000;
 const JOBS = 150;
 
 /** Member 0 sends 600 kB in 15 s, in equal shares to all others. */
+function offer(sim: Simulation): void {
+  const pad = new Uint8Array(4000 / (sim.size - 1));
+  for (const n of upTo(JOBS)) {
+    for (const worker of upTo(sim.size, 1)) sim.send(0, worker, { n, pad });
+    sim.run(100);
+  }
+}
+
 function overloaded(seed: number, workers: number): Simulation {
   const sim = connected(seed, workers + 1, {}, 6000);
   sim.network.throttle(0, KBIT_128);
-  const pad = new Uint8Array(4000 / workers);
-  for (const n of upTo(JOBS)) {
-    for (const worker of upTo(workers + 1, 1)) sim.send(0, worker, { n, pad });
-    sim.run(100);
-  }
+  offer(sim);
   return sim;
 }
 
@@ -28,12 +32,27 @@ test('a congested link delivers everything without a warning', 3, (seed) => {
   expect(sim.running().flatMap((member) => sim.at(member).log.filter(({ level }) => level === 'warn'))).toEqual([]);
 });
 
+// This is not a property: about one seed in 40 has a false death. With unstretched suspicions, most have.
+example.each([1, 2])('congestion gets no member declared dead: seed %i', (seed) => {
+  const sim = overloaded(seed, 20);
+  until(sim, () => sim.deliveries.length === 20 * JOBS, 60_000);
+  expect(sim.running().filter((member) => sim.stats(member).deathsDeclared)).toEqual([]);
+});
+
+test('a silent crash is still detected during congestion', 3, (seed) => {
+  const sim = overloaded(seed, 10);
+  sim.crash(1, 'silent');
+  until(sim, () => sim.running().every((member) => sim.state(member, 1) === 'dead'), 20_000);
+});
+
 test('a stream outlasts 30 s without progress during congestion', 3, (seed) => {
   const sim = overloaded(seed, 10);
   sim.network.firewall(1, { connections: 'drop' });
-  sim.run(35_000);
+  // The congestion must outlast the outage.
+  offer(sim);
+  sim.run(20_000);
   sim.network.firewall(1, undefined);
-  until(sim, () => sim.deliveries.length === 10 * JOBS, 60_000);
+  until(sim, () => sim.deliveries.length === 2 * 10 * JOBS, 90_000);
   expect(sim.losses).toEqual([]);
 });
 

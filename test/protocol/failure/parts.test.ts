@@ -121,6 +121,7 @@ describe('suspicion', () => {
     const context = withPings(others, {
       news: { take: () => [], addState() {} },
       prober: { ask() {} },
+      paths: { congestion: { stretch: () => 1 } },
     });
     const members = Object.assign(context.members, {
       hasAlivePeer: true,
