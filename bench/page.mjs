@@ -400,7 +400,6 @@ const page = `# Performance
 - Date and host: ${taken}.
 - Versions: ${versions}. "gossip" is the Go library github.com/paularlott/gossip.
 - Load average at the end of each benchmark: ${load.join(', ')}. The host is a virtual machine that shares its cores with others, so times and their ratios can differ by half between runs. Byte counts are stable.
-- Results that are marked as coming from an earlier run are those of isogossip 0.1.0, and other programs shared the host during that run.
 
 The benchmarks run every library with its default options and one process per member. For time, traffic and memory, an "${RATIO}" ratio below 1 means that isogossip needs less than the other library.
 
