@@ -10,7 +10,6 @@ import type { Context, MemberLookup } from '../context.js';
 import { log } from '../log.js';
 import type { Members } from '../membership/members.js';
 import type { MemberRow } from '../membership/row.js';
-import { type Congestion, STRETCH } from './congestion.js';
 import type { LocalHealth } from './local-health.js';
 import type { Pings } from './pings.js';
 
@@ -22,7 +21,7 @@ const UNPROVEN_MS_MAX = 90_000;
 interface SuspicionContext extends Context {
   readonly health: LocalHealth;
   readonly pings: Pings;
-  readonly paths: { readonly congestion: Pick<Congestion, 'stretch'> };
+  readonly paths: { readonly congestion: { stretch(id: MemberId): number } };
   readonly prober: { ask(row: MemberRow, evidence: 'closed'): void };
   readonly news: { addState(row: MemberRow, by: MemberId): void };
   readonly members: MemberLookup & Pick<Members, 'hasAlivePeer' | 'mergeState'>;
@@ -170,6 +169,7 @@ export class SuspicionTable {
     const { health, members, nowMs, paths, pausedUntilMs, pings, self, timing } = this.context;
     const row = members.get(id);
     if (this.#running.get(id) !== suspicion || !row) return;
+    const stretch = row.via ? 1 : paths.congestion.stretch(id);
     // The deadline has moved, or the timer came a rounding step early.
     if (nowMs < this.#endMs(suspicion)) this.#arm(id, suspicion);
     else if (
@@ -179,7 +179,7 @@ export class SuspicionTable {
       row.heardMs > suspicion.startMs ||
       // Its refutation waits in the queue of a slow or congested link.
       nowMs < (this.#slowUntilMs.get(row) ?? 0) ||
-      (!row.via && paths.congestion.stretch(id) > 1 && nowMs < row.stateMs + suspicion.minMs * STRETCH) ||
+      (stretch > 1 && nowMs < row.stateMs + suspicion.minMs * stretch) ||
       // Our own link fails again and again, but we hear others: they will tell us if this member is dead.
       (self.state === 'dead' && !health.isIsolated) ||
       // Our own link may be at fault. If that goes on for long, the others are gone.
