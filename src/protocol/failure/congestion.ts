@@ -37,16 +37,13 @@ export class Congestion {
 
   /** The factor for the timeouts of connections to a member: 1 unless the path is congested. */
   stretch(id: MemberId): number {
-    return this.#affects(this.#slow, id) ? STRETCH : 1;
+    const slow = this.#slow;
+    return slow.size > 0 && (this.#recent(slow).has(id) || slow.size >= SHARED) ? STRETCH : 1;
   }
 
-  /** Whether the path to a member shows the first signs of congestion. */
+  /** Whether a path shows signs of congestion. One late ack is none: a lost large packet causes that too. */
   isLikely(id: MemberId): boolean {
-    return this.#affects(this.#late, id);
-  }
-
-  #affects(times: Map<MemberId, number>, id: MemberId): boolean {
-    return times.size > 0 && (this.#recent(times).has(id) || times.size >= SHARED);
+    return this.stretch(id) > 1 || this.#recent(this.#late).size >= SHARED;
   }
 
   #recent(times: Map<MemberId, number>): Map<MemberId, number> {

@@ -214,6 +214,16 @@ export class Outgoing {
     return this.#flight.toArray().some((batch) => batch.seq === seq && !batch.isRepeated);
   }
 
+  /**
+   * Since when the link has delayed an ack. `Infinity` if it acknowledges no batch, or a
+   * retransmitted one: that was lost, not queued.
+   * @source Karn's algorithm, RFC 6298 §3.
+   */
+  queuedSinceMs({ next }: StreamAck): number {
+    const counts = next > this.#acked && next <= this.#nextSeq && !this.#flight.first?.isRepeated;
+    return counts ? this.#ackedMs : Number.POSITIVE_INFINITY;
+  }
+
   add(item: Item): void {
     let lane = this.#lanes.get(item.lane);
     if (!lane) {

@@ -323,9 +323,9 @@ export class Streams {
       const isSafe = ({ packet, lastSeq }: Item) => lastSeq < 0 || lastSeq >= unseenSeq || packet?.type === 'reply';
       this.#reset(peer, 'it has restarted', isSafe);
     } else {
-      const sinceMs = outgoing.unacknowledgedSinceMs;
+      const sinceMs = outgoing.queuedSinceMs(ack);
+      if (this.context.nowMs - sinceMs > POLL_MS) this.context.paths.congestion.late(sender.id, sinceMs);
       const isProgress = outgoing.acknowledge(ack);
-      if (isProgress && this.context.nowMs - sinceMs > POLL_MS) this.context.paths.congestion.late(sender.id, sinceMs);
       if (isProgress) this.context.members.heard(sender.id);
       if (isProgress || outgoing.unacknowledgedSinceMs === NEVER) {
         peer.polls = 0;

@@ -26,7 +26,8 @@ test('only repeated late acks stretch timeouts, for a while', () => {
 test.each([
   { late: [], expected: { incidents: ['large-packets-lost'], tests: 3, path: 'lost' } },
   { late: [2], expected: { incidents: ['large-packets-lost'], tests: 3, path: 'lost' } },
-  { late: [1], expected: { incidents: [], tests: 0, path: 'pass' } },
+  { late: [1], expected: { incidents: ['large-packets-lost'], tests: 3, path: 'lost' } },
+  { late: [1, 1], expected: { incidents: [], tests: 0, path: 'pass' } },
   { late: [2, 3, 4], expected: { incidents: [], tests: 0, path: 'pass' } },
 ])('large packets are $expected.path after late acks of $late', ({ late, expected }) => {
   const incidents: string[] = [];

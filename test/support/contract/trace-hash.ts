@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = 'cff59dcb36e1aeb1';
+export const TRACE_HASH = '0b1ebe6a5521fdff';
