@@ -247,8 +247,8 @@ export class Cluster implements AsyncDisposable {
    *   1,000 messages or 4 MiB behind. Use {@link request} to know that a message has arrived. At a leaf
    *   it behaves as for {@link broadcast}.
    * @throws GossipError `ERR_UNREACHABLE`: the receiver has left, was declared dead, or made no
-   *   progress for 30 s. `ERR_OVERLOADED`: `limits.sendQueueBytesMax` bytes are queued for it.
-   *   `ERR_UNKNOWN_MEMBER`, `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_CLOSED`.
+   *   progress for 30 s (150 s on a congested link). `ERR_OVERLOADED`: `limits.sendQueueBytesMax`
+   *   bytes are queued for it. `ERR_UNKNOWN_MEMBER`, `ERR_CODEC`, `ERR_TOO_LARGE`, `ERR_CLOSED`.
    * @example
    * ```ts
    * const chat = defineMessage<{ text: string }>('chat');

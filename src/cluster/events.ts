@@ -81,8 +81,8 @@ export type EventMap = {
   status: StatusEvent;
   /**
    * Messages that `send()` had accepted may not have reached the handlers of the member `id`: it
-   * died, left, restarted or made no progress for 30 s, or this member closed. `member` is
-   * `undefined` if it was removed from the member table.
+   * died, left, restarted or made no progress for 30 s (150 s on a congested link), or this member
+   * closed. `member` is `undefined` if it was removed from the member table.
    *
    * @example
    * ```ts
