@@ -114,7 +114,11 @@ export class Paths {
       else if (carrier === 'large' && !isCertain && this.congestion.isLikely(row.id)) this.#trust(row, carrier);
       else
         this.#ping(row, carrier, (passes) => {
-          if (passes) this.#trust(row, carrier);
+          if (passes) {
+            this.#trust(row, carrier);
+            // The ack may have come over TCP, which does not explain the UDP ping that was lost.
+            if (carrier === 'any') this.doubt(row, 'datagram');
+          }
           // Another member has just reached it.
           else if (carrier === 'any') this.#tried(row, carrier, true);
           // The other carrier shows whether it lives.

@@ -62,6 +62,24 @@ for (const [code, rules] of [
   );
 }
 
+test('blocked UDP is reported when helpers respond before TCP', 3, (seed) => {
+  const sim = cluster(seed, 4);
+  const { network } = sim;
+  const pairs = [
+    [1, 2],
+    [2, 1],
+  ] as const;
+  for (const [from, to] of pairs) network.link(from, to, { delayMs: 20 });
+  const copies = network.copies.bind(network);
+  network.copies = (from, to, bytes) => (pairs.some(([a, b]) => a === from && b === to) ? 0 : copies(from, to, bytes));
+  sim.run(15_000);
+  for (const [one, other] of pairs) {
+    const fields = { code: 'datagrams-lost', member: sim.id(other) };
+    expect(sim.at(one).log.filter(({ level }) => level === 'warn')).toMatchObject([{ fields }]);
+  }
+  neverDead(sim);
+});
+
 test('where nothing passes between two members, both live, and each names the other once', 3, (seed) => {
   const sim = cluster(seed, 5);
   sim.cut(1, 2);

@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = '0b1ebe6a5521fdff';
+export const TRACE_HASH = 'b546edbc163c6585';
