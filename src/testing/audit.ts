@@ -5,7 +5,7 @@
  * - A direct message arrives at most once. When its sender's streams no longer hold it, it has
  *   arrived, was rejected, or was reported as lost.
  * - Once a full member has received a broadcast of an origin, it gets those that are sent afterwards
- *   once and in order, or reports a gap.
+ *   with the same tag once and in order, or reports a gap.
  *
  * Whether a leaf gets its messages, and a member the last broadcast, is known only after faults
  * have ended. `tools/sim/ledger.ts` checks that.
@@ -37,8 +37,9 @@ interface Account {
   life?: number;
 }
 
-/** The broadcasts of one member, as hashes. */
+/** The broadcasts of one member with one tag, as hashes. */
 interface Series {
+  readonly origin: number;
   readonly hashes: number[];
   /** By receiver: the index of the first broadcast that it is owed, and of the next. */
   readonly places: Map<number, { readonly first: number; next: number }>;
@@ -49,7 +50,8 @@ export class Audit {
   #accountsMax = 2 * KEPT;
   /** By sender and `ref`: the messages that its streams may still hold. */
   readonly #open = new Map<Party, Map<number, Account>>();
-  readonly #series = new Map<number, Series>();
+  /** By origin and tag. */
+  readonly #series = new Map<string, Series>();
   #failure: string | undefined;
   /** Cleared when packets are forged, which can cause any delivery or loss. */
   isValid = true;
@@ -90,9 +92,10 @@ export class Audit {
   }
 
   #broadcast({ index, core }: Party, input: Extract<Input, { type: 'broadcast' }>): void {
-    if (input.tag || !(core instanceof Core)) return;
-    const series: Series = this.#series.get(index) ?? { hashes: [], places: new Map() };
-    this.#series.set(index, series);
+    if (!(core instanceof Core)) return;
+    const key = `${index} ${input.tag}`;
+    const series: Series = this.#series.get(key) ?? { origin: index, hashes: [], places: new Map() };
+    this.#series.set(key, series);
     series.hashes.push(hash(input));
   }
 
@@ -106,15 +109,15 @@ export class Audit {
   }
 
   /** A member has reported a gap in the broadcasts of one origin, or of any. */
-  #gap(member: Party, origin: number | undefined): void {
-    for (const [index, { places }] of this.#series) if ((origin ?? index) === index) places.delete(member.index);
+  #gap(member: Party, of: number | undefined): void {
+    for (const { origin, places } of this.#series.values()) if ((of ?? origin) === origin) places.delete(member.index);
   }
 
   /** A process has ended. */
   ended(member: Party): void {
     this.#excuse(member, [...(this.#open.get(member)?.keys() ?? [])]);
     this.#open.delete(member);
-    this.#series.get(member.index)?.places.clear();
+    for (const { origin, places } of this.#series.values()) if (origin === member.index) places.clear();
     this.#gap(member, undefined);
   }
 
@@ -129,8 +132,8 @@ export class Audit {
       }
       return;
     }
-    const series = this.#series.get(from);
-    if (!series || message.tag || !(to.core instanceof Core)) return;
+    const series = this.#series.get(`${from} ${message.tag}`);
+    if (!series || !(to.core instanceof Core)) return;
     const { hashes, places } = series;
     const [place, own] = [places.get(to.index), hash(message)];
     if (!place) places.set(to.index, { first: hashes.length, next: hashes.length });

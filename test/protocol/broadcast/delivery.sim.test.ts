@@ -102,6 +102,25 @@ describe('backpressure', () => {
 });
 
 describe('repair', () => {
+  test('tagged broadcasts survive a pause and a crashed relay', 3, (seed) => {
+    const sim = createSimulation({ seed, network: { loss: 0.02 } });
+    const tags = ['', 'odd', 'even'];
+    for (const member of upTo(12)) sim.addMember({ tags: [member % 2 ? 'odd' : 'even'] });
+    sim.connectAll();
+    sim.run(6000);
+    for (const n of upTo(300)) {
+      if (n === 50) sim.crash(busiestRelay(sim), 'silent');
+      if (n === 100) sim.suspend(busiestRelay(sim), 8000);
+      sim.broadcast(0, numbered(n), { tag: tags[n % 3] as string });
+      sim.run(50);
+    }
+    sim.run(20_000);
+    for (const member of sim.running().slice(1)) {
+      expect(numbers(sim, member)).toEqual(upTo(300).filter((n) => n % 3 !== (member % 2 ? 2 : 1)));
+    }
+    expect(gaps(sim)).toEqual([]);
+  });
+
   test('a member that was paused for 30 s gets every broadcast', 2, (seed) => {
     const sim = settled(seed, 3);
     sim.suspend(2, 30_000);
