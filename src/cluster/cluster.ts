@@ -272,7 +272,7 @@ export class Cluster implements AsyncDisposable {
     options?: { reliable?: boolean },
   ): Promise<void> {
     const shell = this.#shell;
-    const id = idOf(to);
+    const id = idOf(shell, to);
     shell.inbox.definitions.use(message, 1);
     checkKnowsNames(shell, id, message);
     const payload = shell.encode(data, message.name);
@@ -304,7 +304,7 @@ export class Cluster implements AsyncDisposable {
     data: QInput,
     options?: { timeoutMs?: number; signal?: AbortSignal },
   ): Promise<A> {
-    const response = await this.#request(idOf(to), request, data, options);
+    const response = await this.#request(idOf(this.#shell, to), request, data, options);
     return validate(request.answerSchema, decodeValue(response, this.#shell.options));
   }
 
@@ -365,7 +365,7 @@ export class Cluster implements AsyncDisposable {
 
   /** Removes a member from the local member table at once. A member that is still alive reappears. */
   forget(member: Member | MemberId): void {
-    this.#shell.apply({ type: 'forget', id: idOf(member) });
+    this.#shell.apply({ type: 'forget', id: idOf(this.#shell, member) });
   }
 
   /**
@@ -429,8 +429,9 @@ function checkKnowsNames({ core }: Shell, id: MemberId, { name }: MessageType<un
   throw new GossipError('ERR_NO_HANDLER', `${id} ${what} and cannot receive "${name}"; define the type by a number`);
 }
 
-function idOf(member: Member | MemberId): MemberId {
+function idOf({ core }: Shell, member: Member | MemberId): MemberId {
   const id = typeof member === 'string' ? member.toLowerCase() : member?.id;
-  if (!isMemberId(id)) throw new GossipError('ERR_UNKNOWN_MEMBER', `"${id}" is not a member id`);
-  return id;
+  // The lookup is faster than the pattern.
+  if (core.members.get(id) || isMemberId(id)) return id;
+  throw new GossipError('ERR_UNKNOWN_MEMBER', `"${id}" is not a member id`);
 }

@@ -4,15 +4,20 @@ import { whenAborted } from '../../base/drive.js';
 import { GossipError } from '../../base/errors.js';
 import type { Input } from '../../protocol/input.js';
 
+type Settle = (value: unknown, error?: GossipError) => void;
+
 export class PendingCalls {
   /** An object by number. A map would keep its largest size for ever. */
-  readonly #waiting: Record<number, (value: unknown, error?: GossipError) => void> = {};
+  readonly #waiting: Record<number, Settle> = {};
+  /** The call numbered `#ref`. Most sends settle before the next call, and never enter `#waiting`. */
+  #latest: Settle | undefined;
   #ref = 0;
 
   constructor(private readonly owner: { input(input: Input): void }) {}
 
   /** Passes an input to the core and waits until the core has settled it. */
   ask(inputOf: (ref: number) => Input, signal?: AbortSignal): Promise<unknown> {
+    if (this.#latest) this.#waiting[this.#ref] = this.#latest;
     const ref = ++this.#ref;
     const settled = this.#wait(ref, signal);
     if (!signal?.aborted) this.owner.input(inputOf(ref));
@@ -29,7 +34,7 @@ export class PendingCalls {
           const cause = signal.reason;
           this.settle(ref, undefined, new GossipError('ERR_ABORTED', 'the operation was aborted', { cause }));
         });
-      this.#waiting[ref] = (value, error) => {
+      this.#latest = (value, error) => {
         stop?.();
         if (error) reject(error);
         else resolve(value);
@@ -39,13 +44,16 @@ export class PendingCalls {
 
   /** Settles a call. Without a `ref`, nobody waits. */
   settle(ref = 0, value?: unknown, error?: GossipError): void {
-    const settle = this.#waiting[ref];
-    delete this.#waiting[ref];
+    const isLatest = ref === this.#ref;
+    const settle = isLatest ? this.#latest : this.#waiting[ref];
+    if (isLatest) this.#latest = undefined;
+    else delete this.#waiting[ref];
     settle?.(value, error);
   }
 
   /** Rejects all calls. */
   fail(error: GossipError): void {
     for (const ref in this.#waiting) this.settle(+ref, undefined, error);
+    this.settle(this.#ref, undefined, error);
   }
 }
