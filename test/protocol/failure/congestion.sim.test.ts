@@ -32,7 +32,7 @@ test('a congested link delivers everything without a warning', 3, (seed) => {
   expect(sim.running().flatMap((member) => sim.at(member).log.filter(({ level }) => level === 'warn'))).toEqual([]);
 });
 
-// This is not a property: about one seed in 40 has a false death. With unstretched suspicions, most have.
+// This is not a property: 2 of 300 seeds have a false death. With unstretched suspicions, most have.
 example.each([1, 2])('congestion gets no member declared dead: seed %i', (seed) => {
   const sim = overloaded(seed, 20);
   until(sim, () => sim.deliveries.length === 20 * JOBS, 60_000);
