@@ -17,6 +17,7 @@ const JOBS = [
     perSecond: 500,
   },
 ];
+const TURNS_PER_ROUND = 5;
 const PEERS = { redis: 'Redis', nats: 'NATS' };
 
 /** @returns rows of `{ what, unit, ours, theirs, peer }` with medians. A lost or reordered message fails the run. */
@@ -33,14 +34,28 @@ export async function measureServers({ rounds, scratch, skipped, onProgress }) {
       skipped.push(`${what}: ${missingBroker(peer)}`);
       continue;
     }
-    const ours = await measure('isogossip', job, rounds, tls);
-    const theirs = await measure(peer, job, rounds, tls);
+    const { ours, theirs } = await compare(job, rounds * TURNS_PER_ROUND, tls);
     rows.push({ what, unit: 'µs', ours, theirs, peer: `${PEERS[peer]} ${version}` });
   }
   return rows;
 }
 
-function measure(kind, job, rounds, tls) {
+/** Both systems run at once and take turns, so that a change in the host's speed affects both. */
+function compare(job, turns, tls) {
+  return withSystem('isogossip', job, tls, (measureOurs) =>
+    withSystem(job.peer, job, tls, async (measureTheirs) => {
+      const [ours, theirs] = [[], []];
+      for (let i = 0; i < turns; i++) {
+        ours.push(await measureOurs());
+        theirs.push(await measureTheirs());
+      }
+      return { ours: median(ours), theirs: median(theirs) };
+    }),
+  );
+}
+
+/** Starts one system, and passes `use` a function that runs the job once and returns its µs per message. */
+function withSystem(kind, job, tls, use) {
   const { count, call, times } = job;
   return inScene(async ({ start, broker }) => {
     const brokers = kind === 'isogossip' ? [] : [await broker(kind, tls)];
@@ -57,8 +72,6 @@ function measure(kind, job, rounds, tls) {
     // Warms up the JIT compiler, one at a time so that code that runs once per packet gets hot too.
     await round({ call, times: 30_000, atOnce: 1 });
     await round(job);
-    const results = [];
-    for (let i = 0; i < rounds; i++) results.push(await round(job));
-    return median(results);
+    return use(() => round(job));
   });
 }
