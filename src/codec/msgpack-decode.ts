@@ -5,11 +5,10 @@
  */
 import { Decoder, type ExtensionCodecType } from '@msgpack/msgpack';
 import { attempt } from '../base/errors.js';
-import { TextCache } from '../base/text-cache.js';
 import { type Budget, budgetFor, COST, isDigit, makeSparse } from './budget.js';
 import { scan } from './msgpack-scan.js';
 import { decodeTime, TIME } from './time.js';
-import { decodeText } from './utf8.js';
+import { decodeText, TextCache } from './utf8.js';
 import { type CodecLimits, exactInteger, KEPT_BYTES_MAX, malformed } from './value.js';
 
 /** Prefixes keys that may be integers while the library decodes, so that V8 makes no array for them. */

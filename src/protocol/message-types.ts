@@ -2,7 +2,6 @@
  * Message types. Below 64 they belong to the protocol, up to 127 to modules, and from 128 on to the
  * application. The application's types by name share one number, and have the name in the payload.
  */
-import { TextCache } from '../base/text-cache.js';
 
 /** The first type of applications. Source: `UserMsg` of the Go library. */
 export const APPLICATION_TYPE_MIN = 128;
@@ -17,7 +16,6 @@ export const NAMED = 120;
 const NAME_MARK = 0xc1;
 
 const DECODER = /* @__PURE__ */ new TextDecoder('utf-8', { ignoreBOM: true });
-const NAMES = /* @__PURE__ */ new TextCache((bytes) => DECODER.decode(bytes));
 
 /** The identity of a message or request type: its name, or else its number. */
 export type TypeKey = number | string;
@@ -76,7 +74,7 @@ export function readNamed(type: number, payload: Uint8Array): { key: TypeKey; da
   if (type !== NAMED) return { key: type, data: payload };
   const end = 2 + (payload[1] ?? 0);
   if (payload[0] !== NAME_MARK || end === 2 || end > payload.length) return undefined;
-  const key = NAMES.read(payload, 2, end - 2);
+  const key = DECODER.decode(payload.subarray(2, end));
   // Invalid UTF-8 decodes to this character, so no name may contain it.
   return key.includes('\ufffd') ? undefined : { key, data: payload.subarray(end) };
 }
