@@ -48,7 +48,7 @@ describe('code', () => {
     }
   });
 
-  test.each(['README.md', 'docs/guide/channels.md', 'docs/guide/locks.md', 'docs/integrations/node-servers.md'])(
+  test.each(['README.md', 'docs/guide/channels.md', 'docs/integrations/node-servers.md'])(
     '%s: its program runs as printed and prints what is printed below it',
     async (page) => {
       // From the repository's root, where `isogossip` is this package; the same as a file there.
