@@ -262,7 +262,7 @@ test('Deno, Bun, workerd and Node take turns by a lock of which Deno, Bun and No
 });
 
 test('the documented Durable Object is a member that can be joined', async () => {
-  const page = readFileSync(new URL('../../../docs/integrations/runtimes.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../../docs/integrations/cloudflare.md', import.meta.url), 'utf8');
   const [, program = ''] = /^```js\n(.*?)^```$/ms.exec(page) ?? [];
   const port = await freePort();
   const key = randomBytes(32);
