@@ -80,3 +80,21 @@ test('messages of all lengths arrive as they were sent, in their order', async (
   for (const messages of await Promise.all(heard)) assert.deepEqual(messages, sent);
   await listening.close();
 });
+
+test('a received message never retains its neighbors', async () => {
+  const received: Uint8Array[] = [];
+  const listening = await webSocketListener({ bind: '127.0.0.1:0' })({
+    limits: DEFAULT_LIMITS,
+    count: () => {},
+    allowsOrigin: () => true,
+    accept: (socket) => socket.onRawMessage?.((data) => received.push(data as Uint8Array)),
+  });
+  const client = new WebSocket(listening.url);
+  await once(client, 'open');
+  const sent = [1, 200, 5000, 70_000, 3].map((length, i) => new Uint8Array(length).fill(i));
+  for (const message of sent) client.send(message);
+  while (received.length < sent.length) await turn();
+  assert.deepEqual(received, sent);
+  for (const { buffer, length } of received) assert.ok(buffer.byteLength <= length + 14);
+  await listening.close();
+});

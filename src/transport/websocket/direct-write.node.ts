@@ -1,0 +1,32 @@
+/**
+ * Writes to the file descriptor of a TCP socket. For a short message, `socket.write()` adds a fifth to the cost of the
+ * system call: a request object, two callbacks and a tick.
+ */
+import { writeSync } from 'node:fs';
+import { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+
+/** Deno and Bun imitate `_handle`, but its descriptors may not be those of `node:fs`. */
+const IS_NODE = !('Deno' in globalThis || 'Bun' in globalThis);
+
+/** @returns the descriptor of a plain socket, or -1: with TLS, on Windows, and if Node's private `_handle` has none. */
+export function descriptorOf(stream: Duplex): number {
+  const fd = IS_NODE && stream.constructor === Socket && (stream as { _handle?: { fd?: unknown } })._handle?.fd;
+  return typeof fd === 'number' ? fd : -1;
+}
+
+/** Passes to the kernel what it takes at once, and queues the rest in the stream. */
+export function writeDirectly(stream: Duplex, fd: number, bytes: Uint8Array): void {
+  const isQueued = stream.writableLength > 0;
+  let written = 0;
+  try {
+    // A stream stops being writable before its descriptor is closed and reused.
+    if (fd >= 0 && !isQueued && stream.writable) written = writeSync(fd, bytes);
+  } catch {
+    // The stream waits for a full buffer, and reports any other error.
+  }
+  if (written === bytes.length) return;
+  const rest = written > 0 ? bytes.subarray(written) : bytes;
+  // Short messages are a slice of Node's buffer pool, which they would retain while they are queued.
+  stream.write(isQueued ? new Uint8Array(rest) : rest);
+}
