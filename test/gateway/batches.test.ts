@@ -42,15 +42,15 @@ test.each([
   expect(Math.max(...delays)).toBeLessThanOrEqual(delayMs);
 });
 
-test('connections beyond one turn keep collecting', () => {
+test('connections beyond one turn keep collecting', async () => {
   const turns: (() => void)[] = [];
   const all = new Batches({ epochMs: 0, now: () => 0, schedule: () => () => {}, afterTurn: (run) => turns.push(run) });
   const connections = range(300).map(() => connection(all, () => 0));
   for (const seq of [1, 2]) {
     for (const { batch } of connections) batch.add(message(seq));
-    turns.shift()?.();
+    await turns.shift()?.();
   }
-  while (turns.length > 0) turns.shift()?.();
+  while (turns.length > 0) await turns.shift()?.();
   const sizes = connections.map(({ writes }) => writes.map(({ packets }) => packets.length));
   expect([sizes[0], sizes[255], sizes[256], sizes[299]]).toEqual([[1, 1], [1, 1], [2], [2]]);
 });
@@ -69,6 +69,22 @@ test('a long turn writes to all of a large room', () => {
   nowMs = 450;
   turns.shift()?.();
   expect(connections.filter(({ writes }) => writes.length === 0)).toHaveLength(0);
+});
+
+test('slow writes do not raise the limit of the next turn', async () => {
+  const turns: (() => void)[] = [];
+  let nowMs = 0;
+  const clock = { epochMs: 0, now: () => nowMs, schedule: () => () => {} };
+  const all = new Batches({ ...clock, afterTurn: (run) => turns.push(run) });
+  const connections = range(5000).map(() => connection(all, () => nowMs));
+  for (const { batch } of connections) batch.add(message(1));
+  for (let turn = 0; turn < 3; turn++) {
+    turns.shift()?.();
+    // Node.js writes in the tick that follows.
+    nowMs += 50;
+    await undefined;
+  }
+  expect(connections.filter(({ writes }) => writes.length > 0)).toHaveLength(3 * 256);
 });
 
 test('merges only consecutive short messages, and bounds a batch', () => {
@@ -100,6 +116,21 @@ test('messages that wait arrive before the end of access', async () => {
   expect(seen.map((one) => one.slice(0, 3))).toEqual([range(3), [3, 4, 5]]);
   const kinds = ada.route.received.slice(frames).map((frame) => TO_CLIENT.decode(frame).kind);
   expect(kinds.slice(0, 4)).toEqual(['select', 'messages', 'select', 'messages']);
+});
+
+test('messages that wait arrive before the cluster closes', async () => {
+  const w = await clientWorld(1);
+  const [{ channels, cluster }] = w.servers;
+  const seen = record(await w.wait(w.client('ada').subscribe('room')));
+  for (const n of range(8)) {
+    void channels.publish('room', chat, n);
+    await w.h.clock.advance(0.1);
+  }
+  expect(seen.length).toBeLessThan(8);
+  // Virtual time stands still, so the tick of the batch never comes.
+  await cluster.close();
+  await w.h.clock.advance(100);
+  expect(seen.slice(0, 8)).toEqual(range(8));
 });
 
 test('awaited publishes do not wait for ticks', async () => {

@@ -107,3 +107,10 @@ export function isSamePresence(a: PresenceChange | undefined, b: PresenceChange 
   if (!first || !second) return first === second;
   return a?.user === b?.user && first.length === second.length && first.every((byte, at) => byte === second[at]);
 }
+
+/**
+ * Short messages that wait go to each subscriber in a *run* of up to this many. Loading a subscriber into the CPU cache
+ * takes several times as long as passing a message to it.
+ */
+export const RUN_MESSAGES = 32;
+export const RUN_PAYLOAD_BYTES = 1024;

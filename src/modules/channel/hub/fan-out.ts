@@ -3,7 +3,7 @@
  * rest waits for the next turn of the event loop. Each channel keeps its order, and the channels take turns.
  */
 import { Queue } from '../../../base/queue.js';
-import type { Position, PresenceChange, Subscriber } from '../port.js';
+import { type Position, type PresenceChange, RUN_MESSAGES, RUN_PAYLOAD_BYTES, type Subscriber } from '../port.js';
 import type { HubEnvironment } from './context.js';
 import type { Stamped } from './frames.js';
 
@@ -34,8 +34,8 @@ interface Item {
   /** The last position that does not cover it. */
   readonly position: Position;
   readonly done: (() => void) | undefined;
-  /** The subscribers that have yet to get it, once it has begun. */
-  rest: Iterator<Subscriber> | undefined;
+  /** The run that begins with it, and the subscribers that have yet to get that run. */
+  run: { readonly items: readonly Item[]; readonly rest: Iterator<Subscriber> } | undefined;
 }
 
 interface Backlog {
@@ -101,7 +101,7 @@ export class FanOut {
     const isMessage = 'op' in content;
     const position = { epoch, time: isMessage ? Math.min(time, content.time - 1) : time };
     const bytes = ITEM_BYTES + (isMessage ? content.payload.length : content.length * ITEM_BYTES);
-    backlog.items.push({ content, number: ++this.#last, bytes, position, done, rest: undefined });
+    backlog.items.push({ content, number: ++this.#last, bytes, position, done, run: undefined });
     backlog.bytes += bytes;
     if (!isMessage) backlog.presenceItems++;
     this.#backlogs.set(room, backlog);
@@ -133,18 +133,21 @@ export class FanOut {
   }
 
   /** Makes one step in a channel. @returns the number of deliveries. */
-  #advance(room: Audience, backlog: Backlog): number {
+  #advance({ ready }: Audience, backlog: Backlog): number {
     let count = 0;
-    for (let item = backlog.items.first; item && count < STEP_DELIVERIES; item = backlog.items.first) {
-      const { content, number } = item;
-      item.rest ??= room.ready.keys();
-      for (let next = item.rest.next(); !next.done; next = item.rest.next()) {
-        if (number <= (backlog.later.get(next.value) ?? 0)) break;
-        pass(content, next.value);
-        if (++count >= STEP_DELIVERIES) return count;
+    for (let first = backlog.items.first; first && count < STEP_DELIVERIES; first = backlog.items.first) {
+      first.run ??= { items: nextRun(backlog.items), rest: ready.keys() };
+      const { items, rest } = first.run;
+      for (let next = rest.next(); !next.done; next = rest.next()) {
+        const subscriber = next.value;
+        const after = backlog.later.get(subscriber) ?? 0;
+        // A delivery may end the subscription.
+        for (const { content, number } of items) if (number > after && ready.has(subscriber)) pass(content, subscriber);
+        count += items.length;
+        if (count >= STEP_DELIVERIES) return count;
       }
-      backlog.items.shift();
-      this.#finish(backlog, item);
+      for (const _ of items) backlog.items.shift();
+      for (const item of items) this.#finish(backlog, item);
       count++;
     }
     return count;
@@ -173,6 +176,16 @@ export class FanOut {
     this.#step = 0;
     this.#isSpent = nowMs >= this.#slice.untilMs || this.#slice.deliveries >= SLICE_DELIVERIES;
   }
+}
+
+/** The short messages at the front of a queue, or else its first item alone. */
+function nextRun(queue: Queue<Item>): Item[] {
+  const items: Item[] = [];
+  for (let item = queue.first; item && items.length < RUN_MESSAGES; item = queue.at(items.length)) {
+    if (!('op' in item.content) || item.content.payload.length > RUN_PAYLOAD_BYTES) break;
+    items.push(item);
+  }
+  return items.length > 0 ? items : [queue.first as Item];
 }
 
 function pass(content: Content, subscriber: Subscriber): void {

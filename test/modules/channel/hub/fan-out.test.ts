@@ -83,6 +83,29 @@ test('a subscriber that starts later skips the backlog', () => {
   expect(w.seen(room)).toEqual(['1,2,3', '3']);
 });
 
+test('each subscriber gets the waiting messages together', () => {
+  const w = world();
+  const room = w.room(5000);
+  for (let seq = 1; seq <= 40; seq++) w.send(room, seq);
+  w.turn();
+  w.turn();
+  const counts = () => [...new Set([...room.ready.keys()].map(({ seen }) => seen.length))];
+  expect([counts(), w.position()]).toEqual([[33, 1], 1]);
+  w.finish();
+  expect([counts(), w.position()]).toEqual([[40], 40]);
+});
+
+test('a subscriber that ends gets no more of its run', () => {
+  const w = world();
+  const room = w.room(5000);
+  const [ending] = room.ready.keys();
+  if (!ending) throw new Error('no subscriber');
+  ending.message = ({ seq }) => void (ending.seen.push(seq) && seq === 3 && room.ready.delete(ending));
+  for (let seq = 1; seq <= 5; seq++) w.send(room, seq);
+  w.finish();
+  expect([ending.seen, w.seen(room)]).toEqual([[1, 2, 3], ['1,2,3,4,5']]);
+});
+
 test('too large a backlog becomes a gap in its channel', () => {
   const w = world();
   const [flooded, other] = [w.room(100), w.room(3000)];
