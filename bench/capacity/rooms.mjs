@@ -15,6 +15,11 @@ const LARGE = { servers: 2, senders: 10, bytes: 100, confirm: true, isDense: tru
 
 const count = (number) => number.toLocaleString('en-US');
 const cpu = (what, rate) => ({ what: `${what}, ${count(rate)}/s: CPU per message`, unit: 'µs' });
+const highest = (what) => ({
+  what: `${what}: highest rate with p50 below ${P50_MAX_MS} ms`,
+  unit: 'messages/s',
+  isHigherBetter: true,
+});
 
 /** Every JavaScript system gets the same number of messages, however long it takes for them. */
 async function warmUp(system, { warmRate, warmMessages }) {
@@ -44,18 +49,31 @@ async function withSystems(names, base, options, use) {
       const results = await inTurns(some, turns, turn);
       return Object.fromEntries(some.map(({ name }, i) => [name, summarize(results[i])]));
     };
-    return use(measure, systems);
+    /** @returns the highest rate by the name of each system. @param range - as for `highestRate`. */
+    const findRates = async (range, only = names) => {
+      const rates = {};
+      for (const { name, send } of systems.filter(({ name }) => only.includes(name))) {
+        onProgress(`${part}: the highest rate of ${name}`);
+        rates[name] = await highestRate((tried) => send(tried, seconds), range);
+      }
+      return rates;
+    };
+    return use(measure, findRates);
   });
 }
 
 export function measureChat(options) {
-  return withSystems([OWN, ...PEERS, 'adapter', ...RUNTIMES], CHAT, options, async (measure) => {
+  return withSystems([OWN, ...PEERS, 'adapter', ...RUNTIMES], CHAT, options, async (measure, findRates) => {
     const [busy, quiet] = [1000, 200];
     const figures = await measure(busy, cpuPerMessage);
     const onRuntime = (name) => ({ ...cpu(`chat on ${name}`, busy), isBaseline: true });
+    const quietFigures = await measure(quiet, cpuPerMessage, [OWN, ...PEERS]);
+    const rates = await findRates({ from: busy, step: 50, max: 16 * busy }, [OWN, ...PEERS, 'adapter']);
     return [
+      ...compare(highest('chat'), rates, OWN, PEERS),
       ...compare(cpu('chat', busy), figures, OWN, PEERS),
-      ...compare(cpu('chat', quiet), await measure(quiet, cpuPerMessage, [OWN, ...PEERS]), OWN, PEERS),
+      ...compare(cpu('chat', quiet), quietFigures, OWN, PEERS),
+      ...compare(highest('Socket.IO adapter'), rates, 'adapter', ['Socket.IO']),
       ...compare(cpu('Socket.IO adapter', busy), figures, 'adapter', ['Socket.IO']),
       ...RUNTIMES.flatMap((name) => compare(onRuntime(name), { ...figures, Node: figures[OWN] }, name, ['Node'])),
     ];
@@ -85,19 +103,12 @@ export function measurePresence(options) {
 }
 
 export function measureCursors(options) {
-  const { part, clients, seconds, onProgress } = options;
-  return withSystems([OWN, ...PEERS], CURSORS, options, async (measure, systems) => {
+  return withSystems([OWN, ...PEERS], CURSORS, options, async (measure, findRates) => {
     const rate = 1200;
     const costs = await measure(rate, cpuPerMessage);
-    const range = { from: 2400, step: 150, max: clients * CURSORS.hz };
-    const highest = {};
-    for (const { name, send } of systems) {
-      onProgress(`${part}: the highest rate of ${name}`);
-      highest[name] = await highestRate((tried) => send(tried, seconds), range);
-    }
-    const what = `live cursors: highest rate with p50 below ${P50_MAX_MS} ms`;
+    const rates = await findRates({ from: 2400, step: 150, max: options.clients * CURSORS.hz });
     return [
-      ...compare({ what, unit: 'messages/s', isHigherBetter: true }, highest, OWN, PEERS),
+      ...compare(highest('live cursors'), rates, OWN, PEERS),
       ...compare(cpu('live cursors', rate), costs, OWN, PEERS),
     ];
   });
