@@ -164,8 +164,9 @@ class ProbeRound implements PendingAck {
   #askOthers(dial: boolean): void {
     const { context, row } = this;
     context.count('indirectProbes');
+    // A new process at the target's address acks the target's pings, which would look like a helper's ack.
     const fits = (other: MemberRow) =>
-      other.state === 'alive' && other !== row && (row.dialect === 'native' || other.bilingual);
+      other.state === 'alive' && other.address !== row.address && (row.dialect === 'native' || other.bilingual);
     if (this.#helpers.length === 0)
       this.#helpers = context.random.sample(context.members.natives(), context.timing.indirectProbes, fits);
     const packet = { type: 'ping-req', seq: this.seq, from: context.self.id, target: row.id, dial } as const;

@@ -225,3 +225,21 @@ test('a helper that was refused too asks nobody further', 3, (seed) => {
   sim.run(1000);
   expect(rounds() - before).toBe(1);
 });
+
+test('a new process at its address keeps no killed member alive', 3, (seed) => {
+  for (const members of [2, 3]) {
+    const sim = cluster(seed, members);
+    const address = sim.address(1);
+    sim.crash(1);
+    sim.join(sim.addMember({ address }), 0);
+    const isDead = [];
+    for (let ms = 0; ms < 20_000; ms += 100) {
+      // As the WebSocket transport reports the frames of the new process.
+      for (const member of sim.running()) sim.at(member).input({ type: 'progress', address });
+      sim.run(100);
+      isDead.push(sim.state(0, 1) === 'dead');
+    }
+    expect(told(sim).filter((line) => line.includes('allow'))).toEqual([]);
+    expect(isDead.indexOf(true) * 100).toSatisfy((ms: number) => ms > 0 && ms < 6000);
+  }
+});
