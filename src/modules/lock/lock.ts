@@ -40,9 +40,9 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * Aborts with `ERR_LOCK_LOST` when the lock is lost. It does not abort when the lock is released,
-   * or while this member is still waiting to learn from the voters whether the lock was lost (see
-   * {@link remainingMs}).
+   * Aborts with `ERR_LOCK_LOST` when the lock is lost, or ended by `close()` or `leave()`. It does
+   * not abort at {@link release}, or while this member is still waiting to learn from the voters
+   * whether the lock was lost (see {@link remainingMs}).
    */
   get signal(): AbortSignal {
     return this.#lost.signal;
@@ -66,7 +66,8 @@ export class Lock implements AsyncDisposable {
    * @throws GossipError `ERR_LOCK_LOST` if the lock was lost or released.
    */
   async extend(): Promise<number> {
-    if (this.#released || this.signal.aborted) throw this.#lostError();
+    if (this.#released) throw this.#error('was released');
+    this.signal.throwIfAborted();
     await this.#owner.extend(this.#claim);
     return this.remainingMs;
   }
@@ -86,12 +87,12 @@ export class Lock implements AsyncDisposable {
   }
 
   /** @internal */
-  lose(): void {
-    this.#lost.abort(this.#lostError());
+  lose(isClosed: boolean): void {
+    const expired = 'was lost: it was not renewed by a majority of the voters in time';
+    this.#lost.abort(this.#error(isClosed ? 'was ended by close() or leave()' : expired));
   }
 
-  #lostError(): GossipError {
-    const how = this.#released ? 'was released' : 'was lost: it was not renewed by a majority of the voters in time';
+  #error(how: string): GossipError {
     return new GossipError('ERR_LOCK_LOST', `lock ${this.name} ${how}`);
   }
 

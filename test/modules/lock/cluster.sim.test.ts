@@ -207,6 +207,7 @@ describe('when something fails', () => {
     await harness.clock.advance(TTL_MS);
     expect(lock.remainingMs).toBe(0);
     expect(lock.signal.aborted && lock.signal.reason).toMatchObject({ code: 'ERR_LOCK_LOST' });
+    expect(lock.signal.reason.message).toContain('not renewed by a majority');
     await harness.clock.advance(TTL_MS);
     expect([patient.error, tried.error]).toMatchObject([{ code: 'ERR_NO_QUORUM' }, { code: 'ERR_NO_QUORUM' }]);
   });
@@ -240,7 +241,8 @@ describe('when something fails', () => {
     await (clusters[3] as Cluster).leave();
     await harness.until(() => next.done, 500);
     expect(next.value?.token).toBeGreaterThan(lock.token);
-    expect(lock.signal.aborted).toBe(true);
+    expect(lock.signal.reason).toMatchObject({ code: 'ERR_LOCK_LOST', message: expect.stringContaining('close()') });
+    await expect(lock.extend()).rejects.toThrow('close()');
     expect(waiting.error).toMatchObject({ code: 'ERR_CLOSED' });
   });
 
