@@ -13,6 +13,9 @@ const PLUG_INS = /Transport$|^BunServer$/;
 /** The types of options that get a table of their own. */
 const NESTED = /^(Partial<)?\w*(Limits|Timing|Options|Policy)\b|^\{/;
 
+/** The named variants of an option that get a table of their own. */
+const KINDS = /^Exposed|^AutomaticVoters$/;
+
 const code = (text) => `\`${text}\``;
 const format = (value) => (typeof value === 'number' ? value.toLocaleString('en-US') : code(value));
 const anchor = (title) =>
@@ -93,11 +96,12 @@ function sectionsOf(api) {
       const inner = fieldsOf(api.checker, field.type);
       if (inner.some(({ node }) => docOf(node))) field.section = add(path, `${name} ${field.name}`, inner);
     }
-    // The kinds of entries in `expose`.
+    // The kinds of entries in `expose`, and the object form of `voters`.
     const entries = own.flatMap(
       ({ type }) => (type.isIntersection() ? type.types[0] : type).getNumberIndexType()?.types ?? [],
     );
-    for (const kind of entries.filter(({ symbol }) => symbol?.name.startsWith('Exposed'))) {
+    const variants = own.flatMap(({ type }) => (type.isUnion() ? type.types : []));
+    for (const kind of [...entries, ...variants].filter(({ symbol }) => KINDS.test(symbol?.name))) {
       if (sections.some(({ title }) => title === kind.symbol.name)) continue;
       add(path, kind.symbol.name, fieldsOf(api.checker, kind), docOf(kind.symbol.declarations[0]));
     }
