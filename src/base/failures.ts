@@ -6,9 +6,11 @@ import type { Logger } from './logger.js';
 const INTERVAL_MS = 60_000;
 /** The failures that are remembered. The one that was logged longest ago is forgotten first. Source: guess. */
 const FAILURES_MAX = 256;
+/** The different failures of one source that are logged in an interval. A message may quote what a peer sent. Source: guess. */
+const PER_SOURCE_MAX = 20;
 
 export class Failures {
-  readonly #logged = new Map<string, { atMs: number; repeats: number }>();
+  readonly #logged = new Map<string, { source: string; atMs: number; repeats: number }>();
 
   constructor(
     private readonly clock: { now(): number },
@@ -27,8 +29,11 @@ export class Failures {
       last.repeats++;
       return 0;
     }
+    let recent = 0;
+    for (const one of this.#logged.values()) if (one.source === source && atMs - one.atMs < this.intervalMs) recent++;
+    if (recent >= PER_SOURCE_MAX) return 0;
     this.#logged.delete(key);
-    this.#logged.set(key, { atMs, repeats: 0 });
+    this.#logged.set(key, { source, atMs, repeats: 0 });
     if (this.#logged.size > FAILURES_MAX) this.#logged.delete(this.#logged.keys().next().value as string);
     return 1 + (last?.repeats ?? 0);
   }

@@ -33,8 +33,18 @@ test('counts the failures that one log line stands for', () => {
 
 test('remembers only the latest 256 failures', () => {
   const failures = new Failures({ now: () => 0 });
-  for (let i = 0; i <= 256; i++) failures.record('a handler', i);
-  expect([failures.record('a handler', 1), failures.record('a handler', 0)]).toEqual([0, 1]);
+  for (let i = 0; i <= 256; i++) failures.record(`handler ${i}`);
+  expect([failures.record('handler 1'), failures.record('handler 0')]).toEqual([0, 1]);
+});
+
+test('logs 20 different failures of one source a minute', () => {
+  let nowMs = 0;
+  const failures = new Failures({ now: () => nowMs });
+  for (nowMs of [0, 60_000]) {
+    const due = Array.from({ length: 1000 }, (_, i) => failures.record('authorize', `ticket ${nowMs + i}`));
+    expect(due.filter(Boolean)).toHaveLength(20);
+    expect(failures.record('onPublish', 'another source')).toBe(1);
+  }
 });
 
 test('logs alternating handlers and exceptions once each, and counts all', async () => {

@@ -3,7 +3,7 @@
  * channel, so a browser that tries again adds no load. Connections never share a call.
  */
 import type { Clock } from '../../base/clock.js';
-import { errorMessage, GossipError } from '../../base/errors.js';
+import { GossipError } from '../../base/errors.js';
 import type { Shell } from '../../cluster/shell.js';
 import { CALLBACK_MS, type CallbackQueue, isAbort, type QueuedCall } from '../callback-queue.js';
 import type { Bans } from './bans.js';
@@ -70,8 +70,7 @@ export class ChannelChecks {
     check.call.result.then(
       (access) => this.#end(channel, check, access),
       (error) => {
-        if (this.#open.get(channel) === check || !isAbort(error))
-          this.#end(channel, check, this.#failure(errorMessage(error)));
+        if (this.#open.get(channel) === check || !isAbort(error)) this.#end(channel, check, this.#failure(error));
       },
     );
   }
@@ -95,8 +94,8 @@ export class ChannelChecks {
     return this.clients.clock.schedule(CALLBACK_MS, timedOut);
   }
 
-  #failure(reason: string): GossipError {
-    this.clients.shell.drop('authorizeFailed', `authorizeChannel failed: ${reason}`);
+  #failure(error: unknown): GossipError {
+    this.clients.shell.failed(error, 'authorizeChannel', 0, 'authorizeFailed');
     return new GossipError('ERR_REFUSED', 'authorizeChannel failed; see the log of the gateway', { temporary: true });
   }
 

@@ -52,7 +52,7 @@ export class ClientSession implements Session {
 
   /** It is not refused, so that it tries again soon. */
   timedOut(reason: string): void {
-    this.clients.shell.drop('authorizeFailed', reason);
+    this.clients.shell.failed(reason, 'authorize', 0, 'authorizeFailed');
     this.connection.end('closing', reason);
   }
 

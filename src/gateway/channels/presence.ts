@@ -11,18 +11,17 @@ export function presenceProblem(
   state: Uint8Array | undefined,
 ): string | undefined {
   if (!state || !options.presence) return undefined;
-  const report = (problem: string) => {
-    shell.drop('messagesInvalid', `client ${id}: ${problem}`);
-    return problem;
-  };
   try {
     const result = applySchema(options.presence, decodeValue(state, shell.options));
     if (!(result instanceof Promise)) return undefined;
     // Waiting would reorder the updates, and let a browser start any number of checks.
     result.catch(() => {});
-    return report("the gateway's option presence must be a synchronous schema");
+    const problem = "the gateway's option presence must be a synchronous schema";
+    shell.failed(problem, 'schema of presence', 0, 'messagesInvalid');
+    return problem;
   } catch (error) {
-    const problem = report(`invalid presence state: ${errorMessage(error)}`);
+    shell.invalid('messagesInvalid', 'presence', error, `client ${id}: invalid presence state`);
+    const problem = `invalid presence state: ${errorMessage(error)}`;
     // An exception of the schema (`cause`) stays private.
     return (error as Error).cause === undefined ? problem : 'invalid presence state; see the log of the gateway';
   }

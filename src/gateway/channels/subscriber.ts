@@ -219,7 +219,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
       (data): PublishEvent => ({ id: `${this.sender}:${seq}`, channel: this.channel, type, data, from }),
       (error) => {
         const { cause, code } = error as GossipError;
-        shell.drop('messagesInvalid', `type ${type} from client ${from.id}: ${errorMessage(error)}`);
+        shell.invalid('messagesInvalid', type, error, `type ${type} from client ${from.id}`);
         // An exception of the schema (`cause`) stays private.
         const reason = cause === undefined ? `: ${errorMessage(error)}` : '';
         const temporary = code === 'ERR_TIMEOUT' || (code === 'ERR_INVALID_DATA' && cause !== undefined);
