@@ -28,22 +28,23 @@ async function say(page: Page, text: string): Promise<void> {
   await page.getByLabel('Say something').press('Enter');
 }
 
-test('tabs keep chatting after their server is killed', async () => {
+test.each(['SIGKILL', 'SIGINT'] as const)('tabs keep chatting after their server gets %s', async (signal) => {
   const { start, withPorts } = await tutorial('docs/start.md');
   const ada = start('server.mjs Ada');
   await ada.prints(/has process id/);
   const ben = start('server.mjs Ben');
   await ben.prints(/has process id/);
   const [one, two] = [await browser.newPage(), await browser.newPage()];
-  for (const page of [one, two]) await page.goto(withPorts('http://127.0.0.1:8080/'));
-  for (const page of [one, two]) await sees(page, 'status', /Connected to (Ada|Ben), with 2 online/);
+  await one.goto(withPorts('http://127.0.0.1:8080/'));
+  await two.goto(withPorts('http://127.0.0.1:8081/'));
+  await sees(one, 'status', /Connected to Ada, with 2 online/);
+  await sees(two, 'status', /Connected to Ben, with 2 online/);
   await say(one, '<b>before</b>');
   await sees(two, 'list', /^<b>before<\/b>$/m);
 
-  const isAtAda = (await one.getByRole('status').innerText()).includes('Ada');
-  (isAtAda ? ada : ben).kill();
-  await sees(one, 'status', isAtAda ? /Connected to Ben/ : /Connected to Ada/);
-  for (const page of [one, two]) await sees(page, 'list', /messages may be missing/);
+  ada.kill(signal);
+  await sees(one, 'status', /Connected to Ben/);
+  if (signal === 'SIGKILL') for (const page of [one, two]) await sees(page, 'list', /messages may be missing/);
   await say(one, 'after');
   await sees(two, 'list', /^after$/m);
 });
