@@ -95,6 +95,15 @@ test('each subscriber gets the waiting messages together', () => {
   expect([counts(), w.position()]).toEqual([[40], 40]);
 });
 
+test('long messages go to the subscribers one at a time', () => {
+  const w = world();
+  const room = w.room(5000);
+  for (let seq = 1; seq <= 40; seq++) w.send(room, seq, new Uint8Array(2000));
+  w.turn();
+  w.turn();
+  expect(w.seen(room)).toEqual(['1,2', '1']);
+});
+
 test('a subscriber that ends gets no more of its run', () => {
   const w = world();
   const room = w.room(5000);
