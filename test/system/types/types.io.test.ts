@@ -32,7 +32,6 @@ const GIVEN = `
     var transport: Transport;
     var server: Server;
     var sessions: { find(cookie: string | undefined): Promise<{ id: string; tenant: string } | undefined> };
-    var access: Pick<gateways.GatewayOptions, 'authorize' | 'limits' | 'policy'>;
     var createGateway: typeof gateways.createGateway;
     var webSocketListener: typeof listeners.webSocketListener;
     var Bun: { serve(options: object): { stop(): unknown } };
