@@ -40,6 +40,10 @@ export class Failures {
 
   /** Records a failure, and logs it with its stack if that is due. */
   log(write: Logger['error'], message: string, error: unknown, fields?: object, source = message): void {
-    if (this.record(source, error)) write(message, { ...fields, error: errorMessage(error), stack: errorStack(error) });
+    if (!this.record(source, error)) return;
+    // The stack repeats the message, which may quote a large payload.
+    const text = errorMessage(error);
+    const stack = errorStack(error)?.replace(text, () => shorten(text, 200));
+    write(message, { ...fields, error: shorten(text), stack });
   }
 }

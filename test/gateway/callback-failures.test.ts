@@ -31,6 +31,8 @@ test('logs each cause of authorize and authorizeChannel once', async () => {
     'authorizeChannel: two',
   ]);
   expect(server.cluster.stats()).toMatchObject({ authorizeFailed: 6, handlersFailed: 0 });
+  const reasons = server.cluster.health().reasons.filter((reason) => reason.startsWith('authorize'));
+  expect(reasons).toEqual(['authorize failed: one', 'authorizeChannel failed: one']);
 });
 
 test('logs each cause of policy.send and policy.see', async () => {
