@@ -47,5 +47,5 @@ export async function measureLocks({ part, turns, turnMs, warmMs, scratch, skipp
     inTurns(clients, turns, (client) => client.call('run', 1, turnMs)),
   );
   const [ours, theirs] = results.map((lists) => median(lists.flat()));
-  return [{ what: 'lock with `fileStorage`: p50 of acquiring', unit: 'ms', ours, theirs, peer: 'etcd' }];
+  return [{ what: 'lock with `voterFile`: p50 of acquiring', unit: 'ms', ours, theirs, peer: 'etcd' }];
 }

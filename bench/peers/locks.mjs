@@ -6,8 +6,8 @@ const addresses = (port) => Array.from({ length: voters }, (_, i) => `${HOST}:${
 
 async function isogossip() {
   const { createLocks } = await built('modules/lock/index');
-  const { fileStorage } = await built('modules/quorum/file.node');
-  const options = { voters: addresses(MEMBER_PORT), ...(path && { storage: fileStorage({ path }) }) };
+  const { voterFile } = await built('modules/quorum/file.node');
+  const options = { voters: addresses(MEMBER_PORT), ...(path && { storage: voterFile({ path }) }) };
   const locks = await createLocks(await startMember(index, voters + 1), options);
   return async (name) => {
     const lock = await locks.acquire(name);

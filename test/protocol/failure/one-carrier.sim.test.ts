@@ -240,6 +240,8 @@ test('a new process at its address keeps no killed member alive', 3, (seed) => {
       isDead.push(sim.state(0, 1) === 'dead');
     }
     expect(told(sim).filter((line) => line.includes('allow'))).toEqual([]);
+    // As a helper, the new process would make each probe succeed.
+    expect(sim.stats(0).probesFailed).toBeGreaterThan(0);
     expect(isDead.indexOf(true) * 100).toSatisfy((ms: number) => ms > 0 && ms < 6000);
   }
 });
