@@ -1,5 +1,6 @@
 /** Paths that carry only connections, only datagrams or only small packets: all goes on, and one warning says what is wrong. */
 import { expect } from 'vitest';
+import { GossipError } from '../../../src/index.js';
 import { createSimulation, type Firewall, type Simulation } from '../../../src/testing/index.js';
 import { connected, until } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
@@ -244,4 +245,16 @@ test('a new process at its address keeps no killed member alive', 3, (seed) => {
     expect(sim.stats(0).probesFailed).toBeGreaterThan(0);
     expect(isDead.indexOf(true) * 100).toSatisfy((ms: number) => ms > 0 && ms < 6000);
   }
+});
+
+test('a member never probes itself after a connection fails', 1, (seed) => {
+  const sim = cluster(seed, 3);
+  // A restarted member connects to its own address when it probes its predecessor.
+  const address = sim.address(0);
+  const error = new GossipError('ERR_UNREACHABLE', 'connection reset');
+  sim.at(0).input({ type: 'disconnected', address });
+  sim.at(0).input({ type: 'send-failed', address, error, reliable: true });
+  sim.run(20_000);
+  expect(told(sim)).toEqual([]);
+  expect(sim.stats(0).evidence ?? 0).toBe(0);
 });
