@@ -9,6 +9,22 @@ const FAILURES_MAX = 256;
 /** The different failures of one source that are logged in an interval. A message may quote what a peer sent. Source: guess. */
 const PER_SOURCE_MAX = 20;
 
+/**
+ * Describes anything that was thrown, with its causes: `fetch` and Node's connection errors have the reason only there,
+ * and some database clients throw plain objects. Never throws itself.
+ */
+export function describeFailure(error: unknown, causesMax = 3): string {
+  try {
+    const { message, cause, errors } = Object(error);
+    const own = typeof message === 'string' ? message : errorMessage(error);
+    const inner = cause ?? errors?.[0];
+    const reason = inner && causesMax > 0 ? describeFailure(inner, causesMax - 1) : '';
+    return own.includes(reason) ? own : `${own && `${own}: `}${reason}`;
+  } catch {
+    return errorMessage(error);
+  }
+}
+
 export class Failures {
   readonly #logged = new Map<string, { source: string; atMs: number; repeats: number }>();
 
@@ -22,7 +38,7 @@ export class Failures {
    * @returns the number of identical failures that a log line now stands for; 0 if none is due.
    */
   record(source: string, error: unknown = ''): number {
-    const key = shorten(`${source} ${errorStack(error)?.match(/:\d+:\d+/)} ${errorMessage(error)}`);
+    const key = shorten(`${source} ${errorStack(error)?.match(/:\d+:\d+/)} ${describeFailure(error)}`);
     const atMs = this.clock.now();
     const last = this.#logged.get(key);
     if (last && atMs - last.atMs < this.intervalMs) {
@@ -44,6 +60,6 @@ export class Failures {
     // The stack repeats the message, which may quote a large payload.
     const text = errorMessage(error);
     const stack = errorStack(error)?.replace(text, () => shorten(text, 200));
-    write(message, { ...fields, error: shorten(text), stack });
+    write(message, { ...fields, error: shorten(describeFailure(error)), stack });
   }
 }

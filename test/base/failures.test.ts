@@ -23,6 +23,31 @@ test('logs an identical failure once a minute, others at once', () => {
   expect(logger.fields[0]).toMatchObject({ error: 'is full', stack: expect.stringContaining('failures.test') });
 });
 
+test('logs the causes of errors, and plain objects', () => {
+  const logger = recorder();
+  const failures = new Failures({ now: () => 0 });
+  const loop = new Error('loop');
+  loop.cause = loop;
+  const fetchFailed = (cause) => new TypeError('fetch failed', { cause });
+  for (const error of [
+    { code: 503, message: 'database is down' },
+    fetchFailed(new Error('other side closed')),
+    fetchFailed(new AggregateError([new Error('connect ECONNREFUSED ::1:5432')])),
+    new Error('cannot save: disk full', { cause: new Error('disk full') }),
+    loop,
+    null,
+  ])
+    failures.log(logger.error, 'a handler failed', error);
+  expect(logger.fields.map(({ error }) => error)).toEqual([
+    'database is down',
+    'fetch failed: other side closed',
+    'fetch failed: connect ECONNREFUSED ::1:5432',
+    'cannot save: disk full',
+    'loop',
+    'null',
+  ]);
+});
+
 test('counts the failures that one log line stands for', () => {
   let nowMs = 0;
   const failures = new Failures({ now: () => nowMs }, 10);
