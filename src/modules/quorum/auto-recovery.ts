@@ -2,7 +2,7 @@
 import { type FoundingOptions, UNLISTED_FIX } from './auto-founding.js';
 import { DNS_LAG_MS, type Proofs } from './auto-proofs.js';
 import type { Purpose } from './auto-roll-call.js';
-import { isLater, type Origin, outranks, replicaId, type Status, type View } from './auto-status.js';
+import { bootOf, isLater, type Origin, outranks, replicaId, type Status, socketOf, type View } from './auto-status.js';
 import { isQuorum, nameOf } from './log.js';
 
 /** The order to replace a quorum that has lost its majority. */
@@ -66,6 +66,9 @@ interface RecoveryOptions extends FoundingOptions {
   readonly hasOnlyLeases?: boolean | undefined;
 }
 
+const NO_SOCKET =
+  ', and restarting it proves nothing without the socket transport on an address of its own host (on Deno, with --allow-all)';
+
 /** Recovery without an operator. It needs proof for every missing voter, and a response from everybody else. */
 export function recovering(
   { name, tagged, hasSeeds, leaseMs, autoRecover, hasOnlyLeases }: RecoveryOptions,
@@ -74,8 +77,10 @@ export function recovering(
   const usesJoin = autoRecover === true && hasSeeds();
   const unproven = (ids: readonly string[]) => {
     const open = ids.filter((id) => !proofs.isGone(id) && !(usesJoin && proofs.wouldBeListed(id, now())));
-    const why = usesJoin ? 'may be running without being listed in join' : 'may still be running';
-    return open[0] && `${nameOf(open[0])} ${why}`;
+    if (!open[0]) return undefined;
+    if (usesJoin) return `${nameOf(open[0])} may be running without being listed in join`;
+    const hasSocket = socketOf(bootOf(open[0])) !== undefined;
+    return `${nameOf(open[0])} may still be running${hasSocket ? '' : NO_SOCKET}`;
   };
   return {
     // Every survivor makes a first pass, to find out which of them recovers.

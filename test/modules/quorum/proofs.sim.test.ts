@@ -83,7 +83,20 @@ describe('by default', () => {
     const election = await createElection(cluster, { name: 'jobs', voters, ...common });
     await harness.clock.advance(LONG_MS);
     expect([leaders(), election.isLeader()]).toEqual([[], false]);
-    expect(pods[0].reasons()).toMatch(/does not recover by itself yet: .* may still be running/);
+    expect(pods[0].reasons()).toMatch(/does not recover by itself yet: .* may still be running\./);
+  });
+
+  test('explains why a restart cannot prove anything here', async () => {
+    const { harness, start, settled } = deployment(2);
+    const unidentified = (address) => {
+      const transport = { ...harness.network.transport({ address }), socketId: () => undefined };
+      return start({ transport, join: ['pod0', 'pod1'] }, false, `unused-${address}`);
+    };
+    const pods = [await unidentified('pod0'), await unidentified('pod1')];
+    await settled(pods);
+    await pods[1].stop('close');
+    await harness.clock.advance(LONG_MS);
+    expect(pods[0].reasons()).toMatch(/restarting it proves nothing without the socket transport/);
   });
 
   test('one voter without proof prevents the recovery', async () => {
