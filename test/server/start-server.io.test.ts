@@ -240,6 +240,25 @@ describe('jobs', () => {
     expect(runs[1]?.signal.aborted).toBe(true);
     expect(error.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining('no database')]);
   });
+
+  test('logs each failure of a leader once, whatever it throws', async () => {
+    const error = vi.fn();
+    const server = await start({ logger: { ...quiet, error } });
+    const { proxy, revoke } = Proxy.revocable({}, {});
+    revoke();
+    const failure = new TypeError('fetch failed', { cause: new Error('other side closed') });
+    const thrown = [proxy, failure, failure];
+    await new Promise<void>((resolve) =>
+      server.whileLeader('sweeper', () => {
+        if (thrown.length > 0) throw thrown.shift();
+        resolve();
+      }),
+    );
+    expect(error.mock.calls.map(([message]) => message)).toEqual([
+      expect.stringContaining('unprintable error'),
+      expect.stringContaining('fetch failed: other side closed'),
+    ]);
+  });
 });
 
 test('a hot reload replaces rules, handlers and jobs', async () => {
