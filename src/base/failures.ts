@@ -13,15 +13,18 @@ const PER_SOURCE_MAX = 20;
  * Describes anything that was thrown, with its causes: `fetch` and Node's connection errors have the reason only there,
  * and some database clients throw plain objects. Never throws itself.
  */
-export function describeFailure(error: unknown, causesMax = 3): string {
+export function describeFailure(error: unknown): string {
+  let text = '';
   try {
-    const { message, cause, errors } = Object(error);
-    const own = typeof message === 'string' ? message : errorMessage(error);
-    const inner = cause ?? errors?.[0];
-    const reason = inner && causesMax > 0 ? describeFailure(inner, causesMax - 1) : '';
-    return own.includes(reason) ? own : `${own && `${own}: `}${reason}`;
+    for (let depth = 0, one = error; depth < 4 && (depth === 0 || one); depth++) {
+      const { message, code, status, cause, errors } = Object(one);
+      const part = String(message ?? code ?? status ?? one);
+      if (!text.includes(part)) text += text ? `: ${part}` : part;
+      one = cause ?? errors?.[0];
+    }
+    return text;
   } catch {
-    return errorMessage(error);
+    return text || errorMessage(error);
   }
 }
 

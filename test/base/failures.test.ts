@@ -28,24 +28,35 @@ test('logs the causes of errors, and plain objects', () => {
   const failures = new Failures({ now: () => 0 });
   const loop = new Error('loop');
   loop.cause = loop;
-  const fetchFailed = (cause) => new TypeError('fetch failed', { cause });
+  const fetchFailed = (cause: Error) => new TypeError('fetch failed', { cause });
   for (const error of [
     { code: 503, message: 'database is down' },
     fetchFailed(new Error('other side closed')),
     fetchFailed(new AggregateError([new Error('connect ECONNREFUSED ::1:5432')])),
     new Error('cannot save: disk full', { cause: new Error('disk full') }),
+    new Error('b: c', { cause: new Error('c', { cause: { status: 503 } }) }),
     loop,
     null,
   ])
     failures.log(logger.error, 'a handler failed', error);
-  expect(logger.fields.map(({ error }) => error)).toEqual([
+  expect(logger.fields.map((fields) => fields?.error)).toEqual([
     'database is down',
     'fetch failed: other side closed',
     'fetch failed: connect ECONNREFUSED ::1:5432',
     'cannot save: disk full',
+    'b: c: 503',
     'loop',
     'null',
   ]);
+});
+
+test('a handler that rejects with undefined still responds', async () => {
+  const logger = recorder();
+  const [, a, b] = await pair({ logger }, {});
+  const ask = defineRequest(130);
+  a.handle(ask, () => Promise.reject());
+  await expect(b.request(a.id, ask, 1)).rejects.toEqual(code('ERR_HANDLER'));
+  expect(logger.fields).toContainEqual(expect.objectContaining({ handler: 130, error: 'undefined' }));
 });
 
 test('counts the failures that one log line stands for', () => {

@@ -88,11 +88,11 @@ describe('by default', () => {
 
   test('explains why a restart cannot prove anything here', async () => {
     const { harness, start, settled } = deployment(2);
-    const unidentified = (address) => {
+    const unidentified = (address: string) => {
       const transport = { ...harness.network.transport({ address }), socketId: () => undefined };
       return start({ transport, join: ['pod0', 'pod1'] }, false, `unused-${address}`);
     };
-    const pods = [await unidentified('pod0'), await unidentified('pod1')];
+    const pods = [await unidentified('pod0'), await unidentified('pod1')] as const;
     await settled(pods);
     await pods[1].stop('close');
     await harness.clock.advance(LONG_MS);
