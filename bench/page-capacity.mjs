@@ -8,6 +8,7 @@ const PARTS = ['cursors', 'chat', 'chat8', 'largeRoom', 'presence', 'quiet', 'lo
 
 const SETUP = `All servers of a system share one core with its broker, and clients connect by WebSocket from another core. There are two servers unless a row says otherwise, and CPU time is the sum over all of them. Socket.IO and Centrifuge use Redis. In this setup, only isogossip encrypts between servers and replays missed messages. NATS does not validate messages, and the others do. [bench/README.md](../bench/README.md#capacity) has the details.`;
 const SCENARIOS = `Live cursors are rooms of 20 in which everyone sends 30 messages per second. Chat and presence are rooms of ten. The adapter rows run one Socket.IO application on isogossip's adapter and on the Redis adapter. Ratios are isogossip ÷ other: higher is better for the highest rate, and lower is better everywhere else.`;
+const CAUSES = `A server encrypts and sends a message to each other server that has subscribers, and tracks its acknowledgement. With Redis it writes the message once. Batching hides that cost under load, but not at low rates or on many servers. Idle clients receive more traffic because a gateway pings them more often, to notice a dead connection sooner.`;
 
 const amount = (value, unit) => `${significant(value)} ${unit}`;
 /** How many times worse isogossip is. */
@@ -73,6 +74,7 @@ export function capacity(figures, draw) {
     others.length > 0 && comparison(others),
     older(rows, figures),
     '### Where isogossip loses',
+    CAUSES,
     losses(rows),
   );
 }
