@@ -1,7 +1,7 @@
 /** What a gateway allows a leaf: who keeps to what it is told is never above a limit, whatever its way does to its packets. */
 import { expect, test } from 'vitest';
 import { type ConnectionLimits, DEFAULT_CONNECTION_LIMITS } from '../../src/gateway/admission.js';
-import { Allowance } from '../../src/gateway/allowance.js';
+import { Allowance } from '../../src/gateway/limits/allowance.js';
 import { type Cluster, defineRequest } from '../../src/index.js';
 import { Random } from '../../src/protocol/random.js';
 import { Harness, pair } from '../support/cluster-harness.js';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { TEMPORARY_SUFFIX } from '../../src/base/reconnect.js';
 import { AccessControl } from '../../src/gateway/access-control.js';
-import { CallbackLimit } from '../../src/gateway/callback-limit.js';
+import { CallbackLimit } from '../../src/gateway/limits/callback-limit.js';
 
 test.each([
   [0, 4],

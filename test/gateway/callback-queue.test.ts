@@ -1,7 +1,7 @@
 /** The queue of a gateway's callbacks, in virtual time. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, test } from 'vitest';
-import { CallbackQueue } from '../../src/gateway/callback-queue.js';
+import { CallbackQueue } from '../../src/gateway/limits/callback-queue.js';
 import { range } from '../client/world.js';
 import { code, Harness } from '../support/cluster-harness.js';
 

@@ -1,7 +1,7 @@
 /** Each per-leaf limit applies to every packet, whether the gateway's options or `authorize` set it. */
 import { describe, expect, test } from 'vitest';
 import { type ConnectionLimits, DEFAULT_CONNECTION_LIMITS } from '../../src/gateway/admission.js';
-import { Allowance } from '../../src/gateway/allowance.js';
+import { Allowance } from '../../src/gateway/limits/allowance.js';
 import { defineMessage, defineRequest } from '../../src/index.js';
 import type { MemberRecord } from '../../src/wire/packet.js';
 import { code } from '../support/cluster-harness.js';

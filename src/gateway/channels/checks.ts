@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import { GossipError } from '../../base/errors.js';
 import type { Shell } from '../../cluster/shell.js';
-import { CALLBACK_MS, type CallbackQueue, isAbort, type QueuedCall } from '../callback-queue.js';
+import { CALLBACK_MS, type CallbackQueue, isAbort, type QueuedCall } from '../limits/callback-queue.js';
 import type { Bans } from './bans.js';
 import { type AuthorizeChannel, type ChannelAccess, type ConnectedUser, type Identity, readAccess } from './options.js';
 

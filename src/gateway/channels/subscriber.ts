@@ -17,7 +17,7 @@ import {
 } from '../../modules/channel/port.js';
 import type { CallPacket, Failure, ToClient } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
-import { CALLBACK_MS } from '../callback-queue.js';
+import { CALLBACK_MS } from '../limits/callback-queue.js';
 import type { Applicant, ChannelChecks } from './checks.js';
 import type { Clients, Frame } from './clients.js';
 import type { ChannelAccess, ConnectedUser, PublishEvent } from './options.js';

@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import { isModuleType, readNamed } from '../../messages/message-types.js';
 import type { NativePacket } from '../../wire/packet.js';
-import { type Account, Intake, type Job } from '../accounts.js';
+import { type Account, Intake, type Job } from '../limits/accounts.js';
 import type { LeftBehind, MovedRequests } from './moved.js';
 
 interface CostsHost {

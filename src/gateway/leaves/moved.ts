@@ -3,7 +3,7 @@
  * waited for a limit were confirmed, so no leaf sends them again. They stay in their user's account until they start.
  */
 import type { Target } from '../access-control.js';
-import type { Account } from '../accounts.js';
+import type { Account } from '../limits/accounts.js';
 
 /** The requests that one connection has left behind. */
 export interface LeftBehind {

@@ -2,10 +2,10 @@
  * Counts how much one leaf may send now. The gateway tells the leaf its terms. A leaf that keeps to them is never
  * above the limit.
  */
-import { HEAD_BYTES } from '../base/call-window.js';
-import { TokenBucket } from '../base/token-bucket.js';
-import type { LeafTerms } from '../wire/packet.js';
-import type { ConnectionLimits } from './admission.js';
+import { HEAD_BYTES } from '../../base/call-window.js';
+import { TokenBucket } from '../../base/token-bucket.js';
+import type { LeafTerms } from '../../wire/packet.js';
+import type { ConnectionLimits } from '../admission.js';
 
 /** A burst may be as large as what the rate allows in so many seconds. */
 const BURST_S = 2;

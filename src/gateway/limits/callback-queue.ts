@@ -3,10 +3,10 @@
  * users in turn. The limits of a connection bound how many of its calls can wait.
  */
 
-import { bindContext, isolate } from '../base/async-context.js';
-import type { Clock } from '../base/clock.js';
-import { GossipError } from '../base/errors.js';
-import { settle } from '../base/now-or-later.js';
+import { bindContext, isolate } from '../../base/async-context.js';
+import type { Clock } from '../../base/clock.js';
+import { GossipError } from '../../base/errors.js';
+import { settle } from '../../base/now-or-later.js';
 import { CallbackLimit, type LimitRules, type Outcome } from './callback-limit.js';
 
 /** A browser that waits for a running call gets an error after this time. */

@@ -2,9 +2,9 @@
  * The sockets of a gateway that are not admitted. Each may hold no more than the largest valid first frame, and all
  * together no more than a budget. When memory or connections run out, the oldest make room for new ones.
  */
-import type { CounterName } from '../base/core-metrics.js';
-import { BUFFER_BYTES } from '../base/memory-costs.js';
-import { CLOSE, closeSocket, type WebSocketLike } from '../transport/websocket/connection.js';
+import type { CounterName } from '../../base/core-metrics.js';
+import { BUFFER_BYTES } from '../../base/memory-costs.js';
+import { CLOSE, closeSocket, type WebSocketLike } from '../../transport/websocket/connection.js';
 
 /** The memory of all that they have sent. Source: guess; 20,000 browsers with cookies and a ticket. */
 const BYTES_MAX = 64 * 1024 * 1024;

@@ -1,6 +1,6 @@
 /** Counts a frame once, however many send queues of a user hold it. */
-import { BUFFER_BYTES } from '../base/memory-costs.js';
-import { Queue } from '../base/queue.js';
+import { BUFFER_BYTES } from '../../base/memory-costs.js';
+import { Queue } from '../../base/queue.js';
 
 type Frame = Uint8Array<ArrayBuffer>;
 

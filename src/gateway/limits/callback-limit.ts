@@ -4,7 +4,7 @@
  * so its own queue stays about one window long. A slow call lowers the base only if it came too late to be used.
  * A service that is slow but gets no slower under load is not saturated. Its window grows to the time of two calls.
  */
-import { Queue } from '../base/queue.js';
+import { Queue } from '../../base/queue.js';
 
 /** The settings of a {@link CallbackLimit}. */
 export interface LimitRules {

@@ -3,11 +3,11 @@
  * Every packet of a client or leaf that causes work passes through an {@link Intake}. It starts at once, or waits
  * until its user is within the limits again. Users that wait take turns.
  */
-import { isolate } from '../base/async-context.js';
-import type { Clock } from '../base/clock.js';
-import { Queue } from '../base/queue.js';
-import { afterTurn } from '../base/turns.js';
-import { decodedSize } from '../codec/decoded-size.js';
+import { isolate } from '../../base/async-context.js';
+import type { Clock } from '../../base/clock.js';
+import { Queue } from '../../base/queue.js';
+import { afterTurn } from '../../base/turns.js';
+import { decodedSize } from '../../codec/decoded-size.js';
 import { SharedFrames } from './shared-frames.js';
 
 /** A burst of deliveries may be as large as what the rate allows in this time. */
