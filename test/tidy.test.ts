@@ -86,8 +86,6 @@ function reachedFrom(roots: string[]): Set<string> {
 const INTERFACES = /^src\/(codec\/codec|cipher\/cipher|compressor\/compressor)\.ts$/;
 const IN_MODULE = /^src\/modules\/[^/]+\//;
 const ADMIN = 'src/modules/admin/';
-/** The parts of the channel module that clients and gateways share with it. */
-const CHANNEL_SHARED = /^src\/modules\/channel\/(port|subscription)\.ts$/;
 const V1 = /^src\/(v1\.ts|wire\/v1\/|protocol\/go\/)/;
 
 describe('who may import whom', () => {
@@ -134,6 +132,11 @@ describe('who may import whom', () => {
   test('client/ imports nothing from protocol/ or cluster/, also indirectly', () => {
     const reached = reachedFrom(files.filter((path) => path.startsWith('src/client/')));
     expect([...reached].filter((path) => /^src\/(protocol|cluster)\//.test(path))).toEqual([]);
+  });
+
+  test('subscriptions/ imports none of the folders that share it', () => {
+    const allowed = ({ target }: Import) => /^src\/(subscriptions|messages|codec|wire)\//.test(target);
+    expect(refused(/^src\/subscriptions\//, allowed)).toEqual([]);
   });
 
   test('a plug-in imports its own folder, base/ and one library', () => {
@@ -187,7 +190,7 @@ describe('who may import whom', () => {
       ['src/modules', 'src/messages'].includes(dirname(target)) ||
       // Channels share code with browsers, and encode their own frames.
       (from.path.startsWith('src/modules/channel/') &&
-        /^src\/(client\/|wire\/client-packets\.ts|wire\/native\/(bytes|fields)\.ts)/.test(target)) ||
+        /^src\/(subscriptions\/|wire\/client-packets\.ts|wire\/native\/(bytes|fields)\.ts)/.test(target)) ||
       // The admin module reads a member's internals, and has its own frames.
       (from.path.startsWith(ADMIN) &&
         /^src\/(cluster\/|protocol\/|cipher\/cipher|transport\/transport|base\/(limits|logger))/.test(target)) ||
@@ -227,10 +230,7 @@ describe('who may import whom', () => {
   test("only modules, adapters, server/ and a module's front ends import a module", () => {
     const usesAdmin = /^src\/(cli\/|dashboard\/|cluster\/serve-admin\.ts)/;
     const allowed = ({ target }: Import, { path }: Source) =>
-      !IN_MODULE.test(target) ||
-      IN_MODULE.test(path) ||
-      (target.startsWith(ADMIN) && usesAdmin.test(path)) ||
-      (CHANNEL_SHARED.test(target) && /^src\/(client|gateway)\//.test(path));
+      !IN_MODULE.test(target) || IN_MODULE.test(path) || (target.startsWith(ADMIN) && usesAdmin.test(path));
     expect(refused(/^src\/(?!adapters\/|server\/)/, allowed)).toEqual([]);
   });
 

@@ -2,6 +2,6 @@
 export { GossipError, type GossipErrorCode } from '../base/errors.js';
 export { defineMessage, defineRequest, type MessageType, type RequestType } from '../messages/message.js';
 export { RequestError } from '../messages/request-error.js';
-export type { Publication, Subscription, SubscriptionEvents } from '../modules/channel/subscription.js';
+export type { Publication, Subscription, SubscriptionEvents } from '../subscriptions/subscription.js';
+export type { SubscribeOptions } from '../subscriptions/subscriptions.js';
 export type { Client, ClientOptions, ClientStatus, ClientStatusEvent } from './client.js';
-export type { SubscribeOptions } from './subscriptions.js';

@@ -2,7 +2,7 @@
  * Reports `revoke` and `disconnect` to the open calls of the application's callbacks. Such a call may have read its
  * data before the ban, and may outlive its subscription and its connection.
  */
-import type { ChannelPort } from '../../modules/channel/port.js';
+import type { ChannelPort } from '../../subscriptions/port.js';
 import type { Target } from '../access-control.js';
 import type { Identity } from './options.js';
 

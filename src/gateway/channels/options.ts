@@ -3,7 +3,7 @@ import { errorMessage, GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { MessageType, Schema } from '../../messages/message.js';
-import type { ChannelPort } from '../../modules/channel/port.js';
+import type { ChannelPort } from '../../subscriptions/port.js';
 import { readRules } from '../admission.js';
 import { Exposure } from '../exposure.js';
 

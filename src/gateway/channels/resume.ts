@@ -1,6 +1,6 @@
 /** What one connection needs to resume: the positions that it is sent, and the replay of missed messages. */
 import { supports } from '../../base/features.js';
-import type { ChannelMessage } from '../../modules/channel/port.js';
+import type { ChannelMessage } from '../../subscriptions/port.js';
 import type { Connection } from '../connection.js';
 import type { Clients, Frame } from './clients.js';
 

@@ -9,7 +9,7 @@ import { CLIENT_REVISION } from '../../base/features.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import { sha256 } from '../../cluster/sha256.js';
 import type { TypeKey } from '../../messages/message-types.js';
-import { checkChannelName, PRESENCE_BYTES_MAX } from '../../modules/channel/port.js';
+import { checkChannelName, PRESENCE_BYTES_MAX } from '../../subscriptions/port.js';
 import { type CallPacket, type Failure, TO_GATEWAY, type ToClient, type ToGateway } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
 import type { LeafPolicy } from '../admission.js';

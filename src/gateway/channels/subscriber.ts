@@ -14,7 +14,7 @@ import {
   type Position,
   type PresenceChange,
   type Subscriber,
-} from '../../modules/channel/port.js';
+} from '../../subscriptions/port.js';
 import type { CallPacket, Failure, ToClient } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
 import { CALLBACK_MS } from '../limits/callback-queue.js';

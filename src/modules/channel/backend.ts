@@ -1,7 +1,7 @@
 /** The part of `Channels` that differs between servers and leaves. Its arguments are already checked. */
 import type { GossipError } from '../../base/errors.js';
-import type { ChannelPort } from './port.js';
-import type { Subscription } from './subscription.js';
+import type { ChannelPort } from '../../subscriptions/port.js';
+import type { Subscription } from '../../subscriptions/subscription.js';
 
 /** Options of `channels.subscribe`. */
 export interface SubscribeOptions<State = unknown> {

@@ -6,9 +6,9 @@ import type { Cluster } from '../../index.js';
 import { type Channels, type ChannelsOptions, openChannels } from './channels.js';
 import { LeafBackend } from './leaf-backend.js';
 
+export type { Publication, Subscription, SubscriptionEvents } from '../../subscriptions/subscription.js';
 export type { ChannelCount, SubscribeOptions } from './backend.js';
 export { Channels, type ChannelsOptions } from './channels.js';
-export type { Publication, Subscription, SubscriptionEvents } from './subscription.js';
 
 /** Gives a leaf the channels that its gateway allows. @throws GossipError `ERR_OPTION`, `ERR_CLOSED` */
 export function createChannels(cluster: Cluster, options?: ChannelsOptions): Channels {

@@ -5,9 +5,9 @@ import { type Channels, type ChannelsOptions, openChannels } from './channels.js
 import { LeafBackend } from './leaf-backend.js';
 import { ServerBackend } from './server-backend.js';
 
+export type { Publication, Subscription, SubscriptionEvents } from '../../subscriptions/subscription.js';
 export type { ChannelCount, SubscribeOptions } from './backend.js';
 export { Channels, type ChannelsOptions } from './channels.js';
-export type { Publication, Subscription, SubscriptionEvents } from './subscription.js';
 
 /**
  * Gives a member channels. Several libraries in one process may each call it; they share the connections

@@ -2,9 +2,9 @@
 import { GossipError } from '../../base/errors.js';
 import { ModuleHost } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
+import type { Subscription } from '../../subscriptions/subscription.js';
 import type { Backend, SubscribeOptions } from './backend.js';
 import { LeafConnector } from './leaf-connector.js';
-import type { Subscription } from './subscription.js';
 
 /** How long `leave()` waits for messages to be confirmed. */
 const FLUSH_MS = 2000;

@@ -2,11 +2,11 @@
 
 import { GossipError } from '../../base/errors.js';
 import { CLIENT_REVISION } from '../../base/features.js';
-import { type SubscribeOptions, Subscriptions } from '../../client/subscriptions.js';
 import { type ModuleHost, settingsOf } from '../../cluster/module-host.js';
+import type { Subscription } from '../../subscriptions/subscription.js';
+import { type SubscribeOptions, Subscriptions } from '../../subscriptions/subscriptions.js';
 import { isClientFrame, TO_CLIENT, TO_GATEWAY, type ToClient, type ToGateway } from '../../wire/client-packets.js';
 import { Writer } from '../../wire/native/bytes.js';
-import type { Subscription } from './subscription.js';
 
 const closed = () => new GossipError('ERR_CLOSED', 'this member is closed');
 

@@ -4,8 +4,8 @@ import { ModuleHost } from '../../../src/cluster/module-host.js';
 import { json } from '../../../src/codec/json.js';
 import { type ClusterOptions, defineMessage, type GossipError, type Schema } from '../../../src/index.js';
 import { type Channels, createChannels, type Subscription } from '../../../src/modules/channel/index.js';
-import type { Subscriber } from '../../../src/modules/channel/port.js';
 import { moduleMessage, moduleRequest } from '../../../src/modules/wire-types.js';
+import type { Subscriber } from '../../../src/subscriptions/port.js';
 import { code, failing, Harness, recorder } from '../../support/cluster-harness.js';
 
 const chat = defineMessage<unknown>('chat');

@@ -1,7 +1,7 @@
 /** The presence of a subscription that has moved while its old connection is still attached. */
 import { expect, test } from 'vitest';
 import { type Channels, createChannels } from '../../../src/modules/channel/index.js';
-import type { Subscriber } from '../../../src/modules/channel/port.js';
+import type { Subscriber } from '../../../src/subscriptions/port.js';
 import { Harness } from '../../support/cluster-harness.js';
 
 async function moved(hops: number) {

@@ -1,7 +1,7 @@
 /** The application's database, and browsers whose subscriptions depend on it. */
 import { defineMessage } from '../../../src/index.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
-import type { Subscription } from '../../../src/modules/channel/subscription.js';
+import type { Subscription } from '../../../src/subscriptions/subscription.js';
 import { type Application, type Browser, type Member, type Server, sleep, type Workload } from './application.js';
 
 /** Serves queries in order, and keeps those that their callers have abandoned. */

@@ -1,11 +1,11 @@
 /** Clients and channels of leaves at the gateways of other versions. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { CLIENT_REVISION } from '../../../src/base/features.js';
-import { Calls } from '../../../src/client/calls.js';
 import { connect } from '../../../src/client/index.js';
 import { Clients } from '../../../src/gateway/channels/clients.js';
 import { type Cluster, createCluster } from '../../../src/index.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
+import { Calls } from '../../../src/subscriptions/calls.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { startScenarioGateway } from '../../client/scenario-gateway.js';

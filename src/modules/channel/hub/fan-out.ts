@@ -3,7 +3,13 @@
  * rest waits for the next turn of the event loop. Each channel keeps its order, and the channels take turns.
  */
 import { Queue } from '../../../base/queue.js';
-import { type Position, type PresenceChange, RUN_MESSAGES, RUN_PAYLOAD_BYTES, type Subscriber } from '../port.js';
+import {
+  type Position,
+  type PresenceChange,
+  RUN_MESSAGES,
+  RUN_PAYLOAD_BYTES,
+  type Subscriber,
+} from '../../../subscriptions/port.js';
 import type { HubEnvironment } from './context.js';
 import type { Stamped } from './frames.js';
 

@@ -3,7 +3,7 @@
  * claims, so lists need no conflict resolution. A subscription that moves is claimed by two hubs for a
  * moment, and the later claim is shown.
  */
-import { isSamePresence, type PresenceChange } from '../port.js';
+import { isSamePresence, type PresenceChange } from '../../../subscriptions/port.js';
 
 /** A hub's statement that a subscription is present. */
 export interface Claim extends PresenceChange {

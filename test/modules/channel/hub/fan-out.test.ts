@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { HubEnvironment } from '../../../../src/modules/channel/hub/context.js';
 import { FanOut } from '../../../../src/modules/channel/hub/fan-out.js';
 import type { Stamped } from '../../../../src/modules/channel/hub/frames.js';
-import type { Subscriber } from '../../../../src/modules/channel/port.js';
+import type { Subscriber } from '../../../../src/subscriptions/port.js';
 
 /** Each delivery takes 10 µs, so a slice has about 2,000. */
 function world() {

@@ -1,7 +1,7 @@
 /** The bytes of frames between hubs. Version 0.2.0 wrote the snapshots, so they must never change. */
 import { describe, expect, test } from 'vitest';
 import { decodeRecord, FrameCodec, LAYOUTS, type Op } from '../../../../src/modules/channel/hub/frames.js';
-import { INBOX } from '../../../../src/modules/channel/port.js';
+import { INBOX } from '../../../../src/subscriptions/port.js';
 import { u8 } from '../../../../src/wire/native/fields.js';
 import { Browser, World } from './world.js';
 

@@ -1,7 +1,7 @@
 /** The inboxes of users beside a hub of version 0.2.0, which must never learn of one. */
 import { expect, test, vi } from 'vitest';
 import { FrameCodec, LAYOUTS } from '../../../../src/modules/channel/hub/frames.js';
-import { INBOX } from '../../../../src/modules/channel/port.js';
+import { INBOX } from '../../../../src/subscriptions/port.js';
 import { World } from './world.js';
 
 const { inboxes: _, ...LAYOUTS_0_2 } = LAYOUTS;

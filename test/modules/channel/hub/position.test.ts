@@ -1,7 +1,7 @@
 /** The position of a hub, from which its subscribers resume. */
 import { expect, test } from 'vitest';
 import type { Stamped } from '../../../../src/modules/channel/hub/frames.js';
-import type { Subscriber } from '../../../../src/modules/channel/port.js';
+import type { Subscriber } from '../../../../src/subscriptions/port.js';
 import { World } from './world.js';
 
 test('the position of a hub stays before undelivered messages', () => {

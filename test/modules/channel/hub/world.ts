@@ -5,10 +5,10 @@
 
 import { defineMessage } from '../../../../src/index.js';
 import { Hub } from '../../../../src/modules/channel/hub/hub.js';
-import type { Subscriber } from '../../../../src/modules/channel/port.js';
-import { SubscriptionState } from '../../../../src/modules/channel/subscription.js';
 import { Random } from '../../../../src/protocol/random.js';
 import { Timers } from '../../../../src/protocol/timers.js';
+import type { Subscriber } from '../../../../src/subscriptions/port.js';
+import { SubscriptionState } from '../../../../src/subscriptions/subscription.js';
 
 const chat = defineMessage<string>('chat');
 const encode = (text: string) => Uint8Array.from(text, (char) => char.charCodeAt(0));

@@ -2,11 +2,11 @@
  * The interface between a hub (a server that has channels) and its subscribers, and the limits that
  * servers and browsers both check. A gateway attaches one subscriber for each browser subscription.
  */
-import { isWhole, utf8Bytes } from '../../base/carried.js';
-import { GossipError } from '../../base/errors.js';
-import { checkKind } from '../../base/read-options.js';
-import type { TYPES } from '../../messages/message-types.js';
-import type { ChannelMessage, Position, PresenceChange } from '../../wire/client-packets.js';
+import { isWhole, utf8Bytes } from '../base/carried.js';
+import { GossipError } from '../base/errors.js';
+import { checkKind } from '../base/read-options.js';
+import type { TYPES } from '../messages/message-types.js';
+import type { ChannelMessage, Position, PresenceChange } from '../wire/client-packets.js';
 
 export type { ChannelMessage, Position, PresenceChange };
 

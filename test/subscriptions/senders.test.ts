@@ -1,7 +1,7 @@
 /** Which messages a subscriber takes for repeats. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Senders } from '../../../src/modules/channel/senders.js';
+import { Senders } from '../../src/subscriptions/senders.js';
 
 function verdicts(numbers: number[]) {
   const senders = new Senders();

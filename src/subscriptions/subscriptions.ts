@@ -9,10 +9,10 @@ import { readOptions } from '../base/read-options.js';
 import { backoffMs, REFUSED_RETRY_MS } from '../base/reconnect.js';
 import type { Codec } from '../codec/codec.js';
 import type { TypeKey } from '../messages/message-types.js';
-import { checkChannelName, PRESENCE_BYTES_MAX } from '../modules/channel/port.js';
-import { type Subscription, SubscriptionState } from '../modules/channel/subscription.js';
 import type { ToClient } from '../wire/client-packets.js';
 import { type Call, Calls, type Line, toError } from './calls.js';
+import { checkChannelName, PRESENCE_BYTES_MAX } from './port.js';
+import { type Subscription, SubscriptionState } from './subscription.js';
 
 /** Options of a client's `subscribe`. */
 export interface SubscribeOptions<State = unknown> {

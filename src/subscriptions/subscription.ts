@@ -4,14 +4,14 @@
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { isolate } from '../../base/async-context.js';
-import type { Clock } from '../../base/clock.js';
-import { within } from '../../base/deadline.js';
-import { GossipError } from '../../base/errors.js';
-import { checkKind, checkKnown } from '../../base/read-options.js';
-import { Subscribers } from '../../base/subscribers.js';
-import { checkType, type MessageType, type Schema, validate } from '../../messages/message.js';
-import { keyOf } from '../../messages/message-types.js';
+import { isolate } from '../base/async-context.js';
+import type { Clock } from '../base/clock.js';
+import { within } from '../base/deadline.js';
+import { GossipError } from '../base/errors.js';
+import { checkKind, checkKnown } from '../base/read-options.js';
+import { Subscribers } from '../base/subscribers.js';
+import { checkType, type MessageType, type Schema, validate } from '../messages/message.js';
+import { keyOf } from '../messages/message-types.js';
 import { type ChannelMessage, isSamePresence, LINGER_MS, type Position, type PresenceChange } from './port.js';
 import { Senders } from './senders.js';
 

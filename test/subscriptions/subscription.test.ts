@@ -1,8 +1,8 @@
 /** The subscription that servers and browsers share. */
 import { expect, test } from 'vitest';
-import { defineMessage } from '../../../src/index.js';
-import { SubscriptionState } from '../../../src/modules/channel/subscription.js';
-import { code, VirtualClock } from '../../support/cluster-harness.js';
+import { defineMessage } from '../../src/index.js';
+import { SubscriptionState } from '../../src/subscriptions/subscription.js';
+import { code, VirtualClock } from '../support/cluster-harness.js';
 
 const POSITION = { epoch: 1, time: 100 };
 const entry = (key: string) => ({ key, user: key, state: Uint8Array.of(1) });
