@@ -18,9 +18,9 @@ const message = (seq: number, bytes?: number) => encode({ kind: 'message', ...fi
 
 function connection(all: Batches, now: () => number, mayMerge = false) {
   const writes: { atMs: number; packets: ToClient[] }[] = [];
-  const sendAll = (frames: readonly Uint8Array[]) =>
+  const writeBatch = (frames: readonly Uint8Array[]) =>
     writes.push({ atMs: now(), packets: frames.map(TO_CLIENT.decode) });
-  return { writes, batch: new Batch(all, { mayMerge, sendAll }) };
+  return { writes, batch: new Batch(all, { mayMerge, writeBatch }) };
 }
 
 test.each([

@@ -46,7 +46,7 @@ export class ClientSession implements Session {
     const reason = text.replace('webSocketTransport({', 'connect({');
     // The reason of a close frame has only 123 bytes.
     if (why === 'refused' || why === 'abusive')
-      this.connection.send(this.clients.encode({ kind: 'refused', reason }), false, true);
+      this.connection.queue.send(this.clients.encode({ kind: 'refused', reason }), 'bye');
     this.connection.close(why, reason);
   }
 

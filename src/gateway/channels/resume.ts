@@ -42,7 +42,7 @@ export class Resume {
     this.#pingedMs = this.clients.clock.now();
     this.#deliveredBytes = 0;
     this.#isPositionDue = false;
-    this.connection.follow(this.clients.positionFrame());
+    this.connection.queue.send(this.clients.positionFrame(), 'following');
   }
 
   /** Its subscribers are detached, so a position would cover messages that were not sent. */
@@ -71,7 +71,7 @@ export class Resume {
   encodeReplay(missed: readonly ChannelMessage[]): Frame[] | undefined {
     const { clients, connection } = this;
     const batchBytes = supports(this.session, 'batches') ? BATCH_BYTES : 0;
-    let freeBytes = connection.limits.queueBytesMax / 2 - (connection.backlogBytes * 2) / 3;
+    let freeBytes = connection.limits.queueBytesMax / 2 - (connection.queue.backlogBytes * 2) / 3;
     const frames: Frame[] = [];
     for (let start = 0, end = 0; start < missed.length; start = end) {
       const first = missed[end++] as ChannelMessage;

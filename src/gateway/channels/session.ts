@@ -201,12 +201,12 @@ export class ChannelSession implements SubscriberSession {
 
   deliver(subscription: number, frame: Frame): void {
     this.#select(subscription);
-    this.connection.deliver(frame);
+    this.connection.queue.send(frame, 'batched');
   }
 
   send(subscription: number, frame: Frame): void {
     this.#select(subscription);
-    this.connection.send(frame);
+    this.connection.queue.send(frame);
   }
 
   answer(packet: ToClient, subscription = this.#selected): void {
@@ -231,11 +231,11 @@ export class ChannelSession implements SubscriberSession {
   #select(subscription: number): void {
     if (subscription === this.#selected) return;
     this.#selected = subscription;
-    this.connection.deliver(this.clients.encode({ kind: 'select', subscription }));
+    this.connection.queue.send(this.clients.encode({ kind: 'select', subscription }), 'batched');
   }
 
   #send(packet: ToClient): void {
-    this.connection.send(this.clients.encode(packet));
+    this.connection.queue.send(this.clients.encode(packet));
   }
 
   #detach(linger: boolean): void {
@@ -413,8 +413,8 @@ export class ChannelSession implements SubscriberSession {
         : { kind: 'done', call, payload: result };
     this.#open--;
     const frame = this.clients.encode(response);
-    if (packet.kind === 'request') this.connection.respond(frame, true);
-    else this.connection.follow(frame);
+    if (packet.kind === 'request') this.connection.queue.send(frame, 'response', true);
+    else this.connection.queue.send(frame, 'following');
   }
 
   #refuse(

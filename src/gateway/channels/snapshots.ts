@@ -122,7 +122,7 @@ export class Snapshots {
       const frame = this.#encode(request, { payload: clients.shell.encode(data) });
       this.#wanted.delete(subscriber);
       this.select(subscription);
-      await this.connection.respond(frame)?.catch(() => {});
+      await this.connection.queue.send(frame, 'response')?.catch(() => {});
     } catch (error) {
       if (!(error instanceof RequestError) && (isWanted() || !isAbort(error))) clients.shell.failed(error, 'snapshot');
       if (isWanted()) this.#failed(request, failureOf(error, isLoaded));

@@ -2,7 +2,8 @@
 import { BUFFER_BYTES } from '../../base/memory-costs.js';
 import { Queue } from '../../base/queue.js';
 
-type Frame = Uint8Array<ArrayBuffer>;
+/** A frame that may be sent to many browsers, and must not be changed. */
+export type Frame = Uint8Array<ArrayBuffer>;
 
 interface Entry {
   /** What the queues hold. A socket would copy a slice of a larger buffer for itself. */

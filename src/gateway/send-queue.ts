@@ -1,0 +1,172 @@
+/**
+ * The frames on their way to one browser. The queue may hold `limits.queueBytesMax` plus its largest frame, so that
+ * one large message disconnects nobody. Above that the connection ends, and no later frame is sent.
+ */
+import { supports } from '../base/features.js';
+import { BUFFER_BYTES } from '../base/memory-costs.js';
+import { type WebSocketLike, WRITTEN } from '../transport/websocket/connection.js';
+import { Batch } from './batches.js';
+import type { Connection } from './connection.js';
+import type { Account } from './limits/accounts.js';
+import { type Frame, QueuedFrames } from './limits/shared-frames.js';
+
+/**
+ * - `plain` is written at once, after the batch.
+ * - `batched` may wait for one tick while the connection is busy.
+ * - `following` joins a batch, but starts none. So a loop of awaited publishes is not held to one per tick.
+ * - `response` was asked for, so it counts as memory of the user, and not as falling behind.
+ * - `bye` says why the connection ends. No other frame is sent after the end of access.
+ */
+type FrameKind = 'plain' | 'batched' | 'following' | 'response' | 'bye';
+
+/** A send queue is long above this share of `queueBytesMax`. Source: guess. */
+const SLOW_SHARE = 16;
+/** A shorter send queue is not counted against its user. */
+const COUNTED_BYTES_MIN = 32 * 1024;
+
+export class SendQueue {
+  /** From the admission on. */
+  account: Account | undefined;
+  countedBytes = 0;
+  /** The largest frame since the queue was short. */
+  #largestBytes = 0;
+  /** Responses that wait beside `limits.queueBytesMax`. */
+  #responseBytes = 0;
+  /** From the first long queue on, if its user has other connections. */
+  #frames: QueuedFrames | undefined;
+  /** The promise after which `#frames` is trimmed. */
+  #drained: Promise<void> | undefined;
+  #hasOverflowed = false;
+  #batch: Batch | undefined;
+
+  /** @param source - the socket that is paused when its user sends too much; for a tab, the shared one. */
+  constructor(
+    private readonly connection: Connection,
+    private readonly source: WebSocketLike,
+    private readonly socketOptions: { highWaterBytes?: number; readonly limits: { sendQueueBytesMax: number } },
+  ) {
+    this.applyLimits();
+  }
+
+  /** The part that counts against `limits.queueBytesMax`. */
+  get backlogBytes(): number {
+    return Math.max(0, this.connection.socket.retainedBytes - this.#responseBytes);
+  }
+
+  /** What it counts against its user, beside `sharedBytes`. Releases the shared frames that have gone. */
+  get queuedBytes(): number {
+    const { backlogBytes } = this;
+    this.#frames?.trim(backlogBytes);
+    return Math.max(0, backlogBytes - this.#largestBytes - this.sharedBytes);
+  }
+
+  get sharedBytes(): number {
+    return this.#frames?.bytes ?? 0;
+  }
+
+  /** A queue that holds frames keeps them apart, so that the queues of one user can share them. */
+  get mayMerge(): boolean {
+    return supports(this.connection.channels, 'batches') && this.connection.socket.retainedBytes === 0;
+  }
+
+  /**
+   * Queues a frame, which must not be changed afterwards.
+   * @param isUrgent - a small frame may overtake those that wait for a slow link.
+   * @returns a promise that resolves when the queue is short, or `undefined` if the frame was batched or dropped.
+   */
+  send(frame: Frame, kind: FrameKind = 'plain', isUrgent = false): Promise<void> | undefined {
+    if (kind === 'batched' || (kind === 'following' && this.#batch?.isScheduled)) {
+      this.#batch ??= new Batch(this.connection.host.batches, this);
+      return void this.#batch.add(frame);
+    }
+    this.flush();
+    return kind === 'response' ? this.#respond(frame, isUrgent) : this.#write(frame, kind, isUrgent);
+  }
+
+  /** Writes the batch now. */
+  flush(): void {
+    this.#batch?.flush();
+  }
+
+  writeBatch(frames: readonly Frame[]): void {
+    const write = () => {
+      for (const frame of frames) this.#write(frame, 'batched');
+    };
+    if (frames.length > 1 && this.source.cork) this.source.cork(write);
+    else write();
+  }
+
+  /** Ends the connection without sending what is queued, because the send queues of its user hold too much. */
+  overflow(reason: string): void {
+    this.#hasOverflowed = true;
+    this.close();
+    this.connection.host.drop('leaf.sendQueueFull', reason);
+    // The hub or the member's state machine may be calling.
+    void Promise.resolve().then(() => this.connection.socket.destroy(reason));
+  }
+
+  setPaused(isPaused: boolean): void {
+    if (isPaused) this.source.pause?.();
+    else this.source.resume?.();
+  }
+
+  /** Leaves its account. */
+  close(): void {
+    this.#frames?.trim(0);
+    this.account?.close(this);
+    this.account = undefined;
+  }
+
+  /** Updates the socket's limits. Getters would turn each connection's options into a slow hash table. */
+  applyLimits(): void {
+    const { queueBytesMax } = this.connection.limits;
+    this.socketOptions.limits.sendQueueBytesMax = queueBytesMax + this.#largestBytes + this.#responseBytes;
+    this.socketOptions.highWaterBytes = queueBytesMax / SLOW_SHARE;
+  }
+
+  #respond(frame: Frame, isUrgent: boolean): Promise<void> | undefined {
+    const { socket, limits } = this.connection;
+    const bytes = frame.length + BUFFER_BYTES;
+    const release = socket.retainedBytes + frame.length > limits.queueBytesMax / 2 && this.account?.holdResponse(bytes);
+    if (!release) return this.#write(frame, 'response', isUrgent);
+    const end = () => {
+      this.#responseBytes -= bytes;
+      release();
+    };
+    this.#responseBytes += bytes;
+    const sent = this.#write(frame, 'response', isUrgent);
+    Promise.resolve(sent).then(end, end);
+    return sent;
+  }
+
+  #write(frame: Frame, kind: FrameKind, isUrgent = false): Promise<void> | undefined {
+    const { connection } = this;
+    const { socket } = connection;
+    if (!socket.usable || this.#hasOverflowed || !(connection.isOpen || kind === 'bye')) return undefined;
+    this.#largestBytes = Math.max(socket.quiet ? 0 : this.#largestBytes, frame.length);
+    this.applyLimits();
+    const { retainedBytes } = socket;
+    if (retainedBytes + frame.length <= this.socketOptions.limits.sendQueueBytesMax) {
+      const account = retainedBytes > COUNTED_BYTES_MIN ? this.account : undefined;
+      if (account && account.connections.length > 1) this.#frames ??= new QueuedFrames(account.frames);
+      // Other connections may queue the same frame.
+      const frames = account && kind !== 'response' && !isUrgent ? this.#frames : undefined;
+      const sent = socket.write(frames?.add(frame) ?? frame, isUrgent);
+      if (sent !== WRITTEN) sent.catch(ignore);
+      if (frames && (sent === WRITTEN || sent !== this.#drained)) {
+        this.#drained = sent;
+        // What is left of a short queue counts as its own.
+        sent.then(() => frames.trim(socket.quiet ? 0 : this.backlogBytes), ignore);
+      }
+      account?.queued(this);
+      return sent;
+    }
+    const reason = `it reads too slowly: its send queue exceeds limits.queueBytesMax (${connection.limits.queueBytesMax})`;
+    this.#hasOverflowed = true;
+    connection.host.drop('leaf.sendQueueFull', reason);
+    connection.end('slow', reason);
+    return undefined;
+  }
+}
+
+function ignore(): void {}
