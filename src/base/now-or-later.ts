@@ -1,5 +1,8 @@
 /** For callbacks that may be asynchronous: a synchronous result costs no promise, and no turn of the microtask queue. */
 
+/** A value, or a promise of it. */
+export type MaybePromise<T> = T | Promise<T>;
+
 /** Whether `await` would wait for a value. */
 export function isThenable<T>(value: T | PromiseLike<T>): value is PromiseLike<T> {
   return typeof (value as PromiseLike<T> | undefined)?.then === 'function';

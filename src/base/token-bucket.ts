@@ -27,6 +27,11 @@ export class TokenBucket {
     return true;
   }
 
+  /** Takes tokens even if there are too few, for a cost that is known only afterwards. */
+  spend(count: number, nowMs: number): void {
+    this.#tokens = this.available(nowMs) - count;
+  }
+
   /** The time until `count` tokens are available. */
   waitMs(count: number, nowMs: number): number {
     const tokens = this.available(nowMs);

@@ -1,8 +1,9 @@
 /** What a member's link needs to turn packets into frames and back: a full member's is `wire.ts`, a leaf's `native/open-frame.ts`. */
+
+import type { MaybePromise } from '../base/now-or-later.js';
 import type { Compressor } from '../compressor/compressor.js';
 import type { Packet } from '../protocol/input.js';
 import type { WireEnv } from './env.js';
-import type { MaybePromise } from './maybe-promise.js';
 
 /** Turns packets into frames and frames into packets. A leaf's does so in the open, and knows one dialect. */
 export interface FrameMaker {

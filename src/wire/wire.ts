@@ -3,11 +3,11 @@
  * its plug-in is.
  */
 
+import type { MaybePromise } from '../base/now-or-later.js';
 import type { Compressor } from '../compressor/compressor.js';
 import type { Packet } from '../protocol/input.js';
 import type { NativeEnv, WireEnv } from './env.js';
 import type { FrameMaker } from './frame-maker.js';
-import type { MaybePromise } from './maybe-promise.js';
 import { decodeNativeFrame, encodeNativeFrame } from './native/frame.js';
 import type { V1Packet } from './v1/packet.js';
 

@@ -5,10 +5,10 @@
  */
 
 import { GossipError } from '../../base/errors.js';
+import { andThen, type MaybePromise } from '../../base/now-or-later.js';
 import type { Compressor } from '../../compressor/compressor.js';
 import type { Packet } from '../../protocol/input.js';
 import type { FrameMaker } from '../../wire/frame-maker.js';
-import { andThen, type MaybePromise } from '../../wire/maybe-promise.js';
 import { COMPRESSED } from '../../wire/packet.js';
 
 /** Has the parameters and errors of `FrameMaker.decode`. */

@@ -6,6 +6,7 @@
 import { isolate } from '../../base/async-context.js';
 import type { Clock } from '../../base/clock.js';
 import { Queue } from '../../base/queue.js';
+import { TokenBucket } from '../../base/token-bucket.js';
 import { afterTurn } from '../../base/turns.js';
 import { decodedSize } from '../../codec/decoded-size.js';
 import { SharedFrames } from './shared-frames.js';
@@ -161,9 +162,9 @@ export class Account {
   #frames: SharedFrames | undefined;
   #requests = 0;
   #queuedBytes = 0;
-  /** When the rates have paid for all deliveries and reads so far. Two token buckets would take 300 bytes. */
-  #deliveredMs = Number.NEGATIVE_INFINITY;
-  #readMs = Number.NEGATIVE_INFINITY;
+  /** They count milliseconds at the user's rate, which an admission may change. Absent while full, to save memory. */
+  #deliveries: TokenBucket | undefined;
+  #reads: TokenBucket | undefined;
   /** The connections that are not read, in the order of their turns. */
   #paused: Set<UserConnection> | undefined;
   #turn = -1;
@@ -200,10 +201,11 @@ export class Account {
     return Math.floor(Math.min(this.#heldBytes - unchargedBytes, USER_SHARE * memoryBytesMax));
   }
 
-  /** Whether forgetting it would change nothing. */
-  get isIdle(): boolean {
-    if (this.connections.length > 0 || this.#heldBytes > 0 || this.waitingBytes > 0) return false;
-    return Math.max(this.#deliveredMs, this.#readMs) <= this.all.options.clock.now();
+  /** Drops the buckets that are full. @returns whether forgetting the account would change nothing. */
+  sweep(nowMs: number): boolean {
+    if (this.#deliveries?.waitMs(BURST_MS, nowMs) === 0) this.#deliveries = undefined;
+    if (this.#reads?.waitMs(READ_BURST_MS, nowMs) === 0) this.#reads = undefined;
+    return !this.#deliveries && !this.#reads && this.connections.length + this.#heldBytes + this.waitingBytes === 0;
   }
 
   /** The cost of a job is known only once it has started, so each limit can be exceeded by one job. */
@@ -223,7 +225,7 @@ export class Account {
       const totalBytes = all.heldBytes + Math.max(0, heldBytes - this.#chargedBytes);
       if (totalBytes >= memoryBytesMax && !(isSmall && heldBytes < RESERVED_BYTES)) return false;
     }
-    const isInDebt = (job.receivers || !isSmall) && this.#deliveredMs - clock.now() >= BURST_MS;
+    const isInDebt = (job.receivers || !isSmall) && this.#deliveries && this.#deliveries.available(clock.now()) <= 0;
     if (!isInDebt && (job.take?.() ?? true)) return true;
     all.retryLater();
     return false;
@@ -250,8 +252,9 @@ export class Account {
   /** Counts a message from a socket; even one that is refused was parsed. Above the rate, all sockets are paused. */
   read(bytes: number): void {
     const nowMs = this.all.options.clock.now();
-    this.#readMs = Math.max(this.#readMs, nowMs) + (1000 * (bytes + READ_BYTES)) / readBytesPerS(this.limits);
-    if (this.#readMs - nowMs <= READ_BURST_MS || this.#paused?.size === this.connections.length) return;
+    this.#reads ??= new TokenBucket(1000, READ_BURST_MS);
+    this.#reads.spend((1000 * (bytes + READ_BYTES)) / readBytesPerS(this.limits), nowMs);
+    if (this.#reads.available(nowMs) >= 0 || this.#paused?.size === this.connections.length) return;
     const isNew = !this.#paused;
     this.#paused ??= new Set();
     for (const connection of this.connections) this.#pause(connection);
@@ -261,8 +264,8 @@ export class Account {
   /** Counts work, in deliveries. */
   spend(deliveries: number): void {
     if (deliveries === 0) return;
-    const nowMs = this.all.options.clock.now();
-    this.#deliveredMs = Math.max(this.#deliveredMs, nowMs) + (1000 * deliveries) / this.limits.deliveriesPerS;
+    this.#deliveries ??= new TokenBucket(1000, BURST_MS);
+    this.#deliveries.spend((1000 * deliveries) / this.limits.deliveriesPerS, this.all.options.clock.now());
   }
 
   /**
@@ -332,7 +335,7 @@ export class Account {
   #resume(): void {
     const { clock } = this.all.options;
     const paused = this.#paused;
-    const waitMs = this.#readMs - clock.now() - READ_BURST_MS;
+    const waitMs = this.#reads?.waitMs(0, clock.now()) ?? 0;
     const again = () => this.#resume();
     if (!paused?.size) this.#paused = undefined;
     else if (waitMs > 0) clock.schedule(Math.min(waitMs, READ_BURST_MS), again);
@@ -406,7 +409,8 @@ export class Accounts {
 
   /** An account outlives its connections while it has costs, so that reconnecting gains nothing. */
   forgetIfIdle(account: Account): void {
-    if (account.isIdle && this.#byUser.get(account.key) === account) this.#byUser.delete(account.key);
+    if (account.sweep(this.options.clock.now()) && this.#byUser.get(account.key) === account)
+      this.#byUser.delete(account.key);
   }
 
   sweep(): void {

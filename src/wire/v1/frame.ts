@@ -3,6 +3,7 @@
  * sealed when there is a cipher. The Go library neither encrypts nor authenticates the first two bytes.
  */
 import { GossipError } from '../../base/errors.js';
+import { andThen, type MaybePromise } from '../../base/now-or-later.js';
 import { guessOtherCodec, OtherCodecError } from '../codec-identity.js';
 import {
   compressPayload,
@@ -13,7 +14,6 @@ import {
   sealBytes,
   type WireEnv,
 } from '../env.js';
-import { andThen, type MaybePromise } from '../maybe-promise.js';
 import { Writer } from '../native/bytes.js';
 import { asFields, idValue, isNil, readId, readInteger, readString, readU64 } from './fields.js';
 import { type HeaderCodec, hasSameForm, readHeader, writeHeader } from './header.js';
