@@ -10,8 +10,11 @@ import { backoffMs, REFUSED_RETRY_MS } from '../base/reconnect.js';
 import type { Codec } from '../codec/codec.js';
 import type { TypeKey } from '../messages/message-types.js';
 import type { ToClient } from '../wire/client-packets.js';
-import { type Call, Calls, type Line, toError } from './calls.js';
+import { Calls, type Line, toError } from './calls.js';
+import type { Entry } from './entry.js';
 import { checkChannelName, PRESENCE_BYTES_MAX } from './port.js';
+import { Publishers } from './publishers.js';
+import { Snapshots } from './snapshots.js';
 import { type Subscription, SubscriptionState } from './subscription.js';
 
 /** Options of a client's `subscribe`. */
@@ -46,62 +49,15 @@ const MOVE_MS = 1000;
 const PRESENCE_FULL = 'presence entries';
 /** The least time between two presence updates. */
 const PRESENCE_MS = 20;
-/** How long the subscription of `publish` outlives its last message. */
-const IDLE_MS = 2000;
 /** Gateways have this in the error for a connection with too many subscriptions. */
 const CHANNELS_FULL = 'channelsMax';
-
-interface Entry {
-  readonly number: number;
-  /** Empty for the inbox, which has the messages to the client's user. */
-  readonly channel: string;
-  readonly state: SubscriptionState;
-  presence: Uint8Array | undefined;
-  /** Whether `authorizeChannel` has granted presence. */
-  hasPresence: boolean;
-  /** A gateway of 0.2.0 had no capacity for the presence, so it is not sent for a while. */
-  isPresenceHeld?: boolean;
-  /** Whether the last gateway has granted the right to read. */
-  reads?: boolean;
-  /** Whether the present gateway offers snapshots. */
-  hasSnapshot?: boolean;
-  /** Present until a snapshot that the application wants has arrived. */
-  snapshot?: 'due' | 'requested' | undefined;
-  /**
-   * Its own messages up to `seq` are delivered to it, because a snapshot that lacks them replaces
-   * what the application has done with them.
-   */
-  echo?: { readonly sender: string; readonly user: string | undefined; seq: number } | undefined;
-  /** The last failure of `snapshot`. */
-  snapshotError?: GossipError | undefined;
-  /** The number of its latest call to subscribe. */
-  asked: number;
-  /** It exists only for `publish`. */
-  isPublisher?: true;
-  stopIdleTimer?: () => void;
-  /** The present gateway has accepted it. */
-  isReady: boolean;
-  /** The call that subscribes, until it ends. */
-  call: Call | undefined;
-  /** Settles the promise of `subscribe`. */
-  settle?: (error?: GossipError) => void;
-  readonly onRetry: SubscribeOptions['onRetry'];
-  /** Temporary failures since it was last ready. */
-  failures: number;
-  stopRetryTimer?: () => void;
-  seq: number;
-  /** Its messages that are not confirmed. */
-  readonly publishing: Set<Promise<unknown>>;
-}
 
 export class Subscriptions {
   readonly calls: Calls;
   readonly #entries = new Map<number, Entry>();
-  /** A gateway accepts messages only from a subscription, so `publish` holds one for each channel. */
-  readonly #publishers = new Map<string, Entry>();
+  readonly #publishers: Publishers;
+  readonly #snapshots: Snapshots;
   #last = 0;
-  /** Calls with a lower number were made before a publisher last freed its place at the gateway. */
-  #freed = 0;
   /** When a refusal last failed the waiting messages. */
   #refusedMs = Number.NEGATIVE_INFINITY;
   /** The subscription that the gateway's packets are about. */
@@ -115,6 +71,8 @@ export class Subscriptions {
 
   constructor(private readonly host: Host) {
     this.calls = new Calls(host.clock, (number) => this.#entries.get(number)?.isReady === true);
+    this.#publishers = new Publishers(host.clock, (entry) => void this.#unsubscribe(entry));
+    this.#snapshots = new Snapshots(this.calls, host.failed);
   }
 
   encode(data: unknown): Uint8Array {
@@ -163,21 +121,11 @@ export class Subscriptions {
   /** Publishes without a subscription of the application. @throws GossipError for an invalid name. */
   publish(channel: string, type: TypeKey, data: unknown): Promise<void> {
     checkChannelName(channel);
-    const publishers = this.#publishers;
-    const known = publishers.get(channel);
+    const known = this.#publishers.get(channel);
     const entry = known ?? this.#add(channel);
     const published = this.#publish(entry, type, data);
-    if (!known) {
-      entry.isPublisher = true;
-      publishers.set(channel, entry);
-      this.#subscribe(entry, SUBSCRIBE_MS);
-    }
-    const settled = () => {
-      entry.stopIdleTimer?.();
-      if (this.#entries.has(entry.number))
-        entry.stopIdleTimer = this.host.clock.schedule(IDLE_MS, () => this.#dropIfIdle(entry));
-    };
-    published.then(settled, settled);
+    this.#publishers.keep(entry, published);
+    if (!known) this.#subscribe(entry, SUBSCRIBE_MS);
     return published;
   }
 
@@ -237,7 +185,7 @@ export class Subscriptions {
     else if (packet.kind === 'messages') for (const message of packet.messages) entry?.state.message(message);
     else if (packet.kind === 'presence') entry?.state.presence(packet.changes);
     else if (packet.kind === 'gap') entry?.state.gap();
-    else if (packet.kind === 'snapshot' && entry) this.#snapshot(entry, packet);
+    else if (packet.kind === 'snapshot' && entry) this.#snapshots.receive(entry, packet);
     else if (packet.kind === 'done') this.calls.result(packet.call, undefined, packet.payload);
     else if (packet.kind === 'failed') this.calls.result(packet.call, packet.failure);
     else if (packet.kind === 'ended' && entry) this.#failed(entry, toError(packet.failure));
@@ -288,11 +236,8 @@ export class Subscriptions {
         publish: (type, data) => this.#publish(entry, type, data),
         setPresence: (state) => this.#setPresence(entry, state),
         unsubscribe: () => this.#unsubscribe(entry),
-        loadSnapshot: () => this.#loadSnapshot(entry),
-        abandonSnapshot: () => {
-          entry.echo = undefined;
-          if (entry.state.subscription.error === entry.snapshotError) entry.state.setError(undefined);
-        },
+        loadSnapshot: () => this.#entries.has(entry.number) && this.#snapshots.load(entry),
+        abandonSnapshot: () => this.#snapshots.abandon(entry),
       }),
       presence: this.#encodePresence(presence),
       hasPresence: false,
@@ -345,68 +290,16 @@ export class Subscriptions {
     state.setError(reads ? undefined : new GossipError('ERR_REFUSED', 'authorizeChannel has not granted read access'));
     state.ready(position, changes);
     if (asked.presence !== entry.presence) this.#sendPresence(entry);
-    entry.snapshot &&= state.wantsSnapshot ? 'due' : undefined;
-    if (entry.snapshot) this.#loadSnapshot(entry);
+    this.#snapshots.resume(entry);
     entry.settle?.();
-  }
-
-  /** A snapshot that this gateway cannot give stays due for the next one, and messages do not wait for it. */
-  #loadSnapshot(entry: Entry): void {
-    const { line } = this.calls;
-    if (entry.snapshot === 'requested' || !this.#entries.has(entry.number)) return;
-    entry.snapshot = 'due';
-    if (!entry.isReady || !line) return;
-    if (entry.hasSnapshot) {
-      entry.snapshot = 'requested';
-      line.send({ kind: 'snapshot', subscription: entry.number });
-      return;
-    }
-    entry.echo = undefined;
-    entry.state.release();
-    const error = new GossipError('ERR_NO_HANDLER', 'the gateway has no option snapshot, or runs version 0.2.0');
-    if (entry.reads) this.host.failed(error, 'loading a snapshot');
-  }
-
-  #snapshot(entry: Entry, packet: Extract<ToClient, { kind: 'snapshot' }>): void {
-    const { sender, user, payload, failure } = packet;
-    const { state } = entry;
-    if (payload) entry.snapshot = undefined;
-    if (!state.isHolding) {
-      if (!state.wantsSnapshot) return;
-      // It loaded while there was no handler, so it may lack messages that were delivered.
-      if (payload) {
-        this.#loadSnapshot(entry);
-        return;
-      }
-    }
-    const echo = { sender, user, seq: Infinity };
-    entry.echo = echo;
-    if (payload || failure) {
-      entry.snapshotError = failure && toError(failure);
-      state.setError(entry.snapshotError);
-    }
-    if (!payload) state.hold();
-    else {
-      state.release(payload, () => {
-        echo.seq = entry.seq;
-      });
-    }
-  }
-
-  /** Whether subscriptions of `publish` may be why a gateway was overloaded. They count against its limits for a while. */
-  #isCrowded({ asked }: Entry, isFull: boolean): boolean {
-    const publishers = [...this.#publishers.values()];
-    if (!isFull) return publishers.length > 0;
-    // An earlier one may hold its place while it is being authorized.
-    return asked < this.#freed || publishers.some((one) => one.isReady || (one.call && one.asked < asked));
   }
 
   /** Ends a subscription that the gateway does not serve, or tries again later. */
   #failed(entry: Entry, error: GossipError): void {
     const { state, onRetry } = entry;
     const isFull = error.message.includes(CHANNELS_FULL);
-    const isCrowded = error.code === 'ERR_OVERLOADED' && this.#isCrowded(entry, isFull);
-    if (isFull) for (const one of this.#publishers.values()) this.#dropIfIdle(one);
+    const isCrowded = error.code === 'ERR_OVERLOADED' && this.#publishers.mayHaveCrowded(entry, isFull);
+    if (isFull) this.#publishers.dropIdle();
     if (!this.#entries.has(entry.number)) return;
     if (!entry.channel) {
       // It emits a gap when it starts after all.
@@ -438,9 +331,7 @@ export class Subscriptions {
   /** @param error - rejects `subscribe`, if that still waits. */
   #remove(entry: Entry, error: GossipError): SubscriptionState {
     this.#entries.delete(entry.number);
-    if (entry.isPublisher) this.#publishers.delete(entry.channel);
-    if (entry.isPublisher && entry.isReady) this.#freed = this.calls.nextNumber;
-    entry.stopIdleTimer?.();
+    if (entry.isPublisher) this.#publishers.remove(entry, this.calls.nextNumber);
     entry.stopRetryTimer?.();
     entry.settle?.(error);
     return entry.state;
@@ -452,10 +343,6 @@ export class Subscriptions {
     this.#remove(entry, error).ended(error);
     this.calls.fail(error, (packet) => packet.kind !== 'request' && packet.subscription === number);
     this.calls.line?.send({ kind: 'unsubscribe', subscription: number });
-  }
-
-  #dropIfIdle(entry: Entry): void {
-    if (entry.publishing.size === 0) void this.#unsubscribe(entry);
   }
 
   async #unsubscribe(entry: Entry): Promise<void> {
@@ -472,13 +359,8 @@ export class Subscriptions {
       calls.add(
         { kind: 'publish', call: calls.nextNumber, subscription: entry.number, seq, type, payload },
         (error) => {
-          const { echo } = entry;
           if (error) return reject(error);
-          if (echo && seq <= echo.seq) {
-            // This one may replace what the application has done with later ones, so they follow.
-            echo.seq = Math.max(echo.seq, entry.seq);
-            entry.state.message({ ...echo, seq, type, payload });
-          }
+          this.#snapshots.confirmed(entry, { seq, type, payload });
           resolve();
         },
         { timeoutMs: PUBLISH_MS },

@@ -1,0 +1,47 @@
+/** What a client or leaf knows of one subscription, across its connections. */
+import type { GossipError } from '../base/errors.js';
+import type { Call } from './calls.js';
+import type { SubscriptionState } from './subscription.js';
+
+export interface Entry {
+  readonly number: number;
+  /** Empty for the inbox, which has the messages to the client's user. */
+  readonly channel: string;
+  readonly state: SubscriptionState;
+  presence: Uint8Array | undefined;
+  /** Whether `authorizeChannel` has granted presence. */
+  hasPresence: boolean;
+  /** A gateway of 0.2.0 had no capacity for the presence, so it is not sent for a while. */
+  isPresenceHeld?: boolean;
+  /** Whether the last gateway has granted the right to read. */
+  reads?: boolean;
+  /** Whether the present gateway offers snapshots. */
+  hasSnapshot?: boolean;
+  /** Present until a snapshot that the application wants has arrived. */
+  snapshot?: 'due' | 'requested' | undefined;
+  /**
+   * Its own messages up to `seq` are delivered to it, because a snapshot that lacks them replaces
+   * what the application has done with them.
+   */
+  echo?: { readonly sender: string; readonly user: string | undefined; seq: number } | undefined;
+  /** The last failure of `snapshot`. */
+  snapshotError?: GossipError | undefined;
+  /** The number of its latest call to subscribe. */
+  asked: number;
+  /** It exists only for `publish`. */
+  isPublisher?: true;
+  stopIdleTimer?: () => void;
+  /** The present gateway has accepted it. */
+  isReady: boolean;
+  /** The call that subscribes, until it ends. */
+  call: Call | undefined;
+  /** Settles the promise of `subscribe`. */
+  settle?: (error?: GossipError) => void;
+  readonly onRetry: ((error: GossipError) => void) | undefined;
+  /** Temporary failures since it was last ready. */
+  failures: number;
+  stopRetryTimer?: () => void;
+  seq: number;
+  /** Its messages that are not confirmed. */
+  readonly publishing: Set<Promise<unknown>>;
+}
