@@ -8,6 +8,8 @@ import { CallWindow } from '../base/call-window.js';
 import type { Clock } from '../base/clock.js';
 import { GossipError, type GossipErrorCode } from '../base/errors.js';
 import { supports } from '../base/features.js';
+import { OTHER, type Reason } from '../base/reasons.js';
+import { reasonOfOldOverload } from '../base/released-texts.js';
 import { RequestError } from '../messages/request-error.js';
 import type { CallPacket, Failure, Terms, ToGateway } from '../wire/client-packets.js';
 
@@ -17,8 +19,8 @@ const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 /** The largest request that may overtake messages. Source: with its header, it fits the pacer's smallest piece. */
 const URGENT_BYTES_MAX = 3500;
 
-/** The end of a call: an error, or the payload of its result. */
-type Settle = (error: GossipError | undefined, payload?: Uint8Array) => void;
+/** The end of a call: an error, or the payload of its result. `reason` comes with a gateway's error. */
+type Settle = (error: GossipError | undefined, payload?: Uint8Array, reason?: Reason) => void;
 
 /** A call that has not ended, or whose place in the gateway's window is not free yet. */
 export interface Call {
@@ -49,6 +51,10 @@ export function toError({ cause, code, message }: Failure): GossipError {
   if (cause === 'custom') return new RequestError(code, message);
   // Otherwise the code decides: gateways mark some full tables as final, for the clients of 0.2.0.
   return new GossipError(code as GossipErrorCode, message, { temporary: cause === 'temporary' || undefined });
+}
+
+export function reasonOf({ cause, code, message, reason }: Failure): Reason {
+  return reason ?? (cause !== 'custom' && code === 'ERR_OVERLOADED' ? reasonOfOldOverload(message) : OTHER);
 }
 
 function bytesOf({ packet }: Call): number {
@@ -134,7 +140,7 @@ export class Calls {
     const call = this.#calls.get(number);
     if (!call) return;
     this.#remove(call);
-    call.settle?.(failure && toError(failure), payload);
+    call.settle?.(failure && toError(failure), payload, failure && reasonOf(failure));
     this.#flow();
   }
 

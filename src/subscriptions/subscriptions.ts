@@ -3,14 +3,16 @@
  * They outlive connections: every new connection subscribes again from the last position, and a
  * temporary failure to do so is retried with backoff.
  */
+
 import type { Clock } from '../base/clock.js';
 import { abortError, attempt, GossipError } from '../base/errors.js';
 import { readOptions } from '../base/read-options.js';
+import { CHANNELS_FULL, PRESENCE_FULL, type Reason } from '../base/reasons.js';
 import { backoffMs, REFUSED_RETRY_MS } from '../base/reconnect.js';
 import type { Codec } from '../codec/codec.js';
 import type { TypeKey } from '../messages/message-types.js';
 import type { ToClient } from '../wire/client-packets.js';
-import { Calls, type Line, toError } from './calls.js';
+import { Calls, type Line, reasonOf, toError } from './calls.js';
 import type { Entry } from './entry.js';
 import { checkChannelName, PRESENCE_BYTES_MAX } from './port.js';
 import { Publishers } from './publishers.js';
@@ -45,12 +47,8 @@ const SUBSCRIBE_MS = 30_000;
 const PUBLISH_MS = 90_000;
 /** A move to another connection interrupts every subscription. It is reported only if it takes longer than this. */
 const MOVE_MS = 1000;
-/** Gateways of 0.2.0 have this in the error with which a full presence list ends a subscription. */
-const PRESENCE_FULL = 'presence entries';
 /** The least time between two presence updates. */
 const PRESENCE_MS = 20;
-/** Gateways have this in the error for a connection with too many subscriptions. */
-const CHANNELS_FULL = 'channelsMax';
 
 export class Subscriptions {
   readonly calls: Calls;
@@ -188,7 +186,7 @@ export class Subscriptions {
     else if (packet.kind === 'snapshot' && entry) this.#snapshots.receive(entry, packet);
     else if (packet.kind === 'done') this.calls.result(packet.call, undefined, packet.payload);
     else if (packet.kind === 'failed') this.calls.result(packet.call, packet.failure);
-    else if (packet.kind === 'ended' && entry) this.#failed(entry, toError(packet.failure));
+    else if (packet.kind === 'ended' && entry) this.#failed(entry, toError(packet.failure), reasonOf(packet.failure));
     else if (packet.kind === 'position') {
       if (!packet.position) this.calls.pong();
       else for (const { isReady, state } of this.#entries.values()) if (isReady) state.advance(packet.position);
@@ -267,9 +265,9 @@ export class Subscriptions {
         presence,
         isPublisher,
       },
-      (error) => {
+      (error, _, reason) => {
         entry.call = undefined;
-        if (error) this.#failed(entry, error);
+        if (error) this.#failed(entry, error, reason);
       },
       { timeoutMs },
     );
@@ -295,9 +293,9 @@ export class Subscriptions {
   }
 
   /** Ends a subscription that the gateway does not serve, or tries again later. */
-  #failed(entry: Entry, error: GossipError): void {
+  #failed(entry: Entry, error: GossipError, reason: Reason | undefined): void {
     const { state, onRetry } = entry;
-    const isFull = error.message.includes(CHANNELS_FULL);
+    const isFull = reason === CHANNELS_FULL;
     const isCrowded = error.code === 'ERR_OVERLOADED' && this.#publishers.mayHaveCrowded(entry, isFull);
     if (isFull) this.#publishers.dropIdle();
     if (!this.#entries.has(entry.number)) return;
@@ -314,7 +312,7 @@ export class Subscriptions {
       return;
     }
     entry.isReady = false;
-    entry.isPresenceHeld = !!entry.presence && error.message.includes(PRESENCE_FULL);
+    entry.isPresenceHeld = !!entry.presence && reason === PRESENCE_FULL;
     state.setError(error);
     entry.stopRetryTimer?.();
     // At least half of the pause, since the gateway has only just failed.

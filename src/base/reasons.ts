@@ -1,0 +1,23 @@
+/**
+ * Why a peer refuses or ends something, as a number on the wire. The text beside it is only for people, because the
+ * application may have chosen it. Never change a number. A receiver treats an unknown one as {@link OTHER}.
+ */
+
+export type Reason = number;
+
+/** Nothing that the receiver treats specially. A refusal for this reason is a denial. */
+export const OTHER = 0;
+/** A refusal that is not a denial, such as an exception in `authorize`. */
+export const TEMPORARY = 1;
+/** `gateway.disconnect` has ended the connection. `authorize` decides about the next one. */
+export const DISCONNECTED = 2;
+/** Another leaf has the id. */
+export const ID_IN_USE = 3;
+/** The gateway asks for a new ticket, and serves the leaf until the old one expires. */
+export const RENEWAL = 4;
+/** The connection has `limits.channelsMax` subscriptions. */
+export const CHANNELS_FULL = 5;
+/** The channel's presence list is full. Only 0.2.0 ends a subscription for this. */
+export const PRESENCE_FULL = 6;
+/** The clocks of two members are too far apart. */
+export const WRONG_CLOCK = 7;
