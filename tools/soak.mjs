@@ -1,7 +1,6 @@
 /**
- * `npm run soak [MINUTES]`: looks for new failures with a random seed, which no other command does.
- * Runs the property tests and simulations at full size, random deployments, the network tests, the hostile-input tests with
- * one guard removed at a time, and random fault plans for some minutes (default 5).
+ * `npm run soak [MINUTES]`: looks for new failures with a random seed, and runs the suites that are too slow for `.ci/run`.
+ * MINUTES is the time for random fault plans (default 5).
  * Prints the command that repeats each failed step.
  */
 import { spawnSync } from 'node:child_process';
@@ -19,7 +18,11 @@ const steps = [
   { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
   { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
   { env: { FROM: seed }, command: 'npm run test:field' },
+  // `test:field` has built `dist/`.
+  { env: {}, command: 'npx vitest run --project browsers-idle' },
+  { env: {}, command: 'npx vitest run --project interop-idle' },
   { env: {}, command: 'npx vitest run --project guards' },
+  { env: {}, command: 'npm run sim -- --plans 300' },
   { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
 ];
 
