@@ -1,11 +1,11 @@
 /**
  * `npm run release`: builds and packs the package, and checks the tarball as a user would install it.
- * It publishes nothing. `--built` takes `dist/` as it is.
+ * It publishes nothing. With `--built` it only checks: it packs `dist/` and package.json as they are, and keeps no tarball.
  */
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { build, check, ROOT } from './checks.mjs';
+import { check, ROOT } from './checks.mjs';
 import { entries } from './entries.mjs';
 
 const { name, version, peerDependencies = {} } = JSON.parse(await readFile(`${ROOT}package.json`, 'utf8'));
@@ -29,11 +29,13 @@ async function checkInstalled() {
   }
 }
 
-if ((await build()) && (await check('npm pack', ['npm', 'pack', '--ignore-scripts']))) {
+const isBuilt = process.argv.includes('--built');
+if (await check('npm pack', ['npm', 'pack', ...(isBuilt ? ['--ignore-scripts'] : [])])) {
   await check('tsc (types of the source)', ['tsc', '-p', 'tsconfig.build.json', '--noEmit']);
   await check('publint (package)', ['publint', 'run', tarball, '--strict']);
   await check('attw (types as resolved)', ['attw', tarball, '--no-emoji']);
   await checkInstalled();
 }
-if (process.exitCode) await rm(ROOT + tarball, { force: true });
-console.log(process.exitCode ? 'failed' : `ready: npm publish ./${tarball}`);
+if (process.exitCode || isBuilt) await rm(ROOT + tarball, { force: true });
+if (process.exitCode) console.log('failed');
+else if (!isBuilt) console.log(`ready: npm publish ./${tarball}`);

@@ -50,6 +50,9 @@ test('from a git URL', async () => {
 
 test('from a clone, with the commands of the README', async () => {
   const commands = blocksOf('README.md').find(({ code }) => code.includes('npm pack'))?.code as string;
-  await run('sh', ['-ec', commands], { cwd: repository });
+  const { stderr } = await run('sh', ['-ec', commands], { cwd: repository });
+  expect(stderr).not.toMatch(/npm warn.*isogossip/);
+  // Packing edits package.json, and must restore it.
+  expect((await run('git', ['status', '--porcelain'], { cwd: repository })).stdout).toBe('');
   await tryIn(join(repository, 'hello'));
 });

@@ -1,0 +1,49 @@
+/** What the packed package contains: its size, its manual, and code that bundles without warnings. */
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { cp } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { installPacked, type Project } from './packed.js';
+
+let project: Project;
+let files: string[];
+beforeAll(async () => {
+  project = await installPacked();
+  files = readdirSync(project.installed, { recursive: true, encoding: 'utf8' }).filter((path) =>
+    statSync(join(project.installed, path)).isFile(),
+  );
+});
+afterAll(() => project.remove());
+
+test('the package unpacks to less than 9.5 MB', () => {
+  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(9_500_000);
+});
+
+test('relative links lead to files in the package', () => {
+  const links = files
+    .filter((path) => path.endsWith('.md'))
+    .flatMap((page) =>
+      [...readFileSync(join(project.installed, page), 'utf8').matchAll(/(?:\]\(|src=")(?!https?:)([^)"#\s]+)/g)].map(
+        ([, path = '']) => ({ page, target: join(dirname(page), path) }),
+      ),
+    );
+  expect(links).toContainEqual({ page: 'README.md', target: 'docs/start.md' });
+  // The guarantees and the threat model cite tests, which only the repository has.
+  const checked = links.filter(({ page, target }) => page === 'README.md' || !target.startsWith('test/'));
+  expect(checked.filter(({ target }) => !existsSync(join(project.installed, target)))).toEqual([]);
+});
+
+test('esbuild bundles a leaf without warnings', async () => {
+  // esbuild hides warnings about files in node_modules, but not those of a linked or vendored package.
+  const vendored = join(project.folder, 'vendor');
+  await cp(project.installed, vendored, { recursive: true });
+  const { warnings } = await build({
+    stdin: { contents: readFileSync(new URL('page.js', import.meta.url), 'utf8'), resolveDir: vendored },
+    bundle: true,
+    write: false,
+    format: 'esm',
+    logLevel: 'silent',
+  });
+  expect(warnings.map(({ text }) => text)).toEqual([]);
+});
