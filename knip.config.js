@@ -14,7 +14,7 @@ export default {
     'test/system/types/consumer/app.ts',
     'test/system/field/member.ts',
     'test/system/interop/leaf-member.ts',
-    'tools/{lint,peer-sizes,release}.mjs',
+    'tools/{lint,release}.mjs',
     'tools/sim/main.ts',
     'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},server-program}.ts',
   ],

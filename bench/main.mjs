@@ -11,7 +11,7 @@ import { PARTS, selectParts } from './parts.mjs';
 import { findKinds, installNpm, openNamespace, root } from './processes.mjs';
 
 const USAGE = `usage: npm run bench -- [--only PART,...] [--save | --quick] [--json] [--beside DIST ...]
-  --only    ${Object.keys(PARTS).join(', ')}; or capacity, for the first eight
+  --only    ${Object.keys(PARTS).join(', ')}; or capacity, for the first seven
   --save    merge each part into bench/figures.json as it ends, and then write docs/performance.md
   --quick   small sizes and short windows, to check that a part runs
   --json    one JSON object on standard output instead of tables

@@ -4,7 +4,7 @@ import { comparison, flagged, number, paragraphs, significant, table, times } fr
 
 const OWN = 'isogossip';
 const PEERS = ['Socket.IO', 'NATS', 'Centrifuge'];
-const PARTS = ['cursors', 'chat', 'chat8', 'largeRoom', 'presence', 'quiet', 'locks', 'size'];
+const PARTS = ['cursors', 'chat', 'chat8', 'largeRoom', 'presence', 'quiet', 'locks'];
 
 const SETUP = `All servers of a system share one core with its broker, and clients connect by WebSocket from another core. There are two servers unless a row says otherwise, and CPU time is the sum over all of them. Socket.IO and Centrifuge use Redis. In this setup, only isogossip encrypts between servers and replays missed messages. NATS does not validate messages, and the others do. [bench/README.md](../bench/README.md#capacity) has the details.`;
 const SCENARIOS = `Live cursors are rooms of 20 in which everyone sends 30 messages per second. Chat and presence are rooms of ten. The adapter rows run one Socket.IO application on isogossip's adapter and on the Redis adapter. Ratios are isogossip ÷ other: higher is better for the highest rate, and lower is better everywhere else.`;
@@ -18,7 +18,7 @@ const disadvantage = ({ ours, theirs, isHigherBetter }) => (isHigherBetter ? the
 const measurements = (rows) =>
   [...new Set(rows.map(({ what }) => what))].map((what) => rows.filter((row) => row.what === what));
 
-/** Lists the rows in which another system is better. Comparisons of isogossip with itself or a goal do not count. */
+/** Lists the rows in which another system is better. Comparisons of isogossip with itself do not count. */
 export function losses(rows) {
   const lost = rows.filter((row) => !row.isBaseline && Number(disadvantage(row).toFixed(2)) > 1);
   if (lost.length === 0) return 'No other system is better than isogossip in these rows.';

@@ -9,7 +9,6 @@ import {
   measureLargeRoom,
   measurePresence,
 } from './capacity/rooms.mjs';
-import { measureSize } from './capacity/size.mjs';
 import { measureCodecs } from './codec.mjs';
 import { measureDetection } from './detect.mjs';
 import { measureIdle } from './idle.mjs';
@@ -33,11 +32,11 @@ const sizes = (...numbers) => ({
   gossipsub: [3],
 });
 const withLibraries = (measure) => (options) => measure(options.libraries(), options);
-const capacity = (measure, full, quick, needs = ['namespace', 'npm', 'two cores']) => ({
+const capacity = (measure, full, quick) => ({
   group: 'capacity',
   measure,
   table: tables.comparisonTable,
-  needs,
+  needs: ['namespace', 'npm', 'two cores'],
   full,
   quick,
 });
@@ -69,7 +68,6 @@ export const PARTS = {
     { members: 3, clients: 200, settleMs: 500, windowMs: 3000 },
   ),
   locks: capacity(measureLocks, { turns: 4, turnMs: 750, warmMs: 8000 }, { turns: 1, turnMs: 300, warmMs: 500 }),
-  size: capacity(measureSize, {}, {}, []),
   detect: {
     measure: withLibraries(measureDetection),
     table: tables.detectionTable,

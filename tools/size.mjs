@@ -1,11 +1,11 @@
 /**
  * `npm run size`: what each entry costs a user, in bytes after bundling, minifying and gzip: our own code, and beside it
- * the libraries it brings; and what a page costs that chats, beside pages that do it with something else. Isomorphic
+ * the libraries it brings. Isomorphic
  * entries are built as for a browser. Fails when a leaf is above its limit or when a bundle holds what it must not: a
  * `node:` module in a browser, or code of a plug-in that nobody asked for.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -138,14 +138,6 @@ const core = rows.find(({ name }) => name === CORE);
 const leaf = rows.find(({ name }) => name === LEAF);
 const client = rows.find(({ name }) => name === CLIENT);
 const single = rows.find(({ name }) => name === 'isogossip/browser');
-const peers = JSON.parse(readFileSync(new URL('peer-sizes.json', import.meta.url), 'utf8'));
-console.log('\na page that chats, with its libraries (gzip bytes)');
-const line = (name, bytes, does) => console.log(`${name.padEnd(32)}${number(bytes)}  ${does}`);
-line('isogossip', leaf.whole, 'members, their metadata, broadcasts and requests, through any gateway of a cluster');
-line('isogossip, as the single file', single.whole, 'the same and the client, without a bundler');
-line('isogossip/client', client.whole, 'channels, presence and requests, through any gateway of a cluster');
-for (const { name, gzip, does } of peers.rows) line(name, gzip ?? '-', does);
-console.log(`the others: versions in tools/peer-sizes.json, measured on ${peers.measured} by tools/peer-sizes.mjs`);
 
 const problems = rows.flatMap(({ name, wrong }) => wrong.map((what) => `${name} ${what}`));
 const budget = (name, bytes, max = LEAF_BYTES_MAX) => {

@@ -29,7 +29,7 @@ const OPTIONS = {
   experiment: {
     type: 'string',
     value: 'NAME',
-    help: `one of the papers' experiments, as Markdown: ${EXPERIMENT_NAMES}`,
+    help: `an experiment, as Markdown: ${EXPERIMENT_NAMES}`,
   },
   quick: { type: 'boolean', help: 'a look at an experiment, smaller and shorter' },
   help: { type: 'boolean', help: 'show this' },
