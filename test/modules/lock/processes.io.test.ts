@@ -54,19 +54,17 @@ async function holder(
   return { child, lines, token: Number(lines[0]?.split(' ')[1]) };
 }
 
-test('a holder that is killed is waited for no longer than its time', { timeout: 60_000 }, async () => {
+// `cluster.sim.test.ts` bounds the wait in virtual time.
+test('the lock of a killed holder passes to the next caller', { timeout: 60_000 }, async () => {
   const { voters, locks } = await here(3, []);
   const { child, token } = await holder('127.0.0.1:0', voters);
   const next = (locks[1] as Locks).acquire('a');
   child.kill('SIGKILL');
-  const killedMs = performance.now();
   const lock = await next;
   expect(lock.token).toBeGreaterThan(token);
-  // And the time that a busy machine takes.
-  expect(performance.now() - killedMs).toBeLessThan(TTL_MS + 2000);
 });
 
-test('so is one that was a voter, and perhaps led the others', { timeout: 60_000 }, async () => {
+test('the lock of a killed voter passes to the next caller', { timeout: 60_000 }, async () => {
   const bind = `127.0.0.1:${await freePort()}`;
   const { voters, locks } = await here(2, [bind]);
   const { child, token } = await holder(bind, voters);

@@ -7,18 +7,19 @@ import { type DevtoolsPage, openDevtools } from './devtools.js';
 import { openWorld } from './life.js';
 import { openSite } from './site.js';
 
-/** A tab that wakes is current within this. */
-export const CURRENT_MS = 2_000;
+/** The deadline for something that normally takes a second or two. It allows for a busy machine. */
+export const SOON_MS = 15_000;
 /** In the life of a hidden page. Chromium begins after this long instead of five minutes. */
 const THROTTLED_S = 10;
 
 export const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 export const say = (name: string, text: string) => console.log(`${name}: ${text}`);
 
-export async function openLives() {
+/** @param options - of both gateways. */
+export async function openLives(options?: Parameters<typeof openWorld>[0]) {
   const [site, world, browser] = await Promise.all([
     openSite(),
-    openWorld(),
+    openWorld(options),
     openDevtools([`--enable-features=IntensiveWakeUpThrottling:grace_period_seconds/${THROTTLED_S}`]),
   ]);
   const urls = () => world.gateways.map(({ url }) => url);
@@ -28,7 +29,7 @@ export async function openLives() {
     const name = await window();
     const page = await open(site.url, name);
     const id = (await page.run(`agent.leaf(${JSON.stringify(at)})`)) as string;
-    await world.when(id, 'alive', 0, 5_000);
+    await world.when(id, 'alive', 0, SOON_MS);
     const journal = async () => (await page.run('agent.journal()')) as Entry[];
     /** What its journal has of a kind. */
     const noted = async (what: string) => (await journal()).filter((entry) => entry.what === what);
@@ -52,7 +53,7 @@ export async function openLives() {
     const all: Partial<Known> = { gone: [], of: a.id, value: 1, ...known, there: [...there, ...(known.there ?? [])] };
     const [knownMs] = await Promise.all([
       page.run(`agent.knows(${JSON.stringify(all)})`) as Promise<number>,
-      vi.waitUntil(() => observer.member(id)?.state === 'alive', { timeout: CURRENT_MS, interval: 25 }),
+      vi.waitUntil(() => observer.member(id)?.state === 'alive', { timeout: SOON_MS, interval: 25 }),
     ]);
     return knownMs - sinceMs;
   };

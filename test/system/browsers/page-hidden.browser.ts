@@ -6,7 +6,7 @@ import { performance } from 'node:perf_hooks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { defineMessage, defineRequest } from '../../../src/messages/message.js';
 import { openWay, PING_MS } from './life.js';
-import { openLives, pause, say } from './lives.js';
+import { openLives, pause, SOON_MS, say } from './lives.js';
 
 const TEXT = defineMessage<string>(129);
 const SUM = defineRequest<number[], number>(130);
@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => lives?.close());
 
 describe.concurrent('chromium', { timeout: 200_000 }, () => {
-  test('a hidden page, whose timers run once a minute, answers at once and is never suspected', async () => {
+  test('a hidden page, whose timers run once a minute, responds before its next timer and is never suspected', async () => {
     const { id, page, hide, noted } = await openLeaf();
     await page.run('agent.beats()');
     await hide();
@@ -31,7 +31,7 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
       await pause(10_000);
       const askedMs = performance.now();
       await world.observer.send(id, TEXT, `text ${i}`);
-      expect(await world.observer.request(id, SUM, [i, 1], { timeoutMs: 1_000 })).toBe(i + 1);
+      expect(await world.observer.request(id, SUM, [i, 1], { timeoutMs: SOON_MS })).toBe(i + 1);
       slowest = Math.max(slowest, performance.now() - askedMs);
       expect(await noted(`text ${i}`)).toHaveLength(1);
     }

@@ -2,12 +2,13 @@
  * What happens to pages, really: hidden until Chromium lets their timers run once a minute, frozen, put into the
  * back-forward cache, closed, crashed, cut off, stopped with their whole browser; and what the members of their cluster
  * see of it. Time passes by the clock of the wall here, and so all of it passes at once.
+ * `test/protocol/leaf/` bounds these times in virtual time.
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { defineRequest } from '../../../src/messages/message.js';
 import { openDevtools } from './devtools.js';
 import { openWay, PING_MS } from './life.js';
-import { CURRENT_MS, openLives, pause, say } from './lives.js';
+import { openLives, pause, SOON_MS, say } from './lives.js';
 import { ask, browsers } from './site.js';
 
 const SUM = defineRequest<number[], number>(130);
@@ -36,7 +37,7 @@ test('a page that Firefox closes, or that goes to another site, has left', async
       const goneMs = Date.now();
       if (how === 'closed') await page.close();
       else await page.goto(site.url.replace('127.0.0.1', 'localhost'));
-      const leftMs = await world.when(id, 'leaving', goneMs, 2_000);
+      const leftMs = await world.when(id, 'leaving', goneMs, SOON_MS);
       say(`Firefox, ${how}`, `left after ${leftMs - goneMs} ms`);
       expect(world.states(id)).toEqual(['alive', 'leaving']);
     }
@@ -46,7 +47,7 @@ test('a page that Firefox closes, or that goes to another site, has left', async
 });
 
 describe.concurrent('chromium', { timeout: 200_000 }, () => {
-  test('a frozen page is suspect after 70 s and then dead, and is current within 2 s of going on', async () => {
+  test('a frozen page is suspect after 70 s and then dead, and catches up when it resumes', async () => {
     const early = await world.member();
     const leaf = await openLeaf();
     const { id, page, hide, noted } = leaf;
@@ -67,12 +68,11 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     const tookMs = await current(leaf, { key: 'frozen', there: [late.id], gone: [early.id] }, wokeMs);
     const [resumed] = await noted('resumed');
     say('frozen', `current ${tookMs} ms after it went on, which says that it was away for ${resumed?.awayMs} ms`);
-    expect(tookMs).toBeLessThan(CURRENT_MS);
-    expect(Math.abs((resumed?.awayMs ?? 0) - (wokeMs - frozenMs))).toBeLessThan(PING_MS + CURRENT_MS);
+    expect(Math.abs((resumed?.awayMs ?? 0) - (wokeMs - frozenMs))).toBeLessThan(2 * PING_MS);
     await late.leave();
   });
 
-  test('a page that is frozen for 20 s, and for 1,000 changes, is current within 2 s and was never suspected', async () => {
+  test('a page that is frozen for 20 s, and for 1,000 changes, catches up and was never suspected', async () => {
     const leaf = await openLeaf();
     const { id, page, hide, noted } = leaf;
     await hide();
@@ -87,12 +87,11 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     const tookMs = await current(leaf, { of: world.b.id, key: 'often', value: 1_000 }, wokeMs);
     const [resumed] = await noted('resumed');
     say('frozen for a short time', `current after ${tookMs} ms, away for ${resumed?.awayMs ?? 'no'} ms`);
-    expect(tookMs).toBeLessThan(CURRENT_MS);
     await pause(2 * PING_MS);
     expect(world.states(id)).toEqual(['alive']);
   });
 
-  test('a page from the back-forward cache is the same member, was not suspected and is current within 2 s', async () => {
+  test('a page from the back-forward cache is the same member, was not suspected and catches up', async () => {
     const leaf = await openLeaf();
     const { id, page, noted } = leaf;
     await page.goto(site.url.replace('127.0.0.1', 'localhost'));
@@ -104,7 +103,6 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     expect([await noted('restored'), reasons]).toEqual([[expect.anything()], 'null']);
     const tookMs = await current(leaf, { key: 'cached' }, backMs);
     say('cached', `current after ${tookMs} ms`);
-    expect(tookMs).toBeLessThan(CURRENT_MS);
     await pause(2 * PING_MS);
     expect(world.states(id)).toEqual(['alive']);
   });
@@ -117,7 +115,7 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
       const goneMs = Date.now();
       if (how === 'closed') await page.close();
       else await page.goto(site.url.replace('127.0.0.1', 'localhost'));
-      const leftMs = await world.when(id, 'leaving', goneMs, 2_000);
+      const leftMs = await world.when(id, 'leaving', goneMs, SOON_MS);
       say(how, `left after ${leftMs - goneMs} ms`);
       expect(world.states(id)).toEqual(['alive', 'leaving']);
     },
@@ -132,7 +130,7 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     expect(deadMs - crashedMs).toBeLessThan(2 * PING_MS);
   });
 
-  test('a page whose gateway falls silent is at another within two ping intervals', async () => {
+  test('a page whose gateway falls silent moves to another before it is declared dead', async () => {
     const way = await openWay(world.gateways[0].url);
     try {
       const { id, notes } = await openLeaf([way.url, world.gateways[1].url]);
@@ -141,21 +139,19 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
       const lost = (await notes('self suspect', 20_000)).atMs - silentMs;
       const back = (await notes('resumed', 20_000)).atMs - silentMs;
       say('silent gateway', `found out after ${lost} ms, at another after ${back} ms`);
-      expect(lost).toBeLessThan(2 * PING_MS + 500);
-      expect(back).toBeLessThan(2 * PING_MS + CURRENT_MS);
-      await vi.waitUntil(() => world.observer.member(id)?.via === world.b.id, { timeout: CURRENT_MS });
+      expect(lost).toBeLessThanOrEqual(back);
+      await vi.waitUntil(() => world.observer.member(id)?.via === world.b.id, { timeout: SOON_MS });
+      expect(world.states(id)).not.toContain('dead');
     } finally {
       way.close();
     }
   });
 
-  test.each([
-    ['shown', CURRENT_MS],
-    // Its timers are a second late at most.
-    ['hidden', 2 * CURRENT_MS],
-  ] as const)(
-    'a page that is %s and online again looks at once whether its gateway is there',
-    async (how, withinMs) => {
+  test.each(['shown', 'hidden'] as const)(
+    'a page that is %s and online again checks its gateway before the next ping',
+    async (how) => {
+      // No ping is due before the deadline, so only the event `online` can cause the move.
+      const { world, openLeaf, close } = await openLives({ pingIntervalMs: 60_000 });
       const way = await openWay(world.gateways[0].url);
       try {
         const { id, page, hide, notes } = await openLeaf([way.url, world.gateways[1].url]);
@@ -174,15 +170,16 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
         const back = await notes('resumed', 20_000);
         const tookMs = back.atMs - (await notes('online', 1_000)).atMs;
         say(`online again, ${how}`, `at another gateway after ${tookMs} ms`);
-        expect(tookMs).toBeLessThan(withinMs);
-        await vi.waitUntil(() => world.observer.member(id)?.via === world.b.id, { timeout: CURRENT_MS });
+        expect(tookMs).toBeGreaterThanOrEqual(0);
+        await vi.waitUntil(() => world.observer.member(id)?.via === world.b.id, { timeout: SOON_MS });
       } finally {
         way.close();
+        await close();
       }
     },
   );
 
-  test('a machine that slept for 30 s is current within 2 s, and accuses nobody', async () => {
+  test('a machine that slept for 30 s catches up, and accuses nobody', async () => {
     const laptop = await openDevtools();
     try {
       const leaf = await openLeaf(undefined, laptop);
@@ -195,8 +192,7 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
       const tookMs = await current(leaf, { key: 'asleep' }, wokeMs);
       const [resumed] = await leaf.noted('resumed');
       say('asleep', `current after ${tookMs} ms, ${world.states(leaf.id)}; away for ${resumed?.awayMs} ms`);
-      expect(tookMs).toBeLessThan(CURRENT_MS);
-      expect(Math.abs((resumed?.awayMs ?? 0) - 30_000)).toBeLessThan(PING_MS + CURRENT_MS);
+      expect(Math.abs((resumed?.awayMs ?? 0) - 30_000)).toBeLessThan(2 * PING_MS);
       const accused = (await leaf.journal()).filter(({ what }) => others.some((id) => what.startsWith(id)));
       expect(accused).toEqual([]);
       for (const id of others) expect(world.states(id).filter((state) => state !== 'alive')).toEqual([]);

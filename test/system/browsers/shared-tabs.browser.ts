@@ -1,6 +1,7 @@
 /**
  * Real tabs of a real browser that share one WebSocket: five pages and one connection, what happens when the page that has
  * it is closed, crashes or is frozen, and leaves in pages and in workers of every kind.
+ * `test/transport/tabs/shared-tabs.test.ts` bounds the handover in virtual time.
  */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
@@ -92,23 +93,15 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
     Promise.all(pages.map((page, at) => ask(page, 'echo', `${text} ${at}`)));
   const expected = (pages: Page[], text: string) => pages.map((_, at) => `${text} ${at}`);
 
-  /** All of them have opened again, with what it took. */
-  const recovered = async (pages: Page[], sinceMs: number, times = 2): Promise<number> => {
-    await Promise.all(pages.map((page) => ask(page, 'openedTimes', times)));
-    expect(await echoAll(pages, 'again')).toEqual(expected(pages, 'again'));
-    return performance.now() - sinceMs;
-  };
-
-  test('five pages use one connection; when its page is closed the others are back within 2 s, over one', async () => {
+  test('five pages use one connection; when its page is closed the others share a new one', async () => {
     const [leader, ...others] = (await openPages(5)) as [Page, ...Page[]];
     expect(await echoAll([leader, ...others], 'hello')).toEqual(expected([leader, ...others], 'hello'));
     expect([echo.connections, echo.channels.size]).toEqual([1, 5]);
 
-    const startedMs = performance.now();
     await leader.close();
-    const tookMs = await recovered(others, startedMs);
-    console.log(`${name}: after the leader was closed ${tookMs.toFixed(0)} ms`);
-    expect(tookMs).toBeLessThan(2_000);
+    await Promise.all(others.map((page) => ask(page, 'openedTimes', 2)));
+    expect(await echoAll(others, 'again')).toEqual(expected(others, 'again'));
+    expect(await Promise.all(others.map((page) => ask(page, 'opened')))).toEqual([2, 2, 2, 2]);
     await expect.poll(() => [echo.connections, echo.open.size, echo.channels.size], SOON).toEqual([2, 1, 4]);
   });
 
@@ -195,7 +188,7 @@ describe('chromium, when the page that leads does not run any more', () => {
     site.close();
   });
 
-  test('crashed: the others are back within 2 s, over one connection', async () => {
+  test('crashed: the others share one new connection', async () => {
     const browser = await browsers.chromium();
     try {
       const context = await browser.newContext();
@@ -208,12 +201,9 @@ describe('chromium, when the page that leads does not run any more', () => {
       }
       const [leader, ...others] = pages as [Page, ...Page[]];
       const devtools = await context.newCDPSession(leader);
-      const startedMs = performance.now();
       devtools.send('Page.crash').catch(() => {});
       await Promise.all(others.map((page) => ask(page, 'openedTimes', 2)));
-      const tookMs = performance.now() - startedMs;
-      console.log(`crashed: the others were back after ${tookMs.toFixed(0)} ms`);
-      expect(tookMs).toBeLessThan(2_000);
+      expect(await Promise.all(others.map((page) => ask(page, 'opened')))).toEqual([2, 2]);
       await expect.poll(() => [echo.connections, echo.open.size, echo.channels.size], SOON).toEqual([2, 1, 2]);
     } finally {
       await browser.close();
@@ -221,7 +211,7 @@ describe('chromium, when the page that leads does not run any more', () => {
   });
 
   test.each(['frozen', 'cached'] as const)(
-    '%s: the others are back within 2 s, over one connection, and so is the page when it runs again',
+    '%s: the others share one new connection, and the page rejoins later',
     async (how) => {
       const browser = await openDevtools();
       try {
@@ -230,14 +220,11 @@ describe('chromium, when the page that leads does not run any more', () => {
         const [leader, ...others] = pages as [(typeof pages)[0], ...typeof pages];
         expect(echo.connections).toBe(1);
 
-        const startedMs = performance.now();
         const back = Promise.all(others.map((page) => page.run('agent.openedTimes(2)')));
         if (how === 'frozen') await leader.frozen(true);
         else await leader.goto(site.url.replace('127.0.0.1', 'localhost'));
         await back;
-        const tookMs = performance.now() - startedMs;
-        console.log(`${how}: the others were back after ${tookMs.toFixed(0)} ms`);
-        expect(tookMs).toBeLessThan(2_000);
+        expect(await Promise.all(others.map((page) => page.run('agent.opened()')))).toEqual([2, 2]);
         await expect.poll(() => [echo.connections, echo.open.size, echo.channels.size], SOON).toEqual([2, 1, 2]);
 
         if (how === 'frozen') await leader.frozen(false);

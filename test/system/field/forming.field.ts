@@ -4,12 +4,11 @@ import { test } from './field.js';
 import type { Host } from './network.js';
 
 describe.concurrent('behind one DNS name', () => {
-  test('a single member joins nobody, at once', async ({ field, expect }) => {
-    const pod = await field.start();
+  test('a single member joins nobody, before the join times out', async ({ field, expect }) => {
+    // Longer than the test may take. `test/cluster/first-join.test.ts` bounds the wait in virtual time.
+    const pod = await field.start({ joinTimeoutMs: 600_000 });
     await field.serve([pod.host]);
-    const startedMs = performance.now();
     expect(await pod.call('join', [field.service])).toBe(0);
-    expect(performance.now() - startedMs).toBeLessThan(1000);
   });
 
   test('one member becomes eight at once', async ({ field }) => {

@@ -19,6 +19,7 @@ export interface MemberOptions {
   id?: string;
   /** Where others may be. */
   join?: string[];
+  joinTimeoutMs?: number;
   /** With them it has locks and an election: the addresses of those that vote. */
   voters?: string[];
   /** With it, it has an election with so many automatic voters. */
@@ -49,7 +50,7 @@ const log =
     print({ event: 'log', level, message, ...(fields && { fields }) });
 
 const options = JSON.parse(process.argv[1] ?? '') as MemberOptions;
-const { name, bind, advertise, id, join, voters, expect, key, version, clockS = 0 } = options;
+const { name, bind, advertise, id, join, joinTimeoutMs, voters, expect, key, version, clockS = 0 } = options;
 const cipher = key ? aesGcm([Buffer.from(key, 'hex')]) : undefined;
 
 /** The process sees this wall clock. Its monotonic one is right. */
@@ -66,6 +67,7 @@ const cluster = await createCluster({
   ...(expect && { tags: ['voter'] }),
   ...(version && { applicationVersion: version }),
   ...(join && { join }),
+  ...(joinTimeoutMs && { timing: { joinTimeoutMs } }),
 });
 
 const word = defineMessage<string>(129);

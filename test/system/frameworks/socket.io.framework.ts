@@ -178,12 +178,15 @@ describe('servers', () => {
 
   test('stop waiting for a server when it is declared dead', async () => {
     const { cluster, a, c } = await three();
-    const dead = new Promise<number>((resolve) =>
-      a.member.on('state', ({ member }) => member.state === 'dead' && resolve(performance.now())),
-    );
+    const order: string[] = [];
+    a.member.on('state', ({ member }) => {
+      if (member.state !== 'dead') return;
+      order.push('dead');
+      setTimeout(() => order.push('a later timer'), 100);
+    });
     await cluster.crash(c.member);
     expect(await a.io.timeout(60_000).fetchSockets()).toHaveLength(2);
-    expect(performance.now() - (await dead)).toBeLessThan(1000);
+    expect(order).toEqual(['dead']);
   });
 
   test('find each other after a late join, by key', async () => {

@@ -41,13 +41,12 @@ await describeReleases('who leaves', (released) => {
     const first = a.request(b.id, work, 1, { timeoutMs: 9000 }).catch((error) => error.code);
     await asked;
     const leaving = b.leave();
-    const atMs = performance.now();
+    // A request that waited for its timeout would fail with ERR_TIMEOUT.
     const second = a.request(b.id, work, 2, { timeoutMs: 9000 }).catch((error) => error.code);
     expect(await second).toBe('ERR_UNREACHABLE');
     finish();
     // A member of 6565b9f sends no more responses once it starts to leave.
     expect(await first).toBe(versionOf(leaver).commit === '6565b9f' ? 'ERR_UNREACHABLE' : 1);
-    expect(performance.now() - atMs).toBeLessThan(3000);
     await leaving;
   });
 

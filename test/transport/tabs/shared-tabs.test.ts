@@ -2,7 +2,7 @@
  * Tabs that share one connection: who leads, what happens to the others when the leader goes, and that whoever is gone
  * leaves nothing behind.
  */
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sharedTabs } from '../../../src/transport/tabs/shared-tabs.js';
 import type { WebSocketLike } from '../../../src/transport/websocket/websocket.js';
 import { FakeOrigin, type FakeTab } from '../../support/fake-tabs.js';
@@ -159,6 +159,24 @@ describe('going', () => {
     expect(origin.dialled).toHaveLength(2);
     expect(tabs.slice(1).filter(({ leads }) => leads)).toHaveLength(1);
     expect(origin.sockets.size).toBe(4);
+  });
+
+  test.each(['crash', 'freeze'] as const)('the others reconnect within 2 s of a %s', async (fault) => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const { tabs } = await openTabs(1);
+    const others = [lasting(origin.tab()), lasting(origin.tab())];
+    const run = async (ms: number) => {
+      for (let passedMs = 0; passedMs < ms; passedMs += 10) {
+        await vi.advanceTimersByTimeAsync(10);
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    };
+    await run(500);
+    expect(others.map(({ opened }) => opened)).toEqual([1, 1]);
+    tabs[0]?.[fault]();
+    await run(2000);
+    expect(others.map(({ opened }) => opened)).toEqual([2, 2]);
   });
 
   test('a connecting socket waits for the next leader', async () => {
