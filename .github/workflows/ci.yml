@@ -1,0 +1,37 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    # The browser tests use Debian's packages, which Ubuntu does not have.
+    container:
+      image: node:20-bookworm
+      options: --init --shm-size=2g
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The mixed-version tests build old releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: test/system/interop/go-peer/go.mod
+          cache-dependency-path: test/system/interop/go-peer/go.sum
+      # The checkout belongs to another user than the container's.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs
+          path: .ci/out
+          include-hidden-files: true
