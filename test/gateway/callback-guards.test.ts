@@ -1,6 +1,6 @@
 /** What must not raise the limit of a callback, or soften a ban. */
 import { expect, test } from 'vitest';
-import { TEMPORARY_SUFFIX } from '../../src/base/reconnect.js';
+import { DISCONNECTED } from '../../src/base/reasons.js';
 import { AccessControl } from '../../src/gateway/access-control.js';
 import { CallbackLimit } from '../../src/gateway/limits/callback-limit.js';
 
@@ -18,14 +18,10 @@ test.each([
   expect(limit.running).toBe(expected);
 });
 
-test.each([
-  [[true], true],
-  [[false], false],
-  [[true, false], false],
-])('bans during authorize are temporary only if all are late (%j)', (bans, isTemporary) => {
+test.each([true, false])('a ban during authorize disconnects (late: %j)', (isLate) => {
   const access = new AccessControl({ epochMs: 0, now: () => 0, schedule: () => () => {} }, () => {});
   const grant = access.open(() => {});
-  for (const isLate of bans) access.disconnect({ user: 'ada' }, isLate);
+  access.disconnect({ user: 'ada' }, isLate);
   const refusal = grant.admit({ id: crypto.randomUUID(), user: 'ada', expiresAt: undefined }, () => {});
-  expect(refusal?.endsWith(TEMPORARY_SUFFIX)).toBe(isTemporary);
+  expect(refusal?.[1]).toBe(DISCONNECTED);
 });

@@ -1,6 +1,9 @@
 /** The session of a client: its hello, and its signs of life. No other member learns of a client. */
+
 import { errorMessage } from '../../base/errors.js';
 import { codecMismatch, NO_METADATA } from '../../base/metadata.js';
+import type { Reason } from '../../base/reasons.js';
+import { wordForOldPeers } from '../../base/released-texts.js';
 import { idOfProof } from '../../cluster/uuid.js';
 import { isClientFrame } from '../../wire/client-packets.js';
 import type { ByeWhy } from '../../wire/packet.js';
@@ -42,11 +45,11 @@ export class ClientSession implements Session {
     this.#channels?.handOver();
   }
 
-  expel(why: ByeWhy, text: string): void {
-    const reason = text.replace('webSocketTransport({', 'connect({');
+  expel(why: ByeWhy, text: string, code: Reason): void {
+    const reason = wordForOldPeers(text.replace('pass webSocketTransport({', 'pass connect({'), code);
     // The reason of a close frame has only 123 bytes.
     if (why === 'refused' || why === 'abusive')
-      this.connection.queue.send(this.clients.encode({ kind: 'refused', reason }), 'bye');
+      this.connection.queue.send(this.clients.encode({ kind: 'refused', reason, code }), 'bye');
     this.connection.close(why, reason);
   }
 

@@ -6,11 +6,13 @@
 import type { CounterName } from '../../base/core-metrics.js';
 import { errorMessage, GossipError, type GossipErrorCode } from '../../base/errors.js';
 import { CLIENT_REVISION } from '../../base/features.js';
+import { CHANNELS_FULL, type Reason } from '../../base/reasons.js';
+import { channelsFullText } from '../../base/released-texts.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import { sha256 } from '../../cluster/sha256.js';
 import type { TypeKey } from '../../messages/message-types.js';
 import { checkChannelName, PRESENCE_BYTES_MAX } from '../../subscriptions/port.js';
-import { type CallPacket, type Failure, TO_GATEWAY, type ToClient, type ToGateway } from '../../wire/client-packets.js';
+import { type CallPacket, TO_GATEWAY, type ToClient, type ToGateway } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
 import type { LeafPolicy } from '../admission.js';
 import type { Connection } from '../connection.js';
@@ -309,7 +311,7 @@ export class ChannelSession implements SubscriberSession {
     this.#refusals.add({
       bytes: 0,
       take: () => this.#allowance.take(0, this.clients.clock.now()),
-      start: this.#refuse.bind(this, empty, 'leafOverRate', 'ERR_OVERLOADED', this.account.overload, 'temporary'),
+      start: this.#refuse.bind(this, empty, 'leafOverRate', 'ERR_OVERLOADED', this.account.overload),
     });
   }
 
@@ -404,12 +406,12 @@ export class ChannelSession implements SubscriberSession {
     }
   }
 
-  #result(packet: CallPacket, result?: Uint8Array | GossipError, cause?: Failure['cause']): void {
+  #result(packet: CallPacket, result?: Uint8Array | GossipError, reason?: Reason): void {
     const { call } = packet;
     this.#openBytes -= payloadBytes(packet);
     const response: ToClient =
       result instanceof GossipError
-        ? { kind: 'failed', call, failure: toFailure(result, cause) }
+        ? { kind: 'failed', call, failure: toFailure(result, reason) }
         : { kind: 'done', call, payload: result };
     this.#open--;
     const frame = this.clients.encode(response);
@@ -417,15 +419,9 @@ export class ChannelSession implements SubscriberSession {
     else this.connection.queue.send(frame, 'following');
   }
 
-  #refuse(
-    packet: CallPacket,
-    counter: CounterName,
-    code: GossipErrorCode,
-    message: string,
-    cause?: Failure['cause'],
-  ): void {
+  #refuse(packet: CallPacket, counter: CounterName, code: GossipErrorCode, message: string, reason?: Reason): void {
     this.clients.shell.drop(counter, `client ${this.from.id}: ${message}`);
-    this.#result(packet, new GossipError(code, message), cause);
+    this.#result(packet, new GossipError(code, message), reason);
   }
 
   #maySend(packet: Of<'publish' | 'request'>): boolean {
@@ -464,11 +460,11 @@ export class ChannelSession implements SubscriberSession {
     } else if (!channel && !this.from.user) {
       this.#result(packet, new GossipError('ERR_REFUSED', 'authorize has returned no user for this client'));
     } else if (this.#subscribers.size >= this.#limits.channelsMax) {
-      const message = `a connection may have ${this.#limits.channelsMax} subscriptions (the gateway's limits.channelsMax)`;
-      this.#refuse(packet, 'leafOverSize', 'ERR_OVERLOADED', message);
+      const message = channelsFullText(this.#limits.channelsMax);
+      this.#refuse(packet, 'leafOverSize', 'ERR_OVERLOADED', message, CHANNELS_FULL);
     } else if (!this.#subscribes.take(1, this.clients.clock.now())) {
       const message = `subscribing exceeds the gateway's limits.subscribesPerS (${this.#limits.subscribesPerS})`;
-      this.#refuse(packet, 'leafOverRate', 'ERR_OVERLOADED', message, 'temporary');
+      this.#refuse(packet, 'leafOverRate', 'ERR_OVERLOADED', message);
     } else {
       const problem = presenceProblem(this.clients, this.from.id, packet.presence);
       if (problem && !packet.position) {

@@ -1,7 +1,9 @@
 /** One subscription of a browser at its gateway: its authorization, its messages, and what it receives. */
+
 import { within } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { andThen, isThenable, settle } from '../../base/now-or-later.js';
+import type { Reason } from '../../base/reasons.js';
 import { applySchema } from '../../messages/message.js';
 import type { TypeKey } from '../../messages/message-types.js';
 import { RequestError } from '../../messages/request-error.js';
@@ -63,11 +65,9 @@ export interface PublishHooks {
 }
 
 /** An error as its client may see it. */
-export function toFailure(
-  error: GossipError,
-  cause: Failure['cause'] = error.temporary ? 'temporary' : 'final',
-): Failure {
-  return { cause: error instanceof RequestError ? 'custom' : cause, code: error.code, message: error.message };
+export function toFailure(error: GossipError, reason?: Reason): Failure {
+  const cause = error instanceof RequestError ? 'custom' : error.temporary ? 'temporary' : 'final';
+  return { cause, code: error.code, message: error.message, reason };
 }
 
 /** The error for a message without a subscription. It is temporary: a denial has already failed the client's calls. */
@@ -320,7 +320,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
     this.#end();
     session.forget(this.#number);
     // The member is closing, and the client will resume at another gateway.
-    if (error.code === 'ERR_CLOSED') session.end(true);
+    if (error.code === 'ERR_CLOSED' && failure.cause !== 'custom') session.end(true);
     else if (call !== undefined) session.answer({ kind: 'failed', call, failure });
     else session.send(this.#number, session.clients.encode({ kind: 'ended', failure }));
   }
