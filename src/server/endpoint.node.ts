@@ -1,6 +1,7 @@
 /** One WebSocket path of the application's HTTP servers, which belongs to a gateway or to the transport. */
 import type { Server } from 'node:http';
-import { Server as TlsServer } from 'node:https';
+import { Server as HttpsServer } from 'node:https';
+import { Server as TlsServer } from 'node:tls';
 import { formatHostPort } from '../transport/address.js';
 import { CLOSE, closeSocket, refuseSocket, type WebSocketLike } from '../transport/websocket/connection.js';
 import { addRoute } from '../transport/websocket/routes.node.js';
@@ -44,7 +45,7 @@ export class Endpoint {
     const accept: typeof context.accept = (socket, info) =>
       context.accept(socket, { ...info, url: originOf(server) + info?.url });
     const upgrader = createUpgrader({ ...context, accept }, '', this.path);
-    const remove = addRoute(server, upgrader, (message) => context.warn?.(message));
+    const remove = addRoute(server, upgrader, (message) => context.warn?.(message), true);
     this.#routes.push(remove, upgrader.close);
   }
 
@@ -74,5 +75,5 @@ function originOf(server: Server): string {
   const address = server.address();
   // A Unix socket has no host.
   const host = address && typeof address === 'object' ? formatHostPort(address.address, address.port) : 'localhost';
-  return `${server instanceof TlsServer ? 'https' : 'http'}://${host}`;
+  return `${server instanceof HttpsServer || server instanceof TlsServer ? 'https' : 'http'}://${host}`;
 }

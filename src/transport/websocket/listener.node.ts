@@ -14,7 +14,7 @@ import type { ListenContext } from '../transport.js';
 import { readPath } from '../url-address.js';
 import type { WebSocketListening } from './links.js';
 import { addRoute } from './routes.node.js';
-import { createUpgrader, pathOf } from './upgrader.node.js';
+import { createUpgrader, pathOf, UPGRADE_DROPPED } from './upgrader.node.js';
 import type { WebSocketListenContext, WebSocketListenFunction } from './websocket.js';
 
 /** Options of {@link webSocketListener}: an address to bind, or an existing server. */
@@ -69,7 +69,7 @@ async function listenOnPort(
   path: string,
   context: WebSocketListenContext,
 ): Promise<WebSocketListening> {
-  const server = await open(reportingUrls(context, path), upgradeRequired);
+  const server = await open(reportingUrls(context, path), upgradeRequired(context));
   const upgrader = createUpgrader(context, server.origin, path);
   server.onUpgrade((request, stream, head) => {
     if (pathOf(request) === upgrader.path) upgrader.accept(request, stream, head);
@@ -138,7 +138,14 @@ function reportingUrls(context: ListenContext, path: string): ListenContext {
   return { ...context, ...(context.moved && { moved: (origin) => context.moved?.(urlAt(origin, path)) }) };
 }
 
-const upgradeRequired: RequestListener = (_request, response) => {
-  response.writeHead(426, { 'content-type': 'text/plain', connection: 'Upgrade', upgrade: 'websocket' });
-  response.end('this URL accepts only WebSocket connections\n');
-};
+function upgradeRequired(context: WebSocketListenContext): RequestListener {
+  let hasWarned = false;
+  return ({ headers }, response) => {
+    if (headers['sec-websocket-key'] && !hasWarned) {
+      hasWarned = true;
+      context.warn?.(UPGRADE_DROPPED);
+    }
+    response.writeHead(426, { 'content-type': 'text/plain', connection: 'Upgrade', upgrade: 'websocket' });
+    response.end('this URL accepts only WebSocket connections\n');
+  };
+}

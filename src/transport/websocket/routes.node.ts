@@ -9,10 +9,15 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { GossipError } from '../../base/errors.js';
-import { pathOf, type Upgrader } from './upgrader.node.js';
+import type { UpgradeListener } from '../http/server.node.js';
+import { hookUpgrades, type UpgradeRules } from './upgrade-hooks.node.js';
+import { isWebSocket, pathOf, type Upgrader } from './upgrader.node.js';
 
 /** Other versions of the library read this, so fields may only be added. */
-type Route = Pick<Upgrader, 'path' | 'isGateway'>;
+interface Route extends Pick<Upgrader, 'path' | 'isGateway'> {
+  /** Set if the route owns exactly its path. */
+  readonly accept?: UpgradeListener | undefined;
+}
 
 const ROUTE = Symbol.for('isogossip.webSocketRoute');
 /** Time for a foreign listener to respond. Source: the default request timeout of our servers. */
@@ -20,10 +25,17 @@ const FOREIGN_MS = 10_000;
 
 /**
  * Serves one path of a server.
+ * @param isExact - whether other listeners never see its path, and it never touches another. Otherwise
+ *   they may reject a WebSocket at its path first, and it rejects those at other paths that they leave.
  * @returns a function that removes the route.
  * @throws {GossipError} `ERR_ADDRESS_IN_USE` if a gateway and a transport would share the path.
  */
-export function addRoute(server: Server, upgrader: Upgrader, warn: (message: string) => void): () => void {
+export function addRoute(
+  server: Server,
+  upgrader: Upgrader,
+  warn: (message: string) => void,
+  isExact = false,
+): () => void {
   const { path, isGateway } = upgrader;
   const existing = routesOf(server).find((other) => other.path === path);
   if (existing) {
@@ -33,13 +45,14 @@ export function addRoute(server: Server, upgrader: Upgrader, warn: (message: str
     }
     warn(`${conflict}; new connections go to the newer one. Close the old member, for example on hot reload`);
   }
-  const route: Route = { path, isGateway };
+  const route: Route = { path, isGateway, accept: isExact ? upgrader.accept : undefined };
 
   const listener = (request: IncomingMessage, stream: Duplex, head: Buffer): void => {
     const routes = routesOf(server);
     const match = routes.find((other) => other.path === pathOf(request));
+    const fallbacks = routes.filter((other) => !other.accept);
     // A gateway can tell a browser tab that its path is wrong.
-    if ((match ?? routes.find((other) => other.isGateway) ?? routes[0]) !== route) return;
+    if ((match ?? fallbacks.find((other) => other.isGateway) ?? fallbacks[0]) !== route) return;
     // Node.js removes its own error listener before it emits `upgrade`.
     stream.on('error', ignore);
     const { bytesWritten } = stream as Socket;
@@ -47,16 +60,33 @@ export function addRoute(server: Server, upgrader: Upgrader, warn: (message: str
     if (match) {
       // Wait for the other listeners: `ws` throws if a connection is upgraded twice.
       process.nextTick(() => (isHandled() ? upgrader.intercepted() : upgrader.accept(request, stream, head)));
-    } else if (server.listenerCount('upgrade') === routes.length) {
+    } else if (server.listeners('upgrade').length === routes.length) {
       upgrader.notFound(request, stream, head);
     } else {
       const timer = setTimeout(() => isHandled() || upgrader.notFound(request, stream, head), FOREIGN_MS).unref();
       stream.once('close', () => clearTimeout(timer));
     }
   };
-  // First in the list, so that it sees the connection before any foreign listener has responded.
+  hookUpgrades(server, rulesOf(server));
+  // First in the list, so that it sees the connection before any foreign listener has responded. An exact
+  // route needs it only for events that bypass the hooks, as those of Fastify's second address do.
   server.prependListener('upgrade', Object.assign(listener, { [ROUTE]: route }));
   return () => server.removeListener('upgrade', listener);
+}
+
+function rulesOf(server: Server): UpgradeRules {
+  const ownerOf = (request: IncomingMessage) =>
+    isWebSocket(request.headers.upgrade)
+      ? routesOf(server).find(({ path }) => path === pathOf(request))?.accept
+      : undefined;
+  return {
+    ownerOf,
+    hidden(request) {
+      const routes = routesOf(server);
+      if (request && !isWebSocket(request.headers.upgrade)) return routes.length;
+      return request && ownerOf(request) ? 0 : routes.filter(({ accept }) => accept).length;
+    },
+  };
 }
 
 /** Not a closure, which would retain the HTTP request for as long as the connection lasts. */

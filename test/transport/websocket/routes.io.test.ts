@@ -1,6 +1,6 @@
 /** Several WebSocket listeners on one HTTP server: our own, other copies of the library, and foreign ones. */
 import { once } from 'node:events';
-import { createServer, type Server } from 'node:http';
+import { createServer, get, type Server } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { expect, test, vi } from 'vitest';
@@ -206,4 +206,14 @@ test('a gateway warns of a port that browsers block', async () => {
   after(() => cluster.close());
   await createGateway(cluster, { url: 'wss://a.test:5060/' });
   expect(warn.mock.calls.join()).toContain('port 5060');
+});
+
+test('an offer of HTTP/2 reaches the application as a request', async () => {
+  const server = await startServer();
+  server.on('request', (_request, response) => response.end());
+  await listen(server, '/a', 'a');
+  const headers = { connection: 'Upgrade', upgrade: 'h2c' };
+  const [response] = await once(get({ host: '127.0.0.1', port: portOf(server), headers, agent: false }), 'response');
+  expect(response.resume().statusCode).toBe(200);
+  expect(await greeting(server, '/a')).toBe('a');
 });

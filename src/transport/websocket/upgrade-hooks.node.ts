@@ -1,0 +1,70 @@
+/**
+ * Hides our `upgrade` listeners from the requests that are not theirs. A listener alone changes an HTTP server:
+ * Node.js then emits `upgrade` instead of `request` for every offer of another protocol, such as `Upgrade: h2c`,
+ * and Hono rejects a WebSocket only if its own listener is the only one.
+ */
+import type { IncomingMessage, Server } from 'node:http';
+import type { Socket } from 'node:net';
+import process from 'node:process';
+import type { UpgradeListener } from '../http/server.node.js';
+
+/** What the hooks ask about a server's listeners. */
+export interface UpgradeRules {
+  /** The listener that gets a request without any other listener seeing it. */
+  ownerOf(request: IncomingMessage): UpgradeListener | undefined;
+  /** How many listeners to hide, for the request that is being parsed, or else from the application. */
+  hidden(request?: IncomingMessage): number;
+}
+
+interface Hooked extends Server {
+  [HOOKED]?: true;
+  /** Since Node.js 22.21 and 24.9, and in Bun and Deno. */
+  shouldUpgradeCallback?: (request: IncomingMessage) => boolean;
+}
+
+type ParsedSocket = Socket & { parser?: { onIncoming?: (request: IncomingMessage, keepAlive: boolean) => number } };
+
+const HOOKED = Symbol.for('isogossip.upgradeHooks');
+
+/** Installs the hooks once for each server. They stay, and do nothing while it has none of our listeners. */
+export function hookUpgrades(server: Hooked, rules: UpgradeRules): void {
+  if (server[HOOKED]) return;
+  server[HOOKED] = true;
+  /** The request between its headers and its event. */
+  let parsed: IncomingMessage | undefined;
+
+  const emit = server.emit.bind(server) as (event: string, ...values: unknown[]) => boolean;
+  server.emit = (event: string, ...values: unknown[]) => {
+    parsed = undefined;
+    const owner = event === 'upgrade' && rules.ownerOf(values[0] as IncomingMessage);
+    if (!owner) return emit(event, ...values);
+    owner(...(values as Parameters<UpgradeListener>));
+    return true;
+  };
+
+  const { shouldUpgradeCallback } = server;
+  if (shouldUpgradeCallback) {
+    server.shouldUpgradeCallback = (request) => {
+      parsed = request;
+      return rules.ownerOf(request) !== undefined || shouldUpgradeCallback.call(server, request);
+    };
+  } else if (process.versions.bun || process.versions.deno) {
+    // Their older versions do not show a request before they decide, so our listeners must stay visible.
+    return;
+  } else {
+    // Older versions of Node.js show the request only to the connection's parser.
+    const watch = ({ parser }: ParsedSocket): void => {
+      const onIncoming = parser?.onIncoming;
+      if (!parser || !onIncoming) return;
+      parser.onIncoming = (request, keepAlive) => {
+        parsed = request;
+        return onIncoming.call(parser, request, keepAlive);
+      };
+    };
+    server.on('connection', watch).on('secureConnection', watch);
+  }
+
+  const listenerCount = server.listenerCount.bind(server);
+  server.listenerCount = (event, listener) =>
+    listenerCount(event, listener) - (event === 'upgrade' && !listener ? rules.hidden(parsed) : 0);
+}

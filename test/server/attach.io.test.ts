@@ -1,0 +1,101 @@
+/** `attach` on plain servers. The tests with real plug-ins and other runtimes are in `system/frameworks`. */
+import { once } from 'node:events';
+import { createServer, get, type Server as HttpServer } from 'node:http';
+import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
+import type { AddressInfo, Server as NetServer } from 'node:net';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { WebSocketServer } from 'ws';
+import { connect } from '../../src/client/index.js';
+import { createCluster, defineRequest } from '../../src/index.js';
+import { startServer } from '../../src/server/server.node.js';
+// Loaded now, so that compiling it does not count toward the first test's timeout.
+import '../../src/server/start-server.node.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
+
+const hello = defineRequest<null, string>('hello');
+
+async function start() {
+  const warn = vi.fn();
+  const server = await startServer({ env: {}, expose: [hello], logger: { warn } });
+  onTestFinished(() => server.cluster.close());
+  server.cluster.handle(hello, () => 'gateway');
+  return { server, warnings: () => warn.mock.calls.map(([message]) => message) };
+}
+
+async function listen(server: NetServer): Promise<number> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  return (server.address() as AddressInfo).port;
+}
+
+function greet(port: number): Promise<string> {
+  const client = connect({ gateways: `ws://127.0.0.1:${port}/gossip`, logger: {} });
+  return client.request(hello, null).finally(() => client.close());
+}
+
+async function status(port: number | string, path: string, headers = {}): Promise<number> {
+  const [response] = await once(get({ host: '127.0.0.1', port, path, headers, agent: false }), 'response');
+  return response.resume().statusCode;
+}
+
+test('a catch-all WebSocket server never sees the gateway’s path', async () => {
+  const { server } = await start();
+  const http = createServer();
+  server.attach(http);
+  const foreign = vi.fn();
+  new WebSocketServer({ server: http }).on('connection', foreign);
+  expect(await greet(await listen(http))).toBe('gateway');
+  expect([foreign.mock.calls, http.listenerCount('upgrade')]).toEqual([[], 1]);
+});
+
+test('upgrades that a second server forwards reach the gateway', async () => {
+  const { server } = await start();
+  const [main, second] = [createServer(), createServer()];
+  // As Fastify does for the second address of `localhost`, before `attach` can be called.
+  second.on('upgrade', main.emit.bind(main, 'upgrade'));
+  server.attach(main);
+  expect(await greet(await listen(second))).toBe('gateway');
+});
+
+test('a server with only HTTP/2 warns, and survives a GET', async () => {
+  const { server, warnings } = await start();
+  const http2 = createHttp2Server((_request, response) => response.end());
+  server.attach(http2 as unknown as HttpServer);
+  const session = connectHttp2(`http://127.0.0.1:${await listen(http2)}`);
+  const [headers] = await once(session.request({ ':path': '/gossip' }).resume(), 'response');
+  session.destroy();
+  expect([headers[':status'], warnings()]).toEqual([426, [expect.stringContaining('allowHTTP1')]]);
+});
+
+test.each(['attach', 'fetch', 'listener'])('%s warns once of a proxy that drops the upgrade', async (how) => {
+  const { server, warnings } = await start();
+  const http = createServer();
+  server.attach(http);
+  const ownPort = async () => {
+    const transport = webSocketTransport({ listen: webSocketListener({ bind: '127.0.0.1:0' }) });
+    const member = await createCluster({ transport, logger: server.cluster.logger });
+    onTestFinished(() => member.close());
+    return new URL(member.address).port;
+  };
+  const port = await (how === 'listener' ? ownPort() : listen(http));
+  const request = (headers = {}) =>
+    how === 'fetch'
+      ? server.fetch(new Request('http://a/gossip', { headers })).status
+      : status(port, '/gossip', headers);
+  expect([await request(), warnings()]).toEqual([426, []]);
+  for (const key of ['a', 'b']) expect(await request({ 'sec-websocket-key': key })).toBe(426);
+  expect(warnings()).toEqual([expect.stringContaining('Upgrade and Connection')]);
+});
+
+test('a name in place of a definition points to defineMessage', async () => {
+  const { server } = await start();
+  const room = await server.channels.subscribe('room');
+  const tick = 'tick' as never;
+  const calls = [
+    async () => server.channels.publish('room', tick, 1),
+    async () => server.cluster.broadcast(tick, 1),
+    async () => room.publish(tick, 1),
+  ];
+  for (const call of calls) await expect(call()).rejects.toThrow(/defineMessage/);
+});

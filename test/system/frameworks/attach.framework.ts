@@ -1,0 +1,117 @@
+/** `attach` beside an application's own routes, real WebSocket plug-ins and HTTP/2, on each runtime. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { request as httpRequest } from 'node:http';
+import { connect as connectHttp2 } from 'node:http2';
+import { request as httpsRequest } from 'node:https';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { connect, defineRequest } from '../../../src/client/index.js';
+import { install } from '../../../tools/packages.mjs';
+import { endAll, Program } from '../../support/io/program.js';
+import { createProject, type Project } from './project.js';
+
+const fixture = (name: string) => fileURLToPath(new URL(`../../support/fixtures/test-${name}.pem`, import.meta.url));
+const ca = readFileSync(fixture('cert'));
+const H2C = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABkAAQCAAAAAAIAAAAA' };
+const HANDSHAKE = {
+  connection: 'Upgrade',
+  upgrade: 'websocket',
+  'sec-websocket-version': '13',
+  'sec-websocket-key': Buffer.alloc(16).toString('base64'),
+};
+
+let project: Project;
+let runtimes: Record<string, string[]>;
+beforeAll(async () => {
+  project = await createProject('servers');
+  const [nodes, others] = [await install('nodes'), await install('bun-deno')];
+  runtimes = {
+    node: [process.execPath],
+    node26: [join(nodes, 'node26/bin/node')],
+    bun: [join(others, 'bun/bin/bun.exe')],
+    deno: [join(others, 'deno/deno'), 'run', '--allow-all', '--cached-only'],
+  };
+});
+afterEach(endAll);
+afterAll(() => project?.remove());
+
+function send(url: string, headers = {}, body?: string): Promise<string> {
+  const options = { method: body ? 'POST' : 'GET', headers: { 'content-type': 'text/plain', ...headers }, ca };
+  return new Promise((resolve) => {
+    (url.startsWith('https') ? httpsRequest : httpRequest)(url, { ...options, agent: false })
+      .on('response', async (response) => resolve(`${response.statusCode} ${(await response.toArray()).join('')}`))
+      .on('upgrade', (_response, socket) => resolve(socket.destroy() && '101'))
+      .on('error', (error) => resolve(error.message))
+      .end(body);
+  });
+}
+
+async function overHttp2(origin: string, path: string): Promise<number> {
+  const session = connectHttp2(origin, { ca });
+  const [headers] = await once(session.request({ ':path': path }).resume(), 'response');
+  session.destroy();
+  return headers[':status'];
+}
+
+test.each([
+  ...['http', 'http2', 'fastify', 'hono'].flatMap((host) => [
+    [host, 'node'],
+    [host, 'node26'],
+  ]),
+  ...['http', 'hono'].flatMap((host) => [
+    [host, 'bun'],
+    [host, 'deno'],
+  ]),
+])('attach owns exactly its paths of %s on %s', async (host, runtime) => {
+  const [command, ...args] = runtimes[runtime] as [string, ...string[]];
+  const env = { KEY_FILE: fixture('key'), CERT_FILE: fixture('cert'), NO_COLOR: '1' };
+  const program = new Program(command, [...args, 'host.js', host], env, project.folder);
+  const origin = `${host === 'http2' ? 'https' : 'http'}://127.0.0.1:${await program.prints(/port (\d+)/)}`;
+  const order = (line: string) => {
+    program.type(line);
+    return program.prints(new RegExp(`did ${line}`));
+  };
+  const others = () =>
+    Promise.all([
+      send(`${origin}/api`),
+      send(`${origin}/api`, H2C),
+      send(`${origin}/api`, H2C, 'body'),
+      send(`${origin}/own`, HANDSHAKE),
+      send(`${origin}/nothing`, HANDSHAKE),
+      send(`${origin}/gossip/other`, HANDSHAKE),
+      host === 'http2' && overHttp2(origin, '/api'),
+    ]);
+
+  const before = await others();
+  const gatewayBefore = await send(`${origin}/gossip`, HANDSHAKE);
+  expect(before[0]).toBe('200 app:');
+  expect(before[3]).toBe(host.startsWith('http') ? '200 app:' : '101');
+
+  await order('attach');
+  class Trusting extends WebSocket {
+    constructor(url: string, protocols?: string[]) {
+      super(url, protocols, { ca });
+    }
+  }
+  const client = connect({ gateways: `${origin.replace('http', 'ws')}/gossip`, WebSocket: Trusting as never });
+  onTestFinished(() => client.close());
+  const statuses: string[] = [];
+  await client.ready();
+  client.on('status', ({ status }) => statuses.push(status));
+  expect(await others()).toEqual(before);
+  for (const headers of [{}, H2C, HANDSHAKE])
+    expect(await send(`${origin}/gossip/live`, headers)).toBe('200 {"status":"connected"}');
+  expect(await send(`${origin}/gossip`, H2C)).toMatch(/^426 /);
+  if (host === 'http2') expect(await overHttp2(origin, '/gossip')).toBe(426);
+  expect(await client.request(defineRequest('hello'), null)).toBe('gateway');
+  expect(statuses).toEqual([]);
+
+  await client.close();
+  await order('close');
+  expect(await others()).toEqual(before);
+  expect(await send(`${origin}/gossip`, HANDSHAKE)).toBe(gatewayBefore);
+  expect(await send(`${origin}/gossip/ready`)).toMatch(/^503 /);
+});

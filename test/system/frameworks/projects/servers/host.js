@@ -1,0 +1,60 @@
+// An application with its own routes. It prints its port, and then obeys the lines `attach` and `close`.
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { createSecureServer } from 'node:http2';
+import process from 'node:process';
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { defineRequest } from 'isogossip';
+import { startServer } from 'isogossip/server';
+
+async function echo(request, response) {
+  let body = '';
+  for await (const chunk of request) body += chunk;
+  response.end(`app:${body}`);
+}
+
+async function listen(server) {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return server;
+}
+
+const HOSTS = {
+  http: () => listen(createServer(echo)),
+  http2() {
+    const [key, cert] = [process.env.KEY_FILE, process.env.CERT_FILE].map((path) => readFileSync(path));
+    return listen(createSecureServer({ key, cert, allowHTTP1: true }, echo));
+  },
+  async fastify() {
+    const app = (await import('fastify')).default();
+    await app.register((await import('@fastify/websocket')).default);
+    app.addHook('onRequest', () => sleep(5));
+    app.get('/own', { websocket: true }, (socket) => socket.send('own'));
+    app.all('/api', (request) => `app:${request.body ?? ''}`);
+    await app.listen({ port: 0, host: '127.0.0.1' });
+    return app.server;
+  },
+  async hono() {
+    const app = new (await import('hono')).Hono();
+    const { injectWebSocket, upgradeWebSocket } = (await import('@hono/node-ws')).createNodeWebSocket({ app });
+    app.get(
+      '/own',
+      upgradeWebSocket(() => ({ onOpen: (_event, socket) => socket.send('own') })),
+    );
+    app.all('/api', async (context) => context.text(`app:${await context.req.text()}`));
+    const server = (await import('@hono/node-server')).createAdaptorServer({ fetch: app.fetch });
+    injectWebSocket(server);
+    return listen(server);
+  },
+};
+
+const http = await HOSTS[process.argv[2]]();
+const hello = defineRequest('hello');
+const server = await startServer({ expose: [hello], env: {} });
+server.cluster.handle(hello, () => 'gateway');
+console.log(`port ${http.address().port}`);
+for await (const line of createInterface({ input: process.stdin })) {
+  await (line === 'attach' ? server.attach(http) : server.close());
+  console.log(`did ${line}`);
+}
