@@ -1,14 +1,14 @@
 /**
- * Tells a congested link from a broken one. Both leave pings and batches without an ack, but the
- * remedies for a broken one (polls, new connections, test packets) make congestion worse.
+ * Distinguishes a congested link from a broken one. Both leave pings and batches unacknowledged, but the remedies for a broken link (polls,
+ * new connections, test packets) make congestion worse.
  *
- * A broken path gives no acks, and an outage ends with one burst of late ones. Only on a congested
- * path is an ack late again for something that was sent after the previous late ack.
+ * A broken path returns no acks, and an outage ends with a single burst of late ones. So a path counts as congested only when a second ack
+ * is late for something that was sent after the previous late ack.
  */
 import type { MemberId } from '../../base/member-id.js';
 import type { Context } from '../context.js';
 
-/** A late ack counts for this many probe intervals. Source: guess, above a stretched ping's time. */
+/** How many probe intervals a late ack is remembered. Source: guess, longer than a stretched ping timeout. */
 const MEMORY = 20;
 /** Timeouts are this many times as long on a congested path. Source: measured, 20 peers at 128 kbit/s. */
 export const STRETCH = 5;
@@ -16,16 +16,16 @@ export const STRETCH = 5;
 const SHARED = 3;
 
 export class Congestion {
-  /** When each member's latest late ack arrived, and its latest repeated one. Oldest first. */
+  /** When each member's latest late ack arrived (`#late`), and its latest repeated one (`#slow`). Oldest first. */
   readonly #late = new Map<MemberId, number>();
   readonly #slow = new Map<MemberId, number>();
 
   constructor(private readonly context: Pick<Context, 'nowMs' | 'pausedUntilMs' | 'timing'>) {}
 
-  /** A connection has brought a late ack for something that has waited since `sinceMs`. */
+  /** Records a late ack, received over a connection, for something that was sent at `sinceMs`. */
   late(id: MemberId, sinceMs: number): void {
     const { nowMs, pausedUntilMs } = this.context;
-    // After a pause of our own, the ack may have been waiting to be read.
+    // If this process was paused, the ack may have arrived on time and waited to be read.
     if (nowMs < pausedUntilMs) return;
     const previousMs = this.#recent(this.#late).get(id);
     if (previousMs !== undefined && sinceMs < previousMs) return;
@@ -41,7 +41,7 @@ export class Congestion {
     return slow.size > 0 && (this.#recent(slow).has(id) || slow.size >= SHARED) ? STRETCH : 1;
   }
 
-  /** Whether a path shows signs of congestion. One late ack is none: a lost large packet causes that too. */
+  /** Whether a path shows signs of congestion. A single late ack is not enough, because a lost large packet also causes one. */
   isLikely(id: MemberId): boolean {
     return this.stretch(id) > 1 || this.#recent(this.#late).size >= SHARED;
   }

@@ -1,10 +1,10 @@
 /**
- * Finds connections that have gone silent, and has them replaced.
+ * Detects connections that have gone silent, and replaces them.
  *
- * TCP repeats what is not acknowledged after pauses that double, up to two minutes. So a connection that was used during an
- * outage stays silent for up to as long again after it, while a new connection works at once. When a ping by the reliable
- * carrier gets no ack, the carrier is told to use a new connection, and the member is pinged by that one. Source: simulation; after
- * a firewall has dropped connections for 60 s, a message takes 0.01 s, and 42 s without these pings or without a new connection.
+ * TCP retransmits with exponential backoff, up to two minutes. A connection that was used during an outage can therefore stay silent for as
+ * long again afterwards, while a new one would work at once. So when a ping over a connection gets no ack, we ask the transport to
+ * reconnect, and ping the member again. Source: simulation; after a firewall has dropped connections for 60 s, a message takes 0.01 s, and
+ * 42 s without these pings or without reconnecting.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -15,16 +15,16 @@ import { recordBytes } from '../packet-bytes.js';
 import type { Congestion } from './congestion.js';
 import { isHelping, type Pings } from './pings.js';
 
-/** So many probe intervals without an ack make a connection silent. Source: guess, 1.8 s in LAN, many round trips. */
+/** Probe intervals without an ack after which a connection counts as silent. Source: guess; 1.8 s on a LAN, many round trips. */
 const SILENT = 2;
 /**
- * So many probe intervals after a first use, connections are checked. Source: simulation; at ten broadcasts a second 30 members send 10 %
- * less than when each connection is checked one interval after any use.
+ * Probe intervals from the first use of a connection to the next check of all used connections. Source: simulation; at ten broadcasts a
+ * second, 30 members send 10 % less than if each connection were checked one interval after every use.
  */
 const PAUSE = 2;
-/** For this many probe intervals, the ack of a silent ping still shows congestion. Source: guess. */
+/** How many more probe intervals a timed-out ping is kept, so that a late ack can reveal congestion. Source: guess. */
 const LATE = 20;
-/** Packets that nobody waits for: answers to pings, and what keeps a connection open when nothing else is said. */
+/** Packet types that do not trigger a check, because no caller waits for them: pings, acks, keep-alives and joins. */
 const UNCHECKED: ReadonlySet<NativePacket['type']> = new Set(['ping', 'ack', 'neighbour', 'join', 'join-reply']);
 
 interface CheckContext extends Context {
@@ -37,39 +37,40 @@ interface CheckContext extends Context {
 interface Use {
   readonly sinceMs: number;
   isLarge: boolean;
-  /** Something large, a request, or packets over more than a probe interval. A broadcast now and then is not worth a ping. */
+  /** It carried a large packet, a request, or traffic for over a probe interval. An occasional broadcast is not worth a ping. */
   isWorthPing: boolean;
 }
 
 export class ConnectionChecks {
-  /** Pings by the reliable carrier without an ack, by their sequence numbers. */
+  /** Unacknowledged pings that were sent over a connection, by sequence number. */
   readonly #pings = new Map<number, { readonly id: MemberId; readonly sentMs: number; timer: object }>();
-  /** Until when the ping on a member's new connection may take. */
+  /** The deadline of the ping on each member's new connection. */
   readonly #renewedUntilMs = new WeakMap<MemberRow, number>();
-  /** When each member was last pinged by its connection. */
+  /** When each member was last pinged over its connection. */
   readonly #pingedMs = new WeakMap<MemberRow, number>();
   #used = new Map<MemberId, Use>();
 
   constructor(private readonly context: CheckContext) {}
 
-  /** A ping was sent by the reliable carrier. */
+  /** Starts the timeout for a ping that was sent over a connection. */
   pinged(row: MemberRow, seq: number): void {
     const { context } = this;
     const { nowMs: sentMs, paths, timing } = context;
     const silentMs = timing.probeIntervalMs * SILENT * paths.congestion.stretch(row.id);
     const timer = context.schedule(silentMs, () => {
       ping.timer = context.schedule(timing.probeIntervalMs * LATE, () => this.#pings.delete(seq));
-      // After a pause of our own its ack may wait to be read.
+      // If this process was paused, the ack may be waiting to be read.
       if (context.nowMs < context.pausedUntilMs) return;
-      // Otherwise each silent ping would start its own series of new connections, which overloads a slow member for good.
+      // Reconnect once at a time. Otherwise each timed-out ping would start its own series of reconnects, and keep a slow member
+      // overloaded.
       if (context.nowMs < (this.#renewedUntilMs.get(row) ?? 0)) return;
       context.count('connectionsRenewed');
       context.emit({ type: 'renew', address: row.address });
       if (isHelping(seq) || !isActive(row)) return;
       this.#renewedUntilMs.set(row, context.nowMs + silentMs);
       paths.doubt(row, 'reliable');
-      // Neither the old connection nor a new one: that is evidence against a suspect, as a failed dial is. It makes no new suspects: an
-      // isolated member would soon suspect all others.
+      // If the new connection is silent too, that confirms an existing suspicion, like a failed dial. It never starts a suspicion, because
+      // an isolated member would soon suspect everyone.
       const sinceMs = context.nowMs;
       context.pings.verify(row, (alive) => {
         if (!alive && row.state === 'suspect' && row.heardMs < sinceMs) context.prober.ask(row, 'failed');
@@ -80,7 +81,7 @@ export class ConnectionChecks {
     this.#pings.set(seq, ping);
   }
 
-  /** A ping got its ack, or could not be sent. */
+  /** Stops the timeout for a ping that was acknowledged or could not be sent. */
   ended(seq: number, isAcked = false): void {
     const ping = this.#pings.get(seq);
     if (!ping) return;
@@ -90,11 +91,11 @@ export class ConnectionChecks {
     if (isAcked && nowMs - ping.sentMs > timing.probeIntervalMs) paths.congestion.late(ping.id, ping.sentMs);
   }
 
-  /** Something was sent. A connection that carried it is checked soon, if that is worth a ping. */
+  /** Records an outgoing packet. If it travels over a connection, schedules a check of that connection. */
   sent(rows: readonly MemberRow[], packet: NativePacket, reliable: boolean): void {
     const { limits, nowMs, timing } = this.context;
     const isLarge = bytesOf(packet) > limits.datagramBytesMax;
-    // The asker tests whether connections work. Our answer would get stuck on a silent connection.
+    // An ack to a helper's ping: the sender is testing whether connections work, and our ack would get stuck on a silent one.
     const isTried = packet.type === 'ack' && isHelping(packet.seq);
     if (!(reliable || isLarge) || (UNCHECKED.has(packet.type) && !isTried)) return;
     if (this.#used.size === 0) this.context.schedule(timing.probeIntervalMs * PAUSE, () => this.#check());
@@ -117,7 +118,7 @@ export class ConnectionChecks {
       const stretch = paths.congestion.stretch(id);
       const pauseMs = timing.probeIntervalMs * PAUSE * stretch;
       if (stretch > 1 && nowMs - (this.#pingedMs.get(row) ?? -pauseMs) < pauseMs) continue;
-      // Some paths lose large packets.
+      // The path may be dropping only large packets.
       pings.verify(row, (alive) => {
         if (!alive && isLarge) paths.doubt(row, 'large');
       });
@@ -125,7 +126,7 @@ export class ConnectionChecks {
   }
 }
 
-/** What makes a packet large, as an estimate: payloads and records. */
+/** Estimates a packet's size from its payloads and member records. */
 function bytesOf(packet: NativePacket): number {
   if ('payload' in packet) return packet.payload.length;
   if (packet.type === 'stream') return packet.batch?.segments.reduce((sum, one) => sum + one.payload.length, 0) ?? 0;

@@ -1,7 +1,7 @@
 /**
- * Pings dead members now and then, for as long as they are remembered. So a partition heals however long it lasted, and a member that
- * starts again without seeds is found. Most pings go to members that died lately. Source: simulation, 4 members, and 60 that left long ago;
- * one that was cut off for 30 s is back after 0.3 s; when all the dead are pinged alike, after 11 s.
+ * Pings dead members occasionally, for as long as they stay in the member table. This heals a partition however long it lasted, and finds a
+ * member that restarted without seeds. Most pings go to members that died recently. Source: simulation, 4 members and 60 that left long
+ * ago; a member that was cut off for 30 s is back after 0.3 s, and after 11 s if all dead members are pinged equally.
  */
 import { isHttpAlone } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
@@ -9,9 +9,9 @@ import type { Members } from '../membership/members.js';
 import { isActive, type MemberRow } from '../membership/row.js';
 import type { Pings } from './pings.js';
 
-/** For so long a dead member is pinged often. Source: Linux, which gives up a connection after some 15 minutes as well. */
+/** How long a death counts as recent. Source: Linux, which also gives up on a connection after about 15 minutes. */
 const RECENT_MS = 15 * 60_000;
-/** One ping in so many goes to any dead member, and one in so many by the reliable carrier. Source: guess. */
+/** One in this many pings picks among all dead members, and one in this many uses a connection. Source: guess. */
 const SELDOM = 4;
 
 interface DeadContext extends Context {
@@ -21,7 +21,7 @@ interface DeadContext extends Context {
 }
 
 export class DeadMembers {
-  /** How many members had died lately when we last looked. */
+  /** The number of recently dead members at the last ping. */
   #recent = 0;
 
   constructor(private readonly context: DeadContext) {}
@@ -37,7 +37,7 @@ export class DeadMembers {
     else context.putOff(pauseMs, next);
   }
 
-  /** Each of the recently dead is pinged by some member about once in a probe interval; no member pings less often than the option says. */
+  /** Aims for one ping per recently dead member and probe interval across the cluster. At most `deadProbeIntervalMs`. */
   get #pauseMs(): number {
     const { members, timing } = this.context;
     const { probeIntervalMs, deadProbeIntervalMs } = timing;
@@ -60,14 +60,14 @@ export class DeadMembers {
     const hasNoReturnAddress = isNative && (isHttpAlone(row.address) || row.tcpOnly || self.tcpOnly);
     if (!isNative || hasNoReturnAddress || random.below(SELDOM) === 0) {
       pings.verify(row, (alive, _refused, unsent) => {
-        // A new process that takes the ping does not know us, and neither HTTP nor TCP tells it where to answer: we join it.
+        // A restarted process that receives the ping does not know us, and HTTP and TCP give it no return address. So we join it.
         if (hasNoReturnAddress && !alive && !unsent && !members.atAddress(row.address).some(isActive))
           contacts.contact(row.address);
       });
       return;
     }
-    // A datagram also reaches a new process there that knows nobody: it answers by joining us. It does not say that the member is
-    // dead: one that hears and is not heard would refute that in vain, again and again. A member that answers is told.
+    // A datagram also reaches a restarted process that knows no members, which responds by joining us. The ping omits the member's death: a
+    // member that can receive but not send would refute it in vain, over and over. We report the death once the member responds.
     const seq = pings.expectAck(row.id, timing.probeIntervalMs, (alive) => {
       if (alive) pings.verify(row, undefined, ['datagram', 'reliable']);
     });

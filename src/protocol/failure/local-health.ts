@@ -1,7 +1,7 @@
 /**
- * Finds out whether our own link or process is at fault when others are silent.
- *
- * @source Lifeguard (2017) §III-A, the score. That a member notices when it is isolated is ours.
+ * Tracks whether our own link or process is the reason that other members seem silent. A member that is slow itself lengthens its probe
+ * timeouts, so that it does not accuse healthy members.
+ * @source Lifeguard (2017) §III-A for the score. The detection of isolation is our addition.
  */
 import type { Context } from '../context.js';
 
@@ -10,13 +10,13 @@ interface HealthContext extends Pick<Context, 'nowMs' | 'timing'> {
 }
 
 export class LocalHealth {
-  /** 0 is healthy. Each point stretches timeouts by one more of their length. */
+  /** 0 is healthy. The probe interval and timeouts are multiplied by `1 + score`. */
   score = 0;
-  /** When a member last did not answer a probe in time. */
+  /** When one of our probes last timed out. */
   unansweredMs = Number.NEGATIVE_INFINITY;
-  /** From this time on we are isolated, unless a packet arrives. */
+  /** We count as isolated from this time on, unless a packet arrives first. */
   #isolatedMs = Number.POSITIVE_INFINITY;
-  /** We declared a member dead all the same. Source: simulation; when 19 of 20 die, the last one knows after 47 s, and after 66 s without this. */
+  /** We declared a member dead while isolated. Source: simulation; when 19 of 20 die, the last knows after 47 s, or 66 s without this. */
   isAlone = false;
 
   constructor(private readonly context: HealthContext) {}
@@ -28,20 +28,20 @@ export class LocalHealth {
     this.context.refutation.recover();
   }
 
-  /** No packet has come for a while, from anybody. Source: Lifeguard's experiment; 24 false deaths, and 8,942 when such members judge. */
+  /** No packet has arrived from anyone for a while. Source: Lifeguard's experiment; 24 false deaths, or 8,942 without this check. */
   get isIsolated(): boolean {
     return this.context.nowMs > this.#isolatedMs;
   }
 
-  /** A packet arrived, from any member. */
+  /** Records that a packet arrived, from any member. */
   heard(): void {
-    /** Probe intervals without a packet that make us isolated: in each, a member probes us or answers. Source: guess. */
+    /** Probe intervals without a packet before we count as isolated. Normally each interval brings a ping or an ack. Source: guess. */
     const SILENCE = 2;
     this.#isolatedMs = this.context.nowMs + this.context.timing.probeIntervalMs * SILENCE;
     this.isAlone = false;
   }
 
-  /** A member is declared dead. If we are isolated, the others are gone: their silence says nothing about our own link any more. */
+  /** Called when we declare a member dead. If we are isolated, we conclude that the others are gone, and stop blaming our link. */
   declaredDead(): void {
     if (!this.isIsolated) return;
     this.isAlone = true;

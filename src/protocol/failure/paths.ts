@@ -1,8 +1,8 @@
 /**
- * Finds members that only one carrier reaches, as behind a firewall that blocks either datagrams or connections, and members that
- * only small packets reach, as through a tunnel that silently drops large ones. When a carrier fails toward a living member, it is tried
- * again until the fault is certain. Then an incident begins, which ends when the carrier works again. While datagrams are lost, connections
- * carry their packets. Source: simulation, 8 members; one without datagrams learns of changes after 0.04 s, and without this never.
+ * Diagnoses partly broken paths to live members: a firewall that blocks only UDP or only TCP, or a tunnel that silently drops large
+ * packets. When one transport fails, we retest it until the fault is certain. We then open an incident, which ends when the transport works
+ * again. While UDP is blocked, its packets go over connections. Source: simulation, 8 members; a member without UDP learns of changes after
+ * 0.04 s, and never without this fallback.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -14,12 +14,12 @@ import { Congestion, STRETCH } from './congestion.js';
 import type { Pings } from './pings.js';
 
 /**
- * The ways to send. `large`: a connection, by packets as large as the path is said to take. `any`: a datagram and a connection.
+ * The kinds of path ("carriers") that we test. `large` is a connection with full-size packets, and `any` is UDP and a connection together.
  *
- * - `tries` in a row must fail: single datagrams are lost everywhere, and a process that starts again refuses connections for a moment.
- *   Source: simulation, 8 members; at 20 % loss each warns wrongly every two hours, at 10 % none does.
- * - `patience` is how many probe intervals a try has. Large packets need a new connection, and some may be lost.
- * - `pause` is how many probe intervals lie between two tries when it is certain. Large packets may hold up others.
+ * - `tries`: consecutive failures that make the fault certain. Any network loses single datagrams, and a restarting process briefly refuses
+ *   connections. Source: simulation, 8 members; at 20 % loss each warns wrongly every two hours, and at 10 % never.
+ * - `patience`: the timeout of one test, in probe intervals. Large packets need a new connection, and some may be lost.
+ * - `pause`: probe intervals between tests once the fault is certain. Large packets may block other traffic.
  */
 const CARRIERS = {
   datagram: { tries: 8, patience: 1, pause: 10, code: 'datagrams-lost' },
@@ -34,13 +34,13 @@ const MESSAGES: Record<Carrier, string> = {
   large: 'receives small packets, but large TCP packets are lost; allow ICMP, or set a smaller MTU',
   any: 'responds to other members, but not to this one; allow UDP and TCP in both directions',
 };
-/** Probe intervals between two tries until it is certain. Source: guess. */
+/** Probe intervals between tests until the fault is certain. Source: guess. */
 const PAUSE = 0.5;
-/** For this many probe intervals, a late ack shows that a connection is only slow. Source: guess. */
+/** An ack within this many probe intervals shows that a connection is slow, not broken. Source: guess. */
 const LATE = 10;
-/** Pieces of news that make a ping large: 10 kB, and compressed 2 kB still. Source: the most that a packet has. */
+/** Membership updates that pad a large ping to 10 kB, or 2 kB compressed. Source: the maximum for one packet. */
 const FILLING = 256;
-/** Without a datagram from anybody for so many probe intervals none reach us: in each somebody asks us, or answers. Source: guess. */
+/** Probe intervals without any datagram before we assume that none reach us. Normally each brings a ping or an ack. Source: guess. */
 const SILENCE = 5;
 
 interface PathContext extends Context {
@@ -50,11 +50,11 @@ interface PathContext extends Context {
 }
 
 export class Paths {
-  /** How many tries have failed, by carrier and member. */
+  /** The number of failed tests, by kind of path and member. An entry means that the path is being tested. */
   readonly #failed = { datagram: new Map<MemberId, number>(), reliable: new Map(), large: new Map(), any: new Map() };
   /** Members that datagrams do not reach. */
   readonly #lost = new Set<MemberId>();
-  /** When a datagram last came, from anybody. */
+  /** When we last received a datagram from anyone. */
   datagramMs = Number.NEGATIVE_INFINITY;
 
   readonly congestion: Congestion;
@@ -63,7 +63,7 @@ export class Paths {
     this.congestion = new Congestion(context);
   }
 
-  /** Whether what is for a member must not be sent by datagrams. */
+  /** Whether packets for a member must go over a connection, because UDP does not work. */
   losesDatagrams({ id, tcpOnly }: { id: MemberId; tcpOnly?: boolean | undefined }): boolean {
     const { nowMs, timing } = this.context;
     if (tcpOnly) return true;
@@ -84,19 +84,19 @@ export class Paths {
     return this.congestion.isLikely(id) ? 'pass' : 'doubted';
   }
 
-  /** A member has acknowledged data that a connection carried. */
+  /** Called when a member has acknowledged data that we sent over a connection. */
   connected(row: MemberRow): void {
     this.#passed(row, 'reliable');
   }
 
-  /** A carrier has worked after all, so the tries that have failed prove nothing. */
+  /** The path has worked after all, so reset its count of failed tests. */
   #passed({ id }: MemberRow, carrier: 'reliable' | 'large'): void {
     if (!this.#failed[carrier].get(id)) return;
     this.#failed[carrier].set(id, 0);
     this.context.incidents.end(CARRIERS[carrier].code, id);
   }
 
-  /** A carrier has failed toward a member that may live. */
+  /** Starts testing one kind of path, after it has failed for a member that may be alive. */
   doubt(row: MemberRow, carrier: Carrier): void {
     if (row.dialect !== 'native' || row.via || !isActive(row) || this.#failed[carrier].has(row.id)) return;
     this.#failed[carrier].set(row.id, 0);
@@ -119,9 +119,9 @@ export class Paths {
             // The ack may have come over TCP, which does not explain the UDP ping that was lost.
             if (carrier === 'any') this.doubt(row, 'datagram');
           }
-          // Another member has just reached it.
+          // A helper reached the member just before, so it is alive and the failure counts.
           else if (carrier === 'any') this.#tried(row, carrier, true);
-          // The other carrier shows whether it lives.
+          // Use the other transport to find out whether the member is alive at all.
           else
             this.#ping(row, carrier === 'reliable' ? 'datagram' : 'reliable', (lives) =>
               this.#tried(row, carrier, lives),
@@ -131,8 +131,8 @@ export class Paths {
   }
 
   #tried(row: MemberRow, carrier: Carrier, lives: boolean): void {
-    // Without an answer by either carrier the member is dead, which we shall know soon, or slow: that shows nothing.
-    // After a pause of our own, the ack may have been waiting to be read.
+    // If neither transport gets an ack, the member is dead or slow, and the test says nothing about the path. Nor does it count if this
+    // process was paused, because the ack may have been waiting to be read.
     const counts = lives && this.context.nowMs >= this.context.pausedUntilMs;
     const failed = (this.#failed[carrier].get(row.id) ?? 0) + Number(counts);
     this.#failed[carrier].set(row.id, failed);
@@ -144,14 +144,14 @@ export class Paths {
     this.#trySoon(row, carrier);
   }
 
-  /** The carrier works, or the member is gone. */
+  /** Ends the tests and any incident, because the path works or the member is gone. */
   #trust({ id }: MemberRow, carrier: Carrier): void {
     this.#failed[carrier].delete(id);
     if (carrier === 'datagram') this.#lost.delete(id);
     this.context.incidents.end(CARRIERS[carrier].code, id);
   }
 
-  /** Pings by one carrier, whatever is known of the path. */
+  /** Sends a test ping over one kind of path, bypassing the fallback from UDP to connections. */
   #ping(row: MemberRow, carrier: Carrier, done: (answers: boolean) => void): void {
     const { nowMs: sentMs, pings, self, timing } = this.context;
     let isOver = false;
@@ -174,7 +174,7 @@ export class Paths {
     }
   }
 
-  /** News that a member ignores, since it is older than what it knows of itself; its numbers compress little. */
+  /** Padding: updates about the receiver itself, which it ignores as outdated. Their random incarnations compress badly. */
   #filling({ id, incarnation: present }: MemberRow): News[] {
     const { random, self } = this.context;
     return Array.from({ length: FILLING }, () => {

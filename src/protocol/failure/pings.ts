@@ -1,6 +1,5 @@
 /**
- * Pings and their acks. A ping has a sequence number that cannot be guessed from earlier ones, so only a member that received the ping
- * can acknowledge it.
+ * Sends pings and matches acks to them. Sequence numbers are random, so only a member that received a ping can acknowledge it.
  *
  * @source SWIM §3.1; Lifeguard §III-A (the nack).
  */
@@ -10,23 +9,23 @@ import type { NativePacket, News } from '../../wire/packet.js';
 import type { Context, PacketSource } from '../context.js';
 import type { MemberRow } from '../membership/row.js';
 
-/** After a refused connection an ack may still arrive by a datagram, for this share of the probe timeout, which is many times a round trip. */
+/** After a refused connection, wait this fraction of the probe timeout for an ack over UDP. That is many round trips. */
 export const REFUSED_WAIT = 0.2;
-/** Pings under way at the same time, our own included. Source: guess; a healthy member has one or two. */
+/** We refuse to ping for others while this many pings are in flight, ours included. Source: guess; a healthy member has one or two. */
 const PENDING_MAX = 1024;
-/** The nack leaves after this share of the timeout, so that it arrives within the asker's. Source: Lifeguard §III-A. */
+/** A helper sends its nack after this fraction of the timeout, so that it reaches the prober in time. Source: Lifeguard §III-A. */
 const NACK_SHARE = 0.8;
 
 export interface PendingAck {
-  /** Takes an ack. @returns false when its sender may not answer for the target. */
+  /** Handles an ack. @returns false if its sender may not respond for the target. */
   acked(from: MemberId): boolean;
-  /** A helper could not reach the target; `refused`: nobody listened at its address. */
+  /** A helper could not reach the target. `refused`: its connection was refused. */
   nacked(from: MemberId, refused: boolean): void;
-  /** A ping with this number could not be sent; `refused`: nobody listens at the address. @returns whether that matters here. */
+  /** The ping could not be sent. `refused`: the connection was refused. @returns whether this object has handled the failure. */
   unsent(refused: boolean): boolean;
 }
 
-/** Called once; `refused`: nobody listened at the target's address; `unsent`: for that or another reason the ping did not leave. */
+/** Called once with a ping's result. `refused`: the connection was refused. `unsent`: the ping could not be sent, for any reason. */
 export type PingDone = (alive: boolean, refused: boolean, unsent?: boolean) => void;
 
 export interface PingContext extends Context {
@@ -45,14 +44,14 @@ export class Pings {
     return this.#pending.size;
   }
 
-  /** Whether we can ping a member at all. A leaf is watched by its gateway. */
+  /** Whether we can ping a member. Only its gateway monitors a leaf, and a Go peer needs the v1 plug-in. */
   canPing(row: MemberRow): boolean {
     return !row.via && (row.dialect === 'native' || this.context.goRules !== undefined);
   }
 
   /**
-   * Waits for an ack.
-   * @param helping - no answer is no evidence, as when the ping is for another member: its number is odd, those of all others are even.
+   * Registers a wait for an ack.
+   * @param helping - a failure is no evidence against the target, as when we ping for another member. Only such pings get odd numbers.
    * @returns the sequence number that the ping must carry.
    */
   add(pending: PendingAck, helping: boolean): number {
@@ -63,12 +62,12 @@ export class Pings {
     return seq;
   }
 
-  /** Stops waiting. @returns false when the wait was over already. */
+  /** Stops waiting. @returns false if the wait had already ended. */
   end(seq: number, pending: PendingAck): boolean {
     return this.#pending.get(seq) === pending && this.#pending.delete(seq);
   }
 
-  /** Waits for the ack of one ping, as {@link add} does. The target need not be a member yet. */
+  /** Like {@link add}, with a timeout and a callback. The target need not be a member yet. */
   expectAck(target: MemberId, timeoutMs: number, done: PingDone, helping = false): number {
     const { context } = this;
     let [isRefused, isUnsent] = [false, false];
@@ -95,7 +94,7 @@ export class Pings {
     return seq;
   }
 
-  /** Pings a member once. No helper is asked, and silence starts no suspicion. */
+  /** Pings a member once. Unlike a probe, this uses no helpers, and a timeout starts no suspicion. */
   verify(
     row: MemberRow,
     done: PingDone = () => {},
@@ -123,7 +122,7 @@ export class Pings {
     if (pending) {
       if (!pending.acked(from)) this.context.drop('acksFromOthers', from);
     } else if (isMember) this.context.count('lateAcks');
-    // We never pinged a stranger.
+    // An ack from an unknown sender cannot be a late one: we never pinged it.
     else this.context.drop('repliesNobodyAskedFor', from);
   }
 
@@ -131,14 +130,14 @@ export class Pings {
     this.#pending.get(seq)?.nacked(from, refused);
   }
 
-  /** A ping could not be sent. @returns false when that is evidence against the member; what a helper finds never is. */
+  /** Reports that a ping could not be sent. @returns false if the caller should treat that as evidence against the member. */
   unsent(seq: number, refused: boolean): boolean {
     this.context.connections.ended(seq);
     return this.#pending.get(seq)?.unsent(refused) || isHelping(seq);
   }
 }
 
-/** Whether a ping was sent for another member, however long ago: what comes of it is no evidence of ours. */
+/** Whether a ping's failure is no evidence, as when it was sent for another member. The number shows this even after the ping has ended. */
 export function isHelping(seq: number): boolean {
   return seq % 2 === 1;
 }
@@ -148,7 +147,7 @@ interface ResponderContext extends Context {
   readonly contacts: { contact(address: string): void };
 }
 
-/** Answers pings, and pings another member once for one that cannot reach it. A helper asks nobody else, whatever it finds. */
+/** Acknowledges pings, and acts as a helper: it pings a target once for another member. A helper never involves further members. */
 export class Responder {
   constructor(private readonly context: ResponderContext) {}
 
@@ -157,9 +156,9 @@ export class Responder {
     if (sender) {
       pings.send(sender, seq, source.reliable, 'ack');
     } else if (source.address !== undefined) {
-      // A stranger knows us, after a restart or when we have lost our view: we answer, and join it. Source: simulation; a new process that
-      // joins nobody where one of 3 members died is found after 1 s, and never without this.
-      // We neither take news from it nor tell it any: anybody can write a ping, with any return address.
+      // The sender knows us but we do not know it, because we restarted or lost our table. Acknowledge, and join it. Source: simulation; a
+      // process without seeds that replaces one of 3 members is found after 1 s, and never without this. We exchange no membership updates
+      // with it, because anyone can forge a ping and its return address.
       this.context.count('pingsFromStrangers');
       this.context.send(source.address, { type: 'ack', seq, from: self.id, news: [] }, false);
       contacts.contact(source.address);

@@ -1,9 +1,9 @@
 /**
- * Whose turn it is to be probed. In each interval every member probes the member that is the same number of places further in the ring
- * of ids. With equal views and clocks each member is then probed exactly once; where those differ it is chance, as in SWIM. Source:
- * simulation, 32 members; a dead one is suspected after 2.5 intervals at the latest, and by chance after 4.9.
+ * Chooses the member to probe in each interval. All members sort the ids into a ring, and use the clock to pick the same offset from their
+ * own position. If their tables and clocks agree, every member is probed exactly once per interval. Otherwise the targets are in effect
+ * random, as in SWIM. Source: simulation, 32 members; a dead one is suspected within 2.5 intervals, or 4.9 with random targets.
  *
- * @source SWIM §4.3 (in turn, so that no member waits for ever). The common step of all around the ring is ours.
+ * @source SWIM §4.3 (round-robin probing, which bounds the detection time). The shared offset is our addition.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -21,7 +21,7 @@ interface OrderContext extends Context {
 }
 
 export class ProbeOrder {
-  /** The others that can be dialled, in the order of their ids. Members with equal tables have equal lists. */
+  /** The sorted ids of the other active members, without leaves. */
   #ids: MemberId[] = [];
 
   constructor(private readonly context: OrderContext) {}
@@ -29,7 +29,7 @@ export class ProbeOrder {
   start(): void {
     const { context } = this;
     const { probeIntervalMs } = context.timing;
-    // Members begin at different moments.
+    // Start at a random time, so that members do not all probe at once.
     context.schedule(context.random.unit() * probeIntervalMs, () => this.#interval());
   }
 
@@ -42,15 +42,15 @@ export class ProbeOrder {
 
   #probeNext(): void {
     const target = this.#next();
-    // A probe of a Go peer costs a connection. Such peers send so much that a recent packet will do.
+    // Probing a Go peer costs a connection. Go peers send often, so a recent packet from one replaces the probe.
     const { nowMs, prober, self, timing } = this.context;
     const heard = target?.dialect === 'v1' && target.heardMs > nowMs - timing.probeIntervalMs && self.state === 'alive';
     if (target && !heard) prober.ask(target);
   }
 
-  /** The step of an interval leads each member to another target, and within N intervals to each target once. */
+  /** The target for this interval. Each member gets a different one, and visits every target once in N intervals. */
   #next(): MemberRow | undefined {
-    /** A prime above every size of a ring, so that its steps reach all places. Source: Knuth's multiplier for hashing. */
+    /** A prime larger than any ring, so that its multiples reach every position. Source: Knuth's multiplier for hashing. */
     const STEP = 2_654_435_761;
     const { config, nowMs, pings, timing, self, members } = this.context;
     const { length: size } = this.#ids;
@@ -64,7 +64,7 @@ export class ProbeOrder {
     return undefined;
   }
 
-  /** A row appeared, changed its state or is gone. */
+  /** Adds a member to the ring or removes it, after its state has changed. */
   changed(id: MemberId, isTarget: boolean): void {
     const at = this.#placeOf(id);
     if ((this.#ids[at] === id) === isTarget) return;
@@ -72,12 +72,12 @@ export class ProbeOrder {
     else this.#ids.splice(at, 1);
   }
 
-  /** Where an id stands or would stand. */
+  /** The index of an id in the ring, or where it would be inserted. */
   #placeOf(id: MemberId): number {
     return lowerBound(this.#ids, (other) => other < id);
   }
 
-  /** Others appeared that are known already, in the order of their ids. */
+  /** Replaces the whole ring with these sorted ids. */
   adopt(ids: MemberId[]): void {
     this.#ids = ids;
   }

@@ -1,11 +1,12 @@
 /**
- * One probe of a member: a ping; then the same question through k helpers and by the reliable carrier; then suspicion.
+ * Probes one member, as in SWIM. We ping it over UDP. If no ack arrives within the probe timeout, we ask k other members ("helpers") to
+ * ping it, in case only our own path is broken, and we also ping it over a connection, in case UDP is blocked. If there is still no ack at
+ * the end of the probe interval, the member becomes a suspect, and `suspicion.ts` takes over.
  *
- * When a connection to the target is refused, the helpers are asked at once to connect as well. If two are refused too and no
- * ack arrives, the evidence is hard. Source: simulation; a killed one of 20 members is suspected after 0.09 s, without this 0.9 s.
- *
- * @source SWIM §3.1 (indirect probes); Lifeguard §III-A (nacks, local health); memberlist (the reliable fallback ping). Evidence
- *   is ours.
+ * A refused connection suggests that the process is gone, so we ask the helpers at once to connect too. If two of them are refused and no
+ * ack arrives, that is "hard evidence", and the probe fails early. Source: simulation; a killed member of 20 is suspected after 0.09 s, or
+ * 0.9 s without this.
+ * @source SWIM §3.1 (indirect probes); Lifeguard §III-A (nacks, local health); memberlist (the TCP fallback). Evidence is our addition.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -16,8 +17,8 @@ import { type PendingAck, type PingContext, type Pings, REFUSED_WAIT } from './p
 import type { SuspicionTable } from './suspicion.js';
 
 /**
- * Evidence against a member, beside its silence. `closed`: the member closed its connection, so we try a new one. `failed`: the reliable
- * carrier could not reach it. `refused`: nobody listens at its address.
+ * A sign of failure other than a missing ack. `closed`: the member closed its connection, so we try a new one. `failed`: the reliable
+ * transport could not reach it. `refused`: nothing listens at its address.
  */
 type Evidence = 'closed' | 'failed' | 'refused';
 
@@ -25,21 +26,21 @@ interface ProbeContext extends Context {
   readonly health: LocalHealth;
   readonly pings: Pings;
   readonly goRules: PingContext['goRules'];
-  /** Hears that a member did not ack the first ping, a datagram, in time, or acked only that of a helper. */
+  /** Told when the first UDP ping timed out, but the target (`datagram`) or a helper (`any`) acknowledged later. */
   readonly paths: { doubt(row: MemberRow, carrier: 'datagram' | 'any'): void };
   readonly suspicion: Pick<SuspicionTable, 'suspect' | 'refused'>;
 }
 
-/** The open probes of a member, one at a time for each target. */
+/** Runs this member's probes, at most one at a time for each target. */
 export class Prober {
-  /** Open rounds, and those that ended a moment ago. */
+  /** Probes in progress, and those that ended recently. */
   readonly #rounds = new Set<ProbeRound>();
 
   constructor(private readonly context: ProbeContext) {}
 
   /**
-   * Probes a member now, whatever its turn.
-   * @param evidence - found when we ourselves wanted something of the member; absent: it is the member's turn.
+   * Probes a member now. If a probe of it is already running, adds the evidence to that one.
+   * @param evidence - the connection failure that prompted the probe. Absent for a periodic probe.
    */
   ask(row: MemberRow, evidence?: Evidence): void {
     const { context } = this;
@@ -68,22 +69,22 @@ class ProbeRound implements PendingAck {
   readonly seq: number;
   readonly #startMs: number;
   #helpers: readonly MemberRow[] = [];
-  /** Helpers that could not reach the target either, and those of them whose connections were refused. */
+  /** Helpers that could not reach the target either, and those among them whose connection was refused. */
   readonly #nacked: MemberId[] = [];
   readonly #refusedHelpers: MemberId[] = [];
-  /** From this time on a refused connection of ours counts. Until then an ack may be under way. */
+  /** When our own refused connection starts to count. Until then an ack may still be in flight. */
   #refusedMs: number | undefined;
   #askHelpers: object | undefined;
-  /** The first ping, a datagram, got no ack in time. */
+  /** The first ping was not acknowledged within the probe timeout. */
   #late = false;
   /**
-   * An ended round is kept for a while. After a failure a late ack still shows that the target lives. After an ack, more evidence of the same
-   * kind dials no more. Source: simulation; where connections break twice a second, 171 frames are sent, and 513 without this.
+   * A finished probe is kept for a while. If it failed, a late ack still shows that the target is alive. If it succeeded, further evidence
+   * opens no new connection. Source: simulation; when connections break twice a second, 171 frames are sent, or 513 without this.
    */
   state: 'open' | 'answered' | 'failed' = 'open';
   keptUntilMs = Number.POSITIVE_INFINITY;
 
-  /** @param evidence - there is evidence beside silence. */
+  /** @param evidence - a connection to the target has closed or failed. */
   constructor(
     private readonly context: ProbeContext,
     readonly row: MemberRow,
@@ -112,7 +113,7 @@ class ProbeRound implements PendingAck {
     context.schedule(context.timing.probeIntervalMs * stretch, () => this.#end(false));
   }
 
-  /** Pings by the reliable carrier, which may find that nobody listens. */
+  /** Pings over a connection. Unlike UDP, this reveals when nothing listens at the address. */
   connect(): void {
     if (this.row.dialect === 'native') this.context.pings.send(this.row, this.seq, true);
   }
@@ -151,7 +152,7 @@ class ProbeRound implements PendingAck {
     return true;
   }
 
-  /** No ack arrived in time: asks helpers, and tries the reliable carrier. */
+  /** The direct ping timed out: ask helpers to ping the target, and try a connection ourselves. */
   #timedOut(): void {
     if (this.state !== 'open' || this.#helpers.length > 0) return;
     this.#late = true;
@@ -160,11 +161,11 @@ class ProbeRound implements PendingAck {
     if (!this.evidence) this.connect();
   }
 
-  /** @param dial - the helpers are to connect as well. */
+  /** Starts the indirect probe. @param dial - the helpers should also try a connection. */
   #askOthers(dial: boolean): void {
     const { context, row } = this;
     context.count('indirectProbes');
-    // A new process at the target's address acks the target's pings, which would look like a helper's ack.
+    // Skip helpers at the target's address. Such a restarted process acks our direct pings, which would look like a helper's ack.
     const fits = (other: MemberRow) =>
       other.state === 'alive' && other.address !== row.address && (row.dialect === 'native' || other.bilingual);
     if (this.#helpers.length === 0)
@@ -173,7 +174,7 @@ class ProbeRound implements PendingAck {
     context.send(this.#helpers, packet, false);
   }
 
-  /** Nobody listens at the target's address. Helpers look as well; an ack that is under way has a moment left. */
+  /** Our connection was refused. Ask helpers to connect too, and wait briefly for an ack that may be in flight. */
   #refused(): void {
     if (this.#refusedMs !== undefined) return;
     const waitMs = this.context.timing.probeTimeoutMs * REFUSED_WAIT;
@@ -182,12 +183,12 @@ class ProbeRound implements PendingAck {
     this.context.schedule(waitMs, () => this.#endIfRefused());
   }
 
-  /** Ends early when the target refused connections of ours and of the helpers. */
+  /** Fails the probe early if the target refused both us and the helpers. */
   #endIfRefused(): void {
     if (this.context.nowMs >= (this.#refusedMs ?? Number.POSITIVE_INFINITY) && this.#isHard) this.#end(false);
   }
 
-  /** Whether three members were refused, or all there are. A member that is alone with the target has nobody to ask. */
+  /** Whether we and two helpers were refused. With one helper, one is enough; with only the target left, our own refusal is. */
   get #isHard(): boolean {
     if (this.#refusedMs === undefined || this.#refusedHelpers.length < Math.min(2, this.#helpers.length)) return false;
     return this.#helpers.length > 0 || this.context.members.natives().length <= 1;
@@ -197,30 +198,31 @@ class ProbeRound implements PendingAck {
     if (this.state !== 'open') return;
     const { context, row } = this;
     const { health, nowMs, suspicion } = context;
-    // This timer would wake an idle member for nothing.
+    // Cancel the timer, or it would wake an idle member for nothing.
     context.timers.cancel(this.#askHelpers);
-    // Any new packet from the target proves that it lives. Source: simulation, 30 % loss; Go peers are suspected 41 times, 78 without this.
+    // Any fresh packet from the target counts as an ack. Source: simulation, 30 % loss; Go peers are suspected 41 times, or 78 without
+    // this.
     this.state = alive || row.heardMs > this.#startMs ? 'answered' : 'failed';
     this.keptUntilMs = nowMs + context.timing.probeIntervalMs * 2;
     if (this.state === 'answered') {
-      // When a link is back, all probes that evidence began are answered at once. Source: simulation; a member whose link comes and goes dies 2
-      // times, and up to 4 times when these answers count.
+      // Only periodic probes improve local health: when a link comes back, all probes started by evidence succeed at once. Source:
+      // simulation; a member with a flapping link dies 2 times, or up to 4 times if those count.
       if (this.evidence) return;
-      // While we are dead, a late answer says nothing: the link may still come and go. Source: simulation, 96 such links; when it counts for us, 2
-      // members die more than 3 times before they stay dead. When it counts against us, one of 7 that lose 14 % of their packets stays dead for
-      // minutes.
+      // While flap damping keeps us dead, a late ack is neutral, because the link may still be flapping. Source: simulation, 96 such links.
+      // If it improved the score, 2 members would die more than 3 times before staying dead. If it worsened the score, one of 7 members
+      // with 14 % packet loss would stay dead for minutes.
       health.adjust(this.#late && context.self.state === 'dead' ? 0 : -1);
       return;
     }
-    // Our process stood still: the silence proves nothing.
+    // This process was paused, so the missing ack proves nothing.
     if (nowMs < context.pausedUntilMs) return;
     context.count('probesFailed');
     if (!isActive(row)) return;
     if (context.self.state === 'dead') {
-      // Our own link still fails, unless nobody listens there. Source: simulation, the same; without this such a member dies up to 6 times.
+      // Our link is still failing, unless the target refused us. Source: the same simulation; without this a member dies up to 6 times.
       if (this.#refusedMs === undefined) health.adjust(Number.POSITIVE_INFINITY);
     } else if (row.state === 'alive' && !this.evidence) {
-      // The silence of a suspect, or of a member that refused a connection, says nothing about our own health.
+      // Each helper that sent no nack suggests a fault on our side. A target that is already suspect, or whose connection failed, does not.
       health.adjust(this.#helpers.length > 0 ? this.#helpers.length - this.#nacked.length : 1);
     }
     suspicion.suspect(row, this.#nacked, this.evidence);
@@ -228,7 +230,7 @@ class ProbeRound implements PendingAck {
   }
 }
 
-/** Such a list is short: a set for each of them would cost more than all the rest of a probe. */
+/** Adds an id unless it is present. The lists are short, and creating a Set for each would cost more than the rest of a probe. */
 function add(list: MemberId[], id: MemberId): void {
   if (!list.includes(id)) list.push(id);
 }

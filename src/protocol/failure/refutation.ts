@@ -1,11 +1,11 @@
 /**
- * Refutes what others say of us, with an incarnation that outranks theirs.
+ * Refutes claims that we are suspect or dead, by announcing that we are alive with a higher incarnation.
  *
- * Flap damping is the exception. A member that is declared dead again within minutes, while others do not answer it, has a link that comes
- * and goes. It does not refute: it stays dead until its local health is perfect. Source: simulation, 12 members; in 10 minutes others see
- * such a member die 2 times, and 15 times without this rule.
+ * The exception is flap damping. If we are declared dead twice within minutes while our own probes time out, our link is probably flapping.
+ * We then stay dead until our local health is perfect. Source: simulation, 12 members; in 10 minutes the others see such a member die 2
+ * times, or 15 times without damping.
  *
- * @source SWIM (2002) §4.2 (refutation); the damping is ours, for Rapid's (2018) §7 flip-flop links.
+ * @source SWIM (2002) §4.2 (refutation). The damping is our addition, for the flip-flop links of Rapid (2018) §7.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -22,47 +22,47 @@ interface RefutationContext extends Context {
   readonly news: { addState(row: MemberRow, by: MemberId): void; retract(): void };
   readonly suspicion: { restart(): void };
   readonly goRules: { metadataChanged(): void } | undefined;
-  /** At a gateway, the rules of its leaves. */
+  /** At a gateway, the host of its leaves. */
   readonly leaves: { readonly host: { receive(event: { kind: 'close' }): void } | undefined };
 }
 
-/** For so long a death is remembered. Source: guess, several times what a link takes that fails again and again. */
+/** Two deaths within this time suggest a flapping link. Source: guess, several periods of such a link. */
 const FLAP_MS = 300_000;
 /**
- * When a member is back from the dead, a partition has ended: for so many probe intervals, deaths say nothing about our link. Source:
- * simulation, 150 partitions of 2 to 12 members: 8 members whose link works stay dead for half a minute, and 22 without this.
+ * A dead member's return means that a partition has healed. For this many probe intervals, we do not blame our link for our own death.
+ * Source: simulation, 150 partitions of 2 to 12 members; 8 members with working links stay dead for half a minute, or 22 without this.
  */
 const REUNION = 2;
 /**
- * A link that has brought all answers for so many intervals works. Source: the slowest turn, three times; in a simulation one false accuser keeps a
- * member dead for 97 % of the time without this.
+ * Our link counts as working after this many intervals without a probe timeout. Source: three probes at the worst health score; in a
+ * simulation, one false accuser keeps a member dead for 97 % of the time without this.
  */
 const ANSWERED = 27;
 
 export class Refutation {
-  /** No incarnation after this one was declared dead. */
+  /** Reports of our death up to this incarnation have already been handled. */
   #died: bigint;
-  /** To be declared dead once more until then shows a link that comes and goes. */
+  /** Another death before this time suggests a flapping link. */
   #dampsUntilMs = Number.NEGATIVE_INFINITY;
   #reunitedMs = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly context: RefutationContext) {
-    // What a former life of ours died of says nothing about this one.
+    // Ignore the deaths of earlier processes with our id.
     this.#died = context.self.incarnation - 1n;
   }
 
-  /** A member is back from the dead. */
+  /** Called when a dead member is alive again. */
   reunited(): void {
     this.#reunitedMs = this.context.nowMs;
   }
 
-  /** All members that we asked lately have answered. */
+  /** Whether all our recent probes were acknowledged in time. */
   get #isAnswered(): boolean {
     const { health, nowMs, timing } = this.context;
     return nowMs >= health.unansweredMs + timing.probeIntervalMs * ANSWERED;
   }
 
-  /** Our local health or the membership has changed: we are alive again when our link works, or when nobody is there to say otherwise. */
+  /** Ends flap damping once our local health is perfect or no native peer is left. Called when health or membership changes. */
   recover(): void {
     const { health, members, self } = this.context;
     if (self.state !== 'dead' || (health.score > 0 && members.natives().length > 0)) return;
@@ -72,7 +72,7 @@ export class Refutation {
     this.context.goRules?.metadataChanged();
   }
 
-  /** Others held us dead. Our suspicions and accusations may come from the same fault. */
+  /** We were declared dead. The same fault may have caused our own accusations, so withdraw them and restart our suspicions. */
   #wasDead(): void {
     this.context.suspicion.restart();
     this.context.news.retract();
@@ -86,7 +86,7 @@ export class Refutation {
 
   #stayDead(): void {
     const { context } = this;
-    // From the worst score on it takes more answers in a row than a link gives that comes and goes.
+    // Recovering from the worst score takes more consecutive acks than a flapping link delivers.
     context.health.adjust(Number.POSITIVE_INFINITY);
     this.#renew('dead');
     context.goRules?.metadataChanged();
@@ -94,20 +94,20 @@ export class Refutation {
     context.emit({ type: 'log', level: 'warn', message: 'our link fails again and again: dead until it works' });
   }
 
-  /** Takes an opinion about us. @param by - who told us. */
+  /** Handles a membership update about ourselves, and refutes it if needed. @param by - the member that sent it. */
   answer({ incarnation, state, address, version = 0n }: Omit<Opinion, 'id'>, by: MemberId): void {
     const { health, hlc, members, news, nowMs, pausedUntilMs, self, suspicion, timing } = this.context;
     if (self.state === 'leaving') return;
     if (version > self.version) {
-      // A former life of ours had a clock ahead of this one: what we say of ourselves now must be newer.
+      // An earlier process with our id had a clock ahead of ours. Publish our record again with a newer version.
       hlc.observe(version);
       members.updateSelf();
     }
     hlc.observe(incarnation);
     const isNewDeath = state === 'dead' && incarnation > this.#died;
     if (isNewDeath) {
-      // It was our link, unless our process stood still, a partition has ended, or a member says it that is dead for us. Source: simulation, 48
-      // partitions of 2 to 12 members; all are whole after 1.2 s, and without the last condition one is after 40 s.
+      // Blame our link, unless this process was paused, a partition has just healed, or we consider the sender dead. Source: simulation, 48
+      // partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one takes 40 s.
       const wasLink =
         nowMs >= Math.max(pausedUntilMs, this.#reunitedMs + timing.probeIntervalMs * REUNION) &&
         (members.get(by)?.state ?? 'dead') !== 'dead';
@@ -125,8 +125,8 @@ export class Refutation {
       if (state !== 'dead') news.addState(self, self.id);
       this.recover();
     } else if (incarnation < self.incarnation && !isNewDeath) {
-      // Answered long ago, and somebody has not heard it. Source: simulation; where a gateway's link comes and goes, its leaves go to another, and
-      // without this 4 of 5 members hold one of them dead.
+      // We refuted this earlier, but the sender missed it, so gossip our state again. Source: simulation; when leaves move away from a
+      // gateway with a flapping link, 4 of 5 members consider one of them dead without this.
       if (state !== 'alive') news.addState(self, self.id);
     } else if (incarnation > self.incarnation || state !== 'alive') {
       if (state !== 'alive') {

@@ -1,6 +1,6 @@
 /**
- * Suspicion: the time between silence and the verdict that a member is dead. It shrinks as independent members confirm it. A refutation
- * ends it, and hard evidence found twice cuts it short. An isolated member gives no verdict for a while: its own link may be at fault.
+ * Times suspicions. A suspect has a timeout in which to refute, after which we declare it dead. The timeout shrinks as other members
+ * independently confirm the suspicion, and refused connections cut it short. An isolated member waits longer: its own link may be at fault.
  *
  * @source Lifeguard (2017) §III-B, suspicion timeouts; SWIM §4.2.
  */
@@ -13,9 +13,9 @@ import type { MemberRow } from '../membership/row.js';
 import type { LocalHealth } from './local-health.js';
 import type { Pings } from './pings.js';
 
-/** A verdict waits this long after progress on a slow link. Source: measured; TCP's retransmissions pause for several seconds. */
+/** How long progress on a slow link postpones a suspect's death. Source: measured; TCP retransmissions pause for several seconds. */
 const SLOW_MS = 10_000;
-/** The cipher does not cover progress, so it counts only this long after a packet. Source: 1 MiB takes 66 s at 128 kbit/s. */
+/** Progress is not authenticated, so it counts only this long after a packet or the suspicion's start. Source: 1 MiB takes 66 s at 128 kbit/s. */
 const UNPROVEN_MS_MAX = 90_000;
 
 interface SuspicionContext extends Context {
@@ -30,10 +30,10 @@ interface SuspicionContext extends Context {
 interface Suspicion {
   startMs: number;
   minMs: number;
-  /** Confirmations after which the minimum is reached. */
+  /** The number of confirmations that reduces the timeout to `minMs`. */
   k: number;
   witnesses: Set<MemberId>;
-  /** When hard evidence was first found. */
+  /** When a probe first found hard evidence: refused connections, both ours and the helpers'. */
   hardMs?: number;
 }
 
@@ -55,17 +55,18 @@ export class SuspicionTable {
   /** How long a leaf may take to reach another gateway: as long as an unconfirmed suspicion, or longer. */
   get #leafMs(): number {
     /**
-     * A leaf may notice only after two of its ping intervals, and dial in vain before it finds a gateway. Source: simulation; with
-     * 12 s, one in ten leaves in trouble was declared dead.
+     * A leaf may need two of its ping intervals to notice, and several attempts to find a gateway. Source: simulation; with 12 s, one in
+     * ten affected leaves was declared dead.
      */
     const LEAF_MS_MIN = 24_000;
     return Math.max(LEAF_MS_MIN, this.#shortestMs * this.context.timing.suspicionMaxMult);
   }
 
   /**
-   * We ourselves found a member silent.
-   * @param helpers - they pinged it for us, and found the same. Source: simulation; a silent one of 5 members is dead 0.5 s sooner by them.
-   * @param evidence - there was evidence beside silence.
+   * Starts or confirms a suspicion after our own probe has failed.
+   * @param helpers - those that sent a nack. Each is a confirmation. Source: simulation; a silent member of 5 is declared dead 0.5 s
+   * sooner.
+   * @param evidence - a connection to the member also closed or failed.
    */
   suspect(row: MemberRow, helpers: readonly MemberId[], evidence: boolean): void {
     const { members, observer, self } = this.context;
@@ -74,20 +75,20 @@ export class SuspicionTable {
       members.mergeState(row, row.incarnation, 'suspect', self.id);
     } else this.confirm(row, self.id);
     for (const helper of helpers) this.confirm(row, helper, true);
-    /** A refused dial or a closed connection. Source: simulation, 2 of 3 members go silent; both are dead after 4 s, without it 12 s. */
+    /** A failed connection counts as one more witness. Source: simulation, 2 of 3 members go silent; both are dead after 4 s, or 12 s without. */
     const EVIDENCE: MemberId = 'evidence';
     if (evidence) this.confirm(row, EVIDENCE, true);
   }
 
   /**
-   * A suspect refuses connections: a verdict when that is found twice, with a pause. Source: simulation; a killed one of 20 members is dead
-   * after 0.7 s, without this 2.4 s. Without the pause all others declare a process dead that starts again within 0.5 s.
+   * Declares a suspect dead when two probes, with a pause between them, find hard evidence. Source: simulation; a killed member of 20 is
+   * dead after 0.7 s, or 2.4 s without this. Without the pause, a process that restarts within 0.5 s is declared dead by all others.
    */
   refused(row: MemberRow, hard: boolean): void {
     const { context } = this;
     const suspicion = this.#running.get(row.id);
     if (!suspicion) return;
-    /** The pause in probe intervals. Source: guess, half a second in LAN, within which most processes are back. */
+    /** The pause in probe intervals. Source: guess; half a second on a LAN, in which most processes restart. */
     const PAUSE = 0.6;
     const pauseMs = context.timing.probeIntervalMs * PAUSE;
     if (hard) {
@@ -103,8 +104,8 @@ export class SuspicionTable {
   }
 
   /**
-   * A transfer to or from a member advances. If it is a suspect, the link has become slow, and its
-   * refutation waits behind the bytes in flight.
+   * Called when a transfer to or from a member makes progress. A suspect then gets more time, because its link is only slow and its
+   * refutation is queued behind the bytes in flight.
    */
   progressed(row: MemberRow): void {
     const { nowMs } = this.context;
@@ -112,16 +113,16 @@ export class SuspicionTable {
     this.#slowUntilMs.set(row, nowMs + SLOW_MS);
   }
 
-  /** The member is not in the table any more. */
+  /** Drops the suspicion of a member that was removed from the table. */
   end(id: MemberId): void {
     this.#running.delete(id);
   }
 
-  /** A row's `(incarnation, state)` changed: starts, restarts or ends its suspicion. */
+  /** Starts, restarts or ends a member's suspicion after its state or incarnation has changed. */
   stateChanged(row: MemberRow, by: MemberId): void {
     this.#running.delete(row.id);
     if (row.state !== 'suspect') return;
-    // Only its gateway watches a leaf, so nobody can confirm; the leaf has time to reach another gateway.
+    // Only its gateway monitors a leaf, so no member can confirm. The leaf gets a fixed time to reach another gateway.
     const minMs = row.via ? this.#leafMs : this.#shortestMs;
     const suspicion: Suspicion = {
       startMs: this.context.nowMs,
@@ -133,9 +134,9 @@ export class SuspicionTable {
     this.#arm(row.id, suspicion);
   }
 
-  /** Counts who can confirm: other members of our own kind that are not suspects themselves. */
+  /** The number of confirmations to expect: other native members that are alive, up to K. */
   #confirmers(): number {
-    /** Independent confirmations after which a suspicion has shrunk to its minimum. Source: Lifeguard §III-B, K. */
+    /** Independent confirmations that reduce the timeout to its minimum. Source: Lifeguard §III-B, K. */
     const CONFIRMATIONS = 3;
     let others = 0;
     for (const { state } of this.context.members.natives()) if (state === 'alive' && ++others === CONFIRMATIONS) break;
@@ -143,8 +144,8 @@ export class SuspicionTable {
   }
 
   /**
-   * One more independent witness: the suspicion gets shorter, and its news travels once more under the name of the witness.
-   * @param quiet - the witness is known to us alone: the others get no news of it.
+   * Adds an independent confirmation. This shortens the timeout, and gossips the suspicion again in the name of the new witness.
+   * @param quiet - count the confirmation locally, without gossiping it.
    */
   confirm(row: MemberRow, by: MemberId, quiet = false): void {
     const suspicion = this.#running.get(row.id);
@@ -154,7 +155,7 @@ export class SuspicionTable {
     this.#arm(row.id, suspicion);
   }
 
-  /** When the suspicion ends with a verdict, unless more witnesses or a sign of life change that. */
+  /** The current deadline. It falls from the maximum to the minimum with the logarithm of the number of witnesses. */
   #endMs({ k, minMs, startMs, witnesses }: Suspicion): number {
     const part = k > 0 ? log(witnesses.size, k + 1) : 1;
     const maxMs = minMs * this.context.timing.suspicionMaxMult;
@@ -170,25 +171,25 @@ export class SuspicionTable {
     const row = members.get(id);
     if (this.#running.get(id) !== suspicion || !row) return;
     const stretch = row.via ? 1 : paths.congestion.stretch(id);
-    // The deadline has moved, or the timer came a rounding step early.
+    // The deadline has moved, or rounding made the timer fire early.
     if (nowMs < this.#endMs(suspicion)) this.#arm(id, suspicion);
     else if (
-      // Our process stood still. Source: simulation; one of 10 members wakes and declares nobody dead, and without this all others.
+      // This process was paused. Source: simulation; without this, one of 10 members wakes and declares all others dead.
       nowMs < pausedUntilMs ||
-      // The suspect has sent something since. Source: simulation; where one of 16 is not heard for a while, 68 false deaths, 73 without this.
+      // The suspect has sent a packet since. Source: simulation, one of 16 is muted for a while; 68 false deaths, or 73 without this.
       row.heardMs > suspicion.startMs ||
       // Its refutation waits in the queue of a slow or congested link.
       nowMs < (this.#slowUntilMs.get(row) ?? 0) ||
       (stretch > 1 && nowMs < row.stateMs + suspicion.minMs * stretch) ||
-      // Our own link fails again and again, but we hear others: they will tell us if this member is dead.
+      // Our own link is flapping, but we still receive packets. The others will report it if this member is dead.
       (self.state === 'dead' && !health.isIsolated) ||
-      // Our own link may be at fault. If that goes on for long, the others are gone.
+      // We are isolated, so our own link may be at fault. After twice the longest timeout, conclude that the others are gone.
       (health.isIsolated &&
         members.hasAlivePeer &&
         !health.isAlone &&
         nowMs < row.stateMs + 2 * suspicion.minMs * timing.suspicionMaxMult)
     ) {
-      // Postpone the verdict, and tell the suspect.
+      // Restart the timeout, and ping the suspect so that it learns of the suspicion.
       suspicion.startMs = nowMs;
       // The suspect may have started while we were counted as dead. Then it does not know us, and only the datagram reaches it.
       if (!row.via) pings.verify(row, undefined, ['reliable', 'datagram']);
@@ -201,13 +202,13 @@ export class SuspicionTable {
     this.context.count('deathsDeclared');
     health.declaredDead();
     this.context.observer?.found(row, { kind });
-    // Every member times the suspicion of a leaf itself, so we do not gossip the death. Only the leaf's own gateway gossips its verdict.
+    // Every member times a leaf's suspicion itself, so only the leaf's own gateway gossips its death.
     members.mergeState(row, row.incarnation, 'dead', self.id, row.via !== undefined && row.via !== self.id);
   }
 
   /**
-   * Our own link failed: each suspect gets its whole time once more. Source: simulation, one-way faults among 32 members, 8 runs: without
-   * this, healthy members took each other for dead 34 times, and with it never.
+   * Restarts all suspicion timeouts, because our own link has failed. Source: simulation, one-way faults among 32 members, 8 runs; healthy
+   * members never declared each other dead, but did so 34 times without this.
    */
   restart(): void {
     for (const suspicion of this.#running.values()) suspicion.startMs = this.context.nowMs;

@@ -33,7 +33,7 @@ test('a congested link delivers everything without a warning', 3, (seed) => {
 });
 
 // This is not a property: 2 of 300 seeds have a false death. With unstretched suspicions, most have.
-example.each([1, 2])('congestion gets no member declared dead: seed %i', (seed) => {
+example.each([1, 2])('congestion causes no false death: seed %i', (seed) => {
   const sim = overloaded(seed, 20);
   until(sim, () => sim.deliveries.length === 20 * JOBS, 60_000);
   expect(sim.running().filter((member) => sim.stats(member).deathsDeclared)).toEqual([]);

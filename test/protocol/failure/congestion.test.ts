@@ -1,4 +1,4 @@
-/** How late acks tell congestion from an outage and from lost large packets. */
+/** Late acks distinguish congestion from an outage and from lost large packets. */
 import { expect, test } from 'vitest';
 import { Congestion } from '../../../src/protocol/failure/congestion.js';
 import { Paths } from '../../../src/protocol/failure/paths.js';

@@ -1,4 +1,4 @@
-/** Failure detection: the dead are found by everyone in time, and nobody alive is ever taken for dead. */
+/** Failure detection: every member detects a crash in time, and no live member is declared dead. */
 import { expect } from 'vitest';
 import { PRESETS } from '../../../src/cluster/options.js';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
@@ -11,19 +11,19 @@ const test = seeded();
 /** Ten minutes in CI. */
 const LONG_MS = tries(600_000, 120_000);
 
-/** Everyone who was seen in a state, by anybody. */
+/** The members that any other member has seen in one of these states. */
 function seenAs(sim: Simulation, ...states: string[]): number[] {
   return [...new Set(sim.events.filter(({ state }) => states.includes(state)).map(({ about }) => about))];
 }
 
-test('a silent member is suspected, then dead, at everyone within the bound', 5, (seed) => {
+test('a silent member is declared dead within the bound', 5, (seed) => {
   for (const members of some([2, 30, 3, 4], 2)) {
     const sim = joined(seed, members);
     sim.run(10_000);
     const gone = members - 1;
     sim.crash(gone, 'silent');
     const crashedMs = sim.nowMs;
-    // Three others cut a suspicion short; without them it lasts 2 × 0.9 s × 6. Before it somebody's turn has to come.
+    // Without three confirmations the suspicion lasts 2 × 0.9 s × 6, and it starts only after a probe has failed.
     until(sim, () => allSee(sim, gone, 'dead'), members > 4 ? 5500 : 14_800);
     for (const i of sim.running()) {
       const states = sim.events
@@ -36,19 +36,19 @@ test('a silent member is suspected, then dead, at everyone within the bound', 5,
   }
 });
 
-test('at 10 % loss nobody alive is taken for dead', 4, (seed) => {
+test('10 % packet loss causes no false death', 4, (seed) => {
   const sim = joined(seed, 20, { loss: 0.1, jitterMs: 20 });
   sim.run(LONG_MS);
   expect(seenAs(sim, 'dead')).toEqual([]);
 });
 
-test('nor at 20 % loss on a slow, jittery network that duplicates, reorders and flips bits', 2, (seed) => {
+test('20 % loss, jitter and corruption cause no false death', 2, (seed) => {
   const sim = joined(seed, 12, { delayMs: 40, jitterMs: 200, loss: 0.2, duplicate: 0.1, reorder: 0.1, corrupt: 0.02 });
   sim.run(LONG_MS);
   expect(seenAs(sim, 'dead')).toEqual([]);
 });
 
-test('a cut between two members makes nobody suspect, for others reach both, and costs little', 3, (seed) => {
+test('indirect probes cheaply bridge a cut between two members', 3, (seed) => {
   for (const ways of ['one', 'both'] as const) {
     const sim = joined(seed, 8);
     sim.cut(2, 5, ways);
@@ -56,20 +56,20 @@ test('a cut between two members makes nobody suspect, for others reach both, and
     sim.run(300_000);
     expect(seenAs(sim, 'suspect', 'dead')).toEqual([]);
     expect(sim.stats(2).indirectProbes).toBeGreaterThan(0);
-    // A ping, an ack, and what an interval in seven costs more.
+    // A ping and an ack per interval, plus an indirect probe in one interval of seven.
     const intervals = 300_000 / PRESETS.lan.probeIntervalMs;
     if (seed === 1 && ways === 'both') expect((sim.traffic(2).datagrams - before) / intervals).toBeLessThan(4);
   }
 });
 
-test('a slow member is not taken for dead, and takes nobody for dead', 2, (seed) => {
+test('a slow member neither dies nor declares others dead', 2, (seed) => {
   const sim = joined(seed, 10);
   sim.slow(4, 900);
   sim.run(300_000);
   expect(seenAs(sim, 'dead')).toEqual([]);
 });
 
-test('a leaver is leaving, later dead, never suspect', 5, (seed) => {
+test('a leaving member becomes dead without being suspected', 5, (seed) => {
   for (const loss of [0, 0.1]) {
     const sim = joined(seed, 20, { loss });
     sim.run(5000);
@@ -83,7 +83,7 @@ test('a leaver is leaving, later dead, never suspect', 5, (seed) => {
   }
 });
 
-test('nor is one whose neighbours in a large cluster see it close its connections', 2, (seed) => {
+test('closing connections on leave causes no suspicion', 2, (seed) => {
   const sim = createSimulation({ seed, members: tries(100, 60) });
   sim.connectAll();
   sim.run(5000);
@@ -96,7 +96,7 @@ test('nor is one whose neighbours in a large cluster see it close its connection
   expect(allSee(sim, 3, 'leaving')).toBe(true);
 });
 
-test('a member that hears nobody, or that nobody hears, is dead, and makes nobody else suspect for long', 3, (seed) => {
+test('a one-way fault kills only the affected member', 3, (seed) => {
   for (const ways of ['unhearing', 'unheard'] as const) {
     const sim = joined(seed, 12);
     const others = sim.running().filter((i) => i !== 7);
@@ -111,40 +111,36 @@ test('a member that hears nobody, or that nobody hears, is dead, and makes nobod
   }
 });
 
-test(
-  'who neither sends nor receives for a while declares many dead in plain SWIM, and here nobody, not by what waited for it either',
-  2,
-  (seed) => {
-    const run = (suspicionMaxMult: number) => {
-      const sim = joined(seed, 32, {}, { timing: { suspicionMaxMult } });
-      const stuck = sim.running().filter((i) => i % 2 === 0);
-      const fromMs = sim.nowMs;
-      while (sim.nowMs < fromMs + 40_000) {
-        for (const member of stuck) sim.suspend(member, 8192, 'io');
-        sim.run(8192 + 64);
-      }
-      return sim.events.filter((e) => e.atMs >= fromMs && e.state === 'dead' && !stuck.includes(e.about)).length;
-    };
-    // That this is hard, one seed shows.
-    if (seed === 1) expect(asPlainSwim(() => run(1))).toBeGreaterThan(0);
-    expect(run(6)).toBe(0);
-  },
-);
+test('stalled members declare no false deaths, unlike plain SWIM', 2, (seed) => {
+  const run = (suspicionMaxMult: number) => {
+    const sim = joined(seed, 32, {}, { timing: { suspicionMaxMult } });
+    const stuck = sim.running().filter((i) => i % 2 === 0);
+    const fromMs = sim.nowMs;
+    while (sim.nowMs < fromMs + 40_000) {
+      for (const member of stuck) sim.suspend(member, 8192, 'io');
+      sim.run(8192 + 64);
+    }
+    return sim.events.filter((e) => e.atMs >= fromMs && e.state === 'dead' && !stuck.includes(e.about)).length;
+  };
+  // One seed is enough to show that plain SWIM fails here.
+  if (seed === 1) expect(asPlainSwim(() => run(1))).toBeGreaterThan(0);
+  expect(run(6)).toBe(0);
+});
 
-test('whose network is gone declares nobody dead, also while leaves are suspect whose gateway has died', 3, (seed) => {
+test('an isolated member with suspect leaves declares no member dead', 3, (seed) => {
   const { sim } = world(seed, { members: 20, gateways: 1, leaves: 40 });
   const members = sim.running().filter((i) => i < 20);
   sim.crash(0);
   until(sim, () => members.every((i) => i === 0 || sim.state(i, 0) === 'dead'), 20_000);
   sim.partition([[1], sim.running().filter((i) => i !== 1)]);
   sim.run(20_000);
-  // These are more than there are members.
+  // The suspicions outnumber the full members.
   expect(sim.stats(1).suspicionsRunning).toBeGreaterThan(40);
   const dead = sim.events.filter(({ at, about, state }) => at === 1 && about < 20 && state === 'dead');
   expect(dead.map(({ about }) => about)).toEqual([0]);
 });
 
-test('who is alone of many that died hears nobody either, and still finds them all', 2, (seed) => {
+test('a sole survivor eventually declares all others dead', 2, (seed) => {
   for (const [members, boundMs] of [
     [3, 8000],
     [20, 120_000],
@@ -154,7 +150,7 @@ test('who is alone of many that died hears nobody either, and still finds them a
     for (const other of others) sim.crash(other, 'silent');
     const crashedMs = sim.nowMs;
     until(sim, () => others.every((i) => sim.state(0, i) === 'dead'), boundMs);
-    // A suspicion that nobody confirms takes 14 s at most at 20 members, and is put off for as long.
+    // An unconfirmed suspicion takes at most 14 s with 20 members, and isolation postpones it.
     expect(sim.events.find((e) => e.atMs > crashedMs && e.state === 'dead')?.atMs).toBeLessThan(crashedMs + 50_000);
   }
 });

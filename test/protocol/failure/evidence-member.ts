@@ -1,6 +1,6 @@
 /**
- * A member in a process of its own for `evidence.io.test.ts`: says `ready`, binds when a line comes on standard input, joins,
- * says `joined`, and lives until it is killed.
+ * A member process for `evidence.io.test.ts`. It prints `ready`, binds when it reads a line on standard input, joins, prints `joined`, and
+ * runs until it is killed.
  */
 import { createInterface } from 'node:readline';
 import { createCluster } from '../../../src/index.js';

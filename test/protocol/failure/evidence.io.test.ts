@@ -1,7 +1,6 @@
 /**
- * Real processes that are killed, killed and started again, or frozen: in which order the others see what, and who finds it by
- * what. How long it takes is the benchmark's to say; here the preset is so slow that silence alone would take far longer than
- * a test may.
+ * Kills, restarts and freezes real processes, and checks the order of the states that others see and the evidence behind them. The
+ * benchmark measures the timing. The preset here is so slow that detection by timeouts alone would take far longer than a test may.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -21,7 +20,7 @@ afterEach(async () => {
 const ID = '0192f0c1-2233-7abc-8def-0123456789ab';
 const hello = defineMessage<string>(129);
 
-/** Members in this process. They note what they see of others' states. */
+/** Starts members in this process, and records the state changes that each one sees. */
 async function members(count: number): Promise<{ clusters: Cluster[]; seen: string[][] }> {
   const clusters: Cluster[] = [];
   const seen: string[][] = [];
@@ -43,7 +42,7 @@ async function members(count: number): Promise<{ clusters: Cluster[]; seen: stri
   return { clusters, seen };
 }
 
-/** A member in a process of its own, loaded; it binds and joins when it is told to. */
+/** Spawns a member process, which binds and joins when `start` is called. */
 async function processOf(bind: string, seed: string): Promise<{ child: ChildProcess; start(): Promise<void> }> {
   const child = spawn(process.execPath, [program, bind, seed, ID], { stdio: ['pipe', 'pipe', 'inherit'] });
   closing.push(() => child.kill('SIGKILL'));
@@ -63,7 +62,7 @@ async function processOf(bind: string, seed: string): Promise<{ child: ChildProc
   };
 }
 
-/** A cluster of three here and one process, to which each of them has an open connection. */
+/** Three members in this process, each with an open connection to a fourth in a child process. */
 async function cluster(): Promise<Awaited<ReturnType<typeof members>> & { child: ChildProcess; address: string }> {
   const found = await members(3);
   const seed = found.clusters[0] as Cluster;
@@ -77,16 +76,16 @@ async function cluster(): Promise<Awaited<ReturnType<typeof members>> & { child:
 
 const evidenceOf = (clusters: Cluster[]) => clusters.map((one) => one.stats().evidence ?? 0);
 
-test('a process that is killed is suspect at once, then dead, for all', { timeout: 60_000 }, async () => {
+test('a killed process is suspected at once, then dead', { timeout: 60_000 }, async () => {
   const { clusters, seen, child } = await cluster();
   child.kill('SIGKILL');
   const expected = ['alive', 'suspect', 'dead'];
   await vi.waitFor(() => expect(seen).toEqual([expected, expected, expected]), 25_000);
-  // By silence alone it would have taken half a minute and more.
+  // Timeouts alone would have taken over half a minute.
   expect(Math.max(...evidenceOf(clusters))).toBeGreaterThan(0);
 });
 
-test('one that is killed and starts again in between is not dead at all', { timeout: 60_000 }, async () => {
+test('a process that restarts quickly is never declared dead', { timeout: 60_000 }, async () => {
   const { clusters, seen, child, address } = await cluster();
   const next = await processOf(address, (clusters[0] as Cluster).address);
   const gone = new Promise((resolve) => child.once('exit', resolve));
@@ -100,7 +99,7 @@ test('one that is killed and starts again in between is not dead at all', { time
   expect(Math.max(...evidenceOf(clusters))).toBeGreaterThan(0);
 });
 
-test('one that stands still for a moment is no evidence against itself, and not dead', {
+test('a briefly paused process causes no evidence or death', {
   timeout: 60_000,
 }, async () => {
   const { clusters, seen, child } = await cluster();
@@ -108,7 +107,7 @@ test('one that stands still for a moment is no evidence against itself, and not 
   needsPosix('SIGSTOP');
   child.kill('SIGSTOP');
   const failed = () => clusters.some((one) => (one.stats().indirectProbes ?? 0) > 0);
-  // Once somebody has asked others because of its silence it may go on.
+  // Resume it once a member has noticed its silence.
   await vi.waitFor(() => expect(failed()).toBe(true), 30_000);
   child.kill('SIGCONT');
   await vi.waitFor(() => {

@@ -1,4 +1,4 @@
-/** Evidence beyond silence: a process that was killed is found at once, one that starts again in between is not dead. */
+/** Refused connections: a killed process is detected at once, and one that restarts quickly is not declared dead. */
 import { expect } from 'vitest';
 import type { Simulation } from '../../../src/testing/index.js';
 import { allSee, joined, until } from '../../support/sim/cluster.js';
@@ -16,7 +16,7 @@ function cluster(seed: number, members: number): { sim: Simulation; victim: numb
   return { sim, victim };
 }
 
-test('a killed process is dead for all within a second or so', 5, (seed) => {
+test('a killed process is declared dead in about a second', 5, (seed) => {
   for (const members of [2, 3, 30]) {
     const { sim, victim } = cluster(seed, members);
     sim.crash(victim);
@@ -25,7 +25,7 @@ test('a killed process is dead for all within a second or so', 5, (seed) => {
   }
 });
 
-test('a process that starts again half a second later is not dead at all', 5, (seed) => {
+test('a restart within half a second causes no death', 5, (seed) => {
   for (const members of [2, 3, 30]) {
     const { sim, victim } = cluster(seed, members);
     sim.crash(victim);
@@ -38,7 +38,7 @@ test('a process that starts again half a second later is not dead at all', 5, (s
   }
 });
 
-test('nor is one whose successor knows nobody yet', 3, (seed) => {
+test('a quick restart without seeds causes no death', 3, (seed) => {
   const { sim, victim } = cluster(seed, 5);
   sim.crash(victim);
   sim.run(400);
@@ -47,7 +47,7 @@ test('nor is one whose successor knows nobody yet', 3, (seed) => {
   expect(sim.events.filter(({ state }) => state === 'dead')).toEqual([]);
 });
 
-test('a new member at the address of one that was killed is not suspected', 3, (seed) => {
+test("a new member at a killed member's address is not suspected", 3, (seed) => {
   const { sim, victim } = cluster(seed, 10);
   sim.crash(victim);
   sim.run(400);
@@ -58,7 +58,7 @@ test('a new member at the address of one that was killed is not suspected', 3, (
   expect(sim.events.filter(({ about, state }) => about !== victim && state !== 'alive')).toEqual([]);
 });
 
-test('connections that only break are no deaths', 3, (seed) => {
+test('broken connections alone cause no deaths', 3, (seed) => {
   const { sim, victim } = cluster(seed, 10);
   for (let i = 0; i < 20; i++) {
     sim.carrier.broken(sim.address(victim), { ...sim.carrier, index: victim, process: 'killed' } as never);

@@ -1,4 +1,4 @@
-/** Who comes and goes: a link that fails again and again is found out, and who has only stood still or been apart is back at once. */
+/** Flap damping: a member with a flapping link stays dead, while one that was only paused or partitioned returns at once. */
 import { expect } from 'vitest';
 import type { Simulation } from '../../../src/testing/index.js';
 import { some, tries } from '../../support/effort.js';
@@ -10,37 +10,37 @@ const test = seeded();
 
 const cluster = (seed: number, members: number) => connected(seed, members, {}, 10_000);
 
-/** How often others have declared a member dead: the most of any of them. */
+/** The most times that any one member has seen this member die. */
 function deaths(sim: Simulation, member: number): number {
   const dead = sim.events.filter(({ at, about, state }) => at !== member && about === member && state === 'dead');
   return Math.max(...sim.running().map((i) => dead.filter(({ at }) => at === i).length));
 }
 
-/** How long it takes until all are alive for all, after something has ended. */
+/** How long the cluster takes to recover after a fault has ended. */
 function backAfterMs(sim: Simulation, back = () => sim.converged()): number {
   const fromMs = sim.nowMs;
   return sim.runUntil(back, 300_000) ? sim.nowMs - fromMs : Number.POSITIVE_INFINITY;
 }
 
-test('whose link fails and works in turn is dead twice, then until it is well; nobody else ever is', 8, (seed) => {
+test('a flapping member stays dead until its link recovers', 8, (seed) => {
   for (const ways of ['in', 'out', 'both'] as const) {
     for (const everyMs of some([20_000, 8000], 1)) {
       const sim = cluster(seed, 12);
       sim.flipFlop(5, { everyMs, ways });
-      // One seed shows that it stays so for long.
+      // One seed checks that it stays dead for a long time.
       sim.run(seed === 1 ? tries(900_000, 300_000) : 300_000);
-      // Once more where it refuted the suspicion before it heard that it had been dead.
+      // A third death is possible if it refuted the suspicion before it learned of its death.
       expect(deaths(sim, 5)).toBeLessThanOrEqual(3);
       expect(allSee(sim, 5, 'dead')).toBe(true);
       expect(sim.state(5, 5)).toBe('dead');
       expect(sim.events.filter(({ at, about, state }) => at !== 5 && about !== 5 && state === 'dead')).toEqual([]);
       sim.flipFlop(5, undefined);
       expect(backAfterMs(sim)).toBeLessThan(60_000);
-      // When it is believed again depends on nothing but the time: two seeds are enough.
+      // Recovery depends only on time, so two seeds are enough.
       if (seed > 2) continue;
       sim.run(400_000);
       expect(sim.converged()).toBe(true);
-      // Long since well, it is believed at once again.
+      // After a long healthy period, it refutes a death at once again.
       sim.partition([[5], sim.running().filter((i) => i !== 5)]);
       sim.run(20_000);
       expect(sim.state(0, 5)).toBe('dead');
@@ -50,7 +50,7 @@ test('whose link fails and works in turn is dead twice, then until it is well; n
   }
 });
 
-/** A cluster in which a member says itself that it is dead, and whose link is well from now on. */
+/** A cluster in which flap damping keeps one member dead, and that member's link has just recovered. */
 function deadForItsLink(seed: number, members: number): Simulation {
   const sim = cluster(seed, members);
   sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
@@ -59,7 +59,7 @@ function deadForItsLink(seed: number, members: number): Simulation {
   return sim;
 }
 
-test('who is dead for its link while all others go is alive again, and who comes finds it', 4, (seed) => {
+test('a damped member revives when all others are gone', 4, (seed) => {
   const sim = deadForItsLink(seed, 8);
   const others = [1, 2, 3, 4, 5, 6, 7];
   for (const gone of others) sim.crash(gone, 'silent');
@@ -71,19 +71,15 @@ test('who is dead for its link while all others go is alive again, and who comes
   expect(backAfterMs(sim)).toBeLessThan(30_000);
 });
 
-test(
-  'who joins through such a member is told that it did not answer, and has joined when the link works',
-  4,
-  (seed) => {
-    const sim = deadForItsLink(seed, 8);
-    const joined = sim.join(sim.addMember(), 0);
-    sim.runUntil(() => joined.settled, 30_000);
-    expect(joined.error).toMatchObject({ code: 'ERR_JOIN_FAILED' });
-    expect(backAfterMs(sim)).toBeLessThan(90_000);
-  },
-);
+test('a join through a damped member fails until it recovers', 4, (seed) => {
+  const sim = deadForItsLink(seed, 8);
+  const joined = sim.join(sim.addMember(), 0);
+  sim.runUntil(() => joined.settled, 30_000);
+  expect(joined.error).toMatchObject({ code: 'ERR_JOIN_FAILED' });
+  expect(backAfterMs(sim)).toBeLessThan(90_000);
+});
 
-test('whose link works again is back within a minute, on average, where each seventh packet is lost', 2, (seed) => {
+test('a damped member recovers within a minute despite packet loss', 2, (seed) => {
   const back = upTo(10).map((run) => {
     const network = { loss: 0.073, corrupt: 0.072 };
     const sim = connected(seed * 100 + run, 15, { network }, 3000);
@@ -95,7 +91,7 @@ test('whose link works again is back within a minute, on average, where each sev
   expect(back.reduce((sum, ms) => sum + ms) / back.length).toBeLessThan(60_000);
 });
 
-test('members and halves that are apart again and again find each other within seconds', 4, (seed) => {
+test('repeated partitions each heal within seconds', 4, (seed) => {
   for (const size of [2, 4, 8]) {
     const sim = cluster(seed, size);
     const all = sim.running();
@@ -109,11 +105,11 @@ test('members and halves that are apart again and again find each other within s
   }
 });
 
-test('halves that were apart for minutes or an hour agree within half a minute, and nobody dies of it', 5, (seed) => {
+test('long partitions heal within 30 s without new deaths', 5, (seed) => {
   const sim = joined(seed, 20);
   const halves = [upTo(10), upTo(20, 10)];
   sim.partition(halves);
-  // The dead of long ago are pinged less often.
+  // Members that died long ago are pinged less often.
   sim.run(seed === 1 ? tries(3_900_000, 900_000) : 300_000);
   expect(halves.map((half) => sim.converged(half))).toEqual([true, true]);
   expect(sim.state(0, 10)).toBe('dead');
@@ -122,11 +118,11 @@ test('halves that were apart for minutes or an hour agree within half a minute, 
   expect(backAfterMs(sim)).toBeLessThan(30_000);
   sim.run(60_000);
   expect(sim.converged()).toBe(true);
-  // What one half believed of the other kills nobody on the way back.
+  // The deaths that each half declared do not spread when the halves merge.
   expect(sim.events.filter(({ atMs, state }) => atMs >= healedMs && state === 'dead')).toEqual([]);
 });
 
-test('who stands still again and again is back within seconds of each time, and accuses nobody', 5, (seed) => {
+test('a repeatedly paused member returns quickly and accuses nobody', 5, (seed) => {
   const sim = cluster(seed, 8);
   for (let times = 1; times <= 4; times++) {
     sim.suspend(3, times === 1 ? 60_000 : 20_000);
@@ -138,7 +134,7 @@ test('who stands still again and again is back within seconds of each time, and 
   expect(sim.events.filter(({ about, state }) => about !== 3 && state !== 'alive')).toEqual([]);
 });
 
-test('all that stood still at once accuse nobody when they go on', 5, (seed) => {
+test('members that pause together accuse nobody afterwards', 5, (seed) => {
   const sim = cluster(seed, 10);
   for (const i of upTo(10)) sim.suspend(i, 60_000 + i * 30);
   sim.run(180_000);
@@ -146,11 +142,11 @@ test('all that stood still at once accuse nobody when they go on', 5, (seed) => 
   expect(sim.events.filter(({ state }) => state !== 'alive')).toEqual([]);
 });
 
-test('a suspicion from before a pause is not a verdict after it', 5, (seed) => {
+test('a suspicion does not expire during a local pause', 5, (seed) => {
   const sim = joined(seed, 10);
   sim.partition([[3], [0, 1, 2, 4, 5, 6, 7, 8, 9]]);
   until(sim, () => sim.state(0, 3) === 'suspect', 10_000);
-  // 0 falls asleep with a suspicion running and hears nothing; 3 is back and well long before 0 wakes.
+  // Member 0 is paused during a suspicion and receives nothing. Member 3 recovers long before member 0 resumes.
   sim.suspend(0, 60_000);
   sim.partition([[0], [1, 2, 3, 4, 5, 6, 7, 8, 9]]);
   sim.run(60_000);
@@ -160,7 +156,7 @@ test('a suspicion from before a pause is not a verdict after it', 5, (seed) => {
   expect(deaths(sim, 3)).toBe(0);
 });
 
-test('a gateway whose link comes and goes sends its leaves to another, and nobody takes them for dead', 8, (seed) => {
+test('a flapping gateway moves its leaves without false deaths', 8, (seed) => {
   const { sim, leaves } = world(seed, { members: 6, gateways: 2, leaves: 4 });
   sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
   sim.run(200_000);
@@ -168,7 +164,7 @@ test('a gateway whose link comes and goes sends its leaves to another, and nobod
   for (const leaf of leaves) expect(seen(sim, leaf).filter((what) => /^[1-5] dead/.test(what))).toEqual([]);
 });
 
-test('leaves of the only gateway, whose link comes and goes, wait for it', 4, (seed) => {
+test('leaves wait for their only gateway while it flaps', 4, (seed) => {
   const { sim, leaves } = world(seed, { members: 8, gateways: 1, leaves: 3 });
   sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
   until(sim, () => sim.state(0, 0) === 'dead', 200_000);
@@ -181,13 +177,13 @@ test('leaves of the only gateway, whose link comes and goes, wait for it', 4, (s
   expect(backAfterMs(sim)).toBeLessThan(120_000);
 });
 
-test('Go peers are told of it, and that it is back', 4, (seed) => {
+test('Go peers learn of flap damping and of recovery', 4, (seed) => {
   const all = mixed(seed, 6, 2);
   const { sim, gos } = all;
   sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
   until(sim, () => sim.state(0, 0) === 'dead', 200_000);
   sim.run(10_000);
-  // Now and then a Go peer takes the member for alive for a few seconds, so one sample proves little.
+  // A Go peer occasionally sees the member alive for a few seconds, so one sample proves little.
   const samples = Array.from({ length: 50 }, () => {
     sim.run(1000);
     return gos.every((go) => go.stateOf(0) === 'dead');

@@ -1,4 +1,4 @@
-/** Paths that carry only connections, only datagrams or only small packets: all goes on, and one warning says what is wrong. */
+/** Paths that carry only TCP, only UDP or only small packets: the cluster keeps working, and one warning names the fault. */
 import { expect } from 'vitest';
 import { GossipError } from '../../../src/index.js';
 import { createSimulation, type Firewall, type Simulation } from '../../../src/testing/index.js';
@@ -9,7 +9,7 @@ const test = seeded();
 
 const cluster = (seed: number, members: number) => connected(seed, members, {}, 3000);
 
-/** What members have told their loggers at a level since the start. */
+/** What the members have logged at a level since the start. */
 function told(sim: Simulation, level: 'info' | 'warn' = 'warn'): string[] {
   return sim
     .running()
@@ -19,7 +19,7 @@ function told(sim: Simulation, level: 'info' | 'warn' = 'warn'): string[] {
 
 const neverDead = (sim: Simulation) => expect(sim.events.filter(({ state }) => state === 'dead')).toEqual([]);
 
-/** Everybody learns what a member says of itself, and hears it. */
+/** Checks that all others receive a member's updates and messages. */
 function isHeard(sim: Simulation, member: number): void {
   const mark = sim.nowMs;
   sim.setMetadata(member, { mark });
@@ -33,34 +33,30 @@ for (const [code, rules] of [
   ['connections-lost', { connections: 'drop' }],
   ['datagrams-lost', { datagrams: 'drop' }],
 ] satisfies [string, Firewall][]) {
-  test(
-    `a member behind a firewall, ${JSON.stringify(rules)}, lives, and is named once for each incident`,
-    3,
-    (seed) => {
-      const sim = cluster(seed, 5);
-      const victim = 4;
-      const talk = (seconds: number) => {
-        for (let s = 0; s < seconds; s++) {
-          sim.send(0, victim, 'hello');
-          sim.run(1000);
-        }
-      };
-      const open = () => sim.at(0).core.incidents.open.filter(({ member }) => member === sim.id(victim));
-      const warnings = () => sim.at(0).log.filter(({ level, fields }) => level === 'warn' && fields?.code);
-      for (let incident = 1; incident <= 2; incident++) {
-        sim.network.firewall(victim, rules);
-        talk(60);
-        expect(open().map((one) => one.code)).toEqual([code]);
-        expect(warnings().map(({ fields }) => fields)).toEqual(Array(incident).fill({ code, member: sim.id(victim) }));
-        if (rules.datagrams) isHeard(sim, victim);
-        if (rules.datagrams) isHeard(sim, 1);
-        sim.network.firewall(victim, undefined);
-        talk(30);
-        expect(open()).toEqual([]);
+  test(`a member behind firewall ${JSON.stringify(rules)} stays alive and is reported once`, 3, (seed) => {
+    const sim = cluster(seed, 5);
+    const victim = 4;
+    const talk = (seconds: number) => {
+      for (let s = 0; s < seconds; s++) {
+        sim.send(0, victim, 'hello');
+        sim.run(1000);
       }
-      neverDead(sim);
-    },
-  );
+    };
+    const open = () => sim.at(0).core.incidents.open.filter(({ member }) => member === sim.id(victim));
+    const warnings = () => sim.at(0).log.filter(({ level, fields }) => level === 'warn' && fields?.code);
+    for (let incident = 1; incident <= 2; incident++) {
+      sim.network.firewall(victim, rules);
+      talk(60);
+      expect(open().map((one) => one.code)).toEqual([code]);
+      expect(warnings().map(({ fields }) => fields)).toEqual(Array(incident).fill({ code, member: sim.id(victim) }));
+      if (rules.datagrams) isHeard(sim, victim);
+      if (rules.datagrams) isHeard(sim, 1);
+      sim.network.firewall(victim, undefined);
+      talk(30);
+      expect(open()).toEqual([]);
+    }
+    neverDead(sim);
+  });
 }
 
 test('blocked UDP is reported when helpers respond before TCP', 3, (seed) => {
@@ -81,7 +77,7 @@ test('blocked UDP is reported when helpers respond before TCP', 3, (seed) => {
   neverDead(sim);
 });
 
-test('where nothing passes between two members, both live, and each names the other once', 3, (seed) => {
+test('two members without a path stay alive and warn once', 3, (seed) => {
   const sim = cluster(seed, 5);
   sim.cut(1, 2);
   sim.run(60_000);
@@ -100,7 +96,7 @@ test('where nothing passes between two members, both live, and each names the ot
   neverDead(sim);
 });
 
-test('a firewall that begins to drop connections is found by members that have nothing to say', 2, (seed) => {
+test('idle members detect a firewall that starts dropping connections', 2, (seed) => {
   const sim = cluster(seed, 4);
   sim.run(200_000);
   sim.network.firewall(3, { connections: 'drop' });
@@ -109,9 +105,9 @@ test('a firewall that begins to drop connections is found by members that have n
   neverDead(sim);
 });
 
-test('a path for small packets carries everything', 3, (seed) => {
+test('a path with a small MTU carries everything', 3, (seed) => {
   const sim = cluster(seed, 10);
-  // The smallest that IPv6 allows.
+  // The smallest MTU that IPv6 allows.
   for (const member of sim.running()) sim.network.firewall(member, { datagrams: 1280 - 20 });
   for (const member of sim.running()) sim.setMetadata(member, { text: 'x'.repeat(400) });
   const late = sim.addMember({ metadata: { text: 'y'.repeat(400) } });
@@ -125,36 +121,32 @@ test('a path for small packets carries everything', 3, (seed) => {
   neverDead(sim);
 });
 
-test(
-  'where large packets of connections vanish, small ones go on, and whoever sends large ones is told once',
-  3,
-  (seed) => {
-    const sim = cluster(seed, 5);
-    const victim = 4;
-    sim.network.firewall(victim, { connections: 1400 });
-    sim.run(30_000);
-    expect(told(sim)).toEqual([]);
-    sim.send(0, victim, 'x'.repeat(5000));
-    sim.run(20_000);
-    const fields = { code: 'large-packets-lost', member: sim.id(victim) };
-    const lost = { fields: { messages: 1, detail: 'the path to it drops large packets' } };
-    expect(sim.at(0).log.filter(({ level }) => level === 'warn')).toMatchObject([{ fields }, lost]);
-    expect(told(sim)).toHaveLength(2);
-    const before = sim.deliveries.length;
-    for (let s = 0; s < 60; s++) {
-      sim.send(0, victim, s);
-      sim.run(1000);
-    }
-    expect(sim.deliveries.length - before).toBe(60);
-    expect(told(sim)).toHaveLength(2);
-    sim.network.firewall(victim, undefined);
-    sim.run(70_000);
-    expect(sim.at(0).core.incidents.open).toEqual([]);
-    neverDead(sim);
-  },
-);
+test('lost large packets warn once, and small ones still arrive', 3, (seed) => {
+  const sim = cluster(seed, 5);
+  const victim = 4;
+  sim.network.firewall(victim, { connections: 1400 });
+  sim.run(30_000);
+  expect(told(sim)).toEqual([]);
+  sim.send(0, victim, 'x'.repeat(5000));
+  sim.run(20_000);
+  const fields = { code: 'large-packets-lost', member: sim.id(victim) };
+  const lost = { fields: { messages: 1, detail: 'the path to it drops large packets' } };
+  expect(sim.at(0).log.filter(({ level }) => level === 'warn')).toMatchObject([{ fields }, lost]);
+  expect(told(sim)).toHaveLength(2);
+  const before = sim.deliveries.length;
+  for (let s = 0; s < 60; s++) {
+    sim.send(0, victim, s);
+    sim.run(1000);
+  }
+  expect(sim.deliveries.length - before).toBe(60);
+  expect(told(sim)).toHaveLength(2);
+  sim.network.firewall(victim, undefined);
+  sim.run(70_000);
+  expect(sim.at(0).core.incidents.open).toEqual([]);
+  neverDead(sim);
+});
 
-test('a large broadcast shows as well where large packets of connections vanish', 3, (seed) => {
+test('a large broadcast also reveals lost large packets', 3, (seed) => {
   const sim = cluster(seed, 5);
   sim.network.firewall(4, { connections: 1400 });
   sim.broadcast(0, 'x'.repeat(5000));
@@ -164,7 +156,7 @@ test('a large broadcast shows as well where large packets of connections vanish'
   neverDead(sim);
 });
 
-test('what happens every day is no warning: joining, restarts, a crash, a rolling deployment', 3, (seed) => {
+test('joins, restarts, crashes and rolling deployments log no warnings', 3, (seed) => {
   const sim = createSimulation({ seed, members: 6, network: { loss: 0.02, jitterMs: 5 } });
   sim.joinAll();
   sim.run(5000);
@@ -196,14 +188,14 @@ test('what happens every day is no warning: joining, restarts, a crash, a rollin
   expect(told(sim)).toEqual([]);
 });
 
-/** Datagrams of a second. */
+/** The number of datagrams sent in one second. */
 function datagrams(sim: Simulation): number {
   const before = sim.traffic().datagrams;
   sim.run(1000);
   return sim.traffic().datagrams - before;
 }
 
-test('a refused connection makes no storm, whether the refusal or the ack comes first', 3, (seed) => {
+test('a refused connection causes no probe storm', 3, (seed) => {
   for (const jitterMs of [0, 20]) {
     const members = 100;
     const sim = connected(seed, members, { record: false, network: { jitterMs } }, 5000);
@@ -217,7 +209,7 @@ test('a refused connection makes no storm, whether the refusal or the ack comes 
   }
 });
 
-test('a helper that was refused too asks nobody further', 3, (seed) => {
+test('a refused helper starts no probes of its own', 3, (seed) => {
   const sim = connected(seed, 30);
   const rounds = () => sim.running().reduce((sum, member) => sum + (sim.stats(member).indirectProbes ?? 0), 0);
   const before = rounds();
@@ -227,7 +219,7 @@ test('a helper that was refused too asks nobody further', 3, (seed) => {
   expect(rounds() - before).toBe(1);
 });
 
-test('a new process at its address keeps no killed member alive', 3, (seed) => {
+test('a new process does not keep its predecessor alive', 3, (seed) => {
   for (const members of [2, 3]) {
     const sim = cluster(seed, members);
     const address = sim.address(1);

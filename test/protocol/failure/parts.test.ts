@@ -1,4 +1,4 @@
-/** The parts of failure detection, each made alone with a fake context: no cluster, and no other part than it needs. */
+/** Unit tests of the parts of failure detection. Each runs with a fake context, and only the other parts that it needs. */
 import { describe, expect, test } from 'vitest';
 import { Congestion } from '../../../src/protocol/failure/congestion.js';
 import { ConnectionChecks } from '../../../src/protocol/failure/connection-checks.js';
@@ -15,7 +15,7 @@ import type { MemberState } from '../../../src/wire/packet.js';
 import { fakeContext, type Sent } from '../../support/fake-context.js';
 import { EPOCH_MS, hlcAt, idOf } from '../../support/one-core.js';
 
-/** A context with pings and local health, which most parts use; `parts`: what else a part needs. */
+/** A context with pings and local health, which most parts use. `parts` adds whatever else a part needs. */
 function withPings<T extends object>(others: readonly number[], parts: T) {
   const none = { news: { take: () => [] }, connections: { pinged() {}, ended() {} }, goRules: undefined };
   const context = fakeContext(others, { ...none, refutation: { recover() {} }, ...parts });
@@ -48,7 +48,7 @@ describe('probe', () => {
     return Object.assign(context, { verdicts, nack, prober: new Prober(context) });
   }
 
-  test('a silent member is pinged, then through helpers and by a connection, then suspected', () => {
+  test('pings directly, then indirectly and over TCP, then suspects', () => {
     const { nack, pass, prober: probes, row, sent, verdicts } = prober(1, 2, 3, 4);
     probes.ask(row(1));
     const seq = seqOf(sent);
@@ -61,7 +61,7 @@ describe('probe', () => {
     expect(verdicts).toEqual([[idOf(1), 1]]);
   });
 
-  test('an ack of the target or of a helper ends it, that of anybody else does not', () => {
+  test('accepts an ack only from the target or a helper', () => {
     for (const [from, answers] of [
       [1, true],
       [2, false],
@@ -75,7 +75,7 @@ describe('probe', () => {
     }
   });
 
-  test('after a refused dial helpers dial at once; refused at three, the evidence is hard', () => {
+  test('finds hard evidence when the helpers are refused too', () => {
     for (const helpers of [[2, 3], [2]]) {
       const { nack, pass, prober: probes, row, sent, verdicts } = prober(1, 2, 3, 4);
       probes.ask(row(1), 'refused');
@@ -88,7 +88,7 @@ describe('probe', () => {
     }
   });
 
-  test('a closed connection is dialled once, also when it closes again after each answer', () => {
+  test('redials a connection only once if it keeps closing', () => {
     const { pass, pings, prober: probes, row } = prober(1, 2, 3, 4);
     let dials = 0;
     for (let i = 0; i < 20; i++) {
@@ -100,7 +100,7 @@ describe('probe', () => {
     expect(dials).toBe(1);
   });
 
-  test('in each round of the ring every member is probed once', () => {
+  test('the probe order visits every member once per round', () => {
     const probed: string[] = [];
     const others = [1, 2, 3, 4, 5, 6, 7];
     const context = withPings(others, {
@@ -134,7 +134,7 @@ describe('suspicion', () => {
     return Object.assign(context, { table });
   }
 
-  test('with three confirmations it has shrunk to its minimum; without any it lasts six times as long', () => {
+  test('three confirmations cut the timeout to a sixth', () => {
     for (const confirmed of [false, true]) {
       const { pass, row, table } = suspicions(1, 2, 3, 4, 5, 6);
       table.suspect(row(1), confirmed ? [idOf(2), idOf(3), idOf(4)] : [], false);
@@ -147,7 +147,7 @@ describe('suspicion', () => {
     }
   });
 
-  test('a packet from the suspect begins the suspicion anew, and it is pinged', () => {
+  test('restarts and pings when the suspect sends a packet', () => {
     const { pass, row, table } = suspicions(1, 2, 3, 4, 5, 6);
     table.suspect(row(1), [], false);
     pass(5000);
@@ -157,7 +157,7 @@ describe('suspicion', () => {
     expect(row(1).state).toBe('suspect');
   });
 
-  test('a transfer that advances postpones the verdict for a limited time', () => {
+  test('a progressing transfer postpones death for a limited time', () => {
     for (const [transferS, deadS] of [
       [20, 30],
       [300, 100],
@@ -175,7 +175,7 @@ describe('suspicion', () => {
     }
   });
 
-  test('progress before a suspicion does not postpone the verdict', () => {
+  test('progress before a suspicion does not postpone death', () => {
     const { pass, row, table } = suspicions(1);
     table.progressed(row(1));
     table.suspect(row(1), [], false);
@@ -183,7 +183,7 @@ describe('suspicion', () => {
     expect(row(1).state).toBe('dead');
   });
 
-  test('hard evidence is a verdict when it is found twice, with a pause and no packet between', () => {
+  test('declares death on hard evidence twice without a packet between', () => {
     for (const answers of [false, true]) {
       const { pass, row, table } = suspicions(1, 2, 3, 4);
       table.suspect(row(1), [], true);
@@ -196,7 +196,7 @@ describe('suspicion', () => {
     }
   });
 
-  test('an isolated member postpones its verdict', () => {
+  test('an isolated member postpones declaring a death', () => {
     const { health, pass, row, table } = suspicions(1, 2, 3, 4, 5);
     health.heard();
     pass(10);
@@ -210,7 +210,7 @@ describe('suspicion', () => {
     expect(row(1).state).toBe('dead');
   });
 
-  test('a member that is dead for others, and hears them, judges nobody', () => {
+  test('a damped member that still receives declares no deaths', () => {
     const { health, pass, row, self, table } = suspicions(1, 2, 3, 4, 5);
     self.state = 'dead';
     table.suspect(row(1), [idOf(2), idOf(3), idOf(4)], false);
@@ -222,7 +222,7 @@ describe('suspicion', () => {
   });
 });
 
-test('an accusation is refuted by a newer incarnation, an old one is only answered', () => {
+test('refutes with a new incarnation only for a current accusation', () => {
   const told: string[] = [];
   const context = withPings([1], {
     hlc: { last: hlcAt(1), observe() {} },
@@ -238,7 +238,7 @@ test('an accusation is refuted by a newer incarnation, an old one is only answer
   expect(told).toEqual(['news']);
 });
 
-test('a connection without an ack is replaced, and the member is pinged by the new one', () => {
+test('replaces a silent connection and pings over the new one', () => {
   const effects: unknown[] = [];
   const context = withPings([1], {
     emit: (effect: object) => void effects.push(effect),
@@ -268,7 +268,7 @@ test('a connection without an ack is replaced, and the member is pinged by the n
   expect(effects).toEqual([{ type: 'renew', address: 'm1' }]);
 });
 
-test('datagrams to a member are lost when six get no ack and connections carry them, though it is slow now and then', () => {
+test('diagnoses lost datagrams although some TCP pings time out', () => {
   const incidents: string[] = [];
   const context = withPings([1], {
     incidents: { begin: ({ code }: { code: string }) => incidents.push(code), end() {} },
@@ -307,7 +307,7 @@ test('a late ack of a TCP-only member starts no UDP test', () => {
   expect({ incidents, datagrams }).toEqual({ incidents: [], datagrams: 0 });
 });
 
-test('a dead member is pinged without news, and told what is said of it when it answers', () => {
+test('tells a dead member of its death only once it responds', () => {
   const context = withPings([1, 2], { contacts: { contact() {} } });
   const rows = [1, 2].map(context.row);
   const members = Object.assign(context.members, { gone: () => rows, atAddress: () => [] });
@@ -329,7 +329,7 @@ test('a helper pings the target once and reports', () => {
   responder.onPingReq(request, context.row(2));
   const seq = seqOf(context.sent);
   expect(brief(context.pass(0))).toEqual(['ping m1', 'ping m1 reliably']);
-  // Not the target's.
+  // This ack is not from the target.
   context.pings.onAck({ type: 'ack', seq, from: idOf(2), news: [] }, true);
   expect(context.pass(1000)).toMatchObject([{ to: ['m2'], packet: { type: 'nack', seq: 8 } }]);
 });

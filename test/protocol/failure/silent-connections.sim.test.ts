@@ -1,4 +1,4 @@
-/** Outages: a connection that was used in one is silent for as long again, and nobody waits for it. */
+/** A connection that was used during an outage stays silent long afterwards. Members replace it instead of waiting. */
 import { expect } from 'vitest';
 import type { Simulation } from '../../../src/testing/index.js';
 import { some, tries } from '../../support/effort.js';
@@ -19,10 +19,10 @@ function talking(seed: number, members: number): Simulation {
   return sim;
 }
 
-test('after an outage of any length, of one member or of halves, all agree within 5 s', 3, (seed) => {
+test('the cluster converges within 5 s after any outage', 3, (seed) => {
   for (const members of some([3, 8, 100], 2)) {
     for (const lastsMs of [10_000, 60_000, tries(600_000, 200_000)]) {
-      // These take ten seconds of a processor, and how long a connection is silent does not depend on how many there are.
+      // These cases take ten seconds of CPU, and a connection's silence does not depend on the cluster's size.
       if (members === 100 && lastsMs > 60_000) continue;
       for (const cutOff of [1, Math.floor(members / 2)]) {
         const sim = talking(seed, members);
@@ -35,7 +35,7 @@ test('after an outage of any length, of one member or of halves, all agree withi
   }
 });
 
-test('as soon as halves agree again, all answer each other', 3, (seed) => {
+test('requests succeed as soon as a partition has healed', 3, (seed) => {
   const members = upTo(8);
   for (const lastsMs of [10_000, 15_000, 20_000, 25_000, 30_000]) {
     const sim = connected(seed * lastsMs, members.length, { record: false }, 3000);
