@@ -1,13 +1,10 @@
-/**
- * How frames of a Go peer travel between machines: datagrams and TCP with one packet a connection, or HTTP. Written after the
- * library's two transports, for the stand-in.
- */
+/** The stand-in's transports, modelled on the library's two: UDP and TCP with one packet per connection, or HTTP. */
 import { createSocket, type Socket as Datagrams } from 'node:dgram';
 import { Agent, createServer as createHttpServer, type IncomingMessage, request } from 'node:http';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import type { Answer } from './peer.js';
 
-/** Takes a frame that has arrived. @returns whether it could be read. */
+/** Handles a received frame. @returns whether it could be decoded. */
 export type Receive = (frame: Uint8Array, source: { reliable: boolean }, answer?: Answer) => boolean;
 
 export interface GoCarrier {
@@ -17,7 +14,7 @@ export interface GoCarrier {
   exchange(to: string, frame: Uint8Array, done: (answer: Uint8Array | Error) => void): void;
 }
 
-/** Frames of so many bytes and more go by TCP. Source: UDPMaxPacketSize of the Go library, as the next ones. */
+/** Frames of at least this size go over TCP. Source: UDPMaxPacketSize of the Go library, like the next constants. */
 const DATAGRAM_BYTES = 1400;
 const FRAME_BYTES_MAX = 4_194_304;
 const TCP_DEADLINE_MS = 2000;
@@ -25,10 +22,10 @@ const TCP_DEADLINE_MS = 2000;
 const HTTP_WAIT_MS = 5000;
 /** The high byte of a frame's flags says whether a reply is expected. */
 const REPLY_EXPECTED = 0x40;
-/** How often another free port is tried when its number is taken for datagrams. Source: guess. */
+/** How many free TCP ports to try when the same UDP port is taken. Source: guess. */
 const PORT_TRIES = 20;
 
-/** Listens for datagrams and for TCP at one port; `tcpOnly`, as with `ForceReliableTransport`, there are no datagrams either way. */
+/** Listens for UDP and TCP on one port. `tcpOnly` disables UDP in both directions, like `ForceReliableTransport`. */
 export async function socketCarrier(bind: string, receive: Receive, tcpOnly = false): Promise<GoCarrier> {
   const { host, port } = hostAndPort(bind);
   const server = createServer((socket) => {
@@ -97,7 +94,7 @@ function dial(to: string, frame: Uint8Array, written: (socket: Socket) => void):
   return socket;
 }
 
-/** Calls back once: with the first frame of a stream, or why there is none. */
+/** Calls back once, with the first frame on a socket or with an error. */
 function readFrame(socket: Socket, done: (frame: Uint8Array | Error) => void): void {
   const chunks: Buffer[] = [];
   let length = 0;
@@ -133,7 +130,7 @@ export interface HttpOptions {
   bearer: string;
 }
 
-/** Listens by HTTP. The library looks for every peer at its own path. */
+/** Listens for HTTP. The library assumes that every peer uses the same path as itself. */
 export async function httpCarrier({ bind, path, bearer }: HttpOptions, receive: Receive): Promise<GoCarrier> {
   const { host, port } = hostAndPort(bind);
   const server = createHttpServer((incoming, response) => {
@@ -147,7 +144,7 @@ export async function httpCarrier({ bind, path, bearer }: HttpOptions, receive: 
       if (frame instanceof Error) return end(400);
       const asked = ((frame[1] ?? 0) & REPLY_EXPECTED) !== 0;
       if (asked) setTimeout(end, HTTP_WAIT_MS, 204).unref();
-      // Without an answer the library waits as long as it would for one.
+      // If there is no reply, the library holds the request until its timeout.
       const answer = asked ? (reply?: Uint8Array) => reply && end(200, reply) : undefined;
       if (!receive(frame, { reliable: asked }, answer)) end(400);
       else if (!asked) end(204);

@@ -12,16 +12,16 @@ const HEADER_BYTES = 0x1fff;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 
-/** The versions of the Go library that are modelled: each stands for those up to the next one. */
+/** The modelled versions of the Go library. Each represents all versions up to the next. */
 export const VERSIONS = ['0.12', '0.21', '0.31'] as const;
 export type GoVersion = (typeof VERSIONS)[number];
 
-/** What all members of a cluster have in common; and the version of this one. */
+/** The wire settings that a cluster shares, and this peer's version. */
 export interface Format {
   /** Default: 0.12. */
   version?: GoVersion | undefined;
   codec: GoCodec;
-  /** Compress with snappy from so many bytes of payload on. */
+  /** Compress payloads of at least this size with snappy. */
   compressFrom?: number | undefined;
   /** The AES key: 16, 24 or 32 bytes. */
   key?: Uint8Array | undefined;
@@ -54,7 +54,7 @@ export function encodeFrame(packet: GoPacket, format: Format, nonce?: Uint8Array
   return Buffer.concat([Buffer.from([flags & 255, flags >> 8]), ...body]);
 }
 
-/** @throws Error: it is no frame, or one of another cluster. */
+/** @throws Error: the frame is malformed, or from another cluster. */
 export function decodeFrame(frame: Uint8Array, format: Format): GoPacket {
   const bytes = view(frame);
   const flags = bytes.readUInt16LE();

@@ -1,6 +1,6 @@
 /**
- * The messages of the Go library as its structs are declared: which field has which key and type, in which order. Written
- * after its golden frames, without our own v1 encoder.
+ * The Go library's message structs: the key, type and order of each field. They are derived from its golden frames, independently of our v1
+ * encoder.
  */
 import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../src/base/member-id.js';
 import { type GoCodec, type GoType, Struct, Typed } from './values.js';
@@ -14,7 +14,7 @@ export type GoState = (typeof STATES)[number];
 
 export type GoMetadata = Record<string, unknown>;
 
-/** A type of a field: from and to what the codecs take. What is missing reads as Go's zero value. */
+/** Converts a field's value to and from the codecs' form. A missing field reads as Go's zero value. */
 interface Field<T> {
   write(value: T): unknown;
   read(value: unknown, codec: GoCodec): T;
@@ -91,9 +91,9 @@ export interface Header {
   ttl: number;
 }
 
-/** What a node can do, since v0.22. Each message that may have them replaces what was said before. */
+/** A node's capabilities, since v0.22. Each message that can carry them replaces the previous ones. */
 export interface Abilities {
-  /** It reads keyed encryption, with windows of so many seconds. */
+  /** It reads keyed encryption, with windows of this many seconds. */
   keyWindow?: number | undefined;
   /** Bits: it keeps connections open after a request, and after a one-way packet. */
   keeps?: number | undefined;

@@ -1,4 +1,4 @@
-/** MessagePack as the three Go packages write it that the library can use; golden frames show their differences. */
+/** MessagePack as written by each of the three Go packages that the library can use. The golden frames show their differences. */
 import { exact, type FineDate, fineDate, type GoCodec, Struct, Typed } from './values.js';
 
 interface Dialect {

@@ -1,6 +1,6 @@
 /**
- * What a peer of the Go library does, written after its source (v0.12.7), with what v0.21 and v0.31 do otherwise on the wire: the one model
- * of a Go peer, for simulations and for the stand-in on real sockets. Clock, timers, carriers and the application are outside of it.
+ * A model of a Go peer, based on the library's source (v0.12.7) and the wire differences of v0.21 and v0.31. Simulations and the stand-in
+ * on real sockets share it. Subclasses supply the clock, timers, transports and application.
  */
 import { type MemberId, NOBODY } from '../../src/base/member-id.js';
 import type { Random } from '../../src/protocol/random.js';
@@ -9,7 +9,7 @@ import * as messages from './messages.js';
 import { type GoMetadata, type GoState, type Message, TYPE } from './messages.js';
 import { type GoNode, GoTable } from './table.js';
 
-/** What a program of the library configures. */
+/** The options that a Go program would configure. */
 export interface GoPeerOptions {
   tags?: readonly string[];
   metadata?: GoMetadata;
@@ -34,7 +34,7 @@ export interface SendOptions {
   reliable?: boolean;
 }
 
-/** Answers whoever waits on a connection; without a frame it is closed. */
+/** Responds on a waiting connection. Without a frame, closes it. */
 export type Answer = (frame: Uint8Array | undefined) => void;
 
 // Source: DefaultConfig of the Go library.
@@ -52,13 +52,13 @@ const LEAVING_MS = 30_000;
 const RECOVERY_MS = 30_000;
 const JOIN_WORKERS = 3;
 const JOIN_QUEUE_SIZE = 100;
-/** What v0.31 says it can do: windows of an hour, and both kinds of connections kept. */
+/** The capabilities that v0.31 announces: windows of an hour, and both kinds of persistent connections. */
 const ABILITIES: messages.Abilities = { keyWindow: 3600, keeps: 3 };
 
 export abstract class GoPeer {
   readonly table: GoTable;
   state: GoState = 'alive';
-  /** Who has said that it can read keyed encryption, or keeps connections: a newer peer speaks to it in forms that are not modelled. */
+  /** Members that announced keyed encryption or persistent connections. A real peer would use formats with them that are not modelled. */
   readonly able = new Set<MemberId>();
   metadata: GoMetadata;
   #seeds: string[] = [];
@@ -82,15 +82,15 @@ export abstract class GoPeer {
     this.table = new GoTable(this, random);
   }
 
-  // The outside.
+  // Supplied by subclasses.
 
-  /** Milliseconds of a clock that is never set. */
+  /** Monotonic milliseconds. */
   abstract get nowMs(): number;
   /** Runs something later, unless this peer has ended by then. */
   protected abstract after(ms: number, run: () => void): void;
-  /** Sends a frame; nobody is told whether it arrives. `packet` is what it says. */
+  /** Sends a frame, without confirmation. `packet` is its decoded form. */
   protected abstract transmit(to: string, frame: Uint8Array, reliable: boolean, packet: GoPacket): void;
-  /** Sends a frame on a connection of its own; `done` gets the frame that answers it, or why there is none. */
+  /** Sends a frame on its own connection. `done` gets the response frame or an error. */
   protected abstract exchange(
     to: string,
     frame: Uint8Array,
@@ -101,7 +101,7 @@ export abstract class GoPeer {
   protected abstract deliver(message: GoMessage): { reply?: unknown } | undefined;
   abstract stateChanged(node: GoNode, previous: GoState): void;
   abstract metadataChanged(node: GoNode): void;
-  /** A join came to nothing: nobody answered, or the answer was no. */
+  /** A join got no response, or was rejected. */
   protected abstract joinFailed(address: string, reason: string, refused: boolean): void;
   /** A frame or its payload could not be read. */
   protected abstract unreadable(reason: string): void;
@@ -113,7 +113,7 @@ export abstract class GoPeer {
     return this.#lastTime;
   }
 
-  /** Begins, as a process that knows nobody. */
+  /** Starts as a new process, with an empty table. */
   protected start(): void {
     this.state = 'alive';
     this.table.clear();
@@ -155,9 +155,9 @@ export abstract class GoPeer {
     this.after(this.random.unit() * jitterMs + ms, again);
   }
 
-  // What a program of the library calls.
+  // The API that a Go program calls.
 
-  /** Asks all of these addresses at once; `done` is called when each has answered or not. */
+  /** Joins all these addresses at once. `done` is called when each has responded or failed. */
   join(addresses: string | readonly string[], done: () => void = () => {}): void {
     const others = [addresses].flat().filter((address) => address !== this.address);
     let left = others.length;
@@ -179,7 +179,7 @@ export abstract class GoPeer {
     this.#enqueue({ ...this.#packet(type, this.#encoded(data), 1), targetId: id }, reliable, [], [address]);
   }
 
-  /** Asks somebody; `done` gets the decoded answer and whose it says it is, or why there is none. */
+  /** Sends a request. `done` gets the decoded response and its claimed sender, or an error. */
   ask(
     { id, address }: GoNode,
     data: unknown,
@@ -196,19 +196,19 @@ export abstract class GoPeer {
     this.#enqueue(this.#packet(TYPE.metadata, this.#own(), this.table.maxTtl), false, [this.id]);
   }
 
-  /** Says farewell; the process ends a tenth of a second later. */
+  /** Sends the leave message. The process ends a tenth of a second later. */
   leave(): void {
     this.state = 'leaving';
     this.#enqueue(this.#packet(TYPE.leave, this.#encoded(null), this.table.maxTtl), false, [this.id]);
   }
 
-  // What arrives.
+  // Receiving.
 
   /**
-   * Takes a frame.
-   * @param source - `reliable` for one by a connection.
-   * @param answer - there when the frame came on a connection of its own; it is called once, or never.
-   * @returns whether the frame could be read.
+   * Handles a frame.
+   * @param source - `reliable` if it came over a connection.
+   * @param answer - present if the frame came on its own connection. It is called at most once.
+   * @returns whether the frame could be decoded.
    */
   receive(frame: Uint8Array, source: { reliable: boolean }, answer?: Answer): boolean {
     let packet: GoPacket | undefined;
@@ -237,7 +237,7 @@ export abstract class GoPeer {
     this.#history.set(key, this.nowMs);
     if (known) known.heardMs = this.nowMs;
     const isNewer = this.format.version === '0.31';
-    // By a connection only newer ones pass on, and what asks for an answer nobody.
+    // Only newer versions forward a packet that came over a connection, and none forwards one that expects a response.
     if (!reliable || (isNewer && !answer)) this.#enqueue({ ...packet }, reliable, [this.id, packet.senderId]);
     if (
       (tag !== undefined && !(this.options.tags ?? []).includes(tag)) ||
@@ -249,7 +249,7 @@ export abstract class GoPeer {
     const handled = this.#handle(packet, known);
     // A connection for a type without a handler stays open until its deadline.
     if (!handled || !answer) return;
-    // The library answers in the request's own packet, so that the target is still the asked one.
+    // The library reuses the request's packet for the response, so the target id stays the same.
     if (handled.reply && packet.replyExpected) {
       const reply = { ...this.#packet(TYPE.reply, handled.reply, 1), targetId, tag };
       answer(this.#frame(isNewer ? { ...reply, messageId: packet.messageId } : reply));
@@ -326,7 +326,7 @@ export abstract class GoPeer {
     }
   }
 
-  // What it does by itself.
+  // Background tasks.
 
   /** Joins by a few workers; what does not fit their queue is dropped. @source NumJoinWorkers and JoinQueueSize of the Go library */
   #queueJoin(address: string): void {
@@ -442,7 +442,7 @@ export abstract class GoPeer {
     return encodeFrame(packet, this.format);
   }
 
-  /** Sends a request to whom it is for; an answer that cannot be read counts as none. */
+  /** Sends a request to its target. A response that cannot be decoded counts as none. */
   #exchange<T>(
     address: string,
     targetId: MemberId,
@@ -479,7 +479,7 @@ export abstract class GoPeer {
   }
 }
 
-/** @throws Error: since v0.31 a reply has the id of its request, and comes from whom was asked. */
+/** @throws Error: since v0.31 a reply must have the id of its request, and come from the request's target. */
 function checkReply(reply: GoPacket, request: GoPacket, said: unknown): void {
   const asked = request.targetId === NOBODY ? (said as messages.JoinReply).id : request.targetId;
   if (reply.messageId !== request.messageId) throw new Error('the reply is not one to this request');

@@ -1,7 +1,4 @@
-/**
- * Snappy blocks as the Go library's compressor writes them. Our own compressor is not used here: its mistakes would be
- * understood by themselves.
- */
+/** Snappy blocks as the Go library's compressor writes them. This does not use our own compressor, whose bugs would cancel out in a round trip. */
 
 /** A copy starts at four equal bytes. Source: the snappy format's own encoders. */
 const MATCH_MIN = 4;

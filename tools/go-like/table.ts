@@ -1,9 +1,9 @@
-/** How a Go-like peer sees the others, and whom it chooses among them: the library's node list and its formulas. */
+/** A Go peer's member table and its choice of gossip targets, modelled on the library's node list and formulas. */
 import type { MemberId } from '../../src/base/member-id.js';
 import type { Random } from '../../src/protocol/random.js';
 import type { GoMetadata, GoState, StateEntry } from './messages.js';
 
-/** What a peer knows of somebody else. */
+/** A peer's view of another member. */
 export interface GoNode {
   id: MemberId;
   address: string;
@@ -15,9 +15,9 @@ export interface GoNode {
   metadataTime: bigint;
 }
 
-/** Whose table it is: its clocks, and what it is told. */
+/** The peer that owns the table: its clocks and callbacks. */
 interface Owner {
-  /** Milliseconds of a clock that is never set. */
+  /** Monotonic milliseconds. */
   readonly nowMs: number;
   /** A new HLC time. */
   now(): bigint;
@@ -65,7 +65,7 @@ export class GoTable {
     this.owner.metadataChanged(node);
   }
 
-  /** All it knows, the dead included. */
+  /** All nodes, including dead ones. */
   get nodes(): GoNode[] {
     return [...this.#nodes.values()];
   }
@@ -79,7 +79,7 @@ export class GoTable {
     return Number((this.owner.now() - node.stateTime) >> 10n) / 1000;
   }
 
-  /** Random alive or suspect ones. */
+  /** A random sample of the alive and suspect nodes. */
   some(size: number, without: readonly MemberId[], tag?: string): GoNode[] {
     const fit = this.in('alive', 'suspect').filter(
       ({ id, tags }) => !without.includes(id) && (tag === undefined || tags.includes(tag)),
@@ -107,7 +107,7 @@ export class GoTable {
     return total <= 5 ? total : total <= 20 ? Math.ceil(total * 0.8) : total <= 100 ? 20 : 25;
   }
 
-  /** Some of what it knows, for a push/pull. */
+  /** A sample of the table, for a push/pull. */
   entries(self: readonly StateEntry[], without: MemberId): StateEntry[] {
     const all = [...self, ...this.in('alive', 'suspect', 'leaving', 'dead').filter(({ id }) => id !== without)];
     const size = Math.min(all.length, Math.max(3, Math.min(Math.ceil(Math.log2(all.length) * 0.8) + 2, 16)));

@@ -1,6 +1,6 @@
 /**
- * Values as the Go library's codecs see them. Go writes by type, JavaScript has fewer: without a type given, an integer is an
- * `int64` (a `uint64` when it only fits that), another number a `float64`.
+ * Values as the Go library's codecs see them. Go encodes by type, and JavaScript has fewer types. So by default an integer is an `int64`
+ * (or a `uint64` if it only fits that), and any other number is a `float64`.
  */
 
 /** Number types of Go whose encoding differs from that of a plain value, and `[16]byte`, a member's id. */
@@ -24,7 +24,7 @@ export class Struct {
   }
 }
 
-/** One of the library's codecs. Decoding answers `Uint8Array` for bytes, `Date` for times, `bigint` beyond 2^53. */
+/** One of the library's codecs. Decoding returns `Uint8Array` for bytes, `Date` for times, and `bigint` beyond 2^53. */
 export interface GoCodec {
   /** Go reads numbers without a type as `float64`, as it does in JSON. */
   readonly rounds?: boolean;
@@ -33,7 +33,7 @@ export interface GoCodec {
   decode(bytes: Uint8Array): unknown;
 }
 
-/** A time of Go, which counts nanoseconds: those beyond the milliseconds of a `Date`. */
+/** A Go time: a `Date` with the nanoseconds beyond its milliseconds. */
 export interface FineDate extends Date {
   nanoseconds?: number;
 }

@@ -1,4 +1,4 @@
-/** Questions to Go peers, and answers to theirs. Each question has a connection of its own, on which its answer comes back. */
+/** Requests to Go peers, and responses to theirs. Each request has its own connection, which also carries the response: an "exchange". */
 import type { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../wire/v1/packet.js';
@@ -27,9 +27,9 @@ export class Exchanges {
   }
 
   /**
-   * Answers a packet whose sender waits; without a message its connection is closed. The answer has the id and the target of the
-   * question: Go peers since v0.31 take no other, and older ones do not look.
-   * @param senderId - who answers: ourselves, or a leaf.
+   * Responds to a request, or closes its connection if there is no message. The response repeats the request's message id and target: Go
+   * peers require that since v0.31, and older ones ignore both.
+   * @param senderId - the member that responds: this one by default, or a leaf.
    */
   answer({ exchange }: PacketSource, question: V1Packet, message: V1Message | undefined, senderId?: MemberId): void {
     if (exchange === undefined) return;
@@ -46,7 +46,7 @@ export class Exchanges {
     return peer !== undefined && compression.isAcceptedBy(members.get(peer)) ? { compress: true } : {};
   }
 
-  /** Refuses a request as the module of the Go library expects that sent it. Where no refusal is known, the connection is closed. */
+  /** Sends the refusal that the Go library's module expects for this request type. For other types, closes the connection. */
   refuse(source: PacketSource, question: V1Packet, senderId?: MemberId): void {
     const answer = REFUSALS[question.type];
     this.answer(source, question, answer && { kind: 'refusal', answer }, senderId);

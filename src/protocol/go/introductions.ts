@@ -1,6 +1,6 @@
 /**
- * Joins Go peers, answers their joins, and exchanges with them the members that each side knows. A peer that joins us is believed once it has
- * answered a join of ours. When a peer names a member that we do not know, we join that member. No peer can make us suspect one.
+ * Joins Go peers, handles their joins, and exchanges member lists with them (push/pull). A peer that joins us enters the table only after
+ * it has responded to our own join. If a peer lists a member that we do not know, we join that member. A list never makes a member suspect.
  */
 import { type GossipError, isRefused, joinFailure } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -17,9 +17,9 @@ import {
   v1Packet,
 } from './packets.js';
 
-/** Each of us exchanges members with one Go peer this often. Source: StateGossipInterval of the Go library. */
+/** The interval between push/pulls with a random Go peer. Source: StateGossipInterval of the Go library. */
 const PUSH_PULL_MS = 45_000;
-/** Members that one packet can make us join. Source: guess, the Go library's largest push/pull. */
+/** The most members that one packet can make us join. Source: guess, the Go library's largest push/pull. */
 const CONTACTS_MAX = 16;
 
 type Join = Extract<V1Message, { kind: 'join' }>;
@@ -37,7 +37,7 @@ export class Introductions {
     );
   }
 
-  /** Tells a Go peer of others. Source: simulation; after a partition of 60 s peers find each other after 9 s, and after 17 s without this. */
+  /** Exchanges members with a random peer. Source: simulation; after a 60 s partition, peers find each other in 9 s, or 17 s without this. */
   #pushPull(): void {
     const { context } = this;
     const { peers } = this.rules;
@@ -46,13 +46,13 @@ export class Introductions {
   }
 
   /**
-   * Tells a new peer of the members that appeared while it joined. Our reply to its join could not
-   * name them: they enter the table only when they have answered our own join.
+   * Sends a new peer the members that appeared while it was joining. Our join reply could not list them, because they enter the table only
+   * after they have responded to our own join.
    */
   #tellOfNewcomers(id: MemberId, sinceMs: number): void {
     const peer = this.context.members.get(id);
     if (peer?.dialect !== 'v1' || peer.state !== 'alive') return;
-    // Members with a native record join the peer themselves.
+    // Native members join the peer themselves, so list only Go peers.
     const entries = this.#sample(peer, (row) => row.dialect === 'v1' && row.stateMs >= sinceMs);
     if (entries.length > 0) this.#exchangeMembers(peer, entries);
   }
@@ -64,7 +64,7 @@ export class Introductions {
     });
   }
 
-  /** Joins whoever is at an address. */
+  /** Sends a v1 join to an address, where a Go peer or a native member may be listening. */
   contact(address: string, done: (contact: Contact) => void): void {
     const join = joinPacket(this.context, this.context.self, address);
     this.rules.exchanges.ask(address, join, (reply, error) => {
@@ -73,7 +73,7 @@ export class Introductions {
     });
   }
 
-  /** Reads the answer to a join: adds the member that answered, and joins those that it names. */
+  /** Handles a join reply. If it is from a Go peer, adds that peer to the table and joins the members that it lists. */
   #met(address: string, { senderId, messageId, message }: V1Packet): Contact {
     const { context } = this;
     const { members, self } = context;
@@ -86,7 +86,7 @@ export class Introductions {
       return joinFailure(`${address}: the join reply has this member's own id`);
     }
     if (!message.accepted) return joinFailure(`${address}: ${message.reason}`, true);
-    // The native join that follows brings the whole table. It also finds out when the address is our own, where we answer ourselves.
+    // A native member responded. The native join that follows fetches the whole table, and also detects if the address is our own.
     if (message.iso !== undefined) return 'native';
     this.#joinUnknown(message.nodes);
     const { metadataTime: version, metadata, tags } = message;
@@ -97,7 +97,7 @@ export class Introductions {
     const info = { version, metadata, tags };
     const row = members.merge(peers.record(message.id, at, info), self.id);
     if (!row) return joinFailure(`${address}: the member table is full (limits.membersMax)`);
-    // Since v0.31 an answer has the id of its question, which says nothing of the peer's own clock.
+    // Since v0.31 a reply repeats the request's id, which says nothing about the peer's clock. Use the time of its metadata instead.
     Object.assign(peers.get(row), { latestId: version, introduced: true });
     members.heard(row.id);
     members.setAddress(row, at);
@@ -110,8 +110,8 @@ export class Introductions {
     const reason = this.#refusal(packet, message);
     if (reason === undefined) context.count('joinsAccepted');
     else context.drop('joinsRejected', `${packet.senderId}: ${reason}`);
-    // A member of our own kind only asks which dialect we speak: its native join follows.
-    // A Go peer that is leaving may still try its seeds: it does not come to stay.
+    // Do not add a native member, which is only detecting our wire format and sends a native join next. Nor add a Go peer that is leaving,
+    // which may still be retrying its seeds.
     if (reason === undefined && message.iso === undefined && message.state !== 'leaving') this.#accept(packet, message);
     return {
       kind: 'join-reply',
@@ -137,7 +137,7 @@ export class Introductions {
     return this.context.config.refuseVersion(message.applicationVersion);
   }
 
-  /** A peer that is new, or names a new address, must first answer there. */
+  /** Accepts a join. A peer that is new, is returning or has a new address must first respond to our own join at that address. */
   #accept(packet: V1Packet, message: Join): void {
     const { context } = this;
     const { peers } = this.rules;
@@ -166,13 +166,13 @@ export class Introductions {
     const { contacts, members, self } = this.context;
     const unknown = named.filter(({ id }) => {
       const row = members.get(id);
-      // A leaf's gateway tells us about it.
+      // We learn about a leaf from its gateway.
       return id !== self.id && (!row || (row.state === 'dead' && !row.via));
     });
     for (const { address } of unknown.slice(0, CONTACTS_MAX)) contacts.contact(address);
   }
 
-  /** Some of the members that are alive, for a peer that asks. */
+  /** A random sample of the live members that a peer can reach, for a join reply or a push/pull. */
   #sample({ id: peer, address }: Pick<MemberRow, 'id' | 'address'>, isWanted = (_: MemberRow) => true) {
     const { context } = this;
     const { hlc, members, random } = context;
@@ -188,7 +188,7 @@ export class Introductions {
     }));
   }
 
-  /** Introduces us to a peer that others told us of: it drops packets of members that it does not know. */
+  /** Joins a peer that we learned of from other members, because a Go peer drops packets from senders that it does not know. */
   introduce(row: MemberRow): void {
     if (!this.rules.peers.get(row).introduced) this.context.contacts.contact(row.address);
   }
@@ -200,7 +200,7 @@ function hintFor(error: GossipError): string {
   return isNotReached ? '' : '; check that both sides use the same encryption key (the cipher option) and codec';
 }
 
-/** Members that a peer is told of at a time. @source calculateJoinResponseSize of the Go library */
+/** How many members to list for a peer at a time. @source calculateJoinResponseSize of the Go library */
 function joinReplySize(alive: number): number {
   if (alive <= 5) return alive;
   if (alive <= 20) return Math.ceil(alive * 0.8);

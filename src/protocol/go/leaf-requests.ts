@@ -1,4 +1,4 @@
-/** Takes the messages and requests of Go peers to leaves, and brings the answers of our own leaves back. */
+/** Forwards messages and requests from Go peers to leaves, and returns the responses of this gateway's leaves. */
 
 import type { MemberId } from '../../base/member-id.js';
 import type { V1Packet } from '../../wire/v1/packet.js';
@@ -7,7 +7,7 @@ import type { MemberRow } from '../membership/row.js';
 import { EXCHANGE_TIMEOUT_MS, type GoContext, type Rules } from './packets.js';
 
 export class LeafRequests {
-  /** Requests that a leaf of ours has not answered yet. */
+  /** Requests that our leaves have not responded to yet. */
   readonly #open = new Map<string, (payload?: Uint8Array) => void>();
 
   constructor(
@@ -15,12 +15,12 @@ export class LeafRequests {
     private readonly exchanges: Rules['exchanges'],
   ) {}
 
-  /** Sends a peer's message on to a leaf, at whichever gateway it is. */
+  /** Forwards a peer's message to a leaf, through whichever gateway has it. */
   deliver(leaf: MemberRow, packet: V1Packet, payload: Uint8Array): void {
     this.context.send(leaf, { type: 'message', ...addressed(leaf, packet, payload) }, true);
   }
 
-  /** A peer asks a leaf. The answer must come by the peer's connection to us, so a leaf of another gateway cannot give it. */
+  /** Forwards a peer's request to a leaf. The response must use the peer's connection to us, so a leaf of another gateway is refused. */
   ask(leaf: MemberRow, packet: V1Packet, payload: Uint8Array, source: PacketSource): void {
     const { context, exchanges } = this;
     const { senderId, messageId } = packet;
@@ -40,11 +40,11 @@ export class LeafRequests {
     }
     this.#open.set(key, answer);
     if (context.leaves.handOver({ type: 'request', ...addressed(leaf, packet, payload) })) answer();
-    // The peer does not wait longer.
+    // The peer gives up after this time.
     else context.schedule(EXCHANGE_TIMEOUT_MS, answer);
   }
 
-  /** A leaf of ours has answered a peer. @param payload - `undefined`: the leaf could not answer. */
+  /** Returns a leaf's response to the peer. @param payload - `undefined` if the leaf could not handle the request. */
   answered(leaf: MemberId, peer: MemberId, messageId: bigint, payload?: Uint8Array): void {
     this.#open.get(requestKey(leaf, peer, messageId))?.(payload);
   }

@@ -1,11 +1,11 @@
 /**
- * Refuses requests of the Go library's own modules: locks, keys and values, partitions. They ask every member, even one that takes no part, and
- * wait two seconds when there is no answer. So each request gets the refusal that its module expects.
+ * Refusals for requests from the Go library's own modules: locks, key-value stores and partitions. These modules call every member, even
+ * one that does not run them, and wait two seconds for a response. So we respond at once with the refusal that each module expects.
  */
 
 const NOT_LEADER = 'not leader';
 const NOT_OK = { ok: false };
-/** For a change and a read: unavailable, and nothing was done. */
+/** The response to a change or a read: unavailable, and nothing was done. */
 const UNAVAILABLE = { st: 5 };
 
 /** The refusals, by the request's type. A Go peer reads missing fields as zero. @source github.com/paularlott/gossip, lock, kv and partition */
@@ -15,10 +15,10 @@ export const REFUSALS: Readonly<Record<number, Readonly<Record<string, unknown>>
   75: { r: false, rs: NOT_LEADER },
   76: { e: false, r: NOT_LEADER },
   77: { h: false, r: NOT_LEADER },
-  // Their replicas: push, state.
+  // Lock replicas: push, state.
   78: { a: false },
   80: { e: [] },
-  // Keys and values: push, state.
+  // Key-value stores: push, state.
   84: { a: false },
   86: { e: [] },
   // Partitions: heartbeat, promise, write, change, state, claim, read.

@@ -1,6 +1,6 @@
 /**
- * The interfaces that the rules toward Go peers share, and the functions by which they make packets. A packet tells a peer
- * about ourselves, our leaves and other members, under addresses that it can use.
+ * Shared interfaces of the Go rules, and functions that build v1 packets. The packets describe this member, its leaves and other members,
+ * using only addresses that a Go peer can dial.
  */
 import type { GossipError } from '../../base/errors.js';
 import { type MemberId, NOBODY } from '../../base/member-id.js';
@@ -16,7 +16,7 @@ import type { MemberRow } from '../membership/row.js';
 
 /** `PROTOCOL_VERSION` of the Go library. */
 export const V1_PROTOCOL_VERSION = 1;
-/** How long a Go peer waits for an answer, and we for its. Source: TCPDeadline of the Go library. */
+/** How long a Go peer waits for a response, and our default too. Source: TCPDeadline of the Go library. */
 export const EXCHANGE_TIMEOUT_MS = 2000;
 
 /** A Go peer's information about itself. When a message leaves a field out, we keep the former value. */
@@ -27,7 +27,7 @@ export interface PeerInfo {
   applicationVersion?: string;
 }
 
-/** What the rules ask of their member. */
+/** What the Go rules need from the member that runs them. */
 export interface GoContext extends Context {
   mint(): bigint;
   tooFarAhead(time: bigint): boolean;
@@ -47,7 +47,7 @@ export interface GoContext extends Context {
   emit(effect: PartEffect | EffectOf<'exchange' | 'respond'>): void;
 }
 
-/** What the rules ask of each other. */
+/** What the parts of the Go rules need from each other. */
 export interface Rules {
   readonly peers: {
     active(): readonly MemberRow[];
@@ -69,18 +69,18 @@ export interface Rules {
   readonly presence: { whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void };
 }
 
-/** Called once with the answer to a question. Without a packet and an error, a member has answered that speaks our own dialect only. */
+/** Called once with the result of a request. No packet and no error means that a native member without the v1 plug-in responded. */
 export type Done = (reply?: V1Packet, error?: GossipError) => void;
 
-/** A join that we sent to a peer in a leaf's name. */
+/** A join that we sent to a peer on behalf of a leaf. */
 export interface LeafJoin {
-  /** When the peer answered. */
+  /** When the peer responded. */
   answeredMs?: number;
-  /** What the leaf sends to the peer waits for the answer. */
+  /** The leaf's sends to this peer, deferred until the peer responds. */
   readonly waiting: (() => void)[];
 }
 
-/** @param targetId - `undefined`: the packet is for everyone. @param senderId - ourselves, or a leaf of ours. */
+/** Builds a v1 packet with a new id. @param targetId - `undefined` for a broadcast. @param senderId - this member or one of its leaves. */
 export function v1Packet(
   context: GoContext,
   type: number,
@@ -94,20 +94,20 @@ export function v1Packet(
     senderId,
     ...(targetId === undefined ? {} : { targetId }),
     messageId: context.mint(),
-    // No Go peer needs to forward our packets: one of us sends to each.
+    // Go peers need not forward our packets, because a native member sends to each of them directly.
     ttl: 0,
     replyExpected: false,
     message,
   };
 }
 
-/** Tells the metadata and the state of ourselves, or of a leaf of ours in its name. */
+/** Builds a metadata update, which also carries the state, for this member or on behalf of one of its leaves. */
 export function metadataPacket(context: GoContext, row = context.self): V1Packet {
   const { id, version: metadataTime, metadata = {}, state } = row;
   return v1Packet(context, V1_TYPE.metadata, { kind: 'metadata', metadataTime, metadata, state }, undefined, id);
 }
 
-/** Introduces us, or a leaf of ours, to the process at an address. */
+/** Builds a join that introduces this member, or one of its leaves, to the process at `to`. */
 export function joinPacket(context: GoContext, row: MemberRow, to: string): V1Packet {
   const { id, version: metadataTime, metadata = {}, tags, applicationVersion } = row;
   const message: V1Message = {
@@ -126,16 +126,16 @@ export function joinPacket(context: GoContext, row: MemberRow, to: string): V1Pa
 }
 
 /**
- * The address under which a Go peer is told of a member. A leaf has that of its gateway, which answers for it there.
- * @param peer - the peer's own address; a part of the same kind comes first.
- * @returns `undefined` when a Go peer can reach neither: it is not told of the member.
+ * The address to give a Go peer for a member. A leaf gets the address of its gateway, which responds on its behalf.
+ * @param peer - the peer's own address. If the member has several addresses, one of the same kind is preferred.
+ * @returns `undefined` if Go peers cannot reach the member. It is then left out of member lists.
  */
 export function v1Address({ members }: GoContext, row: MemberRow, peer = ''): string | undefined {
   const host = row.via ? members.get(row.via) : row;
   return host && (host.dialect === 'v1' || host.bilingual) ? v1Part(host.address, peer) : undefined;
 }
 
-/** The key by which members of our own kind recognise each other in v1 packets: the version of the native protocol. */
+/** The `iso` field, by which native members recognize each other in v1 packets. Its value is the native protocol version. */
 export function isoMark({ dialect, protocolVersion }: MemberRow): { iso?: number } {
   return dialect === 'native' ? { iso: protocolVersion } : {};
 }

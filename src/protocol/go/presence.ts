@@ -1,10 +1,10 @@
 /**
- * Keeps us and our leaves alive at Go peers, which ask for whoever is silent. A peer knows a leaf as a node at its gateway's address, after
- * the gateway has joined it in the leaf's name.
+ * Sends keep-alives to Go peers for this member and its leaves, because a Go peer pings every member that has been silent. The gateway
+ * joins each peer on behalf of each leaf, so the peer sees the leaf as a node at the gateway's address.
  *
- * A Go peer learns a member's new address only from the answer to a ping at the old one. So whichever member is asked for a leaf of another
- * gateway answers with that gateway's address. And a new gateway sends no keep-alives for a leaf at first, because a peer that hears from a
- * leaf does not ask.
+ * A Go peer learns a member's new address only from the response to a ping at the old one. So a member that is pinged for a leaf of another
+ * gateway responds with that gateway's address. The new gateway holds back the leaf's keep-alives at first, because the peer would not send
+ * that ping while it receives them.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -12,41 +12,41 @@ import { V1_TYPE } from '../../wire/v1/packet.js';
 import type { MemberRow } from '../membership/row.js';
 import { type GoContext, joinPacket, type LeafJoin, metadataPacket, type Rules, v1Packet } from './packets.js';
 
-/** Joins of leaves without an answer yet, to all peers. The other leaves wait for the next keep-alive. Source: guess. */
+/** The most leaf joins in flight, to all peers together. Further leaves wait for the next keep-alive. Source: guess. */
 const JOINS_MAX = 64;
-/** By then a peer has asked the leaf's former gateway for it. Source: every 2 s it asks whoever was silent for 1.5 s. */
+/** By this time a peer has pinged a leaf at its former gateway. Source: every 2 s, a peer pings members that were silent for 1.5 s. */
 const FOLLOW_MS = 4000;
 /**
- * How often we tell each peer our metadata, and our leaves'. A peer opens a connection to ask whoever was silent for 1.5 s.
- * Source: its SuspectTimeout, and a live measurement (no question in 45 s at 1.2 s). In simulations peers ask twice as often without this.
+ * The interval between keep-alives, which are metadata updates. A peer opens a connection to ping any member that was silent for 1.5 s.
+ * Source: its SuspectTimeout, and a live measurement (no ping in 45 s at 1.2 s). In simulations peers ping twice as often without this.
  */
 const KEEPALIVE_MS = 1200;
 /**
- * Changes of metadata within this time leave as one packet. A Go peer compares and stores metadata in two steps, so of two packets at the same
- * moment it may keep the older one: without this 12 of 6,000 changes in a row, until the next keep-alive. Source: guess, its handlers' time many
- * times over.
+ * Metadata changes within this time are sent as one packet. A Go peer compares and stores metadata in two steps, so of two simultaneous
+ * packets it may keep the older until the next keep-alive. Without the pause, that happened to 12 of 6,000 consecutive changes. Source:
+ * guess, many times as long as its handlers take.
  */
 const METADATA_PAUSE_MS = 50;
 /**
- * Keep-alives a second, enough for 1,200 pairs of a leaf and a peer. One datagram for each replaces a connection every
- * 2 s, some ten packets, so that it is worth it for as many as can be; but a peer's checks are bounded (256 waiting, four at
- * a time) and ours are not. Peers ask for the leaves beyond, and we answer. Source: guess, a few per cent of a core.
+ * The most keep-alives per second, enough for 1,200 leaf-peer pairs. Each datagram saves a connection of about ten packets every 2 s, so
+ * more would be better. But nothing else bounds our sends, while a peer bounds its pings (256 queued, four at a time). Peers ping the
+ * remaining leaves, and we respond. Source: guess, a few percent of a core.
  */
 const KEEPALIVES_PER_S = 1000;
-/** A datagram holds no more. A leaf with more metadata gets no keep-alive: it would need a connection every 1.2 s, and peers ask every 2 s. */
+/** More does not fit a datagram. Such a leaf gets no keep-alives: a connection every 1.2 s costs more than the peer's ping every 2 s. */
 const KEEPALIVE_METADATA_BYTES_MAX = 1000;
-/** Our leaves' keep-alives are spread over so many parts of the interval. Source: guess. */
+/** The keep-alives of our leaves are spread over this many slices of the interval. Source: guess. */
 const PARTS = 10;
-/** Packets that wait until a peer has answered a leaf's join. Source: what a leaf may send within `EXCHANGE_TIMEOUT_MS`, about. */
+/** The most packets that wait for a peer's response to a leaf's join. Source: about what a leaf may send in `EXCHANGE_TIMEOUT_MS`. */
 const WAITING_MAX = 500;
-/** The memory of a waiting packet beside its payload. Source: estimated from its objects and closures. */
+/** The memory of a waiting packet, in addition to its payload. Source: estimated from its objects and closures. */
 const WAITING_OVERHEAD_BYTES = 768;
 
 export class Presence {
   readonly #metadataDue = new Set<MemberId>();
-  /** Joins without an answer yet. */
+  /** The number of leaf joins in flight. */
   #joining = 0;
-  /** The memory of all packets that wait for such answers. */
+  /** The memory of all packets that wait for those joins. */
   #waitingBytes = 0;
   #part = 0;
   #armed = false;
@@ -56,7 +56,7 @@ export class Presence {
     private readonly rules: Omit<Rules, 'presence'>,
   ) {}
 
-  /** A leaf of ours is new, back, or has changed its metadata. @param gone - it is not ours any more. */
+  /** Updates the peers when one of our leaves attaches, returns or changes its metadata. @param gone - it is no longer our leaf. */
   leafChanged(row: MemberRow, gone: boolean): void {
     const { context } = this;
     if (!gone) {
@@ -67,12 +67,12 @@ export class Presence {
     const { peers, sender } = this.rules;
     const to = this.#knowing(row);
     for (const peer of peers.active()) peers.get(peer).leafJoins.delete(row.id);
-    // Peers are told of no death: they notice that nobody answers for the leaf.
+    // Announce only a graceful leave. Peers detect a death themselves, when their pings for the leaf go unanswered.
     if (row.via !== context.self.id || row.state !== 'leaving') return;
     sender.send(to, v1Packet(context, V1_TYPE.leave, { kind: 'leave' }, undefined, row.id), true);
   }
 
-  /** Our metadata have changed, or a leaf's. */
+  /** Schedules a metadata update for this member or one of its leaves. */
   metadataChanged(id: MemberId): void {
     const { context } = this;
     if (this.#metadataDue.has(id)) return;
@@ -86,7 +86,7 @@ export class Presence {
     });
   }
 
-  /** The peers that know us, or have known a leaf for some time. */
+  /** The peers that have known a leaf for at least `forMs`. For this member itself, all active peers. */
   #knowing(row: MemberRow, forMs = 0): readonly MemberRow[] {
     const { context } = this;
     const { peers } = this.rules;
@@ -97,7 +97,7 @@ export class Presence {
     });
   }
 
-  /** Runs something once a peer knows a leaf: a peer drops packets of members that it does not know. */
+  /** Calls `run` once the peer knows the leaf, because a Go peer drops packets from unknown senders. */
   whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void {
     const join = this.#joinAt(leaf, peer);
     const held = bytes + WAITING_OVERHEAD_BYTES;
@@ -111,7 +111,7 @@ export class Presence {
     } else this.context.drop('waitingOverLimit', leaf.id);
   }
 
-  /** Joins the peers that do not know a leaf yet, in its name. */
+  /** Joins, on behalf of a leaf, the peers that do not know it yet. */
   #join(leaf: MemberRow): void {
     for (const peer of this.rules.peers.active()) if (this.#joining < JOINS_MAX) this.#joinAt(leaf, peer);
   }
@@ -132,13 +132,13 @@ export class Presence {
         join.answeredMs = context.nowMs;
         if (!accepted) context.drop('v1LeafJoinsRejected', `${leaf.id} by ${peer.id}: ${reason}`);
       } else if (leafJoins.get(leaf.id) === join) leafJoins.delete(leaf.id);
-      // Without an answer as well: nothing better will come.
+      // Send the waiting packets even if the join failed, because waiting longer would not help.
       for (const run of join.waiting.splice(0)) run();
     });
     return join;
   }
 
-  /** Sends keep-alives from now on, as long as there are peers. */
+  /** Starts the keep-alive timer, which runs as long as there are Go peers. */
   start(): void {
     const { context } = this;
     if (this.#armed) return;

@@ -1,4 +1,4 @@
-/** Passes broadcasts on to Go peers. Each peer gets each broadcast from one of us: its designated forwarder, or a leaf's gateway. */
+/** Forwards broadcasts to Go peers. Each peer gets a broadcast from one member: its designated forwarder, or the gateway of a sending leaf. */
 
 import { isNativeOnly } from '../../messages/message-types.js';
 import type { BroadcastMessage } from '../../wire/packet.js';
@@ -6,9 +6,9 @@ import type { MemberRow } from '../membership/row.js';
 import { type GoContext, type Rules, v1Packet } from './packets.js';
 
 /**
- * A broadcast that is older than this and than our incarnation does not go to Go peers. It was sent before this member started, or while it was
- * cut off, so another member has forwarded it. A Go peer forgets after 30 s which messages it has seen, and would deliver it twice. Source: those
- * 30 s, less the time to travel.
+ * A broadcast that is older than both this and our incarnation is not forwarded. It was sent before this member started or while it was cut
+ * off, so another member has forwarded it. A Go peer forgets message ids after 30 s, and would deliver it twice. Source: those 30 s, minus
+ * time in transit.
  */
 const AGE_MAX_MS = 20_000;
 
@@ -18,7 +18,7 @@ export class Relay {
     private readonly rules: Omit<Rules, 'exchanges'>,
   ) {}
 
-  /** @param from - the address that the broadcast came from; `undefined`: it is our own. */
+  /** @param from - the address that the broadcast came from, or `undefined` for our own. @returns whether any peer gets it from us. */
   broadcast(message: BroadcastMessage, from: string | undefined): boolean {
     const { context } = this;
     const { peers, presence, sender } = this.rules;
@@ -28,9 +28,9 @@ export class Relay {
       return false;
     }
     const origin = context.members.get(message.origin);
-    // To Go peers the types of our own modules mean something else.
+    // Go peers use the type numbers of our modules for something else.
     if (origin?.dialect !== 'v1' && isNativeOnly(messageType)) return false;
-    // Only a leaf's gateway knows which peers know the leaf: they drop what comes from strangers.
+    // Peers drop packets from unknown senders, and only a leaf's gateway knows which peers know the leaf.
     const isOurs = ({ id }: MemberRow) => (origin?.via ? origin.via === context.self.id : peers.forwardsTo(id));
     const lacksIt = ({ id, address }: MemberRow) => id !== message.origin && address !== from;
     const isFor = ({ tags }: MemberRow) => tag === '' || tags.includes(tag);

@@ -1,8 +1,8 @@
 /**
- * How we live with peers of the Go library: what their packets mean to us, and what they need to hear from us. This file puts the rules
- * together and routes to them, as `member.ts` does for a member.
+ * The rules for sharing a cluster with peers that run the Go library. This file creates the parts and routes packets to them, as
+ * `member.ts` does for a member. Go peers only ever get v1 frames.
  *
- * We take a Go peer's word about itself. Its word about others is a hint that makes us ask. It never sees a native frame.
+ * We trust what a Go peer reports about itself. What it reports about other members is only a hint, which we check by contacting them.
  */
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -24,10 +24,10 @@ import { Presence } from './presence.js';
 import { Relay } from './relay.js';
 import { Sender } from './sender.js';
 
-/** How long a Go peer may take to answer a leaf: as long as a request by default. The leaf has its own deadline. */
+/** How long we wait for a Go peer's response to a leaf: the default request timeout. The leaf has its own deadline. */
 const PASSED_TIMEOUT_MS = 10_000;
 
-/** What this file itself asks of the member. */
+/** What this file needs from the member, beyond {@link GoContext}. */
 interface RulesContext extends GoContext {
   readonly prober: { ask(row: MemberRow, evidence?: 'failed'): void };
   readonly unknownSenders: { hold(from: MemberId, messageId: bigint, bytes: number, retry: () => void): void };
@@ -35,7 +35,7 @@ interface RulesContext extends GoContext {
   readonly requests: Pick<MemberRequests, 'deliver' | 'hear'>;
 }
 
-/** Makes the rules for one member; none when its address is of no use to Go peers. @param datagrams - `false`: no Go peer takes any. */
+/** Creates a member's Go rules, unless Go peers cannot dial its address. @param datagrams - `false`: never send UDP to Go peers. */
 export function createV1Rules(context: RulesContext, datagrams = true): GoRules | undefined {
   return v1Part(context.self.address) === undefined ? undefined : new V1Rules(context, datagrams);
 }
@@ -75,16 +75,16 @@ class V1Rules implements GoRules, Rules {
     this.exchanges.ended(result);
   }
 
-  /** The leaf that a packet is for, when it is alive and Go peers may know it. */
+  /** The leaf that a packet is addressed to, if it is alive and Go peers can reach it. */
   #leafOf({ targetId }: V1Packet): MemberRow | undefined {
     const row = targetId === undefined ? undefined : this.context.members.get(targetId);
     return row?.via && row.state === 'alive' && v1Address(this.context, row) !== undefined ? row : undefined;
   }
 
-  /** Whether a packet is for us or a leaf, from a member that we know, and not from the future. */
+  /** Accepts a packet if its time is plausible, it is for us or a leaf, and we know its sender. Anyone may send a join or a ping. */
   #isWelcome(packet: V1Packet, source: PacketSource, leaf: MemberRow | undefined): boolean {
     const { context } = this;
-    // We answer our own join, which we have sent to one of our own addresses: the native join that follows finds that out.
+    // Respond to our own join, sent to one of our own addresses. The native join that follows detects that.
     const ownJoin = packet.message.kind === 'join' && packet.message.iso !== undefined;
     if (packet.senderId === context.self.id && !ownJoin) context.drop('ownPackets', `v1 type ${packet.type}`);
     else if (packet.type === V1_TYPE.reply) context.drop('repliesNobodyAskedFor', packet.senderId);
@@ -95,15 +95,15 @@ class V1Rules implements GoRules, Rules {
     } else if (packet.message.kind !== 'ping' && !context.members.get(packet.senderId)) {
       this.#onStranger(packet, source);
     } else if (isNativeOnly(packet.type) && context.members.get(packet.senderId)?.dialect === 'native') {
-      // Modules trust native senders, and no Go peer is given such a message to relay.
+      // Modules trust native senders. We never give a Go peer such a message to relay, so this one cannot be real.
       context.drop('packetsMisplaced', `v1 type ${packet.type} with the id of a native member`);
     } else return true;
     return false;
   }
 
   /**
-   * A joiner's first messages may arrive before its answer to our join: they wait. Source: simulation, 12 members; 1 % of what a peer says in its
-   * first half second is lost without this. A sender that waits for an answer cannot wait.
+   * Holds a message from an unknown sender, because a joiner's first messages can overtake its response to our join. Source: simulation, 12
+   * members; 1 % of a peer's messages in its first half second are lost without this. Requests are not held: their sender is waiting.
    */
   #onStranger(packet: V1Packet, source: PacketSource): void {
     const { senderId, messageId, message } = packet;
@@ -114,7 +114,7 @@ class V1Rules implements GoRules, Rules {
     }
   }
 
-  /** Takes a packet. @returns the answer, for a sender that waits. */
+  /** Handles any accepted packet except an application's request. @returns the response, if the packet has one. */
   #answer(packet: V1Packet, source: PacketSource, leaf: MemberRow | undefined): V1Message | undefined {
     const { context, peers } = this;
     context.count('v1PacketsReceived');
@@ -122,7 +122,7 @@ class V1Rules implements GoRules, Rules {
     if (message.kind === 'join') return this.#introductions.onJoin(packet, message);
     const row = context.members.get(packet.senderId);
     if (row) {
-      // Any packet shows that its sender is alive, unless it says that it leaves.
+      // Any packet shows that its sender is alive, unless it announces a leave.
       const state = message.kind === 'metadata' ? message.state : undefined;
       if (message.kind === 'leave' || state === 'leaving') peers.leaving(row, packet.messageId);
       else peers.heard(row, packet.messageId, state === 'alive');
@@ -132,7 +132,7 @@ class V1Rules implements GoRules, Rules {
     if (message.kind === 'ping') {
       const asked = leaf ?? context.self;
       context.count('v1PingsReceived');
-      // A peer pings only members that it knows. We do not know it, so we join it.
+      // A peer pings only members that it knows. If we do not know it in turn, join it.
       if (!row) context.contacts.contact(message.address);
       const { id, version: metadataTime, metadata = {}, state } = asked;
       const address = v1Address(context, asked, message.address) ?? '';
@@ -171,7 +171,7 @@ class V1Rules implements GoRules, Rules {
     const { reliable } = source;
     const { senderId: origin, messageId, type: messageType, tag = '' } = packet;
     if (packet.targetId !== undefined) requests.deliver(origin, messageId, { messageType, payload });
-    // The Go library carries a reliable broadcast one hop only. We pass all of them on.
+    // The Go library sends a reliable broadcast only one hop, so we relay every broadcast.
     else broadcasts.enter({ messageType, payload, hops: 0, origin, messageId, tag, reliable }, source);
   }
 
@@ -212,7 +212,7 @@ class V1Rules implements GoRules, Rules {
     this.#ask(row, this.#dataPacket(row, message), timeoutMs, done);
   }
 
-  /** @param from - a leaf of ours; `undefined`: ourselves. */
+  /** @param from - one of our leaves, or `undefined` for this member. */
   #dataPacket({ id }: MemberRow, { messageType, payload }: Outgoing, from?: MemberId): V1Packet {
     return v1Packet(this.context, messageType, { kind: 'data', payload }, id, from);
   }

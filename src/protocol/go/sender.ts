@@ -4,21 +4,21 @@ import type { MemberRow } from '../membership/row.js';
 import type { GoContext } from './packets.js';
 
 export class Sender {
-  /** @param datagrams - `false`: no Go peer takes any. */
+  /** @param datagrams - `false`: never send UDP to Go peers. */
   constructor(
     private readonly context: Pick<GoContext, 'send'>,
     private readonly peers: { get(row: MemberRow): { readonly hasSocket: boolean } },
     private readonly datagrams: boolean,
   ) {}
 
-  /** Sends a packet to each peer. Without `reliable` it leaves as a datagram where the peer takes datagrams. */
+  /** Sends a packet to each peer. Unless `reliable` is set, it goes as a datagram to the peers that can receive one. */
   send(to: readonly MemberRow[], packet: V1Packet, reliable: boolean, ref?: number): void {
     const takesDatagrams = (row: MemberRow) => isUrl(row.address) || (this.datagrams && this.peers.get(row).hasSocket);
     if (!reliable) this.#send(to.filter(takesDatagrams), packet, false, ref);
     this.#send(reliable ? to : to.filter((row) => !takesDatagrams(row)), packet, true, ref);
   }
 
-  /** Sends a keep-alive to each peer, by datagram only: a peer that no datagram reaches asks us instead. */
+  /** Sends a keep-alive to each peer, only as a datagram. A peer that does not receive it pings us instead. */
   keepAlive(to: readonly MemberRow[], packet: V1Packet): void {
     this.#send(this.datagrams ? to : to.filter(({ address }) => isUrl(address)), packet, false);
   }
@@ -28,7 +28,7 @@ export class Sender {
   }
 }
 
-/** HTTP has no datagrams, so there is nothing to find out. */
+/** A peer with a URL uses HTTP for every packet, so there is no need to detect a UDP socket. */
 function isUrl(address: string): boolean {
   return address.includes('://');
 }

@@ -1,4 +1,4 @@
-/** What happens in mixed clusters when somebody leaves, dies, comes back, or cannot be reached by some. */
+/** Leaves, crashes, restarts and partitions in clusters with Go peers. */
 import { expect } from 'vitest';
 import type { GoLikePeer } from '../../../tools/sim/go-like-peer.js';
 import { some, tries } from '../../support/effort.js';
@@ -16,7 +16,7 @@ const SIZES = some(
   2,
 );
 
-test('a Go-like peer that crashes is suspected, then dead at all natives in time', 3, (seed) => {
+test('native members detect a crashed Go peer in time', 3, (seed) => {
   for (const [natives, gos] of SIZES) {
     for (const how of ['killed', 'silent'] as const) {
       const cluster = mixed(seed, natives, gos);
@@ -31,7 +31,7 @@ test('a Go-like peer that crashes is suspected, then dead at all natives in time
         expect(seen.map(({ state }) => state)).toContain('dead');
         expect(seen[0]?.state).toBe('suspect');
       }
-      // The other Go-like peers learn of it by themselves, and nobody else is doubted.
+      // The other Go peers detect it themselves, and no other member is suspected.
       const others = cluster.gos.slice(1);
       until(sim, () => others.every((go) => go.stateOf(1_000_000) === 'dead'), 60_000);
       expect(missing(cluster)).toEqual([]);
@@ -41,14 +41,14 @@ test('a Go-like peer that crashes is suspected, then dead at all natives in time
   }
 });
 
-test('a Go-like peer that leaves is leaving everywhere, without suspicion, and stays gone', 5, (seed) => {
+test('a leaving Go peer is not suspected and stays gone', 5, (seed) => {
   for (const [natives, gos] of SIZES) {
     const cluster = mixed(seed, natives, gos);
     const { sim } = cluster;
     sim.run(5000);
     const from = sim.events.length;
     cluster.gos[1]?.leave();
-    // The library goes on with what it does by itself for a moment: it retries its seeds, pings, and sends metadata.
+    // The library's background tasks run for another moment: it retries its seeds, pings, and sends metadata.
     sim.run(50);
     cluster.gos[1]?.join(sim.address(0));
     const leaving = () => cluster.natives.every((native) => sim.state(native, 1_000_001) === 'leaving');
@@ -63,8 +63,8 @@ test('a Go-like peer that leaves is leaving everywhere, without suspicion, and s
   }
 });
 
-test('a leaver that comes back within its leaving time is alive again everywhere', 3, (seed) => {
-  // Its clock is behind that of those whose word is newer than its own, then.
+test('a Go peer that leaves and returns quickly is alive', 3, (seed) => {
+  // Its clock is behind, so the timestamps of other members are newer than its own.
   const cluster = mixed(seed, 5, 3, { go: (i) => ({ clockAheadMs: i === 0 ? -30_000 : 0 }) });
   const { sim, natives, gos } = cluster;
   const leaver = gos[0] as GoLikePeer;
@@ -76,7 +76,7 @@ test('a leaver that comes back within its leaving time is alive again everywhere
   until(sim, () => allAlive(cluster), 3000);
 });
 
-test('a native that leaves is leaving at Go-like peers, without suspicion', 3, (seed) => {
+test('Go peers see a native member leave without suspicion', 3, (seed) => {
   for (const [natives, gos] of [
     [2, 1],
     [5, 4],
@@ -98,7 +98,7 @@ test('a native that leaves is leaving at Go-like peers, without suspicion', 3, (
 for (const pause of ['at once', 'after its death']) {
   for (const address of ['go0', 'elsewhere']) {
     const where = address === 'go0' ? 'the same' : 'another';
-    test(`a Go-like peer restarted ${pause} at ${where} address is found by all`, 3, (seed) => {
+    test(`a Go peer restarted ${pause} at ${where} address is found`, 3, (seed) => {
       const cluster = mixed(seed, tries(30, 10), 2);
       const { sim, natives, gos } = cluster;
       const go = gos[0] as GoLikePeer;
@@ -117,13 +117,13 @@ for (const pause of ['at once', 'after its death']) {
       sim.run(30_000);
       expect(found()).toBe(true);
       expect(sim.events.slice(from).filter(({ state, about }) => state === 'dead' && about === 1_000_000)).toEqual([]);
-      // Each native introduces itself a few times at most.
+      // Each native member joins it only a few times.
       for (const native of natives) expect(go.received.get(`1 from ${native}`) ?? 0).toBeLessThan(6);
     });
   }
 }
 
-test('a Go-like peer that was restarted and joins nobody is found by those who knew it', 3, (seed) => {
+test('a Go peer restarted without seeds is found again', 3, (seed) => {
   const cluster = mixed(seed, 8, 1);
   const { sim, natives, gos } = cluster;
   const go = gos[0] as GoLikePeer;
@@ -136,7 +136,7 @@ test('a Go-like peer that was restarted and joins nobody is found by those who k
   }
 });
 
-test('a native restarted at the same address is alive again at Go-like peers', 3, (seed) => {
+test('Go peers see a restarted native member alive again', 3, (seed) => {
   const cluster = mixed(seed, 4, 3);
   const { sim, gos } = cluster;
   sim.crash(1);
@@ -147,15 +147,15 @@ test('a native restarted at the same address is alive again at Go-like peers', 3
   until(sim, () => allAlive(cluster), 30_000);
 });
 
-test('a native that was restarted and joins nobody is found by the Go-like peers that knew it', 3, (seed) => {
+test('Go peers find a native member restarted without seeds', 3, (seed) => {
   const cluster = mixed(seed, 1, 2);
-  // Until then they retry their seeds; after that only their pings find it.
+  // Wait until they stop retrying their seeds, so that only their pings can find it.
   cluster.sim.run(20_000);
   cluster.sim.restart(0);
   until(cluster.sim, () => allAlive(cluster), 60_000);
 });
 
-test('a Go-like peer that one native cannot reach is kept alive by the others', 3, (seed) => {
+test('indirect probes keep a partly unreachable Go peer alive', 3, (seed) => {
   for (const ways of ['both', 'one'] as const) {
     const cluster = mixed(seed, 5, 2);
     const { sim } = cluster;
@@ -171,7 +171,7 @@ test('a Go-like peer that one native cannot reach is kept alive by the others', 
 });
 
 test('a partition of mixed halves heals', 4, (seed) => {
-  // The longest takes seconds of a processor: once is enough.
+  // The longest case takes seconds of CPU, so run it once.
   for (const forMs of some([5000, 60_000, 400_000], 2).filter((ms) => seed === 1 || ms < 400_000)) {
     const cluster = mixed(seed, 4, 4);
     const { sim, natives, gos } = cluster;

@@ -1,4 +1,4 @@
-/** What a v1 peer may say without harm: members that do not exist, old packets again, floods, times from the future. */
+/** Hostile v1 input does no harm: invented members, replays, floods and future timestamps. */
 import { expect } from 'vitest';
 import { memberIdFromBytes } from '../../../src/base/member-id.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
@@ -20,7 +20,7 @@ function from(go: GoLikePeer, type: number, message: V1Message, change: Partial<
   return { ...header, type, message, ...change };
 }
 
-test('a push/pull full of invented members adds nobody and is followed up within bounds', 2, (seed) => {
+test('invented members in a push/pull cause only bounded joins', 2, (seed) => {
   const cluster = mixed(seed, 3, 2);
   const { sim, gos } = cluster;
   const go = gos[0] as GoLikePeer;
@@ -41,14 +41,14 @@ test('a push/pull full of invented members adds nobody and is followed up within
     sim.run(10);
   }
   sim.run(30_000);
-  // Sixteen of each are asked for, at most.
+  // Each packet causes at most sixteen joins.
   expect(sim.traffic(0).reliable - before).toBeLessThan(16 * rounds + 200);
   expect(sim.stats(0).contactsPending).toBe(0);
   for (const native of cluster.natives) expect(sim.view(native)).toHaveLength(size);
   expect(trouble()).toEqual([]);
 });
 
-test('a push/pull that calls us or a leaf of ours dead a thousand times costs no packet', 1, (seed) => {
+test('false deaths in a push/pull trigger no packets', 1, (seed) => {
   const { sim, gos } = mixed(seed, 1, 1);
   const go = gos[0] as GoLikePeer;
   sim.gateway(0);
@@ -91,7 +91,7 @@ test('a flood of joins from invented members adds nobody', 2, (seed) => {
   expect(allAlive(cluster)).toBe(true);
 });
 
-test('a v1 peer whose clock is far ahead is refused, and drags no clock along', 2, (seed) => {
+test('rejects a Go peer whose clock is far ahead', 2, (seed) => {
   const cluster = mixed(seed, 2, 1);
   const { sim, gos } = cluster;
   const go = gos[0] as GoLikePeer;
@@ -107,7 +107,7 @@ test('a v1 peer whose clock is far ahead is refused, and drags no clock along', 
   expect(allAlive(cluster)).toBe(true);
 });
 
-test('nobody can speak for a native in v1', 2, (seed) => {
+test("v1 packets cannot change a native member's record", 2, (seed) => {
   const cluster = mixed(seed, 3, 1);
   const { sim, gos } = cluster;
   const go = gos[0] as GoLikePeer;

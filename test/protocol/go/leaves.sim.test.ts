@@ -1,4 +1,4 @@
-/** Leaves toward Go-like peers: nodes at their gateway's address, which they know, hear, ask, lose and follow. */
+/** Leaves as Go peers see them: nodes at their gateway's address, which exchange messages, fail and move. */
 import { expect } from 'vitest';
 import { addGoLike, type GoLikePeer } from '../../../tools/sim/go-like-peer.js';
 import { tries } from '../../support/effort.js';
@@ -28,28 +28,24 @@ function world(seed: number, { gos = 2, leaves = 1 }: { gos?: number; leaves?: n
 
 const node = ({ sim }: World, go: GoLikePeer, leaf: number) => go.table.get(sim.id(leaf));
 
-test(
-  'a Go-like peer knows it as a node at its gateway, with tags and metadata, also one that joins later',
-  5,
-  (seed) => {
-    const cluster = world(seed, { leaves: 3 });
-    const { sim, gos, leaves } = cluster;
-    const late = addGoLike(sim);
-    late.join(sim.address(2));
-    until(sim, () => leaves.every((leaf) => late.stateOf(leaf) === 'alive'), 10_000);
-    sim.run(15_000);
-    for (const go of [...gos, late]) {
-      for (const [n, leaf] of leaves.entries()) {
-        expect(node(cluster, go, leaf)).toMatchObject({ address: sim.address(0), tags: ['blue'], metadata: { n } });
-      }
-      expect(go.stateOf(0)).toBe('alive');
+test("Go peers list a leaf at its gateway's address", 5, (seed) => {
+  const cluster = world(seed, { leaves: 3 });
+  const { sim, gos, leaves } = cluster;
+  const late = addGoLike(sim);
+  late.join(sim.address(2));
+  until(sim, () => leaves.every((leaf) => late.stateOf(leaf) === 'alive'), 10_000);
+  sim.run(15_000);
+  for (const go of [...gos, late]) {
+    for (const [n, leaf] of leaves.entries()) {
+      expect(node(cluster, go, leaf)).toMatchObject({ address: sim.address(0), tags: ['blue'], metadata: { n } });
     }
-    // Nobody of ours takes it for a Go peer.
-    for (const native of cluster.natives) {
-      expect(sim.view(native).find(({ index }) => index === leaves[0])?.address).toMatch(/#/);
-    }
-  },
-);
+    expect(go.stateOf(0)).toBe('alive');
+  }
+  // No native member mistakes it for a Go peer.
+  for (const native of cluster.natives) {
+    expect(sim.view(native).find(({ index }) => index === leaves[0])?.address).toMatch(/#/);
+  }
+});
 
 test('messages, requests and broadcasts go both ways, each once', 5, (seed) => {
   const cluster = world(seed);
@@ -92,7 +88,7 @@ test('a leaf gets no response from a Go peer that is hidden from it', 1, (seed) 
   expect(values).toEqual(['secret', undefined]);
 });
 
-test('what a leaf says and asks in its first moment arrives', 5, (seed) => {
+test("a leaf's very first messages and requests arrive", 5, (seed) => {
   const cluster = world(seed);
   const { sim, gos } = cluster;
   const [go] = gos as [GoLikePeer];
@@ -109,7 +105,7 @@ test('what a leaf says and asks in its first moment arrives', 5, (seed) => {
   }
 });
 
-test('at rest nobody opens a connection to ask for a leaf or its gateway', 3, (seed) => {
+test('keep-alives prevent pings for idle leaves and gateways', 3, (seed) => {
   const cluster = world(seed, { gos: 3, leaves: 4 });
   const { sim, gos, leaves } = cluster;
   sim.run(20_000);
@@ -128,10 +124,10 @@ test('at rest nobody opens a connection to ask for a leaf or its gateway', 3, (s
   expect(trouble()).toEqual([]);
 });
 
-test('beyond the bound of keep-alives peers ask, and are answered', 1, (seed) => {
+test('peers ping the leaves beyond the keep-alive limit', 1, (seed) => {
   const cluster = world(seed, { gos: 11, leaves: 110 });
   const { sim, gos, leaves } = cluster;
-  // By then peers have asked for the leaves that were new.
+  // By then the peers have pinged the new leaves.
   sim.run(tries(15_000, 8000));
   const trouble = troubles(cluster);
   const { datagrams } = sim.traffic(0);
@@ -148,7 +144,7 @@ test('beyond the bound of keep-alives peers ask, and are answered', 1, (seed) =>
   expect(trouble()).toEqual([]);
 });
 
-test('a peer restarted with its id, which joins another member, hears all leaves again', 5, (seed) => {
+test('a restarted Go peer receives from all leaves again', 5, (seed) => {
   const cluster = world(seed, { gos: 1, leaves: 30 });
   const { sim, gos, leaves } = cluster;
   const [go] = gos as [GoLikePeer];
@@ -161,7 +157,7 @@ test('a peer restarted with its id, which joins another member, hears all leaves
   expect(go.deliveries.map(({ data }) => data).sort()).toEqual([...leaves].sort());
 });
 
-test('its new metadata and its farewell are heard', 5, (seed) => {
+test("Go peers receive a leaf's metadata and leave message", 5, (seed) => {
   const cluster = world(seed);
   const { sim, gos, leaves } = cluster;
   const [leaf] = leaves as [number];
@@ -174,14 +170,14 @@ test('its new metadata and its farewell are heard', 5, (seed) => {
   expect(trouble().filter((what) => what.includes('suspect'))).toEqual([]);
 });
 
-test('one that is silent or gone is suspect or dead, not alive until it is back', 4, (seed) => {
+test('a silent leaf stays suspect or dead until it returns', 4, (seed) => {
   const cluster = world(seed);
   const { sim, gos, leaves } = cluster;
   const [leaf] = leaves as [number];
   sim.run(5000);
   sim.crash(leaf, seed % 2 === 0 ? 'silent' : 'killed');
   const from = gos.map(({ events }) => events.length);
-  // Some hear of its death in a push/pull, before they have found out.
+  // Some learn of its death from a push/pull before they detect it.
   until(sim, () => gos.every((go) => ['suspect', 'dead'].includes(go.stateOf(leaf))), 20_000);
   until(sim, () => gos.every((go) => go.stateOf(leaf) === 'dead'), 25_000);
   sim.run(10_000);
@@ -195,7 +191,7 @@ test('one that is silent or gone is suspect or dead, not alive until it is back'
   expect(trouble()).toEqual([]);
 });
 
-test('one that moves is followed by its old gateway’s word, and nobody takes it for dead', 5, (seed) => {
+test('the old gateway redirects Go peers to a moved leaf', 5, (seed) => {
   const cluster = world(seed, { gos: 3 });
   const { sim, gos, leaves } = cluster;
   const [leaf] = leaves as [number];
@@ -203,7 +199,7 @@ test('one that moves is followed by its old gateway’s word, and nobody takes i
   const trouble = troubles(cluster);
   const seenAt = () => sim.view(0).find(({ index }) => index === leaf)?.address;
   const before = seenAt();
-  // The first gateway lives on, but the leaf cannot come to it.
+  // The first gateway stays alive, but the leaf cannot reach it.
   sim.closeGateway(0);
   until(sim, () => sim.gatewayOf(leaf) === 1, 5000);
   until(sim, () => seenAt() !== before && sim.state(0, leaf) === 'alive', 1000);
@@ -223,7 +219,7 @@ test('one that moves is followed by its old gateway’s word, and nobody takes i
   expect(trouble().filter((what) => what.includes('dead'))).toEqual([]);
 });
 
-test('one whose gateway died is alive by another, and heard; where it is peers cannot learn', 3, (seed) => {
+test('a leaf outlives its gateway, but keeps its old address', 3, (seed) => {
   const cluster = world(seed);
   const { sim, gos, leaves } = cluster;
   const [leaf] = leaves as [number];

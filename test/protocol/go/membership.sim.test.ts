@@ -1,4 +1,4 @@
-/** Mixed clusters at rest: who knows whom, and that nobody suspects anybody. */
+/** Membership in idle clusters with Go peers: all members find each other, and none is suspected. */
 import { expect } from 'vitest';
 import { createSimulation } from '../../../src/testing/index.js';
 import { gossipV1 } from '../../../src/v1.js';
@@ -19,7 +19,7 @@ const SIZES = some(
   2,
 );
 
-test('everybody knows everybody, natives know who speaks what', 3, (seed) => {
+test('all members find each other and their wire formats', 3, (seed) => {
   for (const [natives, gos] of SIZES) {
     const { sim, ...cluster } = mixed(seed, natives, gos);
     for (const a of cluster.natives) {
@@ -42,14 +42,14 @@ test('five minutes at 2 % loss: nobody dies', 2, (seed) => {
   expect(allAlive(cluster)).toBe(true);
 });
 
-test('a Go-like peer that joined natives over one member meets all of them, and those that come later', 6, (seed) => {
+test('a Go peer meets all current and later native members', 6, (seed) => {
   const cluster = apart(seed, 8, 2);
   const { sim, gos } = cluster;
   const [first, late] = gos as [(typeof gos)[0], (typeof gos)[0]];
   sim.joinAll();
   until(sim, () => sim.converged(), 10_000);
   first.join(sim.address(3));
-  // All eight introduce themselves; a join reply lists six at most.
+  // All eight join it themselves, because a join reply lists at most six.
   until(sim, () => first.table.in('alive').length === 8, 2000);
   late.join(first.address);
   until(sim, () => allAlive(cluster), 10_000);
@@ -59,7 +59,7 @@ test('a Go-like peer that joined natives over one member meets all of them, and 
   until(sim, () => allAlive(cluster), 1200);
 });
 
-test('natives that join over a Go-like peer find each other and end up native', 3, (seed) => {
+test('native members that meet through a Go peer stay native', 3, (seed) => {
   const cluster = apart(seed, 4, 1);
   const { sim, natives, gos } = cluster;
   for (const native of natives) sim.join(native, (gos[0] as (typeof gos)[0]).address);
@@ -67,13 +67,13 @@ test('natives that join over a Go-like peer find each other and end up native', 
   for (const a of natives) for (const b of natives) expect(sim.record(a, b).dialect).toBe('native');
 });
 
-test('natives meet by a v1 join with the key `iso`, once, and speak no v1 to each other afterwards', 2, (seed) => {
+test('native members use v1 only for their first join', 2, (seed) => {
   const sim = createSimulation({ seed, v1: gossipV1().wire });
   for (let i = 0; i < 5; i++) sim.addMember({ v1: gossipV1().rules });
   sim.joinAll();
   until(sim, () => sim.converged(), 10_000);
   const v1Packets = () => sum(sim.running().map((member) => sim.stats(member).v1PacketsReceived ?? 0));
-  // Who is pinged by somebody it has not heard of introduces itself as well.
+  // A member that is pinged by an unknown sender also sends a join.
   const joins = v1Packets();
   expect(joins).toBeGreaterThanOrEqual(4);
   expect(joins).toBeLessThan(10);
@@ -82,7 +82,7 @@ test('natives meet by a v1 join with the key `iso`, once, and speak no v1 to eac
   for (let i = 0; i < 5; i++) expect(sim.refused(i)).toEqual({});
 });
 
-test('a member without the plug-in sees Go-like peers through the others, and they never hear of it', 3, (seed) => {
+test('a member without the plug-in is hidden from Go peers', 3, (seed) => {
   const cluster = apart(seed, 3, 2);
   const { sim, natives, gos } = cluster;
   const plain = sim.addMember();
@@ -96,14 +96,14 @@ test('a member without the plug-in sees Go-like peers through the others, and th
     expect(go.stateOf(plain)).toBe('unknown');
     expect(sim.record(plain, go.index)).toMatchObject({ dialect: 'v1', address: go.address });
     expect([...go.received.keys()].filter((key) => key.endsWith(`from ${plain}`))).toEqual([]);
-    // A crash is known to it as to the others.
+    // It learns of a crash like the others.
     go.crash();
   }
   for (const native of natives) expect(sim.record(native, plain).bilingual).toBe(false);
   until(sim, () => gos.every((go) => sim.state(plain, go.index) === 'dead'), 60_000);
 });
 
-test('a member without the plug-in answers a v1 join natively, and a Go-like peer gets nowhere with it', 2, (seed) => {
+test('a Go peer cannot join a member without the plug-in', 2, (seed) => {
   const sim = createSimulation({ seed, v1: gossipV1().wire });
   const plain = sim.addMember();
   const bilingual = sim.addMember({ v1: gossipV1().rules });
@@ -118,7 +118,7 @@ test('a member without the plug-in answers a v1 join natively, and a Go-like pee
   expect(go.table.in('alive')).toEqual([]);
 });
 
-test('versions that are not welcome are refused both ways, with the reason', 1, (seed) => {
+test('both sides reject an unwanted version with a reason', 1, (seed) => {
   const { sim, gos } = apart(seed, 2, 2, {
     native: (i) => ({ applicationVersion: `n${i}`, refuseVersion: (v) => (v === 'g1' ? `not ${v}` : undefined) }),
     go: (i) => ({ applicationVersion: `g${i}`, versionCheck: (v) => v !== 'n1' }),

@@ -1,4 +1,4 @@
-/** Messages between natives and Go-like peers: each broadcast once, whoever passes it on; requests both ways. */
+/** Messages between native members and Go peers: each broadcast arrives once, and requests work both ways. */
 import { expect } from 'vitest';
 import { NOBODY } from '../../../src/base/member-id.js';
 import type { GoLikePeer } from '../../../tools/sim/go-like-peer.js';
@@ -22,7 +22,7 @@ function copies(gos: readonly GoLikePeer[]): number[] {
   return gos.flatMap((go) => [...go.copies.values()]);
 }
 
-/** Where a message arrived, natives and Go-like peers, each as often as it was delivered. */
+/** The members that received a message, with one entry for each delivery. */
 function arrivals({ sim, gos }: Mixed, data: unknown): number[] {
   return [
     ...sim.deliveries.filter((delivery) => delivery.data === data).map(({ to }) => to),
@@ -34,7 +34,7 @@ function everyoneBut(cluster: Mixed, sender: number): number[] {
   return [...cluster.natives, ...cluster.gos.map(({ index }) => index)].filter((index) => index !== sender);
 }
 
-test('a broadcast of a native reaches everybody once, and Go-like peers get one copy', 3, (seed) => {
+test('a native broadcast reaches each Go peer in one copy', 3, (seed) => {
   for (const [natives, gos] of SIZES) {
     const cluster = mixed(seed, natives, gos);
     const { sim } = cluster;
@@ -53,7 +53,7 @@ test('a broadcast of a native reaches everybody once, and Go-like peers get one 
   }
 });
 
-test('broadcasts that travel as one reach Go-like peers one by one, each once', 3, (seed) => {
+test('bundled broadcasts reach Go peers singly and once', 3, (seed) => {
   const cluster = mixed(seed, 4, 3);
   const { sim } = cluster;
   for (let i = 0; i < 30; i++) sim.broadcast(0, i, { reliable: i >= 20 });
@@ -63,7 +63,7 @@ test('broadcasts that travel as one reach Go-like peers one by one, each once', 
   expect(copies(cluster.gos)).toEqual(Array(30 * 3).fill(1));
 });
 
-test('a broadcast of a Go-like peer reaches everybody once', 3, (seed) => {
+test("a Go peer's broadcast reaches every member once", 3, (seed) => {
   for (const [natives, gos] of SIZES) {
     const cluster = mixed(seed, natives, gos);
     const { sim } = cluster;
@@ -76,14 +76,14 @@ test('a broadcast of a Go-like peer reaches everybody once', 3, (seed) => {
   }
 });
 
-test('a reliable broadcast of a Go-like peer, which its kind carries one hop, goes on from any native', 3, (seed) => {
+test("native members relay a Go peer's reliable broadcast", 3, (seed) => {
   const cluster = mixed(seed, 12, 6);
   const { sim, gos } = cluster;
   for (let i = 0; i < 40; i++) gos[i % 6]?.broadcast(i, { reliable: true });
   sim.run(2000);
   const everywhere = Array.from({ length: 40 }, (_, i) => i).filter((i) => {
     const arrived = arrivals(cluster, i);
-    // By chance all of the first hop may have been of its own kind.
+    // By chance the first hop may have reached only Go peers.
     if (arrived.every((index) => index >= 1_000_000)) return false;
     expect(arrived).toEqual(everyoneBut(cluster, 1_000_000 + (i % 6)));
     return true;
@@ -91,7 +91,7 @@ test('a reliable broadcast of a Go-like peer, which its kind carries one hop, go
   expect(everywhere.length).toBeGreaterThan(35);
 });
 
-test('at 20 % loss reliable broadcasts of natives still reach everybody', 2, (seed) => {
+test('reliable native broadcasts survive 20 % loss', 2, (seed) => {
   const cluster = mixed(seed, 5, 5);
   cluster.sim.network.change({ loss: 0.2, duplicate: 0.2 });
   for (let i = 0; i < 20; i++) cluster.sim.broadcast(i % 5, i, { reliable: true });
@@ -99,7 +99,7 @@ test('at 20 % loss reliable broadcasts of natives still reach everybody', 2, (se
   for (let i = 0; i < 20; i++) expect(arrivals(cluster, i)).toEqual(everyoneBut(cluster, i % 5));
 });
 
-test('a tagged broadcast reaches those with the tag, on both sides, once', 3, (seed) => {
+test('a tagged broadcast reaches tagged members of both kinds once', 3, (seed) => {
   const options = { tags: ['odd'] };
   const choose = (i: number) => (i % 2 === 1 ? options : {});
   const cluster = mixed(seed, 6, 4, { native: choose, go: choose });
@@ -120,14 +120,14 @@ test('a tagged broadcast reaches those with the tag, on both sides, once', 3, (s
   expect(arrivals(cluster, 'for nobody')).toEqual([]);
 });
 
-test('a tag that no native but the sender knows of still reaches the Go-like peer that has it', 2, (seed) => {
+test('a tag that only a Go peer has reaches it', 2, (seed) => {
   const cluster = mixed(seed, 4, 2, { go: (i) => (i === 1 ? { tags: ['rare'] } : {}) });
   cluster.sim.broadcast(2, 'rare news', { tag: 'rare' });
   cluster.sim.run(1000);
   expect(arrivals(cluster, 'rare news')).toEqual([1_000_001]);
 });
 
-test('when the designated forwarder dies another takes over', 4, (seed) => {
+test('another member takes over when the forwarder dies', 4, (seed) => {
   const cluster = mixed(seed, 5, 1);
   const { sim, natives, gos } = cluster;
   const sent = (native: number) => sim.stats(native).v1BroadcastsSent ?? 0;
@@ -141,7 +141,7 @@ test('when the designated forwarder dies another takes over', 4, (seed) => {
   const others = natives.filter((native) => native !== forwarder);
   until(sim, () => others.every((native) => sim.state(native, forwarder) === 'dead'), 60_000);
   for (let i = 10; i < 20; i++) sim.broadcast(others[i % 4] as number, i);
-  // The forwarder was a relay too: who is cut off asks for what it misses.
+  // The forwarder was also a relay, so the members behind it must request what they missed.
   sim.run(2000);
   expect(others.filter((native) => sent(native) > 0)).toHaveLength(1);
   expect(copies(gos)).toEqual(Array(20).fill(1));
@@ -164,7 +164,7 @@ test('direct messages go both ways, once, to nobody else', 2, (seed) => {
   expect(sum(gos.map(({ copies }) => copies.size))).toBe(2);
 });
 
-test('a message to a Go-like peer that is gone fails', 1, (seed) => {
+test('a message to a Go peer that is gone fails', 1, (seed) => {
   const { sim, gos } = mixed(seed, 2, 1);
   gos[0]?.crash();
   const lost = sim.send(0, 1_000_000, 'hello');
@@ -188,7 +188,7 @@ test('requests are answered both ways', 2, (seed) => {
   for (const [i, reply] of toNative.entries()) expect(reply?.senderId).toBe(sim.id(i % 3));
 });
 
-test('a request that nobody answers ends at its deadline, on both sides', 1, (seed) => {
+test('an unanswered request times out on both sides', 1, (seed) => {
   const { sim, gos } = mixed(seed, 2, 1, { native: () => ({ answer: () => undefined }) });
   const toGo = sim.request(0, 1_000_000, 'anybody?', { timeoutMs: 800 });
   const toNative = gos[0]?.request(1, 'anybody?');
@@ -199,11 +199,11 @@ test('a request that nobody answers ends at its deadline, on both sides', 1, (se
   expect(toNative?.failed).toBeDefined();
 });
 
-test('an answer that bears the id of another member is refused', 1, (seed) => {
+test("rejects a response with another member's id", 1, (seed) => {
   const { sim, gos } = mixed(seed, 2, 2, { go: () => ({ answer: () => 'lie' }) });
   const liar = gos[0] as GoLikePeer;
   const asked = liar.id;
-  // At its address answers somebody under another name.
+  // The process at its address responds under another id.
   Object.defineProperty(liar, 'id', { value: gos[1]?.id });
   const { receive } = liar;
   liar.receive = function (frame, source, answer) {
@@ -218,7 +218,7 @@ test('an answer that bears the id of another member is refused', 1, (seed) => {
   expect(outcome.value).toBeUndefined();
 });
 
-test('packets for others, of strangers and replies nobody asked for are dropped', 1, (seed) => {
+test('drops misaddressed packets, unknown senders and unsolicited replies', 1, (seed) => {
   const { sim, gos } = mixed(seed, 2, 1);
   const go = gos[0] as GoLikePeer;
   const message = { kind: 'data', payload: sim.wire.env.codec.encode('x') } as const;
@@ -239,7 +239,7 @@ test('packets for others, of strangers and replies nobody asked for are dropped'
   });
 });
 
-test('the first words of a Go-like peer that has just joined are heard', 20, (seed) => {
+test('delivers the first messages of a joining Go peer', 20, (seed) => {
   const cluster = apart(seed, 4, 1, { network: { delayMs: 20, jitterMs: 20 } });
   const { sim, gos } = cluster;
   const go = gos[0] as GoLikePeer;

@@ -1,4 +1,4 @@
-/** The Go library's own modules use numbers of ours: what they send reaches none of ours, and their questions get the refusal they know. */
+/** The Go library's modules use the same type numbers as ours. Their messages never reach our modules, and their requests are refused. */
 import { expect, test } from 'vitest';
 import type { LeafLimits } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest, type MessageType } from '../../../src/index.js';
@@ -7,7 +7,7 @@ import { code, Harness } from '../../support/cluster-harness.js';
 import { MemoryGoPeer } from '../../support/memory-go-peer.js';
 import { idOf } from '../../support/one-core.js';
 
-/** Two members of our kind and a Go peer, all of whom know each other. */
+/** A converged cluster of two native members and a Go peer. */
 async function mixed() {
   const harness = new Harness();
   const members = (await harness.members(2, () => ({ v1: gossipV1() }))) as [Cluster, Cluster];
@@ -18,7 +18,7 @@ async function mixed() {
   return { harness, members, go };
 }
 
-/** Types that a member hears, in their order. */
+/** The message types that a member receives, in order. */
 function heardBy(cluster: Cluster): number[] {
   const heard: number[] = [];
   for (let type = 64; type <= 130; type++) cluster.on(ofType(type), () => heard.push(type));
@@ -27,7 +27,7 @@ function heardBy(cluster: Cluster): number[] {
 
 const ofType = (type: number): MessageType<unknown> => ({ type, schema: undefined });
 
-test('a member hears what applications and the election of a Go peer say, and nothing that is numbered as our modules are', async () => {
+test("delivers a Go peer's application and election messages only", async () => {
   const { harness, members, go } = await mixed();
   const heard = members.map(heardBy);
   const to = go.table.get(members[0].id);
@@ -44,7 +44,7 @@ test('a member hears what applications and the election of a Go peer say, and no
   expect(heard[0]).toHaveLength(4);
 });
 
-test('a question of the Go library’s modules gets the refusal that they know, also where a module of ours has a handler for its number', async () => {
+test('refuses Go module requests, even if our module shares the type', async () => {
   const { members, go } = await mixed();
   const asked: unknown[] = [];
   for (const type of [97, 105]) {
@@ -63,7 +63,7 @@ test('a question of the Go library’s modules gets the refusal that they know, 
   expect(asked).toEqual([]);
 });
 
-test('a Go peer never gets what is between our own modules', async () => {
+test("never sends our modules' messages to a Go peer", async () => {
   const { harness, members, go } = await mixed();
   for (const type of [96, 104, 65, 128]) members[0].broadcast(ofType(type), 'x');
   await harness.clock.advance(1000);
@@ -78,7 +78,7 @@ async function withLeaf(limits: Partial<LeafLimits> = {}) {
   return { ...all, leaf };
 }
 
-test('a leaf gets from a Go peer what applications say, and from our kind what stores, locks and quorums say too', async () => {
+test('a leaf gets module messages only from native members', async () => {
   const { harness, members, go, leaf } = await withLeaf();
   const heard = heardBy(leaf);
   const asked: unknown[] = [];
@@ -102,7 +102,7 @@ test('a leaf gets from a Go peer what applications say, and from our kind what s
   expect(asked).toEqual(['native']);
 });
 
-test('a gateway may allow less, or name a type that a leaf gets from Go peers too', async () => {
+test('receiveTypes narrows or extends what a leaf receives', async () => {
   const { harness, members, go, leaf } = await withLeaf({ receiveTypes: [65, 96, 129] });
   const heard = heardBy(leaf);
   for (const type of [65, 74, 96, 128, 129]) go.broadcast('all', { type });

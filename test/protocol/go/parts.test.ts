@@ -1,4 +1,4 @@
-/** The rules toward Go peers, each made alone with a fake context: no cluster, and no other rule than it needs. */
+/** Unit tests of the Go rules. Each runs with a fake context, and only the other parts that it needs. */
 import { describe, expect, test } from 'vitest';
 import { GossipError } from '../../../src/base/errors.js';
 import { Hlc } from '../../../src/base/hlc.js';
@@ -19,8 +19,8 @@ import { EPOCH_MS, hlcAt, idOf } from '../../support/one-core.js';
 type Reply = (reply?: V1Packet, error?: GossipError) => void;
 
 /**
- * A context for the member 0 that speaks both dialects, with Go peers 1 and 2, and whatever `others` are. `log` has what the part under
- * test does, in words; `questions` have to be answered by the test.
+ * A context for member 0, which has the v1 plug-in, with Go peers 1 and 2 and the members in `others`. `log` describes what the part under
+ * test does, and `questions` holds its requests, to which the test must respond.
  */
 function beside(others: readonly number[] = []) {
   const log: string[] = [];
@@ -75,7 +75,7 @@ function beside(others: readonly number[] = []) {
   };
 }
 
-/** What a Go peer sends. */
+/** A packet from Go peer `n`. */
 function from(n: number, message: V1Message, change: Partial<V1Packet> = {}): V1Packet {
   const rest = { dialect: 'v1', type: 200, messageId: hlcAt(1000), ttl: 0, replyExpected: false } as const;
   return { ...rest, senderId: idOf(n), message, ...change };
@@ -87,13 +87,13 @@ describe('relay', () => {
     return { ...name, messageType: 200, payload: new Uint8Array(1), tag: '', reliable: true };
   };
 
-  test('what a Go peer says leaves at once to the other peers that are ours', () => {
+  test("forwards a Go peer's broadcast to our other peers", () => {
     const { context, log, rules } = beside();
     new Relay(context, rules).broadcast(messageOf(1), 'm1');
     expect(log).toEqual(['data m2']);
   });
 
-  test('a broadcast leaves at once to the peers that are ours, but for an old one from before our incarnation', () => {
+  test('forwards broadcasts at once, except old ones from before our incarnation', () => {
     const { context, log, rules } = beside([3]);
     rules.peers.forwardsTo = ((id: string) => id === idOf(2)) as () => boolean;
     const relay = new Relay(context, rules);
@@ -124,7 +124,7 @@ describe('peers', () => {
     return { context, merged, peers: new V1Peers(context) };
   }
 
-  test('each Go peer has one forwarder, and not all have the same', () => {
+  test('each Go peer has one forwarder, and forwarders vary', () => {
     const all = [0, 3, 4, 5].map(peersOf);
     const forwarders = Array.from({ length: 20 }, (_, i) =>
       all.flatMap(({ peers }, n) => (peers.forwardsTo(idOf(100 + i)) ? [n] : [])),
@@ -133,7 +133,7 @@ describe('peers', () => {
     expect(new Set(forwarders.flat()).size).toBe(4);
   });
 
-  test('a new packet brings a suspect back, an old one does not; a leaver comes back by its word alone', () => {
+  test('new packets revive a suspect; only `alive` revives a leaver', () => {
     const { context, merged, peers } = peersOf(0);
     const row = context.row(1);
     peers.heard(row, hlcAt(5));
@@ -146,14 +146,14 @@ describe('peers', () => {
     expect(merged).toEqual(['alive', 'leaving']);
     peers.heard(row, hlcAt(9), true);
     expect(merged).toEqual(['alive', 'leaving', 'alive']);
-    // Others have told of its farewell, before an older packet of its own arrives.
+    // Other members report its leave before an older packet from it arrives.
     Object.assign(row, { state: 'leaving', incarnation: hlcAt(20) });
     peers.heard(row, hlcAt(10), true);
     expect(merged).toHaveLength(3);
   });
 });
 
-test('what matters goes by connections, until a peer is known to take datagrams; a keep-alive is always a datagram', () => {
+test('uses connections until a peer sends UDP, except for keep-alives', () => {
   const { context } = beside();
   const takes = new Set<string>();
   const sent: string[] = [];
@@ -170,7 +170,7 @@ test('what matters goes by connections, until a peer is known to take datagrams;
   expect(sent).toEqual(['m2 by datagram', 'm1 reliably', 'm1,m2 by datagram', 'm1,m2 reliably']);
 });
 
-test('an answer has the id of its question; a refusal is what the module of the Go library expects', () => {
+test("responses repeat the request's id, and refusals match the module", () => {
   const { context } = beside();
   const effects: { type: string; exchange: number; packet?: V1Packet }[] = [];
   const emit = (effect: (typeof effects)[number]) => void effects.push(effect);
@@ -187,7 +187,7 @@ test('an answer has the id of its question; a refusal is what the module of the 
   expect(effects[2]?.packet).toBeUndefined();
 });
 
-test('a Go peer that joins us is a member once it has answered a join of ours', () => {
+test('adds a joining peer once it responds to our join', () => {
   const { context, log, questions, rules, members } = beside();
   const merged: string[] = [];
   const merge = (record: MemberRecord) => {
@@ -218,7 +218,7 @@ test('a Go peer that joins us is a member once it has answered a join of ours', 
   expect(merged).toEqual(['m9']);
 });
 
-test('what a Go peer says about others makes us join those that we do not know, and is no verdict', () => {
+test("a peer's member list triggers joins, never state changes", () => {
   const { context, log, rules, members } = beside([3, 4]);
   Object.assign(members, { count: () => 4 });
   const introductions = new Introductions(context, rules);
@@ -232,7 +232,7 @@ test('what a Go peer says about others makes us join those that we do not know, 
 });
 
 describe('leaves', () => {
-  /** Members 11 to 15 are leaves of ours. */
+  /** Members 11 to 15 are our leaves. */
   function withLeaves() {
     const all = beside([11, 12, 13, 14, 15]);
     const { context } = all;
@@ -242,7 +242,7 @@ describe('leaves', () => {
     return all;
   }
 
-  test('a peer that does not know a leaf is joined in its name; what the leaf has for the peer waits for the answer', () => {
+  test("holds a leaf's packets until the peer has been joined", () => {
     const { context, log, questions, rules } = withLeaves();
     const presence = new Presence(context, rules);
     presence.whenKnown(context.row(11), context.row(1), 10, () => log.push('now'));
@@ -254,18 +254,18 @@ describe('leaves', () => {
     const said = { id: idOf(1), address: 'm1', tags: [], metadataTime: 0n, metadata: {}, nodes: [] };
     questions[0]?.reply(from(1, { kind: 'join-reply', ...said, accepted: true, reason: '' }));
     expect(log).toEqual(['now']);
-    // Without an answer it is tried again.
+    // A join without a response is retried.
     questions[1]?.reply();
     const again = questions[1]?.question.senderId;
     expect(new Set(asked()).size).toBe(10);
     context.pass(1400);
     expect(questions.splice(0).map(({ question }) => question.senderId)).toEqual([again]);
-    // What waits has a limit.
+    // The number of waiting packets is limited.
     for (let i = 0; i < 600; i++) presence.whenKnown(context.row(12), context.row(1), 10, () => log.push('late'));
     expect(context.counted.filter((name) => name === 'waitingOverLimit')).toHaveLength(100);
   });
 
-  test('a peer that refuses a leaf is not asked again', () => {
+  test('does not retry a peer that rejected a leaf', () => {
     const { context, questions, rules } = withLeaves();
     const presence = new Presence(context, rules);
     presence.start();
@@ -279,7 +279,7 @@ describe('leaves', () => {
     expect(questions).toEqual([]);
   });
 
-  test('a leaf answers on the connection of its gateway, within two seconds; other leaves cannot', () => {
+  test('only our own leaves can respond, within two seconds', () => {
     const { context, log, rules } = withLeaves();
     const requests = new LeafRequests(context, rules.exchanges);
     const ask = (leaf: number, atMs: number) =>

@@ -1,4 +1,4 @@
-/** Go peers of each version, as our model plays them: members beside them stay members, and lose no message. */
+/** Membership and messages with our model of each version of the Go library. */
 import { describe, expect, test } from 'vitest';
 import { snappy } from '../../../src/compressor/snappy.js';
 import { defineMessage, defineRequest } from '../../../src/index.js';
@@ -11,7 +11,7 @@ import { idOf } from '../../support/one-core.js';
 const news = defineMessage<number>(140);
 
 describe.each(VERSIONS)('a Go peer of %s', (version) => {
-  test('joins and is joined, asks and is asked, a leaf too; nobody is suspect, whatever its clock says', async () => {
+  test('joins and requests work both ways despite clock skew', async () => {
     const [harness, member] = await alone({ v1: gossipV1() });
     const go = await MemoryGoPeer.start(harness, idOf(99), { version, aheadMs: -5000 });
     expect(await harness.within(member.join('go'), 5000)).toBe(1);
@@ -28,13 +28,13 @@ describe.each(VERSIONS)('a Go peer of %s', (version) => {
     const suspects: string[] = [];
     member.on('state', ({ member: { id, state } }) => suspects.push(`${id} ${state}`));
     for (const one of [go, other]) one.onState = (id, state) => suspects.push(`${id} ${state}`);
-    // Without a datagram it lives by its questions alone, whose answers it must take.
+    // Without datagrams it relies on its pings, so it must accept our responses.
     await harness.clock.advance(30_000);
     expect(suspects).toEqual([]);
-    // Who says that it can read newer forms is spoken to in them.
+    // The peer would use newer formats with any member that announced support for them.
     expect([go, other].flatMap(({ able }) => [...able]).filter((id) => id === member.id || id === leaf.id)).toEqual([]);
     expect(go.able.has(other.id)).toBe(version === '0.31');
-    // Its farewell is news, though its clock is behind ours.
+    // Its leave is accepted although its clock is behind ours.
     go.leave();
     await harness.until(() => member.member(go.id)?.state === 'leaving', 1000);
   });
@@ -59,7 +59,7 @@ describe.each(VERSIONS)('a Go peer of %s', (version) => {
     await harness.until(() => go.heard.length === 2, 1000);
   });
 
-  test('without datagrams it hears everything from the first moment on; with them it gets them', async () => {
+  test('receives every message, over UDP only if it supports that', async () => {
     for (const tcpOnly of [true, false]) {
       const [harness, member] = await alone({ v1: gossipV1() });
       const go = await MemoryGoPeer.start(harness, idOf(99), { version, tcpOnly });
@@ -67,7 +67,7 @@ describe.each(VERSIONS)('a Go peer of %s', (version) => {
       for (let i = 0; i < 21; i++) {
         member.broadcast(news, i);
         await member.send(go.id, news, 100 + i);
-        // Soon, and long after it was met.
+        // Both soon after the join and much later.
         await harness.clock.advance(i < 10 ? 20 : 3000);
       }
       expect(go.heard.length, tcpOnly ? 'only TCP' : 'both').toBe(42);
@@ -77,7 +77,7 @@ describe.each(VERSIONS)('a Go peer of %s', (version) => {
   });
 });
 
-test('an option says that no Go peer takes datagrams', async () => {
+test('the option datagrams: false disables UDP to Go peers', async () => {
   const [harness, member] = await alone({ v1: gossipV1({ datagrams: false }) });
   const go = await MemoryGoPeer.start(harness, idOf(99));
   await harness.within(member.join('go'), 5000);

@@ -1,6 +1,6 @@
 /**
- * Builds the Go peer once before the live suites run, into a directory that is removed afterwards. Where Go cannot get the Go library
- * the reason is printed and our stand-in for a Go peer is built instead; suites that it cannot play are skipped, in CI too.
+ * Builds the Go peer once before the live suites run, in a temporary directory. If Go cannot fetch the library, this prints the reason and
+ * builds our stand-in for a Go peer instead. Suites that need the real library are then skipped, in CI too.
  */
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
@@ -15,9 +15,9 @@ import type { GoVersion } from '../../../tools/go-like/frame.js';
 
 declare module 'vitest' {
   interface ProvidedContext {
-    /** Path of the built Go peer; empty when the Go library cannot be had here. */
+    /** Path of the built Go peer; empty if the Go library is unavailable. */
     goPeer: string;
-    /** Paths of Go peers with newer versions of the Go library, those that can be had here. */
+    /** Paths of the Go peers built with newer versions of the library, where those are available. */
     newerGoPeers: Partial<Record<GoVersion, string>>;
     /** Path of the bundled stand-in for a Go peer; empty when there is a real one of each version. */
     goStandIn: string;
@@ -26,7 +26,7 @@ declare module 'vitest' {
   }
 }
 
-/** The versions that stand for all up to the next one, beside that of go.mod. */
+/** The versions to test in addition to that of go.mod. Each represents all versions up to the next. */
 const NEWER = { '0.21': 'v0.21.0', '0.31': 'v0.31.1' } as const satisfies Partial<Record<GoVersion, string>>;
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
@@ -65,7 +65,7 @@ export default async function setup(project: TestProject): Promise<(() => void) 
   return remove;
 }
 
-/** Builds the Go peer with each newer version that Go can get; says of the others why it cannot. */
+/** Builds the Go peer with each newer version that Go can fetch, and prints why the others are missing. */
 function newerGoPeers(directory: string): Partial<Record<GoVersion, string>> {
   const built: Partial<Record<GoVersion, string>> = {};
   for (const [version, tag] of Object.entries(NEWER) as [GoVersion, string][]) {
@@ -74,7 +74,7 @@ function newerGoPeers(directory: string): Partial<Record<GoVersion, string>> {
     try {
       missing = buildGoPeerWith(binary, tag, join(directory, `source-${version}`));
     } catch (error) {
-      // The Go peer is written for the library of its go.mod; a newer one may have other names. The other suites run all the same.
+      // The Go peer is written for the version in its go.mod, and may not compile with a newer one. The other suites still run.
       missing = errorMessage(error).split('\n').slice(0, 3).join(' ');
     }
     if (missing === undefined) built[version] = binary;

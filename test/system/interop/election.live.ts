@@ -1,4 +1,4 @@
-/** The Go library's leader election with live Go peers: we show whom it elects, and stand as one of them. */
+/** The Go library's leader election with live Go peers: we observe its leader, and take part as a candidate. */
 import { afterEach, expect, test } from 'vitest';
 import { type Cluster, createCluster } from '../../../src/index.js';
 import { followGoLeader } from '../../../src/modules/election/go.js';
@@ -6,7 +6,7 @@ import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import { gossipV1 } from '../../../src/v1.js';
 import { createHarness, describeWithGo, type Peer, waitForAllAlive } from './harness.js';
 
-/** Time for a few of the Go library's seconds. */
+/** Long enough for several of the Go library's timeouts. */
 const DEADLINE_MS = 20_000;
 
 describeWithGo('two Go peers with the library’s election', () => {
@@ -23,7 +23,7 @@ describeWithGo('two Go peers with the library’s election', () => {
     await cluster.join(seed.address);
     return cluster;
   };
-  /** Each of two Go peers elects itself as long as it is alone, and they may go on taking turns: they begin once they know each other. */
+  /** Starts the election only once both peers know each other. A lone peer elects itself, and two such peers may keep alternating. */
   const goPeers = async (ids: readonly [string, string]) => {
     const seed = await harness.startPeer({ kind: 'go', args: ['--id', ids[0]] });
     const other = await harness.startPeer({ kind: 'go', args: ['--id', ids[1]], join: [seed] });
@@ -32,11 +32,11 @@ describeWithGo('two Go peers with the library’s election', () => {
   };
   const elect = (...peers: readonly Peer[]) => Promise.all(peers.map((peer) => peer.call({ cmd: 'elect' })));
   const id = (digit: string) => `${digit}0000000-0000-4000-8000-000000000000`;
-  /** Whom a Go peer takes for the leader. */
+  /** The leader according to a Go peer. */
   const believes = (peer: Peer) =>
     peer.events.filter(({ event, state }) => event === 'leader' && state === 'elected').at(-1)?.id;
 
-  test('we show its leader, and the next one when it is killed', async () => {
+  test('reports the Go leader, and its successor after a crash', async () => {
     // Our id is above theirs, so that they do not wait for us.
     const [first, second] = await goPeers([id('1'), id('2')]);
     const cluster = await ours(first, id('9'));
@@ -49,7 +49,7 @@ describeWithGo('two Go peers with the library’s election', () => {
     await expect.poll(() => seen.leader?.member.id, { timeout: DEADLINE_MS }).toBe(second.id);
   }, 60_000);
 
-  test('with the lowest id we lead: the Go peers follow us, and take over when we are gone', async () => {
+  test('leads with the lowest id, and Go peers take over afterwards', async () => {
     const [first, second] = await goPeers([id('2'), id('3')]);
     const cluster = await ours(first, id('1'));
     for (const peer of [first, second]) await peer.waitForMembers([{ id: cluster.id }], 'alive', DEADLINE_MS);
@@ -58,7 +58,7 @@ describeWithGo('two Go peers with the library’s election', () => {
     await expect.poll(() => mine.isLeader, { timeout: DEADLINE_MS }).toBe(true);
     for (const peer of [first, second])
       await peer.waitUntil('it follows us', () => believes(peer) === cluster.id, DEADLINE_MS);
-    // They wait for the lowest id even if it says nothing, and elect it again and again; but not if they hear it.
+    // Go peers keep re-electing the lowest id while it is silent, and stop once they receive its messages.
     const elections = () => [first, second].map((peer) => peer.stderr().split('New leader elected').length);
     const sent = () => mine.stats().heartbeatsSent as number;
     await expect.poll(sent, { timeout: DEADLINE_MS }).toBeGreaterThan(2);
@@ -73,7 +73,7 @@ describeWithGo('two Go peers with the library’s election', () => {
     expect(first.events.some(({ event, state }) => event === 'leader' && state === 'became')).toBe(true);
   }, 60_000);
 
-  test('one of them that leads already is let lead, and followed by us who stand', async () => {
+  test('follows an existing Go leader while being a candidate', async () => {
     const [first, second] = await goPeers([id('2'), id('3')]);
     await elect(first, second);
     await second.waitUntil('it follows the first', () => believes(second) === first.id, DEADLINE_MS);

@@ -1,7 +1,4 @@
-/**
- * The examples beside their Go twins: the unmodified programs of the Go library's `examples/` in one cluster with ours, driven by
- * their own commands.
- */
+/** Runs each of our examples in one cluster with its unmodified counterpart from the Go library's `examples/`, using their own commands. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +12,7 @@ const folder = mkdtempSync(join(tmpdir(), 'isogossip-go-examples-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 afterEach(endAll);
 
-/** Ours at a port, and its Go twin that has joined it. */
+/** Starts our example on a port, and its Go counterpart, which joins it. */
 async function twins(name: string, options: string[] = [], goOptions: string[] = []): Promise<[Program, Program]> {
   const [port, goPort] = [await freePort(), await freePort()];
   const ours = example(name, `--port=${port}`, ...options);
@@ -48,7 +45,7 @@ describeWithGo('an example and its Go twin', () => {
     await ours.answers('peers', new RegExp(`${go}.*colour = bright blue`));
   });
 
-  test('events: each tells of the other and of its metadata', async () => {
+  test('events: each reports the other and its metadata', async () => {
     const [ours, theirs] = await twins('events');
     const [our, go] = [await ourId(ours), await goId(theirs)];
     await ours.prints(new RegExp(`joined: ${go} was unknown, is alive`));
@@ -61,7 +58,7 @@ describeWithGo('an example and its Go twin', () => {
     await ours.prints(new RegExp(`left: ${go} was alive, is leaving`));
   });
 
-  test('usermessages: each hears what the other says', async () => {
+  test("usermessages: each receives the other's messages", async () => {
     const [ours, theirs] = await twins('usermessages');
     const [our, go] = [await ourId(ours), await goId(theirs)];
     await ours.answers('peers', new RegExp(`${go}.*alive`));
@@ -72,7 +69,7 @@ describeWithGo('an example and its Go twin', () => {
     await ours.prints(new RegExp(`${go} says: to you too`));
   });
 
-  test('tagged: a message reaches the other when it has the tag, and not without', async () => {
+  test('tagged: a message reaches only a member with the tag', async () => {
     const [ours, theirs] = await twins('tagged', ['--tags=taga,tagb'], ['-tags=taga,tagc']);
     const [our, go] = [await ourId(ours), await goId(theirs)];
     await ours.answers('nodes tagc', new RegExp(`${go.slice(-8)} .*taga, tagc`));
@@ -87,7 +84,7 @@ describeWithGo('an example and its Go twin', () => {
     expect(ours.printed + theirs.printed).not.toContain('not for you');
   });
 
-  test('kv: each has what the other writes and deletes', async () => {
+  test('kv: writes and deletes replicate both ways', async () => {
     const [ours, theirs] = await twins('kv');
     const [our, go] = [await ourId(ours), await goId(theirs)];
     await ours.answers('peers', new RegExp(`${go}.*alive`));
@@ -106,11 +103,11 @@ describeWithGo('an example and its Go twin', () => {
     await theirs.answers('keys', /Current keys: \[size\]/);
   });
 
-  test('leader: ours leads among ours and sees whom Go peers follow', async () => {
+  test('leader: ours elects a leader and reports the Go leader', async () => {
     const port = await freePort();
     const address = `127.0.0.1:${port}`;
     const ours = example('leader', `--port=${port}`, `--peers=${address}`);
-    // A voter alone leads before anybody could hear of it.
+    // A lone voter becomes leader before any listener could see the event.
     await ours.answers('leader', new RegExp(`^the leader is ${address}$`, 'm'));
     const goPort = await freePort();
     const theirs = new Program(join(folder, 'leader'), [`-port=${goPort}`, `-peers=${address}`]);
@@ -122,7 +119,7 @@ describeWithGo('an example and its Go twin', () => {
     await ours.prints(/Go peers follow nobody/);
   });
 
-  test('health: each sees how the other is', async () => {
+  test("health: each sees the other's health", async () => {
     const [ours, theirs] = await twins('health');
     const [our, go] = [await ourId(ours), await goId(theirs)];
     await ours.prints(new RegExp(`${go.slice(-8)}: unknown -> alive \\(2 alive`));

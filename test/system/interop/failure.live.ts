@@ -1,7 +1,7 @@
 /**
- * Crashes and restarts: a killed member of either kind is suspect, then dead, for both kinds of observers; a member that
- * comes back under its id at a new address is believed. One limit is the Go library's own: v0.12.7 takes a known member's
- * address from nothing but that member's pong at the old one, so a Go observer hears a moved member and cannot call it.
+ * Crashes and restarts. A killed member of either kind becomes suspect, then dead, for both kinds of observer, and is alive again when it
+ * returns with its id at a new address. One limit is the Go library's: v0.12.7 learns a known member's new address only from a pong at the
+ * old one, so a Go observer receives from a moved member but cannot call it.
  */
 import { afterEach, expect, test } from 'vitest';
 import {
@@ -63,7 +63,7 @@ describeWithGoOrStandIn('a member that crashes', () => {
   }
 
   for (const kind of ['go', 'iso'] as const) {
-    test(`${kind}, restarted at once with its id at a new address, is alive there`, async () => {
+    test(`${kind} is alive after a quick restart at a new address`, async () => {
       const { observers, victims } = await crew([kind]);
       const victim = victims[0] as Peer;
       victim.kill();
@@ -72,7 +72,7 @@ describeWithGoOrStandIn('a member that crashes', () => {
     });
   }
 
-  test('both kinds are suspect, then dead, for both kinds, and alive when they come back elsewhere', {
+  test('both kinds detect crashes and restarts of both kinds', {
     timeout: 120_000,
   }, async () => {
     const { observers, victims } = await crew(['go', 'iso']);
@@ -92,7 +92,7 @@ describeWithGoOrStandIn('a member that crashes', () => {
       for (const victim of victims) {
         const dead = heard.indexOf(`${observer.kind} ${victim.id} dead`);
         const suspect = heard.indexOf(`${observer.kind} ${victim.id} suspect`);
-        // Ours is quicker: Go may hear that the victim is dead, in a push/pull, before it has missed it.
+        // We detect it sooner, so Go may learn of the death from a push/pull before it suspects the victim.
         const already = observer.kind === 'go' && suspect < 0 ? heard.indexOf(`iso ${victim.id} dead`) : suspect;
         expect(already, `${observer.kind} on ${victim.kind}: ${observer.statesOf(victim.id)}`).toBeGreaterThan(-1);
         expect(already).toBeLessThan(dead);

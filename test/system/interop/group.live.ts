@@ -1,4 +1,4 @@
-/** Texts as criteria of a group mean what they mean to the Go library: its own node groups say whom they take. */
+/** String criteria of a group select the same members as the Go library's node groups do. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +13,7 @@ import { describeWithGo } from './harness.js';
 const folder = mkdtempSync(join(tmpdir(), 'isogossip-go-groups-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A value as Go sets it, and as it comes to us. */
+/** A value as Go sets it, and as we receive it. */
 interface Value {
   kind: 'string' | 'int64' | 'uint64' | 'float64' | 'bool' | 'none';
   value: string;
@@ -51,7 +51,7 @@ function member(key: unknown): Member {
 }
 
 describeWithGo('criteria', () => {
-  test('take whom the Go library takes', { timeout: 120_000 }, () => {
+  test('select the same members as the Go library', { timeout: 120_000 }, () => {
     const binary = join(folder, 'groups');
     goBuild(binary, ['./groups']);
     const plain = NUMBERS.map((value) =>

@@ -1,14 +1,14 @@
 /**
- * Starts members of both kinds as processes and drives them by the JSON lines of `isogossip member --json`. Every wait is
- * on an event with a deadline; a wait that fails shows what the peer said last. Everything started is ended by its own
- * handle. `ISO_KIND=go` puts Go peers in the place of ours, to try the harness and to learn what Go itself does.
+ * Starts Go peers and our members as processes, and drives them with the JSON lines of `isogossip member --json`. Every wait is for an
+ * event and has a deadline, and a failed wait prints the peer's last output. Each process is ended through its own handle. `ISO_KIND=go`
+ * replaces our members with Go peers, to test the harness and to see what Go itself does.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, inject } from 'vitest';
 import { type GoVersion, VERSIONS } from '../../../tools/go-like/frame.js';
 
-/** What runs behind a peer: the Go library or, where it cannot be had, our stand-in for its peers; or our command. */
+/** What a peer runs: the Go library (or our stand-in, if that is unavailable), or our CLI. */
 export type PeerKind = 'go' | 'iso';
 
 /** A member as events and the `members` answer describe it. */
@@ -59,17 +59,17 @@ export interface Peer {
   readonly exited: Promise<number | null>;
   /** The first event from index `from` on that the predicate accepts. */
   waitFor(predicate: (event: PeerEvent) => boolean, deadlineMs?: number, from?: number): Promise<PeerEvent>;
-  /** Waits until `check` holds; it is asked again after every event of this peer. */
+  /** Waits until `check` is true, calling it after every event of this peer. */
   waitUntil(what: string, check: () => boolean, deadlineMs?: number): Promise<void>;
-  /** Waits until the last `member` event about each of `others` says one of `states`. */
+  /** Waits until the latest `member` event about each of `others` has one of `states`. */
   waitForMembers(others: readonly Pick<Peer, 'id'>[], states: string | string[], deadlineMs?: number): Promise<void>;
   /** States reported about a member by `member` events, oldest first. */
   statesOf(id: string): string[];
   onEvent(listener: (event: PeerEvent) => void): void;
   send(command: PeerCommand): void;
-  /** Sends with a new ref and waits for the event that carries it. */
+  /** Sends a command with a new ref, and waits for the event that carries it. */
   call(command: PeerCommand, deadlineMs?: number): Promise<PeerEvent>;
-  /** The `members` answer without the peer itself. */
+  /** The response to `members`, without the peer itself. */
   members(): Promise<MemberLine[]>;
   /** Leaves gracefully and waits for the exit. */
   leave(): Promise<number | null>;
@@ -91,41 +91,41 @@ const newerGoPeers = inject('newerGoPeers');
 const leafMember = inject('leafMember');
 const isoMain = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
 
-/** What starts a peer of each kind: a program and its first words. */
+/** The program and first arguments that start a peer of each kind. */
 const COMMANDS: Readonly<Record<PeerKind, readonly [string, ...string[]]>> = {
   go: goPeer === '' ? [process.execPath, inject('goStandIn')] : [goPeer],
   iso: [process.execPath, isoMain],
 };
 
-/** The path of a Go peer of a version; `undefined` where it cannot be had, and the stand-in plays it. */
+/** The path of the Go peer for a version, or `undefined` if it is unavailable and the stand-in replaces it. */
 function goPeerOf(version: GoVersion): string | undefined {
   return version === '0.12' ? goPeer || undefined : newerGoPeers[version];
 }
 
-/** `describe`, counted as skipped where the Go library cannot be had. */
+/** `describe`, skipped if the Go library is unavailable. */
 export const describeWithGo = describe.skipIf(goPeer === '');
 
-/** `describe` of what the stand-in can play too. The name says when it does, so that no report claims that Go was there. */
+/** `describe` for suites that can also run with the stand-in. The name then shows that, so that no report claims a real Go peer. */
 export const describeWithGoOrStandIn = (name: string, suite: () => void): void => {
   describe(goPeer === '' ? `${name} [a stand-in for Go]` : name, suite);
 };
 
-/** As that, for each version of the Go library; the name says which one is played by the stand-in. */
+/** The same for each version of the Go library. The name shows which versions use the stand-in. */
 export const describeVersions = (name: string, suite: (version: GoVersion) => void): void => {
   for (const version of VERSIONS) {
     describe(`${name} ${version}${goPeerOf(version) ? '' : ' [a stand-in for Go]'}`, () => suite(version));
   }
 };
 
-/** As `describeWithGo`, of what a Go peer in the place of ours cannot do: it is no gateway. */
+/** Like `describeWithGo`, but also skipped with `ISO_KIND=go`, because a Go peer cannot be a gateway. */
 export const describeLeaves = describe.skipIf(goPeer === '' || !isoIsReal);
 
-/** What starts peers and ends them all. */
+/** Starts peers, and ends them all. */
 export interface Harness {
   startPeer(options: PeerOptions): Promise<Peer>;
   /** Starts a leaf of one of these gateways, with options of `leaf-member.ts`; it may not be attached yet. */
   startLeaf(gateways: readonly string[], args?: readonly string[]): Promise<Peer>;
-  /** Starts all at once; the order of the answers is that of the options. */
+  /** Starts the peers concurrently, and returns them in the order of the options. */
   startPeers(options: readonly PeerOptions[]): Promise<Peer[]>;
   /** Kills what still runs and waits for each exit. */
   endAll(): Promise<void>;
@@ -322,7 +322,7 @@ function wrap(child: ChildProcess, kind: PeerKind, args: readonly string[]): Pee
   return peer;
 }
 
-/** Waits until every one of `peers` has every other one alive, by its events and by its `members` answer. */
+/** Waits until each peer sees all others alive, both in its events and in its response to `members`. */
 export async function waitForAllAlive(peers: readonly Peer[], deadlineMs = 20_000): Promise<void> {
   await Promise.all(
     peers.map(async (peer) => {

@@ -1,6 +1,6 @@
 /**
- * Joining and leaving between Go peers and ours: in both directions, in a chain, refused for a version; leaving by command,
- * by end of input and by SIGTERM; and how a process that cannot start says so.
+ * Joins between Go peers and our members: in both directions, in a chain, and rejected by version. Also leaving by command, end of input
+ * and SIGTERM, and the errors of a process that cannot start.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { createHarness, describeWithGoOrStandIn, isoIsReal, type Peer, runToExit, waitForAllAlive } from './harness.js';
@@ -71,7 +71,7 @@ describeWithGoOrStandIn('joining', () => {
   });
 
   for (const [host, joiner] of directions) {
-    test(`${host} refuses ${joiner} for its version, tells it why, and takes one with the right version`, async () => {
+    test(`${host} rejects ${joiner} by version, and accepts the right version`, async () => {
       const accept = ['--app-version', '1.0.0', '--accept-app-version', '1.x'];
       const seed = await harness.startPeer({ kind: host, args: accept });
       const refused = await harness.startPeer({ kind: joiner, args: ['--app-version', '2.0.0'], join: [seed] });
@@ -124,7 +124,7 @@ describeWithGoOrStandIn('a process that cannot start', () => {
   for (const kind of ['go', 'iso'] as const) {
     describe(kind, () => {
       test('exits 2 with one clear line for a bad option', async () => {
-        // Our command takes aes-gcm for a key without a cipher, if its length fits.
+        // Our CLI defaults to aes-gcm for a key without a cipher, if the key's length fits.
         const key = ['--key', kind === 'iso' ? '0011' : '00112233445566778899aabbccddeeff'];
         for (const args of [['--no-such-option'], ['--codec', 'xml'], ['--cipher', 'aes-gcm'], key, ['--bind', 'x']]) {
           const { code, stderr } = await runToExit(kind, ['member', '--json', ...args]);

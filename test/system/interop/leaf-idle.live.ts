@@ -1,6 +1,6 @@
 /**
- * Leaves at rest beside Go peers, by sockets and by HTTP: for a minute no Go peer opens a connection to ask whether one of
- * them or their gateway is alive, nobody is suspected, and nobody reports metadata.
+ * Idle leaves with Go peers, over sockets and HTTP. For a minute, no Go peer opens a connection to ping a leaf or its gateway, no member is
+ * suspected, and no metadata event is emitted.
  */
 import { expect, test } from 'vitest';
 import { freePort } from '../../support/io/free-port.js';
@@ -11,7 +11,7 @@ const DEADLINE_MS = 130_000;
 
 describeLeaves('two Go peers, a gateway and three leaves', () => {
   for (const args of [[], ['--transport', 'http', '--bearer', 'secret']]) {
-    // At rest they do not disturb each other.
+    // Idle clusters do not disturb each other.
     test.concurrent(`a minute at rest ${args.join(' ')}`, async ({ onTestFinished }) => {
       const harness = createHarness();
       onTestFinished(() => harness.endAll());

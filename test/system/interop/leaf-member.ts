@@ -1,6 +1,6 @@
 /**
- * A leaf as a process: what `isogossip member --json` is for full members, with gateways' URLs as arguments. Options:
- * `--gateway URL`, and `--id`, `--tag`, `--meta` and `--echo` as the command's. The harness bundles it.
+ * A leaf process with the interface of `isogossip member --json`. It takes `--gateway URL`, and the CLI's `--id`, `--tag`, `--meta` and
+ * `--echo`. The harness bundles it.
  */
 import process from 'node:process';
 import { parseArgs } from 'node:util';

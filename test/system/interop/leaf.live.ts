@@ -1,6 +1,6 @@
 /**
- * Leaves and Go peers, by sockets and by HTTP: to a Go peer a leaf is a node at its gateway's address. It lists it with its
- * tags and metadata, messages and asks it, hears from it, and sees it change, leave, die and move to another gateway.
+ * Leaves and Go peers, over sockets and HTTP. A Go peer sees a leaf as a node at its gateway's address. It lists the leaf with its tags and
+ * metadata, exchanges messages and requests with it, and sees it change, leave, die and move to another gateway.
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -17,7 +17,7 @@ const CARRIERS = [
   },
 ];
 const ECHO = ['--echo', '130'];
-/** Silent 1.5 s, scanned every 2 s, 15 s suspect; after what the gateway itself waits for. */
+/** Go's timeouts (silent 1.5 s, scanned every 2 s, 15 s suspect), which follow the gateway's own. */
 const DEAD_DEADLINE_MS = 45_000;
 
 describeLeaves('leaves', () => {
@@ -34,7 +34,7 @@ describeLeaves('leaves', () => {
     other: Peer;
     gateway: Peer;
     url: string;
-    /** A full member that is no gateway. */
+    /** A full member that is not a gateway. */
     iso: Peer;
   }
 
@@ -61,7 +61,7 @@ describeLeaves('leaves', () => {
 
   const lineOf = async (at: Peer, id: string) => (await at.members()).find((member) => member.id === id);
 
-  /** A leaf and everybody who knows it, with its metadata. */
+  /** Starts a leaf, and waits until all witnesses know it and its metadata. */
   async function startLeaf(urls: readonly string[], witnesses: readonly Peer[]): Promise<Peer> {
     const leaf = await harness.startLeaf(urls, leafArgs);
     await leaf.waitForMembers(witnesses, 'alive');
@@ -100,7 +100,7 @@ describeLeaves('leaves', () => {
   }
 
   for (const { name, args } of CARRIERS) {
-    test(`${name}: Go peers list it, message it, ask it and hear from it`, async () => {
+    test(`${name}: Go peers list a leaf and exchange messages with it`, async () => {
       const cluster = await startCluster(args);
       const { go, other, gateway, iso, url } = cluster;
       const leaf = await startLeaf([url], [go, other, gateway, iso]);
@@ -120,7 +120,7 @@ describeLeaves('leaves', () => {
         await asks(peer, leaf);
         await asks(leaf, peer);
       }
-      // A type without a handler: nobody waits for ever.
+      // A request for a type without a handler must not hang.
       const answer = await go.call({ cmd: 'request', to: leaf.id, type: 131, data: 1, timeoutMs: 3_000 });
       expect(answer).toMatchObject({ event: 'error', code: 'ERR_UNREACHABLE' });
 
@@ -133,7 +133,7 @@ describeLeaves('leaves', () => {
           await broadcasts(from, [leaf], { reliable, tag: 'blue' }, type++);
         }
       }
-      // A full exchange later whatever came twice would be there.
+      // After a full round trip, any duplicate would have arrived.
       for (const peer of [go, other, iso]) await asks(leaf, peer);
       for (const peer of [leaf, other, gateway, iso]) {
         const heard = peer.events
@@ -147,7 +147,7 @@ describeLeaves('leaves', () => {
       expect((await gateway.call({ cmd: 'stats' })).stats).toMatchObject({ packetsForOthers: 0 });
     });
 
-    test(`${name}: it changes its metadata and leaves`, async () => {
+    test(`${name}: a leaf changes its metadata and leaves`, async () => {
       const { go, other, gateway, iso, url } = await startCluster(args);
       const leaf = await startLeaf([url], [go, other, gateway, iso]);
       expect(await leaf.call({ cmd: 'meta', set: { name: 'renamed', n: 7 } })).toMatchObject({ event: 'ok' });
@@ -163,7 +163,7 @@ describeLeaves('leaves', () => {
     });
   }
 
-  test('a Go peer that joins later, and one that comes back, know it', async () => {
+  test('late and returning Go peers learn of a leaf', async () => {
     const { go, gateway, iso, url } = await startCluster();
     const leaf = await startLeaf([url], [go, gateway, iso]);
     const late = await harness.startPeer({ kind: 'go', args: ECHO, join: [gateway] });
@@ -184,7 +184,7 @@ describeLeaves('leaves', () => {
     await asks(again, leaf);
   });
 
-  test('one that is killed is suspect, then dead, and alive when it is back', { timeout: 120_000 }, async () => {
+  test('a killed leaf becomes suspect, dead, then alive on return', { timeout: 120_000 }, async () => {
     const { go, other, gateway, iso, url } = await startCluster();
     const leaf = await startLeaf([url], [go, other, gateway, iso]);
     // A leaf that disconnects before its first packet has left, and is not suspected.
@@ -211,7 +211,7 @@ describeLeaves('leaves', () => {
     await asks(again, go);
   });
 
-  /** A way to a gateway that can be cut while both ends live. */
+  /** A proxy to a gateway, which can be cut while both ends stay alive. */
   async function startPipe(to: string): Promise<{ url: string; cut: () => void }> {
     const sockets = new Set<Socket>();
     const server = createServer((incoming) => {
@@ -235,7 +235,7 @@ describeLeaves('leaves', () => {
   }
 
   for (const { name, args } of CARRIERS.slice(0, 2)) {
-    test(`${name}: one that moves to another gateway is found there`, async () => {
+    test(`${name}: a moved leaf is found at its new gateway`, async () => {
       const { go, other, gateway, iso, url } = await startCluster(args);
       const second = await startGateway(args, [go]);
       await waitForAllAlive([go, other, gateway, iso, second.gateway]);
@@ -262,7 +262,7 @@ describeLeaves('leaves', () => {
     });
   }
 
-  test('one whose gateway dies is alive by another, and heard, but Go peers call where it was', {
+  test('a leaf outlives its gateway, but keeps its old address', {
     timeout: 90_000,
   }, async () => {
     const { go, other, iso, gateway, url } = await startCluster();
@@ -290,7 +290,7 @@ describeLeaves('leaves', () => {
     await broadcasts(leaf, [go, other, iso], {}, 190);
     await broadcasts(go, [leaf, iso], {}, 191);
     await asks(iso, leaf);
-    // What no member can change: a Go peer believes a new address from nothing but an answer at the old one.
+    // A limit of the Go library: it learns a new address only from a response at the old one.
     const answer = await go.call({ cmd: 'request', to: leaf.id, type: 130, data: 1, timeoutMs: 3_000 });
     expect(answer).toMatchObject({ event: 'error' });
   });

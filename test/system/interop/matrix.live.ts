@@ -86,7 +86,7 @@ describeWithGoOrStandIn('a wrong bearer token', () => {
     ['go', 'iso'],
     ['iso', 'go'],
   ] as const) {
-    test(`${host} refuses ${joiner}, and takes it with the right one`, async () => {
+    test(`${host} rejects ${joiner}, and accepts the right token`, async () => {
       const seed = await harness.startPeer({ kind: host, args: http });
       for (const authorization of [undefined, 'Bearer another', 'Basic a token']) {
         const headers: Record<string, string> = authorization === undefined ? {} : { authorization };

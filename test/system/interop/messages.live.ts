@@ -9,7 +9,7 @@ import { type CodecPair, canonical, codecPairs, noise, sizes, typedPayloads } fr
 const messagesOf = (peer: Peer, type: number) =>
   peer.events.filter((event) => event.event === 'message' && event.type === type);
 
-/** A full exchange after a broadcast: a stray copy on loopback takes microseconds and would be there before it ends. */
+/** A round trip after a broadcast. On loopback, a stray copy takes microseconds and would arrive before it ends. */
 async function fence(from: Peer, to: Peer): Promise<void> {
   const answer = await from.call({ cmd: 'request', to: to.id, type: 130, data: 'fence', timeoutMs: 2_000 });
   expect(answer).toMatchObject({ event: 'response', data: 'fence' });
@@ -78,7 +78,7 @@ describeWithGoOrStandIn('two Go peers and two of ours', () => {
     }
   });
 
-  test('a direct message reaches its member only, and a request is answered by it', async () => {
+  test('direct messages and requests reach only their target', async () => {
     const { peers } = await cluster();
     for (const from of peers) {
       for (const to of peers.filter((peer) => peer !== from)) {
@@ -103,7 +103,7 @@ describeWithGoOrStandIn('two Go peers and two of ours', () => {
     }
   });
 
-  test('a request that nobody answers, or to nobody, is an error', async () => {
+  test('a request fails without a handler or a target', async () => {
     const { peers } = await cluster();
     for (const from of peers) {
       for (const to of peers.filter((peer) => peer !== from)) {

@@ -1,6 +1,6 @@
 /**
- * Metadata between a Go peer and ours, under each codec: what a member starts with, what it changes and what it deletes
- * arrives typed on the other side, and nothing is reported while nothing changes.
+ * Metadata between a Go peer and our member, with each codec. Initial, changed and deleted values arrive with their types, and no event is
+ * emitted while nothing changes.
  */
 import { afterEach, expect, test } from 'vitest';
 import { createHarness, describeWithGoOrStandIn, isoIsReal, type Peer, waitForAllAlive } from './harness.js';

@@ -1,7 +1,7 @@
 /**
- * Five Go peers and five of ours for a minute under traffic: nobody is suspected wrongly, each of ours gets everything ours
- * broadcast and nothing twice, and nobody reports metadata while none changes. What Go delivers is told, not demanded:
- * the library's broadcast is best effort.
+ * Five Go peers and five of our members under traffic for a minute. No member is suspected, ours receive each other's broadcasts exactly
+ * once, and no metadata event is emitted without a change. Go's deliveries are reported but not asserted, because its broadcast is best
+ * effort.
  */
 import { afterEach, expect, test } from 'vitest';
 import { createHarness, describeWithGo, isoIsReal, type Peer, waitForAllAlive } from './harness.js';
@@ -59,7 +59,7 @@ describeWithGo('five Go peers and five of ours', () => {
         await to.waitUntil(`${rounds} broadcasts of each of ours`, complete, 15_000);
       }
     }
-    for (const peer of peers) await peer.members(); // what was printed before this answer has been read
+    for (const peer of peers) await peer.members(); // all output before this response has now been read
 
     const share = (to: Peer['kind'], from: Peer['kind']) => {
       const pairs = peers.flatMap((a) =>

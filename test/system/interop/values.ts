@@ -1,6 +1,6 @@
 /**
- * Payloads for the live suites, as the JSON lines write them, and their comparison. Codecs differ in what they can tell
- * apart: json has no bytes and no times, hashicorp's raw has no difference between bytes and text.
+ * Payloads for the live suites, as the JSON lines write them, and their comparison. Codecs differ in the types they distinguish: json has
+ * no bytes or times, and hashicorp's raw format does not distinguish bytes from text.
  */
 
 /** A codec as our command names it, with the Go codec on the other side. */

@@ -1,6 +1,6 @@
 /**
- * What changed between versions of the Go library, with a peer of each: whose answers it takes, peers with only TCP, compressed frames by HTTP,
- * times of hashicorp's codec, and requests that nobody here answers.
+ * Tests the differences between versions of the Go library, with a peer of each: reply validation, TCP-only peers, compression over HTTP,
+ * times in hashicorp's codec, and requests without a handler.
  */
 import { afterEach, expect, test } from 'vitest';
 import { msgpackRaw } from '../../../src/codec/msgpack-raw.js';
@@ -16,7 +16,7 @@ import { createHarness, describeVersions, type Peer } from './harness.js';
 const BEARER = 'a token';
 const news = defineMessage<number>(140);
 const echo = defineRequest<string, string>(130);
-/** Above what datagrams and uncompressed frames carry without a second thought. */
+/** Long enough to exceed a datagram, and to be compressed. */
 const LONG = 'the same words again '.repeat(200);
 
 describeVersions('a Go peer of', (version) => {
@@ -38,11 +38,11 @@ describeVersions('a Go peer of', (version) => {
   const heard = (peer: Peer, type: number) =>
     peer.events.filter((event) => event.event === 'message' && event.type === type).map(({ data }) => data);
 
-  test('joins and is joined, has only TCP or not, and is told at once what nobody answers', async () => {
+  test('joins with or without UDP, and is refused without delay', async () => {
     const seed = await startGo(['--tcp-only']);
     const cluster = await ours();
     await cluster.join(seed.address);
-    // From the first moment on, without a hint.
+    // From the start, without any option.
     const numbers = Array.from({ length: 21 }, (_, index) => index);
     for (const number of numbers) cluster.broadcast(news, number);
     await seed.waitUntil('21 broadcasts', () => heard(seed, 140).length === 21);
@@ -55,11 +55,11 @@ describeVersions('a Go peer of', (version) => {
     const ask = (type: number) =>
       joiner.call({ cmd: 'request', to: cluster.id, type, data: {}, timeoutMs: 20_000 }, 30_000);
     expect(await ask(78)).toMatchObject({ event: 'response', data: { a: false } });
-    // Closed, and not waited for.
+    // The connection is closed, so the peer does not wait for its timeout.
     expect(await ask(200)).toMatchObject({ event: 'error', message: expect.stringMatching(/EOF|closed|reset/) });
   });
 
-  test('compresses by HTTP or not', async () => {
+  test('works over HTTP with and without compression', async () => {
     const metadata = ['--meta', `about=${LONG.slice(0, 800)}`];
     const http = ['--transport', 'http', '--path', '/gossip', '--bearer', BEARER, '--compressor', 'snappy'];
     const go = await startGo([...http, ...metadata]);
@@ -77,7 +77,7 @@ describeVersions('a Go peer of', (version) => {
     expect(await cluster.request(go.id, echo, LONG)).toBe(LONG);
   });
 
-  test('writes times as hashicorp’s codec does, and its leader is seen', async () => {
+  test("decodes hashicorp's times and sees the Go leader", async () => {
     const go = await startGo(['--codec', 'msgpack-raw']);
     const cluster = await ours({ codec: msgpackRaw() });
     await cluster.join(go.address);

@@ -1,7 +1,6 @@
 /**
- * The stand-in for a Go peer where the Go library cannot be had: our model of one on real sockets, behind the same options and
- * JSON lines as `go-peer` and `isogossip member --json`. It is no proof that Go understands us: golden frames and, where the
- * library is served, its own peers are.
+ * The stand-in for a Go peer when the Go library is unavailable: our model on real sockets, with the same options and JSON lines as
+ * `go-peer` and `isogossip member --json`. It does not prove compatibility with Go. Only the golden frames and real Go peers do.
  */
 import { randomInt, randomUUID } from 'node:crypto';
 import { createInterface } from 'node:readline';
@@ -34,9 +33,9 @@ interface Command {
   addresses?: string[];
 }
 
-/** How long a farewell is given to leave. Source: Leave of the Go library. */
+/** How long the leave message gets to be sent. Source: Leave of the Go library. */
 const FAREWELL_MS = 100;
-/** How long a request waits when it does not say. Source: `go-peer`. */
+/** The default request timeout. Source: `go-peer`. */
 const REQUEST_MS = 2000;
 
 const CODECS = { msgpack: shamaton, vmihailenco, 'msgpack-raw': hashicorp, json };
@@ -114,7 +113,7 @@ class StandIn extends GoPeer {
     console.error(`stand-in for a Go peer: unreadable: ${reason}`);
   }
 
-  /** Does what a command says. @returns its answer. */
+  /** Runs a command. @returns its response. */
   async run({ cmd, type, reliable = false, tag, ...command }: Command): Promise<Event> {
     switch (cmd) {
       case 'members': {
@@ -212,7 +211,7 @@ function readFormat(options: ReturnType<typeof readOptions>): Format {
   return {
     codec: CODECS[codec as keyof typeof CODECS](),
     version: version as GoVersion,
-    // By HTTP the library does not seal, and compresses since v0.20.
+    // Over HTTP the library does not encrypt, and compresses only since v0.20.
     ...(compressor !== '' && (!isHttp || version !== '0.12') && { compressFrom: Number(options['compress-min']) }),
     ...(cipher !== '' && !isHttp && { key: bytes }),
   };
