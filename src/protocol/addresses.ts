@@ -1,26 +1,26 @@
 /**
- * Splits addresses. An address may be a list, since a member can be reached in more than one way, and Go peers can use only some of its parts.
- * Only transports know what the parts mean.
+ * Splits addresses. A member with several transports advertises a list of addresses ("parts"), and Go peers can use only some of them. Only
+ * the transports interpret the parts further.
  */
 
-/** Parts that are read; no member listens in more ways. Source: guess. */
+/** The most parts that are read. No member has more listeners. Source: guess. */
 const PARTS_MAX = 8;
 
-/** The parts of an address, which single spaces separate; the part that its member prefers comes first. */
+/** Splits an address at single spaces. The member's preferred part comes first. */
 export function addressParts(address: string): readonly string[] {
   return address.split(' ', PARTS_MAX);
 }
 
-/** Tells whether an address, or one part of it, is one of the parts of another. */
+/** Whether two addresses have a part in common. */
 export function sharesPart(address: string, other: string): boolean {
   const parts = addressParts(other);
   return addressParts(address).some((part) => parts.includes(part));
 }
 
 /**
- * The part of an address that a Go peer is told: such peers know no lists and no WebSocket.
- * @param peer - the peer's own address; a part of the same kind, a URL or not, comes first.
- * @returns `undefined` when such a peer cannot reach the member at all.
+ * Picks the part of an address to give to a Go peer, which supports neither lists nor WebSocket.
+ * @param peer - the peer's own address. A part of the same kind (URL or host and port) is preferred.
+ * @returns `undefined` if Go peers cannot reach the member at all.
  */
 export function v1Part(address: string, peer = ''): string | undefined {
   const parts = addressParts(address).filter((part) => kind(part) !== 'ws');
@@ -29,7 +29,7 @@ export function v1Part(address: string, peer = ''): string | undefined {
   return parts.find((part) => wanted.includes(kind(part))) ?? parts[0];
 }
 
-/** Whether a member is reached by HTTP alone, which does not show it where a packet came from. */
+/** Whether a member is reachable only over HTTP, which gives it no return address for a packet. */
 export function isHttpAlone(address: string): boolean {
   return addressParts(address).every((part) => kind(part) === 'http');
 }

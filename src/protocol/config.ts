@@ -8,7 +8,7 @@ import type { Timing } from './context.js';
 
 export type { Timing };
 
-/** The configuration of any machine, a member's or a leaf's. */
+/** The configuration that members and leaves have in common. */
 export interface MachineConfig {
   id: MemberId;
   address: string;
@@ -36,14 +36,14 @@ export interface LeafConfig extends MachineConfig {
   gateways: readonly string[];
   /** The secret by which the leaf proves to a gateway that its id is its own. */
   proof: Uint8Array;
-  /** The application has a ticket for each attempt, which gateways want to see. */
+  /** The application supplies a ticket for each connection attempt, which the gateway checks. */
   hasTickets?: boolean;
 }
 
 /** Version of the native protocol. A joiner with another version is refused. */
 export const PROTOCOL_VERSION = 1;
 
-/** Our own record at the start. */
+/** Builds this member's initial record. */
 export function ownRecord(config: MachineConfig, start: bigint): MemberRecord {
   const { id, address, tags, clusterName: name, acceptUnnamed = false } = config;
   const { applicationVersion, metadata, metadataBytes } = config;

@@ -1,6 +1,6 @@
 /**
- * The context that each part of a member gets. The member itself is the context. When a part needs more, its own file extends this
- * interface. A unit test makes a part with `test/support/fake-context.ts`, without a cluster.
+ * The context through which each part of the protocol reaches its member. The member itself implements it. A part that needs more extends
+ * this interface in its own file. Unit tests run a part without a cluster, using `test/support/fake-context.ts`.
  */
 import type { CounterName } from '../base/core-metrics.js';
 import type { Limits } from '../base/limits.js';
@@ -15,20 +15,20 @@ export interface Context {
   readonly limits: Limits;
   readonly timing: Timing;
   readonly random: Random;
-  /** Monotonic time of the present input, in milliseconds. */
+  /** Monotonic time of the current input, in milliseconds. */
   readonly nowMs: number;
-  /** Until this time silence does not count against a member: our own process has just stood still. */
+  /** Until this time, timeouts do not count against other members, because this process has just been paused. */
   readonly pausedUntilMs: number;
   schedule(delayMs: number, run: () => void): object;
   readonly timers: { cancel(timer: object | undefined): void };
-  /** Runs something once, with the first probe after a delay: to wake an idle member for it would cost more than the work itself. */
+  /** Runs a task with the first probe after the delay. Waking an idle member for it would cost more than the task itself. */
   putOff(delayMs: number, run: () => void): void;
-  /** Puts something off again and again. Each time it asks for the next pause. */
+  /** Repeats a task with {@link putOff}. Calls `pauseMs` for each delay. */
   every(pauseMs: () => number, run: () => void): void;
-  /** Sends one packet to members, or to an address. Without `reliable` it leaves as a datagram, where there are any. */
+  /** Sends one packet to members or to an address. Unless `reliable` is set, it goes as a datagram if the transport has them. */
   send(to: MemberRow | readonly MemberRow[] | string, packet: NativePacket, reliable: boolean): void;
   count(name: CounterName, by?: number): void;
-  /** Counts a refusal, and logs the first of its name. */
+  /** Counts dropped input, and logs the first occurrence of each name. */
   drop(name: CounterName, detail: string): void;
   emit(effect: PartEffect): void;
   readonly observer?: Observer | undefined;
@@ -37,7 +37,7 @@ export interface Context {
 /** The fields of a member that an {@link Observer} reads. */
 export type Observed = Readonly<Pick<MemberRecord, 'id' | 'address' | 'via' | 'state' | 'incarnation'>>;
 
-/** The reason for a suspicion or a verdict. `helpers` is the number of members that found the same. */
+/** Why a member was suspected or declared dead. `helpers` is the number of other members that also failed to reach it. */
 export interface Evidence {
   readonly kind: 'silence' | 'connection' | 'refused' | 'timeout';
   readonly helpers?: number;
@@ -55,27 +55,27 @@ export interface Observer {
   unreachable(joiner: Observed): void;
 }
 
-/** The table of members, for parts that only read it. */
+/** A view of the member table, for parts that do not change members' states. */
 export interface MemberLookup {
   get(id: MemberId): MemberRow | undefined;
-  /** Active members that speak our own dialect and can be dialled, without ourselves. */
+  /** The other active native members, without leaves. */
   natives(): readonly MemberRow[];
-  /** The number of active members that can be dialled, without ourselves. */
+  /** The number of other active members, including Go peers but not leaves. */
   readonly peerCount: number;
-  /** A new packet arrived from a member itself. */
+  /** Records that a fresh packet, which cannot be a replay, arrived from the member itself. */
   heard(id: MemberId): void;
 }
 
-/** Effects that any part may ask for. */
+/** Effects that any part may emit. */
 export type PartEffect =
   | { type: 'log'; level: 'debug' | 'info' | 'warn'; message: string; fields?: Record<string, unknown> }
-  /** Use a new connection to an address from now on: the old one may be dead. `close`: it is of no use, and ends at once. */
+  /** Reconnect to an address, because the old connection may be dead. `close`: close the old one at once. */
   | { type: 'renew'; address: string; close?: true }
-  /** Tell us when this turn of the event loop is over; ends in a `turn-over` input. */
+  /** Request a `turn-over` input at the end of this turn of the event loop. */
   | { type: 'turn' }
-  /** Callers that await `broadcast()` may continue. */
+  /** There is capacity again, so callers that await `broadcast()` may continue. */
   | { type: 'room' }
-  /** Broadcasts of this origin, or at a leaf of any, were missed and cannot be repaired. */
+  /** Broadcasts from this origin (at a leaf, from any origin) were missed and cannot be recovered. */
   | { type: 'missed'; origin: MemberId | undefined };
 
 /** How a packet arrived. */

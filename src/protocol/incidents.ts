@@ -1,26 +1,26 @@
-/** Keeps the faults that an operator must act upon, from the moment they are certain until they are over. Each begins with one warning. */
+/** Tracks faults that an operator must fix, from when they are certain until they end. Each is logged once when it begins. */
 
 import type { MemberId } from '../base/member-id.js';
 import type { PartEffect } from './context.js';
 
 /**
- * `connections-lost`: a member answers datagrams, but connections to it are refused or get no answer.
- * `datagrams-lost`: a member answers by connections, but datagrams to it, or its answers, are lost.
- * `large-packets-lost`: a member answers, but of what connections carry to it large packets are lost.
- * `path-lost`: a member answers other members, but not this one.
+ * `connections-lost`: a member responds over UDP, but connections to it are refused or time out.
+ * `datagrams-lost`: a member responds over connections, but datagrams to or from it are lost.
+ * `large-packets-lost`: a member responds, but large packets on connections to it are lost.
+ * `path-lost`: a member responds to other members, but not to this one.
  */
 export type IncidentCode = 'connections-lost' | 'datagrams-lost' | 'large-packets-lost' | 'path-lost';
 
-/** A fault that lasts. */
+/** An ongoing fault. */
 export interface Incident {
   readonly code: IncidentCode;
-  /** The member that it concerns, if it is one. */
+  /** The affected member, if the fault concerns a single one. */
   readonly member?: MemberId;
   /** What is wrong and what to check, in a sentence. */
   readonly message: string;
 }
 
-/** So many incidents of one code are logged as warnings at a time. Further ones have the same cause, and are logged as `info`. Source: guess. */
+/** How many open incidents of one code are logged as warnings. Further ones have the same cause, and are logged as `info`. Source: guess. */
 const WARNINGS = 3;
 
 export class Incidents {
@@ -32,7 +32,7 @@ export class Incidents {
     return [...this.#open.values()];
   }
 
-  /** Begins an incident, unless it has begun. */
+  /** Opens an incident, unless it is already open. */
   begin(incident: Incident): void {
     const key = keyOf(incident.code, incident.member);
     if (this.#open.has(key)) return;
@@ -41,7 +41,7 @@ export class Incidents {
     this.#log(alike < WARNINGS ? 'warn' : 'info', incident.message, incident);
   }
 
-  /** Ends an incident, if there is one: the fault is over, or its member is gone. */
+  /** Closes an incident if it is open, because the fault has ended or its member is gone. */
   end(code: IncidentCode, member?: MemberId): void {
     const key = keyOf(code, member);
     const incident = this.#open.get(key);

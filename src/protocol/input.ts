@@ -1,4 +1,4 @@
-/** The inputs of a machine. */
+/** Inputs: the packets, application calls and results of effects that drive the state machine. */
 import type { GossipError } from '../base/errors.js';
 import type { MemberId } from '../base/member-id.js';
 import type { Metadata } from '../base/metadata.js';
@@ -13,31 +13,31 @@ export type { PacketSource };
 export type Packet = (({ dialect?: undefined } & NativePacket) | V1Packet) & {
   /** When sending: all receivers can decompress what our compressor makes. */
   compress?: boolean;
-  /** When received: our compressor has decompressed the frame. */
+  /** When received: the frame was decompressed with our own compressor. */
   wasCompressed?: boolean;
 };
 
-/** A message of the application; the cluster's codec has encoded its `payload`. */
+/** An application message, with a `payload` that the cluster's codec has encoded. */
 export interface Outgoing {
   messageType: number;
   payload: Uint8Array;
 }
 
-/** Stands for a message or request from a stream until its handlers were called. Only the stream reads it. */
+/** A token for a streamed message or request, held until its handlers have been called. Only the stream looks inside. */
 export interface Credit {
   readonly lane: number;
 }
 
-/** The `ref` of a full member's message that no call waits for. A failure is counted and logged. */
+/** The `ref` of a full member's message that no caller waits for. A failure is counted and logged. */
 export const NO_CALL = -1;
 
 export type Input =
   | { type: 'tick' }
-  /** Returns the log lines of what the shell has dropped. */
+  /** Collects the pending log effects, for input that the shell has dropped. */
   | { type: 'flush-log' }
-  /** A frame arrived and was opened. */
+  /** A frame was received, decrypted and decoded. */
   | { type: 'packet'; packet: Packet; source: PacketSource }
-  /** An `exchange` effect is over. */
+  /** The result of an `exchange` effect. */
   | { type: 'exchange-done'; exchange: number; packet?: Packet; error?: GossipError }
   /** A `send` effect has failed. `ping`: the sequence number, when the packet was a ping. */
   | { type: 'send-failed'; address: string; reliable: boolean; error: GossipError; ping?: number | undefined }
@@ -45,18 +45,18 @@ export type Input =
   | { type: 'disconnected'; address: string }
   /** Our address has changed. */
   | { type: 'moved'; address: string }
-  /** A `lookup` effect is over. */
+  /** The result of a `lookup` effect. */
   | { type: 'found'; address: string; addresses: readonly string[]; error?: GossipError }
-  /** A `turn` effect is over. */
+  /** The turn of the event loop has ended, as requested by a `turn` effect. */
   | { type: 'turn-over' }
   /** Addresses of members that we knew before a restart. */
   | { type: 'remember'; addresses: readonly string[] }
-  /** Calls of the application. `ref` comes back in a `settled` effect; 0: no caller waits. */
+  /** Application calls start here. `ref` comes back in a `settled` effect, and is 0 if no caller waits. */
   | { type: 'join'; addresses: readonly string[]; ref: number }
   | { type: 'leave' }
   /** Only leaves have a `ref`: their gateway confirms a broadcast. */
   | ({ type: 'broadcast'; tag: string; reliable: boolean; ref?: number } & Outgoing)
-  /** `reliable: undefined`: by a stream where there is one, and otherwise best effort. */
+  /** `reliable: undefined` uses a stream if the receiver supports one, and best effort otherwise. */
   | ({
       type: 'send';
       to: MemberId;
@@ -77,20 +77,20 @@ export type Input =
   | { type: 'hand-off'; ref: number }
   /** The last input of a member that closes without leaving. */
   | { type: 'close' }
-  /** The application's answer to an `incoming-request` effect. */
+  /** The application's response to an `incoming-request` effect. */
   | { type: 'reply'; exchange: number; status: ReplyStatus; payload: Uint8Array }
   /** `keys`: only these may have changed. */
   | { type: 'set-metadata'; metadata: Metadata; metadataBytes: number; keys?: readonly string[] }
   | { type: 'forget'; id: MemberId }
-  /** A `ticket` effect is over. */
+  /** The result of a `ticket` effect. */
   | { type: 'ticket'; attempt: number; ticket: string | GossipError }
   /** An event of a leaf's connection, at its gateway. */
   | { type: 'leaf'; event: LeafEvent }
-  /** A long transfer to or from an address advances. */
+  /** A long transfer to or from an address has made progress. */
   | { type: 'progress'; address: string }
   /**
-   * A leaf's page was hidden or shown. `look`: the page may have stood still or been offline, so the leaf checks whether its gateway still
-   * answers, as it does when the page is shown. `asleep`: the page will not run at all.
+   * A leaf's page was hidden or shown. `look`: the page may have been paused or offline, so the leaf checks that its gateway still
+   * responds, as it does when the page is shown. `asleep`: the page is about to be frozen.
    */
   | { type: 'page'; hidden: boolean; look?: boolean; asleep?: boolean };
 

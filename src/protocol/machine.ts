@@ -1,4 +1,4 @@
-/** The base of both state machines, a full member's and a leaf's: time, the clock for ids, timers, counters and effects. */
+/** The base class of the member's and the leaf's state machines. It holds the time, the clock for ids, timers, counters and effects. */
 
 import type { CounterName } from '../base/core-metrics.js';
 import { shorten } from '../base/errors.js';
@@ -16,7 +16,7 @@ import type { Requests } from './requests/requests.js';
 import { type Timer, Timers } from './timers.js';
 import type { WallClock } from './wall-clock.js';
 
-/** Refusals that are normal when processes restart or a path fails: an operator need not act upon them. */
+/** Drops that are normal when processes restart or a path fails. They are logged as `info`, because they need no action. */
 const EVERYDAY: readonly string[] = [
   'acksFromOthers',
   'joinersUnreachable',
@@ -44,7 +44,7 @@ export abstract class Machine {
     get(id: MemberId): KnownMember | undefined;
     all(): IterableIterator<KnownMember>;
     atAddress?(address: string): KnownMember[];
-    /** A member sent us a packet that cannot be a repeated old one. */
+    /** Records that a fresh packet, which cannot be a replay, arrived from a member. */
     heard(id: MemberId): void;
   };
   /** `unit`: a real number in [0, 1). */
@@ -57,7 +57,7 @@ export abstract class Machine {
   readonly incidents: Pick<Incidents, 'open'> = { open: [] };
   /** Monotonic time of the input being handled. */
   nowMs: number;
-  /** We have left: the machine takes no input and sends nothing any more. */
+  /** We have left the cluster, so the machine ignores inputs and sends nothing. */
   left = false;
   readonly timers = new Timers();
   readonly #counters = new Map<string, number>();
@@ -83,17 +83,17 @@ export abstract class Machine {
 
   protected abstract route(input: Input): void;
   /**
-   * A timer fired far too late, or the wall clock jumped: our process stood still. Members that seemed silent may be well.
-   * @param setMs - by how much the wall clock is ahead of the monotonic one since the last input.
+   * Called when this process was paused: a timer fired far too late, or the wall clock jumped. Members that seemed silent may be healthy.
+   * @param setMs - how far the wall clock has moved ahead of the monotonic clock since the last input.
    */
   protected abstract woke(setMs: number): void;
   /** Whether this input leaves overdue timers to the next tick. */
   protected leavesTimers(_input: Input): boolean {
     return false;
   }
-  /** Our time and the wall clock's differ. A leaf follows its gateway's time instead. @param _passedMs - since the last input. */
+  /** Called while our time differs from the wall clock. A leaf follows its gateway instead. @param _passedMs - since the last input. */
   protected followWall(_passedMs: number): void {}
-  /** Sends one packet to a member. `ref`: the application's call, which ends when the carrier has taken the packet. */
+  /** Sends one packet to a member. `ref`: the application's call, which settles when the transport has accepted the packet. */
   abstract send(to: KnownMember, packet: Packet, reliable: boolean, ref?: number): void;
 
   get timing(): Timing {
@@ -112,15 +112,15 @@ export abstract class Machine {
     return this.members.self;
   }
 
-  /** When the machine wants its next tick; monotonic milliseconds. */
+  /** When the machine needs its next tick, in monotonic milliseconds. */
   get wakeAtMs(): number {
     return this.left ? Number.POSITIVE_INFINITY : this.timers.nextMs;
   }
 
   /**
-   * Takes one input.
+   * Handles one input, and runs the timers that are due.
    * @param nowMs - monotonic milliseconds, never less than before.
-   * @param epochMs - Unix milliseconds at monotonic zero, as the wall clock shows it now. Default: as before.
+   * @param epochMs - Unix milliseconds at monotonic zero, according to the wall clock now. Default: unchanged.
    * @returns the effects, in order. The array belongs to the caller.
    */
   handle(input: Input, nowMs: number, epochMs = this.wall.epochMs): Effect[] {
@@ -144,7 +144,7 @@ export abstract class Machine {
     return effects;
   }
 
-  /** Takes a response as if it came from the application. */
+  /** Handles a response as if it came from the application. */
   respond(reply: Extract<Input, { type: 'reply' }>): void {
     this.route(reply);
   }
@@ -167,7 +167,7 @@ export abstract class Machine {
     return 2 * this.timing.clockDriftMaxMs;
   }
 
-  /** Whether another member's time lies so far in our future that we refuse it. A leaf does not check: its gateway has done so. */
+  /** Whether a timestamp is too far in our future to accept. A leaf does not check, because its gateway already has. */
   tooFarAhead(_time: HlcTime): boolean {
     return false;
   }
@@ -176,9 +176,9 @@ export abstract class Machine {
     this.#counters.set(name, (this.#counters.get(name) ?? 0) + by);
   }
 
-  /** Counts a refusal, and logs the first of its name, and the first after a long pause. */
+  /** Counts dropped input. Logs the first occurrence of each name, and the first after a long pause. */
   drop(name: CounterName, detail: string): void {
-    /** A pause this long. Source: guess, above the pauses of periodic packets. */
+    /** The length of that pause. Source: guess, longer than the intervals of periodic packets. */
     const OVER_MS = 30 * 60_000;
     if (this.nowMs - (this.#droppedMs.get(name) ?? Number.NEGATIVE_INFINITY) > OVER_MS) {
       const message = `dropped: ${name} (logged once, counted in stats)`;

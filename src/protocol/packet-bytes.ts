@@ -1,17 +1,17 @@
-/** Estimates how many bytes news and records take, and puts as many into each packet as fit. */
+/** Estimates the encoded size of membership updates ("news") and records, and splits records into packets. */
 import type { Limits } from '../base/limits.js';
 import { estimateBytes } from '../base/metadata.js';
 import type { MemberRecord, NativePacket, News } from '../wire/packet.js';
 import { type MemberRow, toRecord } from './membership/row.js';
 
-/** Estimated bytes of one packet of many pieces: far below the usual frame limit, large enough to compress well. */
+/** The target size of a packet with many items: far below the usual frame limit, but large enough to compress well. */
 export const PACKET_BYTES_MAX = 65_536;
-/** Metadata above this travels by pull, not in news. Source: memberlist's MetaMaxSize. */
+/** Larger metadata is left out of membership updates, and receivers pull it. Source: memberlist's MetaMaxSize. */
 export const NEWS_METADATA_BYTES_MAX = 512;
-/** The smallest piece of news, encoded. */
+/** The encoded size of the smallest membership update. */
 export const STATE_BYTES = 42;
 
-/** The bytes that a packet may have: `usual`, or half a frame where frames are small. Estimates may be too low, and need the other half. */
+/** A packet's size budget: `usual`, or half a frame if that is less. The other half is a margin for estimates that are too low. */
 export function fitting(usual: number, { frameBytesMax, decompressedBytesMax }: Limits): number {
   return Math.min(usual, frameBytesMax / 2, decompressedBytesMax / 2);
 }
@@ -37,8 +37,8 @@ export function recordBytes(record: MemberRecord): number {
 export type StatePacket = Extract<NativePacket, { type: 'state' }>;
 
 /**
- * The records of rows in as many packets as it takes, at least one. The last is marked.
- * @param metadataBytesMax - of all records together. Above it, metadata that are too large for news are left out.
+ * Splits the records of `rows` into one or more packets, and marks the last.
+ * @param metadataBytesMax - a budget for all records together. Beyond it, metadata larger than `NEWS_METADATA_BYTES_MAX` is left out.
  */
 export function* statePackets(
   { limits, self: { id: from } }: { readonly limits: Limits; readonly self: MemberRow },

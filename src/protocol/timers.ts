@@ -1,4 +1,4 @@
-/** All timers of one member, by one real timer. Few are cancelled: when a timer is due, its owner checks whether it still matters. */
+/** Multiplexes a member's timers onto one real timer. Few are cancelled: when one fires, its owner checks whether it still matters. */
 
 export interface Timer {
   atMs: number;
@@ -8,7 +8,7 @@ export interface Timer {
 export class Timers {
   /** Earliest first; equal times in the order in which they were scheduled. */
   readonly #list: (Timer | undefined)[] = [];
-  /** The timers before this place have run, and their places are empty. To remove each from a long array would move all others. */
+  /** Slots before this index are empty, because their timers have run. Removing each one would shift the whole array. */
   #first = 0;
 
   /** When the earliest timer is due, `Infinity` when there is none. */

@@ -1,5 +1,5 @@
 /**
- * The beginning of the tag that names a leaf's user. Its gateway sets the tag by what `authorize` returns, and no leaf can set it itself. So a
- * broadcast, a group or a store for that tag is for all tabs and devices of one person.
+ * The prefix of the tag that names a leaf's user. The gateway sets the tag from the result of `authorize`, and a leaf cannot set it itself.
+ * So a broadcast, group or store with that tag covers all tabs and devices of one user.
  */
 export const USER_TAG = 'user=';

@@ -1,15 +1,15 @@
 /**
- * Lets a member's time follow the machine's wall clock, which anybody may set at any moment, rightly or wrongly. The time does not jump with
- * the wall clock: the member would refuse what all others send, and they what it sends. It runs a little faster or slower until both agree,
- * and jumps forward only when another member's time proves that the wall clock is right.
+ * Makes a member's time follow the wall clock, which can be set at any moment, correctly or not. If the time jumped with it, this member
+ * and the others would reject each other's packets. So it runs slightly faster or slower until the two agree, and jumps forward only when
+ * another member's timestamp confirms the wall clock.
  */
 import type { Hlc, HlcTime } from '../base/hlc.js';
 
-/** Our time runs faster or slower by this share. Source: guess; a wall clock that is wrong for 20 minutes moves us by one. */
+/** The fraction by which our time runs faster or slower. Source: guess; a wall clock that is wrong for 20 minutes moves it by one minute. */
 const SLEW = 0.05;
-/** Our time stays this close to the others'. Source: guess, a quarter of what they accept. */
+/** Our time stays this close to that of the other members. Source: guess, a quarter of what they accept. */
 const APART_MS = 15_000;
-/** Without messages of others the distance may grow by this share of the time. Source: guess; 36 s in an hour. */
+/** While no messages arrive, that bound grows by this fraction of the elapsed time. Source: guess; 36 s in an hour. */
 const QUIET = 0.01;
 /** Smaller differences do not matter. Source: guess, above the jitter of reading two clocks in turn. */
 const SAME_MS = 500;
@@ -17,21 +17,21 @@ const SAME_MS = 500;
 export class WallClock {
   /** Unix milliseconds at monotonic zero, as the wall clock shows it now. */
   epochMs: number;
-  /** Unix milliseconds at monotonic zero, by the latest message of another member; at first by our own time. */
+  /** Unix milliseconds at monotonic zero, according to the latest message from another member. Initially our own value. */
   #heardEpochMs: number;
-  /** How far our time may be from that. */
+  /** How far our time may move away from that. */
   #apartMaxMs = APART_MS;
 
   constructor(private readonly hlc: Hlc) {
     this.epochMs = this.#heardEpochMs = hlc.epochMs;
   }
 
-  /** Whether our own time shows the same as the wall clock. */
+  /** Whether our time matches the wall clock. */
   get agrees(): boolean {
     return Math.abs(this.epochMs - this.hlc.epochMs) <= SAME_MS;
   }
 
-  /** Another member has just minted this time. */
+  /** Records a timestamp that another member has just generated. */
   heard(time: HlcTime, nowMs: number): void {
     this.#heardEpochMs = this.hlc.epochMs + this.hlc.aheadMs(time, nowMs);
     this.#apartMaxMs = APART_MS;
@@ -54,9 +54,9 @@ export class WallClock {
   }
 
   /**
-   * How far another member's time lies ahead of ours. When the wall clock is ahead of ours as well, our machine slept or its clock was
-   * corrected: our time goes forward as far as both prove.
-   * @param maxMs - a smaller lead proves nothing.
+   * Returns how far another member's timestamp is ahead of our time. If the wall clock is ahead too, this machine slept or its clock was
+   * corrected, so our time first jumps forward by the smaller of the two leads.
+   * @param maxMs - a lead up to this is ordinary drift, and causes no jump.
    */
   aheadMs(time: HlcTime, nowMs: number, maxMs: number): number {
     const { hlc } = this;

@@ -1,6 +1,4 @@
-/**
- * Addresses that are lists, in the core: who is found under a part of one, and what a peer of the Go library is told.
- */
+/** Addresses that are lists: finding a member by one part, and choosing the part for a Go peer. */
 import { assert, test } from 'vitest';
 import { addressParts, sharesPart, v1Part } from '../../src/protocol/addresses.js';
 import { createV1Rules } from '../../src/protocol/go/rules.js';
@@ -17,7 +15,7 @@ test('parts of addresses', () => {
   assert.ok(!sharesPart('a', 'a:1 ws://a/'));
 });
 
-test('a v1 peer is told of the part of its own kind, of another it may know, and never of a WebSocket', () => {
+test('gives a Go peer a matching part, never a WebSocket', () => {
   const cases: [string, string, string | undefined][] = [
     ['a:1', 'b:1', 'a:1'],
     ['a:1', 'https://b/', 'a:1'],
@@ -35,7 +33,7 @@ test('a v1 peer is told of the part of its own kind, of another it may know, and
 
 const coreAt = (address: string) => oneCore({ address, goRules: createV1Rules });
 
-test('a broken connection to a part of a list is evidence about its member, until it has another list', () => {
+test('a broken connection is evidence while its address is listed', () => {
   const core = coreAt('a:1');
   const row = core.members.merge(recordOf(1, { address: 'b:1 ws://b/' }), idOf(0));
   assert.ok(row);
@@ -49,7 +47,7 @@ test('a broken connection to a part of a list is evidence about its member, unti
   assert.deepEqual(found('b:1 ws://c/', 'b:1', 'ws://c/'), [0, 0, 0]);
 });
 
-test('a member that no v1 peer can reach has no v1 rules, and is not taken for one that serves them', () => {
+test('a member that Go peers cannot dial has no Go rules', () => {
   for (const [address, speaks] of [
     ['a:1', true],
     ['ws://a/', false],

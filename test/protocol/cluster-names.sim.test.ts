@@ -1,4 +1,4 @@
-/** Several clusters on one network, whose processes crash, and get each other's addresses. */
+/** Several named clusters on one network, whose processes crash and reuse each other's addresses. */
 import { expect } from 'vitest';
 import { Random } from '../../src/protocol/random.js';
 import { createSimulation, type Delivery, type Simulation } from '../../src/testing/index.js';
@@ -7,7 +7,7 @@ import { seeded } from '../support/sim/seeded.js';
 const test = seeded();
 const NAMES = ['shop', 'mail', 'bank'] as const;
 
-/** A network whose members join others of their name, and are replaced by chance. */
+/** A network whose members join the cluster of their name, and are replaced at random. */
 class World {
   readonly sim: Simulation;
   readonly random: Random;
@@ -34,7 +34,7 @@ class World {
     if (through !== undefined) this.sim.join(member, through);
   }
 
-  /** Two processes end; two others begin at their addresses, in any cluster. */
+  /** Ends two processes, and starts two others at their addresses, in any cluster. */
   replace(): void {
     const ended = this.random.sample(this.sim.running(), 2);
     const addresses = ended.map((one) => this.sim.address(one));
@@ -49,7 +49,7 @@ class World {
   }
 }
 
-test('no name hears of another, whoever gets whose address', 20, (seed) => {
+test('named clusters stay separate when addresses are reused', 20, (seed) => {
   const world = new World(seed, 9);
   const { sim, names } = world;
   sim.run(2000);

@@ -1,4 +1,4 @@
-/** Strangers, liars and broken clocks: refused, counted, and nothing grows. */
+/** Unknown senders, false claims and wrong clocks are rejected and counted, in bounded memory. */
 import { expect } from 'vitest';
 import { memberIdFromBytes } from '../../src/base/member-id.js';
 import { Random } from '../../src/protocol/random.js';
@@ -16,7 +16,7 @@ function cluster(seed: number, members: number): Simulation {
   return sim;
 }
 
-/** Microseconds of virtual time, as the clock of a member counts them. */
+/** The current virtual time as an HLC timestamp. */
 function hlc(sim: Simulation, aheadMs = 0): bigint {
   return BigInt(Math.floor(Date.UTC(2026, 0, 1) - 1_735_689_600_000 + sim.nowMs + aheadMs)) * 1000n * 1024n;
 }
@@ -39,7 +39,7 @@ function invent(sim: Simulation, random: Random, aheadMs = 0): MemberRecord {
   };
 }
 
-test('many invented members leave the table as it was, and cost a bounded number of contacts', 1, (seed) => {
+test('invented joiners add no members and cause bounded contacts', 1, (seed) => {
   const sim = cluster(seed, 3);
   const random = new Random(seed);
   let pendingMost = 0;
@@ -62,7 +62,7 @@ test('many invented members leave the table as it was, and cost a bounded number
   expect(sim.stats(0)).toMatchObject({ members: 3, contactsPending: 0 });
   expect(sim.stats(0).joinersUnreachable).toBeGreaterThan(0);
   expect(sim.converged()).toBe(true);
-  // One that asks again and again is one contact, and somebody real is still welcome.
+  // Repeated joins count as one contact, and a real member can still join.
   const record = invent(sim, random);
   for (let seq = 0; seq < 1000; seq++) sim.inject(0, { type: 'join', seq, from: record.id, record });
   expect(sim.stats(0).contactsPending).toBe(1);
@@ -71,7 +71,7 @@ test('many invented members leave the table as it was, and cost a bounded number
   until(sim, () => sim.converged(), 5000);
 });
 
-test('what strangers say is dropped and counted; their messages wait a moment, and not many', 1, (seed) => {
+test('briefly holds messages from unknown senders, then drops them', 1, (seed) => {
   const sim = cluster(seed, 3);
   const random = new Random(seed);
   for (let i = 0; i < 1000; i++) {
@@ -95,7 +95,7 @@ test('what strangers say is dropped and counted; their messages wait a moment, a
   expect(sim.deliveries).toEqual([]);
 });
 
-test('times far ahead are refused and counted, and move no clock', 1, (seed) => {
+test('rejects and counts future timestamps without moving clocks', 1, (seed) => {
   const sim = cluster(seed, 3);
   const from = sim.id(1);
   const record = invent(sim, new Random(seed), 3_600_000);
@@ -113,7 +113,7 @@ test('times far ahead are refused and counted, and move no clock', 1, (seed) => 
   expect(sim.converged()).toBe(true);
 });
 
-test('the dead are forgotten after their time, everywhere, and stay so; who lives is not', 2, (seed) => {
+test('forgets dead members for good after the tombstone time', 2, (seed) => {
   const sim = joined(seed, 5, {}, { timing: { tombstoneMs: 120_000 } });
   sim.crash(4, 'silent');
   until(sim, () => allSee(sim, 4, 'dead'), 60_000);

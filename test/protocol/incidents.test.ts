@@ -1,4 +1,4 @@
-/** What an operator must act upon is told when it begins, and again only after it was over. */
+/** An incident is logged when it begins, and again only if it has ended in between. */
 import { expect, test } from 'vitest';
 import type { Effect } from '../../src/protocol/effect.js';
 import { type Incident, Incidents } from '../../src/protocol/incidents.js';
@@ -16,7 +16,7 @@ function start(): { incidents: Incidents; lines: () => string[] } {
   return { incidents: new Incidents((effect) => effects.push(effect)), lines };
 }
 
-test('an incident is one warning, is open until it is over, and is told anew when it comes again', () => {
+test('an incident warns once each time that it opens', () => {
   const { incidents, lines } = start();
   for (let i = 0; i < 3; i++) incidents.begin(incident('a'));
   expect(lines()).toEqual(['warn a loses datagrams']);
@@ -28,7 +28,7 @@ test('an incident is one warning, is open until it is over, and is told anew whe
   expect(lines()).toEqual(['warn a loses datagrams']);
 });
 
-test('many alike at a time have one cause: three are warnings, all are open', () => {
+test('only three open incidents of one code are warnings', () => {
   const { incidents, lines } = start();
   for (let i = 0; i < 10; i++) incidents.begin(incident(`${i}`));
   expect(lines().filter((line) => line.startsWith('warn'))).toHaveLength(3);

@@ -1,4 +1,4 @@
-/** Direct messages and requests over good and bad networks; `test/cluster/messaging/messages.test.ts` has what an application sees of them. */
+/** Direct messages and requests over good and bad networks. `test/cluster/messaging/messages.test.ts` tests the application's view. */
 import { expect } from 'vitest';
 import { createSimulation } from '../../src/testing/index.js';
 import { joined, upTo } from '../support/sim/cluster.js';
@@ -6,7 +6,7 @@ import { seeded } from '../support/sim/seeded.js';
 
 const test = seeded();
 
-test('requests leave no timers behind when they are answered or nobody waits any more', 1, (seed) => {
+test('finished and cancelled requests leave no timers behind', 1, (seed) => {
   const sim = joined(seed, 2);
   const { core } = sim.at(0);
   const timeoutMs = 3_600_000;
@@ -19,14 +19,14 @@ test('requests leave no timers behind when they are answered or nobody waits any
   expect(due.filter((atMs) => atMs >= timeoutMs)).toEqual([]);
 });
 
-test('direct messages and answers arrive once each, whatever the network loses and repeats', 2, (seed) => {
+test('messages and responses arrive once despite network faults', 2, (seed) => {
   const sim = joined(seed, 3, { duplicate: 1, reorder: 0.5 });
   for (const i of upTo(100)) sim.send(1, 2, i, { reliable: i >= 50 });
   sim.run(1000);
   const arrived = sim.deliveries.map(({ data }) => Number(data));
   expect([...arrived].sort((a, b) => a - b)).toEqual(upTo(100));
   expect(sim.deliveries.every(({ direct, from, to }) => direct && from === 1 && to === 2)).toBe(true);
-  // Reliable ones also in order.
+  // Reliable messages also arrive in order.
   expect(arrived.filter((i) => i >= 50)).toEqual(upTo(100, 50));
   sim.network.change({ loss: 0.2 });
   const asked = upTo(50).map((i) => sim.request(0, 1 + (i % 2), { question: i }));
@@ -34,7 +34,7 @@ test('direct messages and answers arrive once each, whatever the network loses a
   expect(asked.map(({ value }) => value)).toEqual(upTo(50).map((i) => ({ question: i })));
 });
 
-test('a reply is believed only from the member that was asked, for a request that is open', 1, (seed) => {
+test("accepts only the target's response to an open request", 1, (seed) => {
   const sim = createSimulation({ seed });
   sim.addMember();
   sim.addMember({ answer: () => undefined });
@@ -43,7 +43,7 @@ test('a reply is believed only from the member that was asked, for a request tha
   sim.run(1000);
   const outcome = sim.request(0, 1, 'hello', { timeoutMs: 1000 });
   const payload = sim.wire.env.codec.encode('lie');
-  // The id of a message is its time; try every one that it can have.
+  // A message id is a timestamp, so try every possible one.
   const nowUs = BigInt(Math.floor((Date.UTC(2026, 0, 1) - 1_735_689_600_000 + sim.nowMs) * 1000));
   const reply = (from: number) => {
     for (let counter = 0n; counter < 1024n; counter++) {

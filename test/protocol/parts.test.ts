@@ -1,4 +1,4 @@
-/** The small parts of the core, each against the plainest model of what it promises. */
+/** The small parts of the core, each tested against a simple model. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Hlc } from '../../src/base/hlc.js';
@@ -11,7 +11,7 @@ import { tries } from '../support/effort.js';
 import { EPOCH_MS, hlcAt, idOf, oneCore } from '../support/one-core.js';
 
 describe('timers', () => {
-  test('run in order of time, equal times in order of scheduling', () => {
+  test('run in time order, and ties in scheduling order', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 200, size: 'max' }), (times) => {
         const timers = new Timers();
@@ -27,7 +27,7 @@ describe('timers', () => {
     );
   });
 
-  test('none runs before it is due, whatever is scheduled in between', () => {
+  test('never run early, whatever is scheduled in between', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(50), fc.nat(10)), { maxLength: 200, size: 'max' }), (steps) => {
         const timers = new Timers();
@@ -46,7 +46,7 @@ describe('timers', () => {
     );
   });
 
-  test('one that is due before a thousand others looks at ten of them', () => {
+  test('inserting before a thousand timers compares about ten', () => {
     const timers = new Timers();
     let looks = 0;
     const look = (atMs: number) => {
@@ -65,7 +65,7 @@ describe('timers', () => {
     expect(looks).toBeLessThan(15);
   });
 
-  test('forty thousand for the same time, as when a gateway has died, take no time to speak of, and let others be in time', () => {
+  test('forty thousand simultaneous timers run quickly', () => {
     const timers = new Timers();
     let ran = 0;
     const cpu = process.cpuUsage();
@@ -79,7 +79,7 @@ describe('timers', () => {
   });
 });
 
-test('what is put off wakes no member, and runs with the next probe', () => {
+test('deferred tasks run with the next probe, without a wakeup', () => {
   const core = oneCore();
   const ran: number[] = [];
   const wakeAtMs = core.wakeAtMs;
@@ -91,7 +91,7 @@ test('what is put off wakes no member, and runs with the next probe', () => {
 });
 
 describe('hybrid logical clock', () => {
-  test('only ever grows, even when the wall clock goes back, and never falls behind what it was told', () => {
+  test('never goes back or falls behind an observed time', () => {
     const step = fc.oneof(
       fc.record({ nowMs: fc.double({ min: -1e6, max: 1e9, noNaN: true }) }),
       fc.record({ told: fc.bigInt({ min: 0n, max: hlcAt(2e9) }) }),
@@ -132,7 +132,7 @@ describe('history', () => {
     passMs: fc.nat(300),
   });
 
-  test('accepts each message at most once, ever, whatever its bounds', () => {
+  test('accepts each message at most once, with any limits', () => {
     const bounds = fc.record({
       historyMax: fc.integer({ min: 1, max: 50 }),
       clockDriftMaxMs: fc.integer({ min: 1, max: 1500 }),
@@ -143,12 +143,12 @@ describe('history', () => {
           limits: { ...DEFAULT_LIMITS, historyMax, historyAgeMs: 1000 },
           timing: { ...PRESETS.lan, clockDriftMaxMs },
         });
-        // Of two clocks each may be wrong by so much.
+        // Each of two clocks may be wrong by this much.
         const aheadMaxMs = 2 * clockDriftMaxMs;
         const accepted = new Set<string>();
         for (const { sender, ageMs, passMs } of steps) {
           core.nowMs += passMs;
-          // Few different ids, so that many come again.
+          // Use few distinct ids, so that many repeat.
           const messageId = hlcAt(Math.floor((core.nowMs - ageMs) / 100) * 100);
           const aheadMs = core.hlc.aheadMs(messageId, core.nowMs);
           const key = `${sender} ${messageId}`;
@@ -158,7 +158,7 @@ describe('history', () => {
             expect(aheadMs).toBeLessThanOrEqual(aheadMaxMs);
             accepted.add(key);
           } else if (!accepted.has(key) && core.history.size < historyMax) {
-            // With room to spare only age and drift are reasons, unless it was full before.
+            // With spare capacity, only age and drift cause a rejection, unless the history was full before.
             expect(aheadMs < -1000 || aheadMs > aheadMaxMs || accepted.size > historyMax - 1).toBe(true);
           }
           expect(core.history.size).toBeLessThanOrEqual(historyMax);
@@ -168,7 +168,7 @@ describe('history', () => {
     );
   });
 
-  test('forgets by age, by number only what it then refuses', () => {
+  test('expires ids by age, and rejects those evicted by count', () => {
     const core = oneCore({ limits: { ...DEFAULT_LIMITS, historyMax: 10 } });
     for (let i = 0; i < 100; i++) {
       core.nowMs = i;
@@ -182,7 +182,7 @@ describe('history', () => {
     expect(core.history.size).toBe(5);
   });
 
-  test('refuses what is older than its memory and what is from the future, and counts both', () => {
+  test('rejects and counts ids that are too old or too new', () => {
     const core = oneCore();
     core.nowMs = 1_000_000;
     expect(core.history.accept(idOf(1), hlcAt(1_000_000 - 120_001))).toBe(false);
@@ -201,7 +201,7 @@ describe('randomness', () => {
     expect(new Random(12345 + 2 ** 40).uint32()).not.toBe(SFC32_12345[0]);
   });
 
-  test('draws stay in their ranges, and shuffles keep everything', () => {
+  test('values stay in range, and shuffles keep every item', () => {
     fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 1000 }), (seed, n) => {
         const random = new Random(seed);
@@ -214,7 +214,7 @@ describe('randomness', () => {
     );
   });
 
-  test('a sample holds different items that fit, as many as asked for where there are enough', () => {
+  test('samples distinct matching items, up to the requested count', () => {
     fc.assert(
       fc.property(fc.nat(), fc.nat(200), fc.nat(20), fc.integer({ min: 1, max: 5 }), (seed, size, count, every) => {
         const items = Array.from({ length: size }, (_, i) => i);
@@ -229,7 +229,7 @@ describe('randomness', () => {
     );
   });
 
-  test('everyone is drawn about as often', () => {
+  test('picks every item about equally often', () => {
     const random = new Random(7);
     const items = Array.from({ length: 100 }, (_, i) => i);
     const drawn = new Array(100).fill(0);

@@ -1,4 +1,4 @@
-/** Single rules of the protocol that a whole cluster would only show now and then. */
+/** Individual protocol rules that a whole cluster would rarely exercise. */
 import { expect, test } from 'vitest';
 import { GossipError, isRefused } from '../../src/base/errors.js';
 import type { Effect } from '../../src/protocol/effect.js';
@@ -23,13 +23,13 @@ function sent(effects: readonly Effect[]): NativePacket[] {
   return effects.flatMap((effect) => (effect.type === 'send' ? [effect.packet as NativePacket] : []));
 }
 
-/** A member tells in its news what another one is. */
+/** Delivers a membership update from member `by` about the state of member `about`. */
 function tell(core: Core, by: number, about: number, state: MemberState, incarnation = hlcAt(0)): void {
   const news = [{ kind: 'state', id: idOf(about), incarnation, state, by: idOf(by) } as const];
   give(core, { type: 'news', from: idOf(by), news });
 }
 
-test('who gets its answers does not agree to be dead, however often it is told so', () => {
+test('a member with a working link refutes every death', () => {
   const core = coreWith(1, 2);
   for (let times = 0; times < 3; times++) {
     const { incarnation } = core.self;
@@ -39,7 +39,7 @@ test('who gets its answers does not agree to be dead, however often it is told s
   }
 });
 
-test('who is dead itself plants no suspicion by its table either, but is answered', () => {
+test("a dead member's table spreads no suspicion, but is refuted", () => {
   const core = coreWith(1, 2);
   core.members.mergeState(core.members.get(idOf(1)) as never, hlcAt(0), 'dead', idOf(2));
   const suspect = { ...record(2), state: 'suspect' as const };
@@ -67,7 +67,7 @@ test('who is dead itself plants no suspicion by its table either, but is answere
   expect(core.members.get(id)?.state).toBe('suspect');
 });
 
-test('a death in a table is a suspicion for who holds the member alive; a death in the news is a death', () => {
+test('a death is a suspicion in a table, final in an update', () => {
   const core = coreWith(1, 2, 3);
   const dead = { ...record(2), state: 'dead' as const };
   give(core, { type: 'state', from: idOf(1), records: [dead], last: true, whole: false });
@@ -76,13 +76,13 @@ test('a death in a table is a suspicion for who holds the member alive; a death 
   expect(core.members.get(idOf(3))?.state).toBe('dead');
 });
 
-test('one member asked for many times in one pull is sent once', () => {
+test('a pull that repeats an id gets one record', () => {
   const core = coreWith(1, 2);
   const [state] = give(core, { type: 'pull', from: idOf(1), ids: Array.from({ length: 100 }, () => idOf(2)) });
   expect(state).toMatchObject({ type: 'state', records: [{ id: idOf(2) }] });
 });
 
-test('a dead or leaving stranger is nobody', () => {
+test('ignores unknown members that are dead or leaving', () => {
   const core = coreWith(1);
   for (const state of ['dead', 'leaving'] as const) {
     give(core, { type: 'news', from: idOf(1), news: [{ kind: 'record', record: record(7, { state }) }] });
@@ -92,7 +92,7 @@ test('a dead or leaving stranger is nobody', () => {
   expect(core.stats().pullsSent).toBeUndefined();
 });
 
-test('a large record is only mentioned in the news, and pulled from who mentioned it', () => {
+test('pulls a large record from the member that announced it', () => {
   const core = coreWith(1, 2);
   const { metadata, ...mention } = record(2, { version: hlcAt(5), address: 'elsewhere', metadataBytes: 5000 });
   expect(metadata).toEqual({});
@@ -102,7 +102,7 @@ test('a large record is only mentioned in the news, and pulled from who mentione
   expect(pulls).toMatchObject([{ type: 'pull', ids: [idOf(2)] }]);
 });
 
-test('a record that no datagram holds goes alone, and news comes to an end', () => {
+test('sends an oversized record alone, and stops gossiping it', () => {
   const core = coreWith(1, 2);
   const tags = Array.from({ length: 60 }, (_, i) => `${i}`.padStart(60, 'x'));
   core.members.merge(record(2, { version: hlcAt(5), tags }), idOf(2));
@@ -121,15 +121,15 @@ test('a record that no datagram holds goes alone, and news comes to an end', () 
   ).toBeGreaterThan(0);
 });
 
-test('news about the only other member ends as well', () => {
+test('gossip also ends in a cluster of two', () => {
   const core = coreWith(1);
   core.members.merge(record(1, { version: hlcAt(5) }), idOf(1));
-  // Within a second: later there is news again, since nobody answers the pings.
+  // Stay within a second. Later the unanswered pings cause new updates.
   for (let i = 0; i < 10; i++) core.handle({ type: 'tick' }, core.nowMs + 100);
   expect(core.news.size).toBe(0);
 });
 
-test('a probe that was open while we slept is no verdict when we wake', () => {
+test('a probe interrupted by a pause causes no suspicion', () => {
   const core = coreWith(1, 2, 3);
   let pings: NativePacket[] = [];
   for (let i = 0; i < 30 && pings.length === 0; i++) {
@@ -158,7 +158,7 @@ const refused = {
   }),
 } as const;
 
-test('a refused dial is told from other failures by what caused the error', () => {
+test("recognizes a refused dial by the error's cause", () => {
   const { error } = refused;
   expect(isRefused(error)).toBe(true);
   expect(isRefused(new GossipError('ERR_UNREACHABLE', 'outer', { cause: error }))).toBe(true);
@@ -169,7 +169,7 @@ test('a refused dial is told from other failures by what caused the error', () =
   expect(isRefused(endless)).toBe(false);
 });
 
-test('our own full queue, or a name that is not found, says nothing about a member', () => {
+test('a full queue or failed lookup is no evidence', () => {
   for (const code of ['ERR_OVERLOADED', 'ERR_RESOLVE'] as const) {
     const core = coreWith(1, 2, 3);
     const error = new GossipError(code, 'ours');
@@ -179,7 +179,7 @@ test('our own full queue, or a name that is not found, says nothing about a memb
   }
 });
 
-test('who is accused itself gives those it suspects their whole time once more: it may be the one that hears nothing', () => {
+test('an accused member restarts its own suspicions', () => {
   for (const accused of [false, true]) {
     const core = coreWith(1, 2, 3, 4, 5, 6);
     for (const by of [2, 3, 4, 5]) tell(core, by, 1, 'suspect');
@@ -197,7 +197,7 @@ test('who is accused itself gives those it suspects their whole time once more: 
   }
 });
 
-test('where a link of the tree has just ended, what is announced is asked for soon, whatever else is waited for', () => {
+test('requests announced messages sooner after a link ends', () => {
   const core = coreWith(1, 2, 3);
   const announce = (by: number, atMs: number) => {
     const messages = [{ origin: idOf(3), messageId: hlcAt(atMs), hops: 1 }];
@@ -206,7 +206,7 @@ test('where a link of the tree has just ended, what is announced is asked for so
   const grafts = (packets: readonly NativePacket[]) => packets.filter(({ type }) => type === 'graft');
   announce(1, 100);
   while (grafts(sent(core.handle({ type: 'tick' }, core.nowMs + 1))).length === 0);
-  // Now that one has the time of a probe for its answer.
+  // That graft now has a probe timeout in which to get a response.
   core.tree.pendingGrafts.hurry();
   announce(2, 200);
   const fromMs = core.nowMs;
@@ -245,7 +245,7 @@ test('behind a slow link, another peer is tried ever more rarely', () => {
   expect(asked.flat()).toContain(name(12_001).messageId);
 });
 
-test('after a link has ended nothing is asked for that another one goes on bringing; what came before it ended does not count', () => {
+test('grafts after a link ends only if nothing is arriving', () => {
   const core = coreWith(1, 2, 3, 4);
   const name = (atMs: number) => ({ origin: idOf(4), messageId: hlcAt(atMs), hops: 1 });
   const rest = { tag: '', reliable: true, messageType: 200, payload: new Uint8Array(1) };

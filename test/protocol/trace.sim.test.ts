@@ -1,6 +1,6 @@
 /**
- * One seed decides everything, so a run has a fingerprint, and a change of the code that changes no behaviour leaves it as it is. When
- * behaviour was changed on purpose, `npx vitest run test/protocol/trace.sim.test.ts -u` writes the new ones, here and for the other runtimes.
+ * One seed determines a whole run, so a refactoring must leave the run's fingerprint unchanged. After an intended change of behavior, `npx
+ * vitest run test/protocol/trace.sim.test.ts -u` writes the new fingerprints, here and for the other runtimes.
  */
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
@@ -11,7 +11,7 @@ import { mixed } from '../support/sim/mixed.js';
 
 const LOSSY = { delayMs: 5, jitterMs: 30, loss: 0.05, duplicate: 0.05, reorder: 0.05, corrupt: 0.05 };
 
-/** What went over the network and when, what the applications were told, and every counter: one hash each. */
+/** One hash each for the network traffic with its timing, the application's events, and the counters. */
 function fingerprint(sim: Simulation): string {
   const hash = (value: unknown) =>
     createHash('sha256')
@@ -22,12 +22,12 @@ function fingerprint(sim: Simulation): string {
   return `frames ${sim.traceHash}, told ${told}, counters ${hash(sim.running().map((member) => sim.stats(member)))}`;
 }
 
-test('the run of all runtimes: members that join, fail, part and come back', async () => {
+test('the cross-runtime trace: joins, failures, partitions and recovery', async () => {
   const file = `/** See \`trace.ts\`; written by \`npx vitest run test/protocol/trace.sim.test.ts -u\`. */\nexport const TRACE_HASH = '${traceOf(TRACE_SEED)}';\n`;
   await expect(file).toMatchFileSnapshot('../support/contract/trace-hash.ts');
 });
 
-test('a flood of broadcasts, in which members crash, part and join', () => {
+test('a broadcast flood with crashes, partitions and joins', () => {
   const { sim } = mixed(1, 10, 0, { network: LOSSY });
   const talk = (rounds: number) => {
     for (let i = 0; i < rounds; i++) {

@@ -1,4 +1,4 @@
-/** Members whose wall clocks are set, rightly and wrongly, back and forth, while messages, metadata, requests and joins go on. */
+/** Wall clocks are set forward and back, correctly or not, during messages, metadata changes, requests and joins. */
 import { expect } from 'vitest';
 import { Random } from '../../src/protocol/random.js';
 import { createSimulation, type Simulation } from '../../src/testing/index.js';
@@ -12,8 +12,8 @@ const MEMBERS = 8;
 let said = 0;
 
 /**
- * One broadcast and one request of each member, and new metadata: all of it must arrive everywhere, once.
- * @param newcomer - may also hear what was said just before it came: by its clock, which is behind the cluster's time, that is new.
+ * Each member sends a broadcast and a request, and changes its metadata. Everything must arrive everywhere, once.
+ * @param newcomer - may also receive messages from just before it joined, because its clock is behind and they look new to it.
  */
 function talk(sim: Simulation, newcomer?: number): void {
   const members = sim.running();
@@ -41,7 +41,7 @@ function talk(sim: Simulation, newcomer?: number): void {
   }
 }
 
-test('wall clocks are set back and forth: all hear and are heard, and nobody is declared dead', 5, (seed) => {
+test('clock jumps lose no messages and cause no deaths', 5, (seed) => {
   const random = new Random(seed);
   const sim = joined(seed, MEMBERS);
   for (let step = 0; step < 40; step++) {
@@ -52,7 +52,7 @@ test('wall clocks are set back and forth: all hear and are heard, and nobody is 
     talk(sim);
   }
   expect(sim.events.filter(({ state }) => state === 'dead')).toEqual([]);
-  // With its clock right again each welcomes a new member, too.
+  // Once its clock is correct again, each member also accepts a new one.
   for (const member of sim.running()) sim.setClock(member, 0);
   const late = sim.addMember();
   expect(sim.join(late, 3).error).toBeUndefined();
@@ -60,7 +60,7 @@ test('wall clocks are set back and forth: all hear and are heard, and nobody is 
   talk(sim, late);
 });
 
-test('a wall clock that stays wrong for hours moves nobody away from the others', 2, (seed) => {
+test('a clock that stays wrong for hours isolates nobody', 2, (seed) => {
   const sim = joined(seed, 3);
   sim.setClock(1, HOUR_MS);
   sim.setClock(2, -HOUR_MS);
@@ -70,33 +70,29 @@ test('a wall clock that stays wrong for hours moves nobody away from the others'
   }
 });
 
-test(
-  'small computers start with the time of their last shutdown: once their clocks are set, newcomers are welcome',
-  3,
-  (seed) => {
-    const sim = createSimulation({ seed });
-    for (let i = 0; i < 4; i++) sim.addMember({ clockAheadMs: -5 * HOUR_MS });
-    sim.gateway(0);
-    const leaf = sim.addLeaf({ gateways: [0] });
-    for (let i = 1; i < 4; i++) sim.join(i, 0);
-    until(sim, () => sim.converged(), 10_000);
-    talk(sim);
-    for (let i = 0; i < 4; i++) {
-      sim.setClock(i, 0);
-      sim.run(1000);
-    }
-    talk(sim);
-    const late = sim.addMember();
-    const joined = sim.join(late, 1);
-    until(sim, () => sim.converged(), 10_000);
-    expect(joined.value).toBe(1);
+test('members that boot with stale clocks accept joins once corrected', 3, (seed) => {
+  const sim = createSimulation({ seed });
+  for (let i = 0; i < 4; i++) sim.addMember({ clockAheadMs: -5 * HOUR_MS });
+  sim.gateway(0);
+  const leaf = sim.addLeaf({ gateways: [0] });
+  for (let i = 1; i < 4; i++) sim.join(i, 0);
+  until(sim, () => sim.converged(), 10_000);
+  talk(sim);
+  for (let i = 0; i < 4; i++) {
+    sim.setClock(i, 0);
     sim.run(1000);
-    talk(sim);
-    expect(sim.gatewayOf(leaf)).toBe(0);
-  },
-);
+  }
+  talk(sim);
+  const late = sim.addMember();
+  const joined = sim.join(late, 1);
+  until(sim, () => sim.converged(), 10_000);
+  expect(joined.value).toBe(1);
+  sim.run(1000);
+  talk(sim);
+  expect(sim.gatewayOf(leaf)).toBe(0);
+});
 
-test('clocks that are wrong by less than a minute, whichever way, silence nobody', 6, (seed) => {
+test('clock errors under a minute lose no messages', 6, (seed) => {
   const random = new Random(seed);
   const sim = createSimulation({ seed });
   const aheadMs = [0, 55_000, -55_000, ...Array.from({ length: 3 }, () => (random.unit() * 2 - 1) * 55_000)];
@@ -106,7 +102,7 @@ test('clocks that are wrong by less than a minute, whichever way, silence nobody
   talk(sim);
 });
 
-test('who is let in with a clock that is wrong by more comes between no others', 2, (seed) => {
+test('a member with a skewed clock does not disturb others', 2, (seed) => {
   const sim = createSimulation({ seed });
   for (const aheadMs of [0, 35_000, -35_000]) sim.addMember({ clockAheadMs: aheadMs });
   sim.joinAll();
@@ -120,8 +116,8 @@ test('who is let in with a clock that is wrong by more comes between no others',
   expect(sim.deliveries.slice(first).filter(({ to }) => to !== wrong).length).toBe(6);
 });
 
-test('a clock that was ahead for all is followed in the end, without a break, whether they talk or not', 1, (seed) => {
-  // More than two members may be apart, with the 15 s that they follow without a message.
+test('a cluster follows a shared clock correction without interruption', 1, (seed) => {
+  // Larger than the allowed difference between two members, plus the 15 s that they slew without a message.
   for (const [aheadMs, minutes, talks] of [
     [HOUR_MS / 6, 4 * 60, true],
     [150_000, 2 * 60, false],
@@ -145,10 +141,10 @@ test('a clock that was ahead for all is followed in the end, without a break, wh
   }
 });
 
-test('a clock that is wrong keeps a member out, whichever way; set right, it is in within seconds', 4, (seed) => {
+test('a wrong clock blocks a join until it is corrected', 4, (seed) => {
   for (const aheadMs of [HOUR_MS, -HOUR_MS, 5 * 60_000, -5 * 60_000]) {
     const sim = joined(seed, 3);
-    // So that nothing is left that its members said about themselves lately.
+    // Wait until the cluster's own records have no recent timestamps.
     sim.run(HOUR_MS / 2);
     const late = sim.addMember({ clockAheadMs: aheadMs });
     const joins = sim.join(late, 0, 1);
