@@ -1,18 +1,18 @@
 /**
- * Bundles. Broadcasts of one member that leave together travel as one: members remember, pass on, announce and ask for the whole bundle.
- * Only the delivery takes it apart. So a hundred messages in a millisecond cost the cluster little more than their bytes.
+ * Packs the broadcasts that one member sends together into a bundle. Members cache, relay, announce and request it as one message, and
+ * unpack it only for delivery. So a hundred messages in a millisecond cost the cluster little more than their bytes.
  */
 import type { BroadcastMessage } from '../../wire/packet.js';
 
 /** One message, encoded by the cluster's codec. */
 export type Part = Pick<BroadcastMessage, 'messageType' | 'payload'>;
 
-/** In place of a message type: the payload is messages, `[u16 type][u16 length][payload]` each. */
+/** The message type of a bundle. Its payload is a sequence of `[u16 type][u16 length][payload]`. */
 export const BUNDLE = 0;
-/** What a message takes beside its payload. */
+/** The size of each message's header in a bundle. */
 export const PART_BYTES = 4;
 
-/** Puts messages together, in memory of their own, as they are remembered; one alone stays a message. All of them together must fit 64 KiB. */
+/** Packs messages, at most 64 KiB in all, into a new buffer that the cache can keep. A single message is only copied. */
 export function pack(parts: readonly Part[]): Part {
   const { messageType, payload: alone } = parts[0] as Part;
   if (parts.length === 1) return { messageType, payload: new Uint8Array(alone) };
@@ -29,7 +29,7 @@ export function pack(parts: readonly Part[]): Part {
   return { messageType: BUNDLE, payload };
 }
 
-/** The messages of a broadcast, whose payloads are views; none, when it is not what a bundle must be. */
+/** Unpacks a broadcast into messages whose payloads are views of its own. Returns none if the bundle is malformed. */
 export function unpack(message: Part): readonly Part[] {
   const { messageType, payload: bytes } = message;
   if (messageType !== BUNDLE) return [message];
@@ -39,7 +39,7 @@ export function unpack(message: Part): readonly Part[] {
     const from = at + PART_BYTES;
     const type = word(at);
     at = from + word(at + 2);
-    // Nor one of less than the wire takes for an application's type, or of what was not there.
+    // Reject a truncated message, and the reserved types below 64, which include a nested bundle.
     if (!(at <= bytes.length && type >= 64)) return [];
     parts.push({ messageType: type, payload: bytes.subarray(from, at) });
   }

@@ -1,7 +1,7 @@
 /**
- * Pending grafts: messages that peers have and that have not arrived. When the time of a message is
- * over, the tree grafts a peer that has it, then the next one. When none can provide it, it is given
- * up. @source Plumtree (2007) §3.5, algorithm 2
+ * Tracks messages that peers have announced but that have not arrived. When the wait for one times out, the tree requests it from a peer
+ * that has it (a "graft"), and then from the next. If none can provide it, it is given up.
+ * @source Plumtree (2007) §3.5, algorithm 2
  */
 
 import { supports } from '../../base/features.js';
@@ -11,32 +11,32 @@ import type { Context } from '../context.js';
 import { isActive } from '../membership/row.js';
 import { AGE_MS, NOBODY } from './message-cache.js';
 
-/** Pending messages at most. Source: what a cache of the default size holds. Further ones are found by the order. */
+/** The most pending messages. Source: what a cache of the default size holds. `order.ts` detects further ones from their successors. */
 const PENDING_MAX = 32_768;
 /**
- * A message has so many gossip intervals. Source: simulation, 30 members with 200 kB/s each and messages of 5 kB; each is carried 1.03 times, and
- * 1.35 times with one.
+ * Gossip intervals to wait for an announced message. Source: simulation, 30 members with 200 kB/s each and messages of 5 kB; each is
+ * transmitted 1.03 times, or 1.35 times with a wait of one interval.
  */
 const WAIT_INTERVALS = 2;
 /**
- * When one of our links ends, the tree is probably broken here: for this long, new messages have only this share of it. Source: simulation,
- * relays of 30 members are killed; 0.8 % of the messages reach the last member later than 0.1 s, without this 2.9 %.
+ * When one of our links ends, the tree is probably broken here, so for `HURRY_MS` the wait shrinks to this fraction. Source: simulation, 30
+ * members whose relays are killed; 0.8 % of the messages take over 0.1 s to reach the last member, or 2.9 % without this.
  */
 const HURRY_SHARE = 0.1;
 const HURRY_MS = 60_000;
 /** Peers remembered for one message. Source: guess, more than there are links. */
 const SOURCES_MAX = 16;
-/** Messages of an origin are still arriving if the last one, or a piece of it, is younger. Source: several pieces at 128 kbit/s. */
+/** An origin's messages count as still arriving for this long after the last one, or a piece of it. Source: several pieces at 128 kbit/s. */
 const FLOWING_MS = 2000;
 /**
- * While older messages arrive, either the relay is slow or our own link is. Another peer is tried
- * after so many gossip intervals, and after this many times as long each time that does not help.
+ * While older messages are arriving, either the relay or our own link is slow. We try another peer after this many gossip intervals, and
+ * multiply the wait by `TRIAL_GROWTH` each time that does not help.
  */
 const TRIAL_INTERVALS = 3;
 const TRIAL_GROWTH = 4;
 /** A peer that has neither sent a message nor refused it is asked again after this time. Source: guess. */
 const ASK_AGAIN_MS = 2000;
-/** How long later messages wait for one that no peer is sure to respond about. Source: guess. */
+/** How long later messages wait for a missing one when no peer is certain to respond. Source: guess. */
 const BLOCKING_MS = 10_000;
 
 interface PendingGraft extends MessageName {
@@ -106,7 +106,7 @@ export class PendingGrafts {
     }
   }
 
-  /** Shortens the time of the next messages, because one of our links ended. */
+  /** Shortens the wait for the next missing messages, because one of our links ended. */
   hurry(): void {
     this.#brokenMs = this.context.nowMs;
   }
@@ -167,8 +167,8 @@ export class PendingGrafts {
     const { members, nowMs, pausedUntilMs, timing } = this.context;
     const { origin, messageId, sources, asked } = pending;
     pending.dueMs = nowMs + timing.gossipIntervalMs;
-    // A link keeps the order of messages. While older ones of this origin arrive, a slow link still carries this one. Source: measured,
-    // ten busy processes carry a flood 1.06 to 1.3 times, and 1.16 to 1.7 times without this rule.
+    // A link preserves order, so while older messages of this origin arrive, this one is probably queued behind them. Source: measured; ten
+    // busy processes transmit a flood 1.06 to 1.3 times, or 1.16 to 1.7 times without this rule.
     const flow = this.#flows.get(origin);
     const isFlowing = flow !== undefined && messageId >= flow.messageId && nowMs - flow.atMs < FLOWING_MS;
     const isComing = isFlowing || asked.some((id) => nowMs - (this.#sendingMs.get(id) ?? -FLOWING_MS) < FLOWING_MS);
@@ -188,23 +188,23 @@ export class PendingGrafts {
       return true;
     }
     const isBlocking = this.tree.blocks(origin);
-    // The news of an unknown origin may be on its way, and the report of a loss names the origin.
+    // An unknown origin's record may still be in flight, and we need it to report a loss.
     const isHopeless = pending.isRefused && (asked.length === 0 || isBlocking) && members.get(origin) !== undefined;
     const patienceMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
-    // A live peer sends the message or refuses it, however congested its link is. Released members never refuse.
+    // A live peer sends the message or refuses it, however congested its link is. Members before 0.2.0 never refuse.
     const isAwaited = asked.some((id) => {
       const row = members.get(id);
       return row && supports(row, 'relay') && isActive(row);
     });
     if (nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : patienceMs)) return false;
-    // Our graft may have been lost. A released member would send the message again although it is on its way.
+    // Our graft may have been lost, so repeat it. Skip members before 0.2.0, which would resend a message that is in flight.
     if (nowMs - pending.askedMs >= (isFlowing ? BLOCKING_MS : ASK_AGAIN_MS)) {
       sources.push(...asked.filter((id) => supports(members.get(id), 'relay') && members.get(id)?.state !== 'dead'));
     }
     return true;
   }
 
-  /** Takes every message that a peer has: one graft asks for them all, because one link is to repair the tree. */
+  /** Returns every missing message that a peer has, and marks them as requested. One graft covers all, so that one link repairs the tree. */
   take(source: MemberId): MessageName[] {
     const { nowMs, timing } = this.context;
     const taken: PendingGraft[] = [];

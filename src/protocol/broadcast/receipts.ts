@@ -1,8 +1,7 @@
 /**
- * Tracks what a neighbor has confirmed. After a batch of packets we ask for a receipt, in which the
- * neighbor states how many packets it got since the previous one. A wrong number or a skipped
- * receipt shows a loss, even if no connection reported an error. Released members confirm by
- * responding to a ping, which has no such number.
+ * Tracks what a neighbor has confirmed. After a batch of packets we request a receipt, in which the neighbor states how many packets it got
+ * since the previous one. A wrong count or a skipped receipt reveals a loss, even if no connection reported an error. Members before 0.2.0
+ * confirm by acknowledging a ping, which has no count.
  */
 import { supports } from '../../base/features.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -14,7 +13,7 @@ import { SendWindow } from '../stream/window.js';
 const CLOSE_MS = 5000;
 /** A neighbor that confirms nothing for this long is asked again. Source: guess, above a relay's longest wait. */
 const ASK_AGAIN_MS = 2000;
-/** A link without progress for this long is out of order. Source: as for direct messages. */
+/** A link without progress for this long counts as broken. Source: as for direct messages. */
 export const STALLED_MS = 30_000;
 /**
  * The window is at most this share of the queue limits, by default 4 MiB. A relay must be able to
@@ -164,7 +163,7 @@ export class Receipts<T> {
     this.owner.confirmed(batch.items);
   }
 
-  /** Leaves no room until a probe gets a response. @returns the items that were not confirmed. */
+  /** Blocks sending until a probe gets a response. @returns the items that were not confirmed. */
   fail(): T[] {
     const items = [...this.#closed, this.#open].flatMap((batch) => batch?.items ?? []);
     this.#failedAt = this.#number;
@@ -197,7 +196,7 @@ export class Receipts<T> {
       if (this.#open) this.#close();
       return;
     }
-    // After a pause of our own, receipts may be waiting to be read.
+    // If this process was paused, receipts may be waiting to be read.
     if (nowMs < pausedUntilMs) this.#progressMs = nowMs;
     const silentMs = nowMs - this.#progressMs;
     const row = members.get(this.id);

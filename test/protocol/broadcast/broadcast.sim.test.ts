@@ -1,4 +1,4 @@
-/** The tree of broadcasts: what it costs, how it mends, and that nobody is left out, whatever dies, joins or is cut off. */
+/** The broadcast tree: its cost, its repair, and complete delivery through crashes, joins and partitions. */
 import { expect } from 'vitest';
 import type { Random } from '../../../src/protocol/random.js';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
@@ -8,12 +8,12 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-/** The sum of a counter over all that run. */
+/** The sum of a counter over all running members. */
 function total(sim: Simulation, name: string): number {
   return sim.running().reduce((sum, member) => sum + (sim.stats(member)[name] ?? 0), 0);
 }
 
-/** Where a message arrived, each place as often as it was delivered. */
+/** The members that received a message, with one entry for each delivery. */
 function arrivals(sim: Simulation, data: unknown): number[] {
   return sim.deliveries
     .filter((delivery) => delivery.data === data)
@@ -25,7 +25,7 @@ function everyoneBut(sim: Simulation, sender: number): number[] {
   return sim.running().filter((member) => member !== sender);
 }
 
-/** Sends from one after the other, and returns what came twice, for each message that was to come once. */
+/** Broadcasts from each sender in turn. Returns the number of duplicates per expected delivery. */
 function redundancy(sim: Simulation, senders: readonly number[], count: number): number {
   const before = total(sim, 'broadcastsReceived');
   for (let i = 0; i < count; i++) {
@@ -36,7 +36,7 @@ function redundancy(sim: Simulation, senders: readonly number[], count: number):
   return (total(sim, 'broadcastsReceived') - before) / (count * (sim.running().length - 1)) - 1;
 }
 
-test('a tree comes to rest, and then carries each message along N - 1 links, whoever sends it', 2, (seed) => {
+test('a settled tree uses N - 1 links for any sender', 2, (seed) => {
   const sim = joined(seed, 30);
   const everybody = sim.running();
   redundancy(sim, everybody, 60);
@@ -47,7 +47,7 @@ test('a tree comes to rest, and then carries each message along N - 1 links, who
   for (const i of upTo(60)) expect(arrivals(sim, i)).toEqual(everyoneBut(sim, i % 30));
 });
 
-test('while a tree takes its shape nobody is cut off: all comes before anything is announced', 4, (seed) => {
+test('a forming tree delivers everything without repairs', 4, (seed) => {
   const uneven = { delayMs: (random: Random) => (random.unit() < 0.1 ? 1 + random.below(10) : 1) };
   for (const members of [3, 10, 30]) {
     for (const [young, senders] of [
@@ -74,7 +74,7 @@ test('while a tree takes its shape nobody is cut off: all comes before anything 
   }
 });
 
-test('links are few, and the same on both sides', 2, (seed) => {
+test('links are few and symmetric', 2, (seed) => {
   const sim = connected(seed, 60);
   sim.run(30_000);
   const links = new Set(sim.running().flatMap((a) => sim.neighbours(a).map((b) => `${a} ${b}`)));
@@ -85,7 +85,7 @@ test('links are few, and the same on both sides', 2, (seed) => {
   }
 });
 
-test('the ways of one sender become short', 2, (seed) => {
+test('paths from a single sender become short', 2, (seed) => {
   const sim = connected(seed, 60);
   redundancy(sim, [7], 40);
   sim.deliveries.length = 0;
@@ -94,7 +94,7 @@ test('the ways of one sender become short', 2, (seed) => {
   expect(Math.max(...sim.deliveries.map(({ hops = 999 }) => hops))).toBeLessThanOrEqual(8);
 });
 
-test('what was under way when 80 % die at once reaches every survivor, and so does all that follows', 2, (seed) => {
+test('broadcasts reach all survivors when 80 % die at once', 2, (seed) => {
   const sim = connected(seed, 40);
   redundancy(sim, [0], 5);
   sim.deliveries.length = 0;
@@ -113,7 +113,7 @@ test('what was under way when 80 % die at once reaches every survivor, and so do
   }
 });
 
-test('after a partition both sides hear what the other one said meanwhile', 2, (seed) => {
+test('both sides catch up after a partition', 2, (seed) => {
   const sim = connected(seed, 20);
   const [left, right] = [sim.running().filter((i) => i % 2 === 0), sim.running().filter((i) => i % 2 === 1)];
   sim.partition([left, right]);
@@ -126,7 +126,7 @@ test('after a partition both sides hear what the other one said meanwhile', 2, (
   for (let i = 0; i < 10; i++) expect(arrivals(sim, i)).toEqual(everyoneBut(sim, i));
 });
 
-test('members come and go, and whoever was there all the time has heard everything, once', 2, (seed) => {
+test('stable members get every broadcast once despite churn', 2, (seed) => {
   const sim = connected(seed, 30, { network: { loss: 0.05, duplicate: 0.05, reorder: 0.05, jitterMs: 20 } });
   for (let i = 0; i < 40; i++) {
     sim.broadcast(i % 20, i);
@@ -142,7 +142,7 @@ test('members come and go, and whoever was there all the time has heard everythi
   }
 });
 
-test('a newcomer hears what is said from then on and nothing from before, and is heard at once', 5, (seed) => {
+test('a new member exchanges new broadcasts and gets no old ones', 5, (seed) => {
   const sim = connected(seed, 20);
   sim.broadcast(3, 'before');
   sim.run(1000);
@@ -158,7 +158,7 @@ test('a newcomer hears what is said from then on and nothing from before, and is
   expect(arrivals(sim, 'after')).toContain(late);
 });
 
-test('many senders at once, and 64 KB of one: everything arrives, once', 2, (seed) => {
+test('concurrent and 64 KB broadcasts all arrive once', 2, (seed) => {
   const sim = connected(seed, 30, { network: { loss: 0.02 } });
   const senders = tries(30, 10);
   for (let i = 0; i < senders; i++) {
@@ -172,7 +172,7 @@ test('many senders at once, and 64 KB of one: everything arrives, once', 2, (see
   expect(new Set(large.map(({ to, from }) => `${to} ${from}`)).size).toBe(senders * 29);
 });
 
-test('what one member says at once is one broadcast on its way, for each tag, and comes in its order', 2, (seed) => {
+test('simultaneous broadcasts are bundled by tag and stay in order', 2, (seed) => {
   const sim = createSimulation({ seed });
   for (let i = 0; i < 10; i++) sim.addMember({ tags: i % 2 === 1 ? ['odd'] : [] });
   sim.connectAll();
@@ -191,7 +191,7 @@ test('what one member says at once is one broadcast on its way, for each tag, an
   }
 });
 
-test('1,000 broadcasts a second share packets, and nothing grows without limit', 1, (seed) => {
+test('1,000 broadcasts a second share packets in bounded memory', 1, (seed) => {
   const sim = connected(seed, 10, { limits: { broadcastCacheBytesMax: 100_000 } });
   const before = sim.traffic().reliable;
   const rounds = tries(1000, 300);
@@ -209,7 +209,7 @@ test('1,000 broadcasts a second share packets, and nothing grows without limit',
   }
 });
 
-test('a member that announces what there is not costs a bounded memory, which it loses again', 1, (seed) => {
+test('false announcements use bounded memory, which is freed', 1, (seed) => {
   const sim = connected(seed, 3);
   const from = sim.id(1);
   const now = BigInt(Math.floor((Date.UTC(2026, 0, 1) - 1_735_689_600_000 + sim.nowMs) * 1000)) << 10n;

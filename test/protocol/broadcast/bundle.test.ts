@@ -1,4 +1,4 @@
-/** Several broadcasts in one: put together and taken apart, and what is none refused. */
+/** Packing and unpacking bundles of broadcasts, and rejecting malformed ones. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
@@ -35,19 +35,19 @@ const part = fc.record({
   payload: fc.uint8Array({ maxLength: 300 }),
 });
 
-test('what was put together is taken apart in its order; one alone stays a message', () => {
+test('unpacks in order, and leaves a single message unbundled', () => {
   fc.assert(
     fc.property(fc.array(part, { minLength: 1, maxLength: 20 }), (parts) => {
       const packed = pack(parts);
       expect(packed.messageType === BUNDLE).toBe(parts.length > 1);
       expect(unpack(packed)).toEqual(parts);
-      // In memory of its own: what is remembered for a minute must not hold that of others.
+      // It has its own buffer, so that the cache does not retain other data for a minute.
       expect(packed.payload.buffer.byteLength).toBe(packed.payload.length);
     }),
   );
 });
 
-test('bytes that are no bundle are none, wherever they end', () => {
+test('rejects truncated bundles and reserved types', () => {
   const parts = [
     { messageType: 129, payload: new Uint8Array(300).fill(7) },
     { messageType: 0xffff, payload: new Uint8Array() },
@@ -58,13 +58,13 @@ test('bytes that are no bundle are none, wherever they end', () => {
     const cut = unpack({ messageType: BUNDLE, payload: payload.subarray(0, length) });
     expect(cut).toEqual(whole ? parts.slice(0, 1) : []);
   }
-  // A type that is no application's: a bundle in a bundle, for one.
+  // A reserved type, such as a nested bundle.
   for (const type of [BUNDLE, 63]) {
     expect(unpack({ messageType: BUNDLE, payload: Uint8Array.of(128, 0, 0, 0, type, 0, 0, 0) })).toEqual([]);
   }
 });
 
-test('a bundle that is none is counted, and neither delivered nor passed on', () => {
+test('counts a malformed bundle, and neither delivers nor relays it', () => {
   const core = coreOfThree();
   const hear = (payload: Uint8Array, nowMs: number) => {
     const rest = { messageType: BUNDLE, hops: 0, reliable: false, tag: '', payload };
@@ -83,7 +83,7 @@ test('a bundle that is none is counted, and neither delivered nor passed on', ()
   expect(core.counted('packetsMalformed')).toBe(1);
 });
 
-test('where frames are small, bundles and packets of many messages fit them', () => {
+test('bundles and packets respect a small frame limit', () => {
   const frameBytesMax = 16_384;
   const core = coreOfThree({ limits: { ...DEFAULT_LIMITS, frameBytesMax } });
   const packets: NativePacket[] = [];
@@ -99,17 +99,17 @@ test('where frames are small, bundles and packets of many messages fit them', ()
     const message = { messageType: 128, payload: new Uint8Array(500), tag: '', reliable: false };
     packets.push(...gossips(core.handle({ type: 'broadcast', ...message }, nowMs)));
   }
-  // Of somebody else, each by itself.
+  // Unbundled messages from another member.
   const messages = Array.from({ length: 1000 }, (_, i): BroadcastMessage => {
     const rest = { messageType: 128, hops: 0, reliable: false, tag: '', payload: Uint8Array.of(1) };
     return { origin: idOf(1 + (i % 2)), messageId: hlcAt(90) + BigInt(i), ...rest };
   });
   const packet = { type: 'gossip', from: idOf(1), messages } as const;
   packets.push(...gossips(core.handle({ type: 'packet', packet, source: { reliable: true } }, nowMs)));
-  // That much waits for a timer after its turn.
+  // This much data waits for a timer after its turn.
   packets.push(...gossips(core.handle({ type: 'turn-over' }, nowMs)));
   packets.push(...gossips(core.handle({ type: 'tick' }, nowMs + 1)));
-  // These members are released ones, which confirm packets by responding to a ping.
+  // These members predate 0.2.0, and confirm packets by acknowledging a ping.
   for (let ping = pings.shift(); ping; ping = pings.shift()) {
     const ack = { type: 'ack', seq: ping.seq, from: idOf(1 + Number(ping.to === 'm2')), news: [] } as const;
     packets.push(...gossips(core.handle({ type: 'packet', packet: ack, source: { reliable: true } }, nowMs + 1)));
@@ -121,7 +121,7 @@ test('where frames are small, bundles and packets of many messages fit them', ()
   expect(Math.max(...sizes)).toBeLessThan(frameBytesMax);
 });
 
-test('what an application broadcasts in one turn leaves as one message, also after a pause', () => {
+test('bundles the broadcasts of one turn, even after a pause', () => {
   const core = coreOfThree();
   const say = (n: number) =>
     core.handle({ type: 'broadcast', messageType: 128 + n, payload: Uint8Array.of(n), tag: '', reliable: false }, 100);
@@ -133,7 +133,7 @@ test('what an application broadcasts in one turn leaves as one message, also aft
   ]);
 });
 
-test('a bundle does not come in a large packet: decompressed it would be a million messages', () => {
+test('rejects a bundle in an oversized packet', () => {
   const gossip = (messageType: number, bytes: number): NativePacket => {
     const rest = { messageType, hops: 0, reliable: false, tag: '', payload: new Uint8Array(bytes) };
     return { type: 'gossip', from: idOf(1), messages: [{ origin: idOf(1), messageId: hlcAt(1), ...rest }] };

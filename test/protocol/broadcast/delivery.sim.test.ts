@@ -122,7 +122,7 @@ describe('backpressure', () => {
     for (const receiver of [1, leaf]) expect(numbers(sim, receiver)).toEqual(upTo(300));
   });
 
-  test('a relay slows the sender to the pace of a healthy member behind it', 2, (seed) => {
+  test("a relay slows the sender to its receiver's pace", 2, (seed) => {
     const sim = settled(seed, 3, SMALL);
     sim.cut(0, 2);
     sim.network.link(1, 2, { bandwidthBytesPerS: 1_000_000 });

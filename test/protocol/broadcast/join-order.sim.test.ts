@@ -125,7 +125,7 @@ for (const bytes of [10, 100_000]) {
     const { sim, leaves } = world(seed, { members: 8, gateways: 1 }, seed % 2 ? {} : { sees: () => true });
     sim.run(6000);
     const script = sim.addMember();
-    // The gateway misses the news of the join.
+    // The gateway misses the update about the join.
     sim.partition([
       [0, ...leaves],
       [...upTo(8, 1), script],

@@ -63,7 +63,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
   };
 }
 
-test('a message reaches every member once and without a repair, also when one must relay it', () => {
+test('delivers once without a repair, directly or through a relay', () => {
   for (const relayed of [false, true]) {
     const { broadcast, delivered } = triangle((from, to) => relayed && from === 0 && to === 2);
     expect(broadcast(1n).filter((packet) => packet.endsWith('graft'))).toEqual([]);
@@ -71,7 +71,7 @@ test('a message reaches every member once and without a repair, also when one mu
   }
 });
 
-test('a duplicate prunes its link, and the next message travels along N - 1 links', () => {
+test('a duplicate prunes its link, leaving N - 1 links', () => {
   const { broadcast, delivered } = triangle();
   const first = broadcast(1n);
   expect(first.filter((packet) => packet.endsWith('gossip'))).toHaveLength(4);
@@ -81,19 +81,19 @@ test('a duplicate prunes its link, and the next message travels along N - 1 link
   expect(delivered).toEqual(['1 1', '2 1', '1 2', '2 2']);
 });
 
-test('a lost message is announced by another peer, and a graft repairs the tree', () => {
+test('a graft recovers a lost message and repairs the tree', () => {
   let cut = false;
   const { broadcast, delivered } = triangle((from, to) => cut && from === 0 && to === 2);
   broadcast(1n);
   cut = true;
   const repair = broadcast(2n);
   expect(repair.filter((packet) => /^1→2|^2→1/.test(packet))).toEqual(['1→2 ihave', '2→1 graft', '1→2 gossip']);
-  // The link between 1 and 2 is of the tree now: the next message needs no repair.
+  // The link between 1 and 2 is now eager, so the next message needs no repair.
   expect(broadcast(3n)).not.toContain('2→1 graft');
   expect(delivered.filter((one) => one.startsWith('2'))).toEqual(['2 1', '2 2', '2 3']);
 });
 
-test('a member answers a prune of its parent with a graft, and a prune of another eager peer with a prune', () => {
+test('grafts a pruning parent back, and echoes other prunes', () => {
   const { broadcast, members } = triangle();
   broadcast(1n);
   members[1].tree.onPrune({ type: 'prune', from: idOf(0) });
@@ -104,7 +104,7 @@ test('a member answers a prune of its parent with a graft, and a prune of anothe
   ]);
 });
 
-test('a message by a lazy link that makes its sender the parent takes the link back into the tree', () => {
+test('grafts a lazy link whose peer becomes the parent', () => {
   const { broadcast, members } = triangle();
   broadcast(1n);
   const { context, tree } = members[1];
