@@ -54,12 +54,12 @@ export class Acks {
     return this.#ackedMs - this.#spreadMs < MEMORY_MS;
   }
 
-  /** The part of the peer's latest silence that came after a time. */
+  /** How much of the peer's latest silence came after `sentMs`. */
   silenceSince(sentMs: number): number {
     return Math.max(0, this.#silentToMs - Math.max(this.#silentFromMs, sentMs));
   }
 
-  /** A packet of the peer has arrived. Acks that wait behind its data are late too, but it is not silent. */
+  /** Records any packet from the peer. Acks queued behind its data are late too, but the peer is not silent. */
   heard(nowMs: number): void {
     if (nowMs - this.#heardMs > SILENCE_MS) {
       this.#silentFromMs = this.#heardMs;

@@ -11,7 +11,7 @@ import type { AddressedPacket } from '../../wire/packet.js';
 import type { MemberRow } from '../membership/row.js';
 import type { Item, Outgoing } from './outgoing.js';
 
-/** The most that a datagram needs beside its payload, with the largest cipher. */
+/** The largest overhead of a datagram, with the largest cipher. */
 const DATAGRAM_HEAD_BYTES = 96;
 
 /** `none`: the message needs a connection, and would only hold up the datagrams behind it. */

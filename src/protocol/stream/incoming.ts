@@ -8,7 +8,7 @@ import { Queue } from '../../base/queue.js';
 import type { Batch, Segment, StreamAck } from '../../wire/packet.js';
 import { CREDIT_BYTES, CREDIT_ITEMS, ITEM_BYTES, isLane } from './lanes.js';
 
-/** A received item that is not consumed yet. Outside of the stream it is a `Credit`. */
+/** A received item that has not been consumed yet. Code outside the stream sees it as a `Credit`. */
 export interface OpenItem {
   readonly stream: Incoming;
   readonly lane: number;

@@ -14,12 +14,12 @@ import type { Transmission } from './acks.js';
 import { CREDIT_ITEMS, creditBytes, ITEM_BYTES } from './lanes.js';
 import { SendWindow } from './window.js';
 
-/** The most that a segment needs beside its payload, without and with a route. */
+/** The largest header of a segment, and the size that a route adds. */
 const HEAD_BYTES = 20;
 const ROUTE_BYTES = 32;
-/** An item that is not longer than this is never cut. */
+/** Items up to this size are never split. */
 const PIECE_BYTES_MIN = 256;
-/** Source: the most that a packet may have. */
+/** Source: the wire format's limit for one packet. */
 const SEGMENTS_MAX = 1024;
 /**
  * A batch is retransmitted whole, so it must still pass when a fast link becomes slow.
@@ -40,9 +40,9 @@ export class Item {
   done: ((isConsumed: boolean) => void) | undefined;
   /** Passed to the owner when the receiver has consumed the item. */
   confirm: (() => void) | undefined;
-  /** The receiver must not delay the ack of that. */
+  /** The receiver must not delay that ack. */
   wantsAck: boolean | undefined;
-  /** A datagram may replace it if the path carries no connections. */
+  /** A datagram may replace it if connections to the receiver fail. */
   allowsDatagram = false;
   /** A datagram has replaced it. */
   isDiverted = false;
@@ -315,7 +315,7 @@ export class Outgoing {
     return this.#batch(this.#sendSeq, true, []);
   }
 
-  /** A packet of the receiver has arrived. */
+  /** Records any packet from the receiver. */
   heard(): void {
     this.#window.acks.heard(this.owner.nowMs);
   }
@@ -346,7 +346,7 @@ export class Outgoing {
     return this.#batch(batch.seq, true, segments);
   }
 
-  /** Cuts pieces for one batch. The lane that fills it is the last one for the next. @returns their bytes. */
+  /** Fills one batch with pieces. The lane that fills it goes last in the next batch. @returns their bytes. */
   #fill(pieces: Piece[], roomMax: number): number {
     let bytes = 0;
     const isMixed = this.#turns.size > 1;
@@ -412,7 +412,7 @@ export class Outgoing {
     if (item.confirm && !item.isDiverted) this.owner.confirmed(item.confirm);
   }
 
-  /** Takes an ack whose status is `ok` or `missing`. @returns whether it acknowledges a batch or an item. */
+  /** Handles an ack whose status is `ok` or `missing`. @returns whether it acknowledges a batch or an item. */
   acknowledge({ status, next, round, handled, credits }: StreamAck): boolean {
     if (next > this.#nextSeq) return false;
     const { nowMs } = this.owner;

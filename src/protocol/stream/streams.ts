@@ -49,7 +49,7 @@ export interface StreamContext
   readonly pings: { verify(row: MemberRow, done: (alive: boolean) => void): void };
   mint(): bigint;
   send(to: KnownMember, packet: StreamPacket | AddressedPacket, reliable: boolean, ref?: number): void;
-  /** Takes a packet that a stream has delivered. @returns whether an effect will return the credit. */
+  /** Handles a packet that a stream has delivered. @returns whether an effect will return the credit. */
   streamed(packet: AddressedPacket, credit: OpenItem): boolean;
   emit(
     effect: Extract<Effect, { type: 'turn' | 'settled' | 'stream-lost' | 'stream-gap' | 'confirmed' | 'log' }>,
@@ -89,7 +89,7 @@ export class Streams {
    */
   readonly #delayed = new Set<Peer>();
   #hasAckTimer = false;
-  /** Lanes that have lost messages. The receiver is told with the next item. */
+  /** Lanes that have lost messages. The next item in such a lane notifies the receiver. */
   readonly #gaps = new WeakMap<MemberRow, Set<number>>();
   readonly #owner: OutgoingOwner;
   readonly #fallback: Fallback;
@@ -152,7 +152,7 @@ export class Streams {
     // A relayed response may end the transfer of a leaf's inbox, and must stay behind its messages.
     let lane = packet.type === 'reply' ? APPLICATION_LANE : laneOf(packet.messageType);
     if (options?.requestType !== undefined) lane = responseLaneOf(options.requestType);
-    // The error that replaces a response has room when the response had none.
+    // An empty payload gets twice the limit, so that the error that replaces a dropped response still fits.
     const bytesMax = this.context.limits.sendQueueBytesMax * (packet.payload.length > 0 ? 1 : 2);
     const { from, to } = packet;
     const route = from === this.context.self.id && to === hop.id ? undefined : { from, to };
@@ -412,7 +412,7 @@ export class Streams {
     if (row.state === 'dead') this.#reset(peer, 'it was declared dead');
     else if (row.state === 'alive') this.interrupted(row);
     else if (row.state === 'leaving') {
-      // Its last ack may still be on its way.
+      // Its last ack may still be in flight.
       context.schedule(
         context.timing.probeTimeoutMs,
         () => row.state === 'leaving' && this.#reset(peer, 'it has left'),
@@ -420,13 +420,13 @@ export class Streams {
     }
   }
 
-  /** @param mayDelay - also if a poll is due earlier. */
+  /** Schedules the next poll. @param mayDelay - replace a poll that is due earlier. */
   #pollIn(peer: Peer, delayMs: number, mayDelay: boolean): void {
     peer.pollAtMs = Math.min(this.context.nowMs + delayMs, mayDelay ? NEVER : peer.pollAtMs);
     this.#wake(peer, peer.pollAtMs);
   }
 
-  /** A peer has one timer. It is only ever moved forward, because most deadlines are put off before they are due. */
+  /** Each peer has one timer, which is only ever moved earlier, because most deadlines are postponed before they are due. */
   #wake(peer: Peer, atMs: number): void {
     const { context } = this;
     if (atMs >= peer.timerAtMs) return;
@@ -461,7 +461,7 @@ export class Streams {
     // On a congested link, batches wait behind those of other streams, and polls would delay them further.
     const stretch = waitedMs > 0 && !peer.isDown ? context.paths.congestion.stretch(row.id) : 1;
     const stalledMs = nowMs - Math.min(outgoing.stalledSinceMs, peer.doubtMs);
-    // After a pause of our own, acks may be waiting to be read.
+    // If this process was paused, acks may be waiting to be read.
     const isStalled = nowMs >= context.pausedUntilMs && stalledMs >= STALL_MS * stretch;
     if (isStalled || !supports(row, 'streams')) {
       if (isStalled) this.#fallback.stalled(row, outgoing);
@@ -472,7 +472,7 @@ export class Streams {
     if (stretch > 1 && peer.doubtMs === NEVER && Math.min(waitedMs, nowMs - peer.polledMs) < POLL_MS * stretch) return;
     peer.mustPoll = true;
     peer.polledMs = nowMs;
-    // A ping without an ack has the connection replaced, and starts the search for the fault.
+    // If the ping gets no ack, the connection is replaced and the path is diagnosed.
     if (waitedMs >= POLL_MS && !peer.isDown && isActive(row) && row !== context.self) {
       const isLarge = outgoing.flightBytes > context.limits.datagramBytesMax;
       context.pings.verify(row, (alive) => !alive && isLarge && context.paths.doubt(row, 'large'));

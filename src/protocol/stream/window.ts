@@ -16,7 +16,7 @@ import { type Acknowledged, Acks } from './acks.js';
 const WINDOW_BYTES_MIN = 2048;
 /** The window grows by at most this factor in a round trip. Source: guess; 2 MiB after five. */
 const GROWTH = 4;
-/** Round trips that stall for this long must be few, or requests time out. Source: guess, above 450 ms of work on a slow link. */
+/** A stall this long grows the window faster, or requests would time out. Source: guess, above 450 ms of work on a slow link. */
 const LONG_STALL_MS = 800;
 const LONG_STALL_GROWTH = 16;
 /** The queueing delay that is allowed on top of the headroom. Source: LEDBAT's target, RFC 6817. */
@@ -24,8 +24,8 @@ const QUEUE_MS = 100;
 /** Multiplies the minimum round-trip time, so that the window can grow on a long path. Source: guess. */
 const HEADROOM = 1.5;
 /**
- * So many bytes in flight often include a lost packet, and everything behind it waits for up to two
- * more round trips. Source: measured, 2 % loss at 100 ms.
+ * A flight of this many bytes often includes a lost packet, and everything behind it waits for up to two more round trips. Source:
+ * measured, 2 % loss at 100 ms.
  */
 const LOSSY_BYTES = 512 * 1024;
 const RETRANSMISSION_MS_MAX = 300;
@@ -42,17 +42,16 @@ const FAST_LINK_STALL_MS = 450;
 const FAST_BYTES_PER_MS = 125;
 /** On a longer path, probes need longer timeouts anyway, and the window may cover more. Source: guess. */
 const LONG_PATH_MS = 300;
-/** So many bursts in a row must be delayed by a long queue before the window shrinks. Source: guess. */
+/** This many consecutive bursts must be delayed by a long queue before the window shrinks. Source: guess. */
 const QUEUED_IN_A_ROW = 3;
 /**
- * So many slow round trips in a row without a queue of our own show that the path has become longer.
- * Fewer may be the queue of another sender, and two that adapted to each other's queues would make
- * them longer and longer. Source: guess.
+ * This many consecutive slow round trips without a queue of our own show that the path has become longer. Fewer may be caused by another
+ * sender's queue, and two senders that adapted to each other's queues would keep lengthening them. Source: guess.
  */
 const SLOW_IN_A_ROW = 8;
 /**
  * The minimum round-trip time may have been measured behind a queue, and would then keep that queue
- * for ever. So the window restarts after so many slow round trips, if it is small enough to regain
+ * for ever. So the window restarts after this many slow round trips, if it is small enough to regain
  * its size soon and no recent stall explains them. Source: ProbeRTT of BBR; the numbers are guesses.
  */
 const DRAIN_AFTER = 4;
@@ -85,7 +84,7 @@ export class SendWindow {
     this.bytes = WINDOW_BYTES_MIN;
   }
 
-  /** Takes a round-trip time, also that of a packet without data. */
+  /** Records a round-trip time, which may be that of a packet without data. */
   measured(roundTripMs: number): void {
     this.#roundTripMsMin = Math.min(this.#roundTripMsMin, roundTripMs);
   }
@@ -148,7 +147,7 @@ export class SendWindow {
     this.bytes = Math.max(WINDOW_BYTES_MIN, Math.min(this.bytes, bytes));
   }
 
-  /** Takes a delay that our own data has not caused. */
+  /** Records a delay that our own data did not cause. */
   #slowWithoutQueue(delayMs: number): void {
     if (this.#slowMs.push(delayMs) < SLOW_IN_A_ROW) return;
     this.#roundTripMsMin = Math.max(this.#roundTripMsMin, Math.min(...this.#slowMs.splice(0)) / HEADROOM);

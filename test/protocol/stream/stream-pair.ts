@@ -32,7 +32,7 @@ export class Direction {
   /** A further delay of each packet, which also holds up those behind it. */
   jitterMs = (): number => 0;
   arrivesMs = 0;
-  /** Bytes vanish, and nobody is told. */
+  /** Bytes are dropped without an error. */
   swallows = false;
   connection = 0;
   freeMs = 0;
@@ -67,7 +67,7 @@ export class End {
     this.restart();
   }
 
-  /** Starts a new process under the same id. The peer is not told. */
+  /** Starts a new process under the same id, without notifying the peer. */
   restart(): void {
     const { pair, row } = this;
     const life = ++this.life;

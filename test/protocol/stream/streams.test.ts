@@ -132,7 +132,7 @@ describe('flow', () => {
   });
 });
 
-describe('delays that are no queue', () => {
+describe('delays without a queue', () => {
   const conditions: Record<string, (pair: StreamPair, upTo: (ms: number) => () => number) => unknown> = {
     'a busy sender': ({ a }, upTo) => Object.assign(a, { taskMs: upTo(450) }),
     'a busy receiver': ({ b }, upTo) => Object.assign(b, { taskMs: upTo(450) }),
