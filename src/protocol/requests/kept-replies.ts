@@ -4,7 +4,7 @@
  */
 import type { MemberId } from '../../base/member-id.js';
 
-/** A leaf has left a silent gateway after 9 s. Source: that, and time to attach. */
+/** A leaf abandons a silent gateway after 9 s. Source: that, plus time to attach to another. */
 const KEPT_MS = 15_000;
 /** The memory of all kept responses, each with its overhead. Source: guess, as the queue of one leaf. */
 const BYTES_MAX = 4 * 1024 * 1024;
@@ -35,7 +35,7 @@ export class KeptReplies {
     this.#prune();
   }
 
-  /** A leaf is at this gateway now. */
+  /** Resends a leaf's responses if it has moved to another gateway. */
   moved(id: MemberId, via: MemberId): void {
     for (const kept of this.#byLeaf.get(id) ?? []) {
       if (kept.via === via) continue;
