@@ -1,6 +1,6 @@
 /**
- * Reads the fields of decoded v1 maps. Liberal where the four Go codecs differ (widths, order, nil, unknown keys), strict
- * where a wrong value could do harm (lengths of ids, ranges, counts, sizes).
+ * Reads and validates the fields of decoded v1 maps. It is lenient where the four Go codecs differ (integer widths, order, nil, unknown
+ * keys), and strict where a wrong value could do harm (id lengths, ranges, counts, sizes).
  */
 
 import { GossipError } from '../../base/errors.js';
@@ -18,7 +18,7 @@ const ID_BYTES = 16;
 const U64_MAX = 0xffff_ffff_ffff_ffffn;
 const ISO_MAX = 0xffff;
 
-/** How a codec carries an id. A trial shows it, so that an application's own codec works too. */
+/** How a codec encodes an id. A test round trip detects this, so that custom codecs work too. */
 interface IdForm {
   /** Bytes come back as bytes; otherwise an id travels as a list of 16 numbers. */
   bytes: boolean;
@@ -26,7 +26,7 @@ interface IdForm {
   text: boolean;
 }
 
-/** The results of the trials. A codec always treats bytes alike. */
+/** The detected form of each codec, which never changes. */
 const idForms = new WeakMap<Codec, IdForm>();
 
 function idFormOf(env: WireEnv): IdForm {
@@ -63,7 +63,7 @@ function isByte(value: unknown): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= 255;
 }
 
-/** Reads an integer from 0 to `max`, in whatever width it came. @throws GossipError `ERR_PACKET` */
+/** Reads an integer from 0 to `max`, of any encoded width. @throws GossipError `ERR_PACKET` */
 export function readInteger(fields: Fields, key: string, max: number): number {
   const value = fields[key];
   if (typeof value !== 'number' || !Number.isInteger(value) || value < 0 || value > max) {
@@ -80,7 +80,7 @@ export function readU64(fields: Fields, key: string): bigint {
   throw wrong(key, 'is not an unsigned 64-bit integer');
 }
 
-/** Reads the version under which a native member shows itself. @throws GossipError `ERR_PACKET` */
+/** Reads the optional `iso` field: a native member's protocol version. @throws GossipError `ERR_PACKET` */
 export function readIso(fields: Fields): { iso?: number } {
   return isNil(fields.iso) ? {} : { iso: readInteger(fields, 'iso', ISO_MAX) };
 }
@@ -98,7 +98,7 @@ export function readString(fields: Fields, key: string, limits: Limits): string 
   return isNil(value) ? '' : checkString(value, key, limits);
 }
 
-/** Reads a string that must be there; it may be empty. @throws GossipError `ERR_PACKET`, `ERR_TOO_LARGE` */
+/** Reads the required `addr` field, which may be empty. @throws GossipError `ERR_PACKET`, `ERR_TOO_LARGE` */
 export function readAddress(fields: Fields, limits: Limits): string {
   return checkString(fields.addr, 'addr', limits);
 }
@@ -138,7 +138,7 @@ export function readState(fields: Fields, key: string): V1State {
 
 /**
  * Reads metadata of at most `limits.metadataBytesMax` encoded bytes; nil is empty.
- * @param payloadBytes - size of the payload around it: when that fits, the metadata does.
+ * @param payloadBytes - the size of the enclosing payload. If that is within the limit, the metadata need not be measured.
  * @throws GossipError `ERR_PACKET`, `ERR_TOO_LARGE`
  */
 export function readMetadata(fields: Fields, payloadBytes: number, env: WireEnv): Metadata {
@@ -149,7 +149,7 @@ export function readMetadata(fields: Fields, payloadBytes: number, env: WireEnv)
   return metadata;
 }
 
-/** Takes a decoded value as a map. @throws GossipError `ERR_PACKET` */
+/** Checks that a decoded value is a map. @throws GossipError `ERR_PACKET` */
 export function asFields(value: unknown, what: string): Fields {
   if (
     typeof value !== 'object' ||
@@ -163,7 +163,7 @@ export function asFields(value: unknown, what: string): Fields {
   return value as Fields;
 }
 
-/** Go sends nil where a list, a map or a pointer is nil there. */
+/** Whether a field is nil or absent. Go encodes a nil slice, map or pointer as nil. */
 export function isNil(value: unknown): value is null | undefined {
   return value === null || value === undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * Frames of the Go library's wire: `[u16 LE flags | header bytes][header][payload]`, where header and payload together are
- * sealed when there is a cipher. The Go library neither encrypts nor authenticates the first two bytes.
+ * Encodes and decodes the Go library's frames: `[u16 LE flags | header bytes][header][payload]`. With a cipher, header and payload are
+ * encrypted together. The Go library neither encrypts nor authenticates the first two bytes.
  */
 import { GossipError } from '../../base/errors.js';
 import { andThen, type MaybePromise } from '../../base/now-or-later.js';
@@ -23,7 +23,7 @@ import { V1_TYPE, type V1Packet } from './packet.js';
 const FLAGS_BYTES = 2;
 const FLAG_COMPRESSED = 0x8000;
 const FLAG_REPLY_EXPECTED = 0x4000;
-/** The packet opens a stream (since v0.22). Older versions read the highest bit of the header's length, which no header needs. */
+/** The packet opens a stream (since v0.22). Older versions read this as the top bit of the header length, which no header needs. */
 const FLAG_STREAM = 0x2000;
 const HEADER_BYTES_MASK = 0x1fff;
 /** The shortest header. A smaller number in its place marks a native frame. Source: docs/internals/protocol/frames.md, Frames. */
@@ -31,9 +31,9 @@ const HEADER_BYTES_MIN = 30;
 const TTL_MAX = 0xff;
 const NO_BYTES = new Uint8Array(0);
 
-/** How a frame travels. */
+/** Options that depend on a frame's transport and receiver. */
 export interface V1FrameOptions {
-  /** By HTTP: neither sealed, as the Go library seals nothing there, nor compressed, as versions before v0.20 could not read it. */
+  /** For HTTP: no encryption, because the Go library uses none there, and no compression, which versions before v0.20 cannot read there. */
   plain: boolean;
   /** `false`: the receiver is not known to have our compressor. Default `true`. */
   compress?: boolean;
@@ -71,7 +71,7 @@ export function encodeV1Frame(packet: V1Packet, env: WireEnv, options: V1FrameOp
   });
 }
 
-/** Headers by the codec, in whatever form it has. */
+/** Encodes and decodes headers with the configured codec. `header.ts` has the fast path for MessagePack. */
 const BY_CODEC: HeaderCodec = {
   encode: ({ type, senderId, targetId, tag, messageId, ttl }, env) =>
     encodeValue(
@@ -118,10 +118,10 @@ function checkSize(frame: Uint8Array, env: WireEnv): Uint8Array {
  * Decodes one frame into a packet.
  *
  * @param frame - not retained: payloads are copies.
- * @param options.replyTo - the type of the request this frame must answer: then it must be a reply, and its payload is
- *   read as that request's answer. Without it a reply's payload is left as it is, for the core to say that nobody asked.
- * @throws GossipError `ERR_FRAME`, `ERR_CIPHER`, `ERR_COMPRESSED`, `ERR_PACKET`, `ERR_CODEC`, `ERR_TOO_LARGE`; thrown, or as a
- *   rejection when the cipher is asynchronous. The frame is dropped.
+ * @param options.replyTo - the type of the request that this frame responds to. The frame must then be a reply, and this type decides how
+ * its payload is decoded. Without it, a reply's payload stays encoded, and the core drops it as unsolicited.
+ * @throws GossipError `ERR_FRAME`, `ERR_CIPHER`, `ERR_COMPRESSED`, `ERR_PACKET`, `ERR_CODEC`, `ERR_TOO_LARGE`; thrown, or as a rejection
+ * when the cipher is asynchronous. The frame is dropped.
  */
 export function decodeV1Frame(
   frame: Uint8Array,

@@ -1,38 +1,38 @@
 /**
- * The header of a v1 frame in MessagePack, written and read without the codec: six fields, always in the same order. The codec would make a map of them
- * first, which takes longer than to encode most payloads.
+ * A fast path that writes and reads a v1 header as MessagePack without the codec: up to six fields, in a fixed order. The codec would build
+ * a map first, which takes longer than encoding most payloads.
  */
 import { type MemberId, memberIdFromBytes } from '../../base/member-id.js';
 import type { WireEnv } from '../env.js';
 import { Writer } from '../native/bytes.js';
 import type { V1Packet } from './packet.js';
 
-/** What a header says. */
+/** The fields of a header. */
 export type V1Header = Pick<V1Packet, 'type' | 'senderId' | 'targetId' | 'tag' | 'messageId' | 'ttl'>;
 
-/** How headers are written and read by the codec. */
+/** The fallback, which encodes and decodes headers with the configured codec. */
 export interface HeaderCodec {
   encode(header: V1Header, env: WireEnv): Uint8Array;
   decode(bytes: Uint8Array, env: WireEnv): V1Header;
 }
 
 const ID_BYTES = 16;
-/** The longest text whose length is in its first byte. Longer tags are left to the codec. */
+/** The longest MessagePack fixstr. Longer tags are left to the codec. */
 const TEXT_BYTES_MAX = 31;
-/** Half of a surrogate pair. Codecs write it in ways of their own, `TextEncoder` replaces it. */
+/** An unpaired surrogate. Codecs differ in how they write one, and `TextEncoder` replaces it. */
 const HALF_A_PAIR = /\p{Surrogate}/u;
-/** First bytes of values. */
+/** MessagePack type bytes. */
 const HEAD = { map: 0x80, text: 0xa0, bytes: 0xc4, u8: 0xcc, u16: 0xcd, u32: 0xce, u64: 0xcf };
-/** Keys with the byte of their length before them, as one little-endian number each: so a header is written and compared in few steps. */
+/** Each key with its length byte, packed into one little-endian number, so that it is written and compared in few steps. */
 const KEY = { mt: 0x746da2, si: 0x6973a2, ti: 0x6974a2, tag: 0x676174a3, mi: 0x696da2, ttl: 0x6c7474a3 };
-/** Here two numbers become one of 64 bits. */
+/** Scratch space for converting between a 64-bit integer and its 32-bit halves. */
 const LONG = new DataView(new ArrayBuffer(8));
 const UTF8 = new TextEncoder();
 const FROM_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * Tells whether the codec writes and reads headers as this file does. A trial shows it, and not the codec's name: an application's own codec may have any
- * name.
+ * Whether the codec encodes and decodes headers exactly as this file does. We test that with sample headers, because a custom codec can
+ * have any name.
  */
 export function hasSameForm(env: WireEnv, generic: HeaderCodec): boolean {
   if (env.headersAsMsgpack !== undefined) return env.headersAsMsgpack;
@@ -60,7 +60,7 @@ export function hasSameForm(env: WireEnv, generic: HeaderCodec): boolean {
       );
     });
   } catch {
-    // When the codec cannot carry a header at all, sending the first packet throws.
+    // The codec cannot encode a header at all. Sending the first packet will throw.
   }
   env.headersAsMsgpack = same;
   return same;
@@ -97,7 +97,7 @@ function writeId(w: Writer, key: number, id: MemberId): void {
   w.id(id);
 }
 
-/** @param key - three bytes. The value's first byte takes the place of the fourth. */
+/** Writes a key and an unsigned integer. @param key - three bytes, written in one word with the value's first byte. */
 function writeUint(w: Writer, key: number, value: number): void {
   const size = value < 0x80 ? 0 : value <= 0xff ? 1 : value <= 0xffff ? 2 : 4;
   const head = [value, HEAD.u8, HEAD.u16, 0, HEAD.u32][size] as number;
@@ -107,7 +107,7 @@ function writeUint(w: Writer, key: number, value: number): void {
 
 /**
  * Reads the header between `from` and `end`.
- * @returns `undefined`: it has another form, so the codec must read it.
+ * @returns `undefined` if it has another layout, and the codec must read it.
  */
 export function readHeader(bytes: Uint8Array, from: number, end: number, env: WireEnv): V1Header | undefined {
   const r = new HeaderReader(bytes, env.readId ?? memberIdFromBytes, from + 1);
@@ -134,9 +134,9 @@ export function readHeader(bytes: Uint8Array, from: number, end: number, env: Wi
   return header;
 }
 
-/** Reads one field after the other. */
+/** Reads the fields of a header in order. */
 class HeaderReader {
-  /** The first byte of a map with as many fields as were found. */
+  /** The map's expected type byte, which includes the number of fields read so far. */
   fields = HEAD.map;
 
   constructor(
@@ -155,7 +155,7 @@ class HeaderReader {
     return true;
   }
 
-  /** @returns -1: the next value is no integer, or above `max`. */
+  /** @returns -1 if the next value is not an integer, or is above `max`. */
   uint(max: number): number {
     const head = this.bytes[this.at++] as number;
     if (head < 0x80) return head;

@@ -1,4 +1,4 @@
-/** The payloads of v1 packets: from messages to maps with the wire's short keys, and back. */
+/** Converts the payloads of v1 packets between message objects and the maps, with short keys, that the codec encodes. */
 import { GossipError } from '../../base/errors.js';
 import type { Limits } from '../../base/limits.js';
 import { decodeValue, encodeValue, ownBytesMax, type WireEnv } from '../env.js';
@@ -208,7 +208,7 @@ function readPong(fields: Fields, payloadBytes: number, env: WireEnv): V1Message
   };
 }
 
-/** What a member says about itself, in three of the messages. */
+/** Reads the sender's metadata and its timestamp, which joins, join replies, pongs and metadata updates all carry. */
 function readOwn(fields: Fields, payloadBytes: number, env: WireEnv) {
   return { metadataTime: readU64(fields, 'mdts'), metadata: readMetadata(fields, payloadBytes, env) };
 }

@@ -1,11 +1,8 @@
-/**
- * The packets of the Go library's wire, as data. `frame.ts` and `message.ts` turn them into bytes, and `protocol/go` says
- * what they mean.
- */
+/** The types of the Go library's packets. `frame.ts` and `message.ts` encode them, and `protocol/go` acts on them. */
 import type { MemberId } from '../../base/member-id.js';
 import type { Metadata } from '../../base/metadata.js';
 
-/** Message types with a meaning of their own; 6–63 are reserved, 64–127 the library's, from 128 the application's. */
+/** The protocol's own message types. 6–63 are reserved, 64–127 belong to the library's modules, and those from 128 to the application. */
 export const V1_TYPE = {
   reply: 0,
   join: 1,
@@ -29,7 +26,7 @@ interface V1Node {
   id: MemberId;
   address: string;
   tags: readonly string[];
-  /** Present when that member speaks our native wire: its protocol version. */
+  /** The native protocol version, if that member is native. */
   iso?: number;
 }
 
@@ -38,12 +35,12 @@ export interface V1StateEntry {
   id: MemberId;
   address: string;
   state: V1State;
-  /** HLC time of the last change of `state`, as its teller knows it. */
+  /** HLC time of the last change of `state`, according to the sender. */
   stateTime: bigint;
   iso?: number;
 }
 
-/** What a packet says. `iso` is our own key, which Go peers ignore: the sender speaks the native wire, in this version. */
+/** A packet's decoded payload. `iso` is our own field, which Go peers ignore: it marks a native sender, and holds its protocol version. */
 export type V1Message =
   | {
       kind: 'join';
@@ -60,7 +57,7 @@ export type V1Message =
   | {
       kind: 'join-reply';
       accepted: boolean;
-      /** Why not, when not accepted; else empty. */
+      /** The reason for a rejection, otherwise empty. */
       reason: string;
       id: MemberId;
       address: string;
@@ -75,7 +72,7 @@ export type V1Message =
   | { kind: 'ping'; id: MemberId; address: string }
   | { kind: 'pong'; id: MemberId; address: string; metadataTime: bigint; metadata: Metadata; state: V1State }
   | { kind: 'leave' }
-  /** Refuses a request of the library's own modules, in the form that the module expects. Members only send it: a refusal that arrives is `data`. */
+  /** Refuses a request from one of the Go library's modules, in the form that it expects. Only sent: a received one decodes as `data`. */
   | { kind: 'refusal'; answer: Readonly<Record<string, unknown>> }
   /** Every other type, and replies to it: the codec's bytes, untouched. */
   | { kind: 'data'; payload: Uint8Array };
@@ -90,7 +87,7 @@ export interface V1Packet {
   targetId?: MemberId;
   /** Only members with this tag handle and forward it. */
   tag?: string;
-  /** HLC time; with `senderId` the identity of a packet. */
+  /** An HLC time. Together with `senderId`, it identifies the packet. */
   messageId: bigint;
   /** How many more times it may be forwarded, 0–255. */
   ttl: number;

@@ -1,4 +1,4 @@
-/** The Go library's wire: its own golden frames, our round trips, and everything a frame can do wrong. */
+/** The Go library's wire format: its golden frames, round trips, and malformed frames. */
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -38,7 +38,7 @@ const envOf = (codec: Codec, rest: Partial<NativeEnv> = {}): NativeEnv => ({
   ...rest,
 });
 
-/** The message a vector's `payload` describes, put together without our decoder. */
+/** The message that a vector's `payload` describes, built without our decoder. */
 function expectedMessage(vector: Vector): V1Message {
   const own = (value: unknown): unknown => {
     if (typeof value === 'string' && /^\d{16,}$/.test(value)) return BigInt(value);
@@ -91,7 +91,7 @@ describe("the Go library's frames", () => {
     },
   );
 
-  test('data payloads decode to the values they were made of', () => {
+  test('data payloads decode to their original values', () => {
     for (const vector of vectors.filter((one) => one.type >= 64)) {
       const env = envOfVector(vector);
       const { message } = decodeV1Frame(hex(vector.frameHex), env, { plain: false }) as V1Packet;
@@ -103,7 +103,7 @@ describe("the Go library's frames", () => {
     }
   });
 
-  test('what we encode is what shamaton encodes, byte for byte, but for nil lists and 32-bit floats', () => {
+  test('encodes like shamaton, except nil lists and 32-bit floats', () => {
     const differing = vectors
       .filter((vector) => vector.codec === 'shamaton-msgpack' && !vector.keyHex && !vector.compressor)
       .filter((vector) => {
@@ -136,7 +136,7 @@ const pingPacket: V1Packet = {
   message: { kind: 'ping', id: ASCII, address: '127.0.0.1:8001' },
 };
 
-/** Waits where it must; a rejection and a throw look the same. */
+/** The outcome of a call, whether it throws, rejects or succeeds. */
 async function codeOf(call: () => unknown): Promise<unknown> {
   try {
     return await call();
@@ -206,7 +206,7 @@ const packets = fc
     } satisfies V1Packet,
   }));
 
-/** Codecs of somebody else that have the name of ours: one writes another format, the other one differs in a single place. */
+/** Custom codecs with the name of ours: one writes another format, and the other differs in a single place. */
 const namesake: Codec = { ...json(), name: 'msgpack' };
 const almost: Codec = {
   name: 'msgpack',
@@ -240,7 +240,7 @@ describe.each(envs)('%s', (_name, env) => {
   });
 });
 
-test('a header is written without the codec only where not a byte differs', () => {
+test('uses the header fast path only for identical bytes', () => {
   const generic = (packet: V1Packet, { codec }: NativeEnv) => {
     const bytes = (of: string | undefined) => of && memberIdToBytes(of);
     const { type, senderId, targetId, tag, messageId, ttl } = packet;
@@ -278,17 +278,17 @@ describe('frames', () => {
   const goodHeader = { mt: 5, si: bytesOf(ID), mi: 1n, ttl: 1 };
   const goodPing = { sid: bytesOf(ID), addr: 'a:1' };
 
-  test('the crafted frame of these tests is good, so that what they change is what is refused', async () => {
+  test('accepts the unmodified frame that these tests alter', async () => {
     expect(await decode(crafted(goodHeader, goodPing))).toMatchObject({ message: { kind: 'ping', id: ID } });
   });
 
-  test('truncated anywhere it is refused', async () => {
+  test('rejects a frame truncated at any point', async () => {
     for (let end = 0; end < frame.length; end++) {
       expect(await decode(frame.subarray(0, end)), `${end} bytes`).toMatch(/^ERR_(FRAME|CODEC)$/);
     }
   });
 
-  test('a header length below 30 is refused: it may mark a native frame', async () => {
+  test('rejects a header length below 30', async () => {
     for (let length = 0; length < 30; length++) {
       const copy = frame.slice();
       copy[0] = length;
@@ -297,7 +297,7 @@ describe('frames', () => {
     }
   });
 
-  test('a frame or payload above its limit is refused both ways', async () => {
+  test('rejects oversized frames and payloads in both directions', async () => {
     const small = envOf(msgpack(), { limits: { ...DEFAULT_LIMITS, frameBytesMax: frame.length - 1 } });
     expect(await decode(frame, small)).toBe('ERR_TOO_LARGE');
     expect(await codeOf(() => encodeV1Frame(pingPacket, small, { plain: false }))).toBe('ERR_TOO_LARGE');
@@ -318,7 +318,7 @@ describe('frames', () => {
     expect(await codeOf(() => encodeV1Frame(long, env, { plain: false }))).toBe('ERR_TOO_LARGE');
   });
 
-  test('is sealed and compressed, or neither on a plain carrier', async () => {
+  test('encrypts and compresses, except on a plain transport', async () => {
     const payload = new Uint8Array(1000);
     const data: V1Packet = { ...header, type: 128, message: { kind: 'data', payload } };
     const full = envOf(msgpack(), { cipher: aesGcm([key]), compressor: snappy() });
@@ -337,7 +337,7 @@ describe('frames', () => {
     expect(await decode(sealed)).toMatch(/^ERR_/);
   });
 
-  test('of a Go peer since v0.20 may be compressed on a plain carrier', async () => {
+  test('reads compressed plain frames from Go v0.20 and newer', async () => {
     const payload = new Uint8Array(1000);
     const full = envOf(msgpack(), { cipher: aesGcm([key]), compressor: snappy() });
     const compressed = crafted({ ...goodHeader, mt: 128 }, snappy().compress(payload), env.codec, 0x8000);
@@ -345,13 +345,13 @@ describe('frames', () => {
     expect(await decode(compressed, env, { plain: true })).toBe('ERR_COMPRESSED');
   });
 
-  test('has 13 bits for the length of its header; the next one opens a stream, which is refused', async () => {
+  test('rejects a frame with the stream flag', async () => {
     expect(await decode(crafted(goodHeader, goodPing, env.codec, 0x2000))).toBe('ERR_FRAME');
     const longest: V1Packet = { ...pingPacket, tag: 'x'.repeat(0x2000) };
     expect(await codeOf(() => encodeV1Frame(longest, env, { plain: false }))).toBe('ERR_TOO_LARGE');
   });
 
-  test('below compressBytesMin, or when it does not get smaller, the payload stays as it is', () => {
+  test('does not compress small or incompressible payloads', () => {
     const compressing = envOf(msgpack(), { compressor: snappy() });
     const flagOf = (payload: Uint8Array) => {
       const data: V1Packet = { ...header, type: 128, message: { kind: 'data', payload } };
@@ -362,7 +362,7 @@ describe('frames', () => {
     expect(flagOf(crypto.getRandomValues(new Uint8Array(1000)))).toBe(0);
   });
 
-  test('a synchronous cipher answers at once, an asynchronous one with a promise and rejections', async () => {
+  test('returns a promise only with an asynchronous cipher', async () => {
     expect(encodeV1Frame(pingPacket, envOf(msgpack(), { cipher: aesGcm([key]) }), { plain: false })).toBeInstanceOf(
       Uint8Array,
     );
@@ -377,7 +377,7 @@ describe('frames', () => {
     expect(await codeOf(() => opening)).toBe('ERR_CIPHER');
   });
 
-  test("a plug-in's own failure leaves as a GossipError", async () => {
+  test("wraps a plug-in's exception in a GossipError", async () => {
     const boom = (): never => {
       throw new TypeError('boom');
     };
@@ -399,7 +399,7 @@ describe('frames', () => {
     }
   });
 
-  test('anything but the right reply is refused where one is due, and a reply nobody asked for is left to the core', async () => {
+  test('requires the expected reply, and passes unsolicited ones on', async () => {
     const pong = vectors.find(({ name, codec }) => name === 'pong' && codec === 'shamaton-msgpack') as Vector;
     expect(await decode(hex(pong.frameHex))).toMatchObject({ type: 0, message: { kind: 'data' } });
     expect(await decode(frame, env, { replyTo: 5 })).toBe('ERR_PACKET');
@@ -448,7 +448,7 @@ describe('frames', () => {
     });
   });
 
-  test('ids of 15 and 17 bytes are refused in every message and every codec', async () => {
+  test('rejects ids of 15 and 17 bytes everywhere', async () => {
     for (const codec of [msgpack(), msgpackRaw(), json()]) {
       const from = envOf(codec);
       const as = (bytes: Uint8Array) => (codec.name === 'json' ? Array.from(bytes) : bytes);
@@ -479,7 +479,7 @@ describe('frames', () => {
     }
   });
 
-  test('messages are read liberally: nil, absent, unknown and any width', async () => {
+  test('accepts nil, absent and unknown fields, and any width', async () => {
     const bare = { id: bytesOf(ID), addr: '', pv: 1, s: 1, mdts: 0, md: null, tags: null, av: null, extra: { a: [1] } };
     expect(await decode(crafted({ ...goodHeader, mt: 1 }, bare))).toMatchObject({
       message: { kind: 'join', applicationVersion: '', tags: [], metadata: {}, metadataTime: 0n },
@@ -527,7 +527,7 @@ describe('frames', () => {
     expect(await decode(crafted({ ...goodHeader, mt: 1 }, { ...join, addr: 'x'.repeat(1024) }))).toMatchObject({
       type: 1,
     });
-    // Large tags beside small metadata: it is the metadata that is measured.
+    // Large tags with small metadata: only the metadata counts toward the limit.
     const wide = { ...join, tags: Array(64).fill('x'.repeat(1024)), md: { a: 1 } };
     expect(await decode(crafted({ ...goodHeader, mt: 1 }, wide))).toMatchObject({ type: 1 });
 
@@ -549,7 +549,7 @@ describe('frames', () => {
     expect(await decode(crafted({ ...goodHeader, mt: 4 }, new Uint8Array(10_000).fill(0x91)))).toBe('ERR_CODEC');
   });
 
-  test('the payload of data is passed on untouched, whatever it is', async () => {
+  test('passes any data payload through unchanged', async () => {
     for (const payload of [new Uint8Array(0), Uint8Array.of(0xc1), new Uint8Array(10_000).fill(0x91)]) {
       expect(await decode(crafted({ ...goodHeader, mt: 128 }, payload))).toMatchObject({ message: { payload } });
     }

@@ -1,4 +1,4 @@
-/** Frames of newer versions of the Go library: see test/support/vectors/README.md for which of them the library itself has made. */
+/** Frames from newer versions of the Go library. test/support/vectors/README.md lists those that the library itself produced. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
@@ -57,7 +57,7 @@ test.each(vectors.map((vector) => [vector.since, vector.codec, vector.name, vect
       } else expect(value).toBe(vector.payload);
       return;
     }
-    // What we say of ourselves never has the keys by which a peer would go over to forms that we do not read.
+    // We never send the keys that would make a peer switch to formats that we cannot read.
     const again = encodeV1Frame(packet, env, options) as Uint8Array;
     const text = Buffer.from(again).toString('latin1');
     expect([text.includes('\xa2kw'), text.includes('\xa2cp')]).toEqual([false, false]);
@@ -65,7 +65,7 @@ test.each(vectors.map((vector) => [vector.since, vector.codec, vector.name, vect
   },
 );
 
-test('raw bytes of a year that no Date has are no time', () => {
+test('raw bytes outside the Date range are not a time', () => {
   expect(timeOfRaw(new Uint8Array([0, 0, 0, 1, 0x7f, 255, 255, 255, 255, 255, 255, 255]))).toBeUndefined();
   expect(timeOfRaw(new Uint8Array([0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1]))).toMatchObject({ nanoseconds: 1 });
 });
