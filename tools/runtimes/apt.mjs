@@ -33,6 +33,9 @@ export function miniBrowser() {
   throw new Error(`MiniBrowser is not there: apt-get install --no-install-recommends ${PACKAGES.WebKitWebDriver}`);
 }
 
+/** Debian's packages of all browsers. */
+export const BROWSER_PACKAGES = Object.values(PACKAGES);
+
 /** Installs the browsers that are missing. */
 export const installBrowsers = () => install(PACKAGES);
 
