@@ -10,7 +10,7 @@ import { webSocketListener } from '../../../src/transport/websocket/listener.nod
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { startScenarioGateway } from '../../client/scenario-gateway.js';
 import { code } from '../../support/cluster-harness.js';
-import { BEFORE_0_2, bothWays, describeReleases, SINCE_0_2, today, type Version } from './versions.js';
+import { BEFORE_0_2, bothWays, describeReleases, is02, SINCE_0_2, today, type Version } from './versions.js';
 
 await describeReleases(
   'channels at a released gateway',
@@ -114,7 +114,8 @@ await describeReleases(
         await ofBrowser['./channels'].createChannels(leaf).subscribe('room');
         await startClient(ofBrowser, [url], 'ben').subscribe('room');
         const learned = [...lines.mock.calls, ...sessions.mock.calls].map((args) => Object(args.at(-1)).revision);
-        expect(learned).toEqual(ofBrowser === ofGateway ? Array(4).fill(CLIENT_REVISION) : [undefined, undefined]);
+        const revision = is02(released) ? undefined : 3;
+        expect(learned).toEqual(ofBrowser === ofGateway ? Array(4).fill(CLIENT_REVISION) : [revision, revision]);
       },
     );
 
@@ -151,33 +152,34 @@ await describeReleases(
       expect(clientsAt(staying)).toBe(2);
     });
 
-    test('new channel features report a server of 0.2.0', async () => {
-      const old = await startServer(released);
-      const [leaving, staying] = [await startServer(today, old.cluster), await startServer(today, old.cluster)];
-      const { chat } = leaving;
-      const errors: string[] = [];
-      const atOld = connect({ gateways: old.url, ticket: 'ada', logger: { error: (text) => errors.push(text) } });
-      const atNew = connect({ gateways: staying.url, ticket: 'ada' });
-      onTestFinished(async () => void (await Promise.all([atOld.close(), atNew.close()])));
-      const received: string[] = [];
-      atOld.on(chat, ({ data }) => received.push(`old inbox: ${data}`));
-      atNew.on(chat, ({ data }) => received.push(`new inbox: ${data}`));
-      await atNew.whenReady();
-      const room = await atOld.subscribe('room');
-      room.on('snapshot', () => received.push('snapshot'));
-      room.on('gap', () => received.push('gap'));
-      room.on(chat, ({ data }) => received.push(`room: ${data}`));
-      await expect.poll(() => leaving.cluster.stats()['channels.hubs'], SOON).toBe(3);
-      await leaving.channels.sendToUser('ada', chat, 'hello');
-      await expect.poll(() => received, SOON).toEqual(['new inbox: hello']);
-      await expect(leaving.channels.count('room')).rejects.toEqual(code('ERR_UNREACHABLE', /older version/));
-      // The second one hands its log, which has the inbox, to the old server.
-      for (const { cluster } of [leaving, staying]) await cluster.leave();
-      await atOld.publish('room', chat, 'hello');
-      await expect.poll(() => received, SOON).toEqual(['new inbox: hello', 'room: hello']);
-      expect(errors.join()).toMatch(/does not support sendToUser.*no option snapshot/s);
-      expect(old.cluster.stats()['channels.framesMalformed'] ?? 0).toBe(0);
-    });
+    if (is02(released))
+      test('new channel features report a server of 0.2.0', async () => {
+        const old = await startServer(released);
+        const [leaving, staying] = [await startServer(today, old.cluster), await startServer(today, old.cluster)];
+        const { chat } = leaving;
+        const errors: string[] = [];
+        const atOld = connect({ gateways: old.url, ticket: 'ada', logger: { error: (text) => errors.push(text) } });
+        const atNew = connect({ gateways: staying.url, ticket: 'ada' });
+        onTestFinished(async () => void (await Promise.all([atOld.close(), atNew.close()])));
+        const received: string[] = [];
+        atOld.on(chat, ({ data }) => received.push(`old inbox: ${data}`));
+        atNew.on(chat, ({ data }) => received.push(`new inbox: ${data}`));
+        await atNew.whenReady();
+        const room = await atOld.subscribe('room');
+        room.on('snapshot', () => received.push('snapshot'));
+        room.on('gap', () => received.push('gap'));
+        room.on(chat, ({ data }) => received.push(`room: ${data}`));
+        await expect.poll(() => leaving.cluster.stats()['channels.hubs'], SOON).toBe(3);
+        await leaving.channels.sendToUser('ada', chat, 'hello');
+        await expect.poll(() => received, SOON).toEqual(['new inbox: hello']);
+        await expect(leaving.channels.count('room')).rejects.toEqual(code('ERR_UNREACHABLE', /older version/));
+        // The second one hands its log, which has the inbox, to the old server.
+        for (const { cluster } of [leaving, staying]) await cluster.leave();
+        await atOld.publish('room', chat, 'hello');
+        await expect.poll(() => received, SOON).toEqual(['new inbox: hello', 'room: hello']);
+        expect(errors.join()).toMatch(/does not support sendToUser.*no option snapshot/s);
+        expect(old.cluster.stats()['channels.framesMalformed'] ?? 0).toBe(0);
+      });
 
     test.each(bothWays(released))('a $name leaf uses the channels of the other gateway', async (ofLeaf, ofGateway) => {
       const server = await startServer(ofGateway);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ClusterOptions } from '../../../src/index.js';
 import { freePort } from '../../support/io/free-port.js';
-import { describeReleases, SINCE_0_2, today, type Version } from './versions.js';
+import { describeReleases, is02, SINCE_0_2, today, type Version } from './versions.js';
 
 const SOON = { timeout: 10_000 };
 
@@ -64,20 +64,21 @@ await describeReleases(
       const { token } = await holder.acquire('held');
       await old.locks.close();
       await old.cluster.close();
-      expect(await readFile(path, 'latin1')).toMatch(/^isogossip voter 1\n/);
+      expect(await readFile(path, 'latin1')).toMatch(new RegExp(`^isogossip voter ${is02(released) ? 1 : 2}\n`));
       const { locks } = await open(today);
       expect(await locks.holder('held')).toMatchObject({ token });
       expect((await locks.acquire('other')).token).toBeGreaterThan(token);
       await locks.close();
     });
 
-    test('a voter file is refused after a rollback, until it is converted', async () => {
+    test('a rollback reads a voter file, on 0.2.0 after a conversion', async () => {
       const path = await temporaryPath();
       const [old, current] = [released, today].map((version) => version['./quorum/file'].fileStorage({ path }));
       const snapshot = { index: 1, term: 1, configuration: { voters: ['a#1'] }, state: Uint8Array.of(1) };
       await old?.save({ id: 'a#1', term: 1, snapshot, entries: [] });
       const state = { ...((await current?.load()) as object), term: 2 };
       await current?.save(state);
+      if (!is02(released)) return expect(await old?.load()).toEqual(state);
       const written = await readFile(path);
       await expect(old?.load()).rejects.toMatchObject({ code: 'ERR_STORAGE' });
       expect(written.equals(await readFile(path))).toBe(true);

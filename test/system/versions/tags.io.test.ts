@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Cluster, type ClusterOptions, defineRequest } from '../../../src/index.js';
 import type { MemberRow } from '../../../src/protocol/membership/row.js';
 import { untilEvent } from '../../support/contract/until.js';
-import { describeReleases, today, type Version } from './versions.js';
+import { describeReleases, isEarly, today, type Version } from './versions.js';
 
 const byNumber = defineRequest<string, string>(130);
 const byName = defineRequest<string, string>('echo');
@@ -49,6 +49,6 @@ await describeReleases('hidden tags', (released) => {
     later.handle(byName, ({ data }) => data);
     await chain(later, old, fresh);
     expect(fresh.shell.core.members.get(later.id)).toMatchObject({ revision: 3, tags: [] });
-    expect(await old.request(later.id, released.commit === 'f7286fc' ? byName : byNumber, 'a')).toBe('a');
+    expect(await old.request(later.id, isEarly(released) ? byNumber : byName, 'a')).toBe('a');
   });
 });

@@ -28,7 +28,7 @@ import { exclusively } from '../../../tools/exclusively.mjs';
 /** The releases without streams, named messages, channels, clients, rings, schedules and automatic voters. */
 export const BEFORE_0_2 = ['6565b9f', '5be66b6'] as const;
 /** Version 0.2.0 and later. */
-export const SINCE_0_2 = ['f7286fc'] as const;
+export const SINCE_0_2 = ['f7286fc', '48d913d'] as const;
 /** The commits whose programs, members and stored files must keep working with today's. */
 const RELEASES = [...BEFORE_0_2, ...SINCE_0_2] as const;
 type Commit = (typeof RELEASES)[number];
@@ -132,6 +132,11 @@ export async function describeReleases(
 /** Whether a version is one of {@link BEFORE_0_2}. */
 export function isEarly({ commit }: Version): boolean {
   return BEFORE_0_2.some((early) => early === commit);
+}
+
+/** Whether a version is 0.2.0. */
+export function is02({ commit }: Version): boolean {
+  return commit === 'f7286fc';
 }
 
 /** A release and today's version in both orders, for `test.each`. A test's title takes the names with `$name`. */

@@ -1,7 +1,7 @@
 /** Automatic voters, firings and lock queries beside voters of each release, over real sockets. */
 import { expect, onTestFinished, test } from 'vitest';
 import type { ClusterOptions } from '../../../src/index.js';
-import { BEFORE_0_2, bothWays, describeReleases, SINCE_0_2, today, type Version } from './versions.js';
+import { BEFORE_0_2, bothWays, describeReleases, is02, SINCE_0_2, today, type Version } from './versions.js';
 
 const leaseMs = 300;
 const SOON = { timeout: 20_000 };
@@ -130,7 +130,9 @@ await describeReleases(
       const token = all[0]?.election.leader?.token as number;
       await Promise.all(all.splice(2).map(({ cluster }) => cluster.leave({ timeoutMs: 0 })));
       await expect.poll(() => all[0]?.election.leader?.token, SOON).toBeGreaterThan(token + 1000);
-      expect(all[1]?.election.stats().recoveries).toBe(1);
+      // A replica of 0.2.0 never starts one.
+      const recoveries = all.map(({ election }) => election.stats().recoveries ?? 0);
+      expect(is02(released) ? recoveries : recoveries.sort()).toEqual([0, 1]);
     });
 
     test.each(bothWays(released))(
