@@ -281,6 +281,8 @@ describe('the protocol is pure', () => {
     const used = reachedFrom(files.filter((path) => /^src\/(protocol|wire)\//.test(path)));
     // The protocol uses only the error class of this file, not its helper for async functions.
     used.delete('src/base/errors.ts');
+    // Only wire/ uses it, for ciphers that are asynchronous.
+    used.delete('src/base/now-or-later.ts');
     const found: string[] = [];
     for (const { path, tree } of house.values()) {
       if (!path.startsWith('src/protocol/') && !(path.startsWith('src/base/') && used.has(path))) continue;
