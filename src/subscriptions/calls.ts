@@ -226,7 +226,7 @@ export class Calls {
         const { packet } = call;
         if (!line) return;
         if (bytesOf(call) > line.terms.payloadBytesMax) {
-          const limit = `the gateway's limits.payloadBytesMax (${line.terms.payloadBytesMax})`;
+          const limit = `the gateway's limits.payloadBytesMax (${line.terms.payloadBytesMax}); startServer calls that option connectionLimits`;
           this.cancel(call, new GossipError('ERR_TOO_LARGE', `data of ${bytesOf(call)} bytes exceeds ${limit}`));
         } else if (packet.kind === 'subscribe' && !packet.channel && !supports(line, 'inboxes')) {
           const message = 'the gateway does not support sendToUser; upgrade isogossip on the server';

@@ -78,7 +78,13 @@ export interface ChannelPort {
    *   Until then the sender must repeat the message, and all later ones, when it moves.
    * @throws GossipError `ERR_OVERLOADED`, `ERR_TOO_LARGE`, `ERR_CLOSED`
    */
-  publish(subscriber: Subscriber, seq: number, type: string | number, payload: Uint8Array, confirmed: () => void): void;
+  publish(
+    subscriber: Pick<Subscriber, 'channel' | 'sender' | 'user'>,
+    seq: number,
+    type: string | number,
+    payload: Uint8Array,
+    confirmed: () => void,
+  ): void;
   /** The number of subscribers that a channel has at this hub. */
   subscribers(channel: string): number;
   /** The position of all subscribers that are ready. */
