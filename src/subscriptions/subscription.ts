@@ -111,6 +111,8 @@ const SCHEMA_MS = 10_000;
 /** Late messages cause one gap in this time, so that a writer cannot make everybody reload with each. Source: guess. */
 const LATE_GAP_MS = 5000;
 
+const absent = (key: string): PresenceChange => ({ key, user: '', state: undefined });
+
 export class SubscriptionState {
   readonly subscription: Subscription;
   /** Where to resume; `undefined` until the subscription is ready for the first time. */
@@ -129,6 +131,12 @@ export class SubscriptionState {
   #queue: Queued[] = [];
   /** The messages and gaps that wait for a snapshot. */
   #held: Queued[] | undefined;
+  /** The part of the queue that is being emitted. */
+  #batch: Queued[] = [];
+  /** What was waiting at the latest `discard`. */
+  #discarded: WeakSet<Queued> | undefined;
+  /** A `presence` event was discarded, and is emitted after the resume. */
+  #isPresenceDue = false;
   #queuedBytes = 0;
   #hasDrained = false;
   /** True at first, so that nothing is emitted before the application has added its handlers. */
@@ -184,10 +192,10 @@ export class SubscriptionState {
     this.#cancelLinger();
     this.#unconfirmed = new Set(this.#present.keys());
     this.presence(presence);
+    if (this.#isPresenceDue) this.#emit('presence');
+    this.#isPresenceDue = false;
     if (this.#unconfirmed.size === 0) return;
-    this.#cancelLinger = clock.schedule(LINGER_MS, () =>
-      this.presence(Array.from(this.#unconfirmed, (key) => ({ key, user: '', state: undefined }))),
-    );
+    this.#cancelLinger = clock.schedule(LINGER_MS, () => this.presence(Array.from(this.#unconfirmed, absent)));
   }
 
   /** Records why no messages arrive, or `undefined` when they do again. */
@@ -233,6 +241,18 @@ export class SubscriptionState {
 
   gap(): void {
     this.#emit('gap');
+  }
+
+  /** Keeps what has arrived so far from the handlers. A `gap` takes the place of messages and snapshots. */
+  discard(): void {
+    this.#discarded = new WeakSet([...this.#batch, ...this.#queue, ...(this.#held ?? [])]);
+  }
+
+  /** Forgets all that was meant for the previous user. */
+  changeUser(): void {
+    this.discard();
+    this.presence(Array.from(this.#present.keys(), absent));
+    this.gap();
   }
 
   get wantsSnapshot(): boolean {
@@ -350,12 +370,15 @@ export class SubscriptionState {
   async #drain(): Promise<void> {
     this.#hasDrained = true;
     while (this.#queue.length > 0) {
-      const batch = this.#queue;
+      this.#batch = this.#queue;
       this.#queue = [];
-      for (const item of batch) {
+      for (const item of this.#batch) {
         if ('event' in item) {
           item.onEmit?.();
-          if (!this.#isMuted || item.event === 'closed') this.#events.call(item.event, item.value);
+          const isDiscarded = this.#discarded?.has(item);
+          if (isDiscarded && item.event === 'snapshot') this.gap();
+          else if (isDiscarded && item.event === 'presence' && this.#error) this.#isPresenceDue = true;
+          else if (!this.#isMuted || item.event === 'closed') this.#events.call(item.event, item.value);
           if (item.event === 'gap' && this.wantsSnapshot) this.#owner.loadSnapshot?.();
           continue;
         }
@@ -372,13 +395,16 @@ export class SubscriptionState {
               data,
               from: { id: sender, user },
             };
-            if (!this.#isMuted && listeners.has(listener)) this.#events.run(type, listener.handler, message, index);
+            if (this.#discarded?.has(item)) this.gap();
+            else if (!this.#isMuted && listeners.has(listener))
+              this.#events.run(type, listener.handler, message, index);
           } catch (error) {
             this.#owner.failed(error, `reading a message of type ${type}`);
           }
         }
       }
     }
+    this.#batch = [];
     this.#isDraining = false;
   }
 

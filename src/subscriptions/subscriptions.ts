@@ -66,6 +66,8 @@ export class Subscriptions {
   #stopMoveTimer: (() => void) | undefined;
   /** The latest connection. */
   #line: Line | undefined;
+  /** Calls from this number on were made after `reconnect()`, for the user of the next connection. */
+  #nextUserCall = Infinity;
 
   constructor(private readonly host: Host) {
     this.calls = new Calls(host.clock, (number) => this.#entries.get(number)?.isReady === true);
@@ -143,11 +145,11 @@ export class Subscriptions {
     const { calls } = this;
     if (this.#line && this.#line.user !== line.user) {
       const error = new GossipError('ERR_REFUSED', 'the user changed before the call was confirmed');
-      calls.fail(error, ({ kind }) => kind !== 'subscribe');
-      // What the application has loaded and received was meant for the previous user.
-      for (const { state } of this.#entries.values()) if (state.position) state.gap();
+      calls.fail(error, ({ kind, call }) => kind !== 'subscribe' && call < this.#nextUserCall);
+      for (const { state } of this.#entries.values()) if (state.position) state.changeUser();
     }
     this.#line = line;
+    this.#nextUserCall = Infinity;
     this.#selected = 0;
     this.interrupt();
     for (const entry of this.#entries.values()) {
@@ -156,6 +158,12 @@ export class Subscriptions {
       if (!entry.call) this.#subscribe(entry);
     }
     calls.begin(line);
+  }
+
+  /** The application has given up the connection, and the next one may have another user. */
+  discard(): void {
+    this.#nextUserCall = this.calls.nextNumber;
+    for (const { state } of this.#entries.values()) state.discard();
   }
 
   /** The previous connection no longer delivers, and the next one is expected to soon. */

@@ -126,6 +126,8 @@ test('disconnect ends all connections of a user at once', async () => {
     [false, false],
     0,
   ]);
+  await w.h.clock.advance(1000);
+  expect(tabs.map(({ status }) => status)).toEqual(['refused', 'refused']);
 });
 
 test('subscriptions have limits with clear refusals', async () => {

@@ -15,6 +15,7 @@ import { crash } from './conditions.js';
 import { HIDDEN_TIMER_MS, openPages } from './platform/page.js';
 import { simulate } from './simulate.js';
 import { ChannelTraffic } from './workloads/channels.js';
+import { Logins, USERS } from './workloads/logins.js';
 
 const each = seeded();
 const price = defineMessage<string>('price');
@@ -172,4 +173,18 @@ each('navigation swaps 80 subscriptions, also in quick succession', 3, async (se
   const gateway = { expose: [price, defineMessage('chat')] };
   expect(await scenario(seed, faults, { clients: 1, leaves: 0, gateway })).toEqual([]);
   warn.mockClear();
+});
+
+each('users log in and out, and see only their own notices', 3, async (seed) => {
+  const faults = async (app: Application) => {
+    const logins = app.workload(Logins);
+    for (let step = 0; step < 20; step++) {
+      const user = [...USERS, undefined][app.random.below(USERS.length + 1)];
+      await logins.change(app.pick(app.browsers), user, app.random.below(2) ? app.pick(app.servers) : undefined);
+      if (step % 5 === 4) resetConnections(app.pick(app.browsers));
+      await app.sleep(app.random.below(2) ? 5 : 3000);
+    }
+    for (const browser of app.browsers) await logins.change(browser, USERS[0]);
+  };
+  await simulate(seed, faults, { servers: 2, clients: 3, leaves: 0, workloads: [Logins] });
 });

@@ -1,4 +1,5 @@
 /** A gateway with channels in a Durable Object. The worker before it runs the scenario for `?gateway=URL`. */
+import { connect } from '../../../src/client/index.js';
 import {
   type HibernatableSocket,
   type HibernatingWebSockets,
@@ -7,6 +8,9 @@ import {
 } from '../../../src/transport/websocket/hibernation.js';
 import { runScenario } from '../../client/scenario.js';
 import { startScenarioGateway } from '../../client/scenario-gateway.js';
+
+// workerd does not start if this uses a timer, randomness or an AbortController.
+connect('/gossip').on('status', () => {});
 
 export class Member {
   #sockets: HibernatingWebSockets | undefined;

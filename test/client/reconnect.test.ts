@@ -1,0 +1,151 @@
+/** Logins and logouts without a new client. */
+import { expect, test } from 'vitest';
+import { connect, defineMessage } from '../../src/client/index.js';
+import type { GatewayInput } from '../../src/gateway/gateway.js';
+import { code } from '../support/cluster-harness.js';
+import { ask, chat, clientWorld, record } from './world.js';
+
+/** A client whose ticket is `login.user`. Its pauses are the longest possible. */
+async function start(user: string, options: GatewayInput = {}) {
+  const w = await clientWorld(1, options);
+  const login = { user };
+  const client = w.client('', 0, { ticket: () => login.user, random: () => 0.99 });
+  const logIn = (next: string) => {
+    login.user = next;
+    return client.reconnect();
+  };
+  return { w, client, login, logIn, ...w.servers[0] };
+}
+
+test('connects at once from every status but closed', async () => {
+  const { w, client, logIn } = await start('');
+  await expect(w.wait(logIn(''), 100)).rejects.toEqual(code('ERR_REFUSED'));
+  const seen: unknown[] = [];
+  for (const user of ['ada', 'ben']) {
+    seen.push(client.status);
+    await w.wait(logIn(user), 100);
+    seen.push(client.user);
+  }
+  client.route.to = undefined;
+  client.route.socket.terminate();
+  await w.h.clock.advance(30_000);
+  client.route.to = 0;
+  seen.push(client.status);
+  await w.wait(Promise.all([logIn('cyd'), logIn('dan')]), 100);
+  expect([...seen, client.user]).toEqual(['refused', 'ada', 'connected', 'ben', 'reconnecting', 'dan']);
+  await w.wait(client.close());
+  await expect(logIn('ada')).rejects.toEqual(code('ERR_CLOSED'));
+});
+
+test('fails earlier calls, and sends later ones as the new user', async () => {
+  const { w, client, logIn, cluster, channels } = await start('ada');
+  cluster.handle(ask, ({ data, from }) => (data === 'hang' ? new Promise(() => {}) : from.user));
+  const heard: unknown[] = [];
+  (await w.wait(channels.subscribe('room'))).on(chat, ({ data, from }) => heard.push(`${from.user}: ${data}`));
+  const room = await w.wait(client.subscribe('room'));
+  const sent = client.request(ask, 'hang').catch((error) => error.code);
+  await w.h.clock.advance(100);
+  const unsent = client.publish('other', chat, 'early').catch((error) => error.code);
+  const results = await w.wait(
+    Promise.all([logIn('ben'), sent, unsent, client.request(ask, null), room.publish(chat, 'late')]),
+  );
+  await w.h.clock.advance(100);
+  expect([results.slice(1, 4), heard]).toEqual([['ERR_UNREACHABLE', 'ERR_REFUSED', 'ben'], ['ben: late']]);
+});
+
+test('a later change of user fails the calls after an earlier reconnect', async () => {
+  const { w, client, login, logIn } = await start('ada');
+  await w.wait(logIn('ada'));
+  login.user = 'ben';
+  client.route.socket.terminate();
+  await w.h.clock.advance(10);
+  await expect(w.wait(client.request(ask, null))).rejects.toEqual(code('ERR_REFUSED', /user changed/));
+});
+
+test('the same user resumes without a gap', async () => {
+  const { w, client, logIn, channels } = await start('ada');
+  const seen = record(await w.wait(client.subscribe('room')));
+  await w.wait(Promise.all([logIn('ada'), channels.publish('room', chat, 1)]));
+  await w.h.clock.advance(100);
+  expect(seen).toEqual([1]);
+});
+
+test('a gap replaces messages and presence that wait for a schema', async () => {
+  const { w, client, logIn, channels } = await start('ada');
+  const validate = (value: unknown) =>
+    new Promise<{ value: unknown }>((done) => w.h.clock.schedule(500, () => done({ value })));
+  const slow = defineMessage('chat', { '~standard': { version: 1, vendor: 'test', validate } });
+  const room = await w.wait(client.subscribe('room'));
+  const seen: unknown[] = [];
+  room.on(slow, ({ data }) => seen.push(data));
+  for (const event of ['gap', 'presence'] as const) room.on(event, () => seen.push(event));
+  for (const n of [1, 2]) await w.wait(channels.publish('room', chat, n));
+  await w.wait(w.client('ben').subscribe('room', { presence: 1 }));
+  await w.h.clock.advance(100);
+  await expect(w.wait(logIn(''))).rejects.toEqual(code('ERR_REFUSED'));
+  await w.h.clock.advance(2000);
+  expect(new Set(seen.splice(0))).toEqual(new Set(['gap']));
+  await w.wait(logIn('ada'));
+  await w.h.clock.advance(2000);
+  expect(seen).toEqual(['presence']);
+});
+
+test("the next user gets nothing that waited for the former's snapshot", async () => {
+  const { w, client, login, channels } = await start('ada', {
+    snapshot: ({ user }) => (user === 'ada' ? new Promise(() => {}) : user),
+    authorizeChannel: ({ user }) => ({ read: true, presence: user !== 'ben' }),
+  });
+  await w.wait(w.client('cyd').subscribe('room', { presence: 1 }));
+  const room = await w.wait(client.subscribe('room'));
+  const seen = record(room);
+  room.on('snapshot', (user) => seen.push(user));
+  await w.h.clock.advance(100);
+  await w.wait(channels.publish('room', chat, 'for ada'));
+  await w.h.clock.advance(100);
+  expect([seen, room.users().size]).toEqual([[], 1]);
+  login.user = 'ben';
+  client.route.socket.terminate();
+  await w.h.clock.advance(2000);
+  expect([new Set(seen), room.users().size]).toEqual([new Set(['ben', 'GAP']), 0]);
+});
+
+test('a guest who logs in gets the inbox and denied channels', async () => {
+  const { w, client, logIn, channels } = await start('', {
+    authorize: ({ ticket }) => !ticket || { user: ticket },
+    authorizeChannel: ({ user }) => !!user,
+  });
+  const seen: unknown[] = [];
+  client.on(chat, ({ data }) => seen.push(data));
+  await expect(w.wait(client.subscribe('room'))).rejects.toEqual(code('ERR_REFUSED'));
+  const notify = () => Promise.all(['ada', 'ben'].map((user) => channels.sendToUser(user, chat, user)));
+  await w.wait(logIn('ada').then(notify));
+  const closed = record(await w.wait(client.subscribe('room')));
+  for (const user of ['ben', '']) {
+    await w.h.clock.advance(1000);
+    await w.wait(logIn(user).then(notify));
+  }
+  await w.h.clock.advance(100);
+  expect([seen.slice(0, 1), new Set(seen.slice(1)), closed.at(-1)]).toEqual([
+    ['ada'],
+    new Set(['ben']),
+    'CLOSED ERR_REFUSED',
+  ]);
+});
+
+test('clients and leaves are back within a second of a disconnect', async () => {
+  const { w, client, gateway } = await start('ada');
+  const { channels } = await w.leaf('ada');
+  const rooms = await w.wait(Promise.all([client, channels].map((one) => one.subscribe('room'))));
+  for (let round = 0; round < 3; round++) {
+    await w.wait(gateway.disconnect({ user: 'ada' }));
+    await w.h.clock.advance(1000);
+    expect(rooms.map(({ receiving }) => receiving)).toEqual([true, true]);
+  }
+  expect(client.route.connections).toBe(4);
+});
+
+test('an HTTP origin is answered with a whole WebSocket URL', () => {
+  expect(() => connect('http://host:3000')).toThrow('ws://host:3000/gossip');
+  expect(() => connect('https://host/')).toThrow('wss://host/gossip');
+  expect(() => connect('https://host/live')).toThrow('wss://host/live');
+});
