@@ -50,7 +50,10 @@ export interface ChannelHandle extends ChannelState {
    * It waits for the subscription, rejects if that fails, and resolves when the gateway has confirmed the message.
    */
   publish<T, Input = T>(message: MessageType<T, Input>, data: Input): Promise<void>;
-  /** Subscribes again if the channel is `closed`. This also happens after each reconnect. */
+  /**
+   * Subscribes again if the channel is `closed`, as also happens after each reconnect. A client that is not
+   * connected connects at once. To change the user of a connected client, call `client.reconnect()`.
+   */
   retry(): void;
 }
 
@@ -107,6 +110,16 @@ function useProvided(): Provided {
   const provided = useContext(Context);
   if (!provided) throw new TypeError('the hooks of isogossip/react must be used inside <GossipProvider>');
   return provided;
+}
+
+/** Adds a handler, unless its source is closed. @returns a function that removes it. */
+function unlessClosed(add: () => (() => void) | undefined): () => void {
+  try {
+    return add() ?? nothing;
+  } catch (error) {
+    if ((error as GossipError).code === 'ERR_CLOSED') return nothing;
+    throw error;
+  }
 }
 
 /** Keeps the value of the last committed render. */
@@ -192,7 +205,7 @@ export function useStatus(): ConnectionState {
  * ```
  */
 export function useChannel(name: string | undefined): ChannelHandle {
-  const { shared } = useProvided();
+  const { client, shared } = useProvided();
   const visit = useVisit(shared, name);
   const read = () => visit.away ?? shared?.find(name)?.state ?? SUBSCRIBING;
   const state = useShared(shared, name, read, SUBSCRIBING, visit);
@@ -207,9 +220,13 @@ export function useChannel(name: string | undefined): ChannelHandle {
         published.then(release, release);
         return published;
       },
-      retry: () => shared?.find(name)?.retry(),
+      retry() {
+        // `useStatus` shows a failure. A hand-written client may lack the method.
+        if (client?.status !== 'connected') client?.reconnect?.().catch(nothing);
+        shared?.find(name)?.retry();
+      },
     }),
-    [shared, name],
+    [client, shared, name],
   );
   return useMemo(() => ({ ...state, ...actions }), [state, actions]);
 }
@@ -234,8 +251,13 @@ export function useMessage<T>(
   message: MessageType<T>,
   handler: (message: Publication<T>) => unknown,
 ): void;
-/** For a leaf: calls the latest `handler` for each broadcast or direct message of a type. */
+/**
+ * Calls the latest `handler` for each broadcast or direct message of a type at a leaf, or for each message of
+ * `sendToUser` at a client. There it gets a `Publication`, whose `from` has only `id` and `user`.
+ */
 export function useMessage<T>(message: MessageType<T>, handler: (message: Message<T>) => unknown): void;
+/** The same, for a client's handler that names its parameter's type. */
+export function useMessage<T>(message: MessageType<T>, handler: (message: Publication<T>) => unknown): void;
 export function useMessage(...args: unknown[]): void {
   const inChannel = args.length > 2;
   const [name, message, handler] = (inChannel ? args : [undefined, ...args]) as [
@@ -244,7 +266,6 @@ export function useMessage(...args: unknown[]): void {
     (message: unknown) => unknown,
   ];
   const { client, cluster, shared } = useProvided();
-  if (client && !inChannel) throw new TypeError('with a client, call useMessage(channel, type, handler)');
   const latest = useLatest({ message, handler });
   const visit = useVisit(shared, name);
   // The definition may be a new object in each render.
@@ -252,6 +273,7 @@ export function useMessage(...args: unknown[]): void {
   // biome-ignore lint/correctness/useExhaustiveDependencies: `key` stands for the definition.
   useEffect(() => {
     const call = (received: unknown) => latest.current.handler(received);
+    if (!inChannel && client) return unlessClosed(() => client.on(latest.current.message, call));
     if (!inChannel) return cluster?.on(latest.current.message, call);
     if (!shared || name === undefined) return;
     const { channel, release } = shared.hold(name, visit);
@@ -261,7 +283,7 @@ export function useMessage(...args: unknown[]): void {
       stop();
       release();
     };
-  }, [cluster, shared, inChannel, name, key, latest, visit]);
+  }, [client, cluster, shared, inChannel, name, key, latest, visit]);
 }
 
 /**
@@ -355,17 +377,7 @@ export function useMembers({ state = 'alive' }: { state?: MemberState } = {}): r
  * ```
  */
 export function useStore<T = unknown>(store: Store | undefined, key: string): T | undefined {
-  const subscribe = useCallback(
-    (notify: () => void) => {
-      try {
-        return store?.watch(key, notify) ?? nothing;
-      } catch (error) {
-        // A closed store keeps its last values.
-        if ((error as GossipError).code === 'ERR_CLOSED') return nothing;
-        throw error;
-      }
-    },
-    [store, key],
-  );
+  // A closed store keeps its last values.
+  const subscribe = useCallback((notify: () => void) => unlessClosed(() => store?.watch(key, notify)), [store, key]);
   return useSyncExternalStore(subscribe, () => store?.get<T>(key), nothing);
 }

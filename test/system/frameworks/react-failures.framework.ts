@@ -35,7 +35,12 @@ function createPage(props: GossipProviderProps, presence?: string) {
   }
   const show = (...names: string[]) =>
     flushSync(() => root.render(h(GossipProvider, props, ...names.map((name) => h(Row, { key: name, name })))));
-  return { rows, received, show };
+  function Inbox() {
+    useMessage(chat, ({ data }) => received.push(data));
+    return null;
+  }
+  const showInbox = () => flushSync(() => root.render(h(GossipProvider, props, h(Inbox))));
+  return { rows, received, show, showInbox };
 }
 
 function database() {
@@ -145,4 +150,53 @@ test('a full presence list costs no messages', async () => {
   await channels.publish('room', chat, 'hello');
   await w.h.clock.advance(1000);
   expect([rows.room?.receiving, received]).toEqual([true, ['hello']]);
+});
+
+test('retry connects a refused client at once, as the next user', async () => {
+  const w = await clientWorld(1);
+  let user = 'ada';
+  const client = w.client('', 0, { ticket: () => user, random: () => 0.99 });
+  const { rows, show } = createPage({ client });
+  show('room');
+  await w.h.until(() => rows.room?.receiving === true, 1000);
+  user = '';
+  await w.wait(w.servers[0].gateway.disconnect({ user: 'ada' }));
+  await w.h.until(() => client.status === 'refused', 1000);
+  user = 'ben';
+  rows.room?.retry();
+  await w.h.until(() => rows.room?.receiving === true, 500);
+  expect([client.user, rows.room?.gaps]).toEqual(['ben', 1]);
+});
+
+test("retry keeps a guest's connection, and a login opens the channel", async () => {
+  const w = await clientWorld(1, {
+    authorize: ({ ticket }) => !ticket || { user: ticket },
+    authorizeChannel: ({ user }) => !!user,
+  });
+  let user = '';
+  const client = w.client('', 0, { ticket: () => user });
+  const { rows, show } = createPage({ client });
+  show('room');
+  await w.h.until(() => rows.room?.status === 'closed', 1000);
+  rows.room?.retry();
+  await w.h.clock.advance(1000);
+  expect([rows.room?.status, client.route.connections]).toEqual(['closed', 1]);
+  user = 'ada';
+  await w.wait(client.reconnect());
+  await w.h.until(() => rows.room?.receiving === true, 500);
+});
+
+test("useMessage without a channel gets the user's messages while mounted", async () => {
+  const w = await clientWorld(1);
+  const client = w.client('ada');
+  const { received, show, showInbox } = createPage({ client });
+  for (const [text, render] of Object.entries({ mounted: showInbox, unmounted: show })) {
+    render();
+    await w.wait(client.whenReady());
+    await w.wait(w.servers[0].channels.sendToUser('ada', chat, text));
+    await w.h.clock.advance(100);
+  }
+  await w.wait(client.close());
+  showInbox();
+  expect(received).toEqual(['mounted']);
 });
