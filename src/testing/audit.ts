@@ -15,7 +15,7 @@ import type { Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
 import { Core } from '../protocol/member.js';
 
-/** So many delivered messages are remembered. */
+/** The number of delivered messages that are remembered. */
 const KEPT = 20_000;
 /** Only the start and the end of a payload are hashed. Messages with the same hash are counted together. */
 const HASHED_BYTES = 128;
@@ -41,7 +41,7 @@ interface Account {
 interface Series {
   readonly origin: number;
   readonly hashes: number[];
-  /** By receiver: the index of the first broadcast that it is owed, and of the next. */
+  /** By receiver: the index of the first broadcast that it must get, and of the next one expected. */
   readonly places: Map<number, { readonly first: number; next: number }>;
 }
 
@@ -75,7 +75,7 @@ export class Audit {
     return effects;
   }
 
-  /** @param isStreamed - a stream has taken it. Otherwise it is best-effort. */
+  /** @param isStreamed - a stream accepted the message. Otherwise it is best-effort. */
   #sent(from: Party, input: Extract<Input, { type: 'send' }>, isStreamed: boolean): void {
     const to = this.indexOf(input.to);
     const key = `${from.index} ${to} ${hash(input)}`;

@@ -12,26 +12,26 @@ import { Silence } from './silence.js';
 import { Trace } from './trace.js';
 import { ackBytes, countConnection, datagramBytes, reliableBytes, sumOf, type Traffic } from './traffic.js';
 
-/** A dial without an answer fails after this time. Source: TCPDeadline of the Go library. */
+/** A dial times out after this long. Source: TCPDeadline of the Go library. */
 const DIAL_TIMEOUT_MS = 2000;
 /** A shared connection without traffic is closed after this time. Source: as the socket transport. */
 const IDLE_CLOSE_MS = 300_000;
 
-/** The clock of a simulation, and the frames that are under way. */
+/** The simulated transport. It holds the virtual clock and the frames in flight. */
 export class Carrier {
   nowMs = 0;
   readonly trace = new Trace();
   readonly #queue = new EventQueue();
   readonly #places = new Map<string, Place>();
-  /** By number. */
+  /** By member number. */
   readonly #everyone = new Map<number, Place>();
-  /** By pair of places, the lower number first: when their shared connection will have been idle for too long. */
+  /** By pair of hosts, the lower number first: the idle deadline of their shared connection. */
   readonly #connections = new Deadlines();
-  /** By direction: connections that carry nothing, because the path is cut. */
+  /** By direction: connections that are stalled because the path is blocked. */
   readonly #silent = new Map<number, Silence>();
   /** Directions in which the next frame opens a new connection. */
   readonly #renewed = new Set<number>();
-  /** By place: until when its proxy is or was down. */
+  /** By host: when the latest outage of its proxy ends. */
   readonly #proxies = new Map<number, number>();
   /** The connections of leaves. */
   readonly #lines = new Set<Line>();
@@ -69,7 +69,7 @@ export class Carrier {
     this.#queue.take()?.happen(this.nowMs);
   }
 
-  /** The place that listens at an address. */
+  /** The host that listens at an address. */
   placeAt(address: string): Place | undefined {
     return this.#places.get(address);
   }
@@ -88,12 +88,12 @@ export class Carrier {
     this.#places.delete(address);
   }
 
-  /** The traffic of all places. */
+  /** The total traffic of all hosts. */
   get total(): Traffic {
     return sumOf([...this.#everyone.values()].map(({ traffic }) => traffic));
   }
 
-  /** Sends one frame. `done` is called when the carrier has taken it or has failed. */
+  /** Sends one frame. `done` is called when the transport has accepted it, or with an error. */
   send(
     from: Place,
     fromAddress: string,
@@ -137,7 +137,7 @@ export class Carrier {
         );
       return;
     }
-    /** An open connection takes a frame even when the path is cut. */
+    /** An open connection accepts a frame even when the path is blocked. */
     const held = (): boolean => {
       const place = this.#places.get(to);
       const silence = place && this.#silence(from, to, place, frame.length);
@@ -167,8 +167,8 @@ export class Carrier {
   }
 
   /**
-   * Restarts the proxy in front of a place. It closes all connections, with the frames in them. For
-   * `forMs` it accepts new ones, discards their frames and closes them. Datagrams pass.
+   * Restarts the proxy in front of a host. It closes all connections, with the frames in them. For `forMs` it accepts
+   * new ones, discards their frames and closes them. Datagrams pass.
    */
   restartProxy(place: Place, address: string, forMs: number): void {
     const untilMs = Math.max(this.nowMs + forMs, this.#proxies.get(place.index) ?? 0);
@@ -194,7 +194,7 @@ export class Carrier {
     place.receive(frame, { reliable: true, mayWait: true });
   }
 
-  /** The state of an open connection that carries nothing; `undefined` when there is none. */
+  /** Returns the state of an open connection that is stalled, or `undefined` if there is none. */
   #silence(from: Place, to: string, place: Place, bytes: number): Silence | undefined {
     const key = pairOf(from.index, place.index);
     const known = this.#silent.get(key);
@@ -235,13 +235,13 @@ export class Carrier {
     );
   }
 
-  /** Makes the next frames use a new connection, as soon as the path carries one. */
+  /** Makes later frames use a new connection, as soon as the path allows one. */
   renew(from: Place, to: string): void {
     const place = this.#places.get(to);
     if (place) this.#renewed.add(pairOf(from.index, place.index));
   }
 
-  /** Sends one frame on a connection of its own, and waits for the frame that answers it. */
+  /** Sends one frame on a dedicated connection, and waits for the response. */
   exchange(
     from: Place,
     to: string,
@@ -283,7 +283,7 @@ export class Carrier {
     });
   }
 
-  /** A process has died. Its peers notice that, unless its machine is off as well. */
+  /** Closes the connections of a dead process. Its peers notice, unless its host is down too. */
   broken(address: string, place: Place): void {
     for (const line of this.#lines) line.died(place);
     if (place.process === 'silent') return;
@@ -304,7 +304,7 @@ export class Carrier {
     }
   }
 
-  /** Whether anything gets from one place to another now. */
+  /** Whether traffic can currently pass from one host to another. */
   passes(from: Place, to: Place): boolean {
     return this.network.passes(from.index, to.index, this.nowMs);
   }
@@ -350,7 +350,7 @@ export class Carrier {
     from.traffic.reliableBytes += reliableBytes(frame);
   }
 
-  /** When so many bytes arrive on a connection. */
+  /** Returns the arrival time of `bytes` bytes that are sent on a connection now. */
   reliableAtMs(from: Place, to: Place, bytes: number): number {
     const waitMs = this.#wait(from, to.index, bytes, false) ?? 0;
     return this.network.reliableAtMs(from.index, to.index, this.nowMs + waitMs);
@@ -367,7 +367,7 @@ export class Carrier {
 
   /**
    * Dials and delivers a frame. The dial is refused when no process listens, and times out when nothing answers.
-   * @param held - called when the path was cut meanwhile. True: an open connection keeps the frame.
+   * @param held - called if the path was blocked meanwhile. Returns true if an open connection keeps the frame.
    */
   #connect(
     from: Place,
@@ -407,7 +407,7 @@ export class Carrier {
   }
 }
 
-/** One number for two places in any order. */
+/** A key for an unordered pair of hosts. */
 function pairBetween(a: Place, b: Place): number {
   return pairOf(Math.min(a.index, b.index), Math.max(a.index, b.index));
 }
@@ -421,7 +421,7 @@ class Once implements Scheduled {
   }
 }
 
-/** One copy of a datagram that is under way. */
+/** One copy of a datagram that is in flight. */
 class DatagramArrival implements Scheduled {
   constructor(
     private readonly carrier: Carrier,

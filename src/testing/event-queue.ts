@@ -1,6 +1,6 @@
 /**
- * The events of a simulation, earliest first. Events with the same time come in the order in which they were added. A
- * run has millions of them, so this is a heap of numbers beside a list, and makes no object for an entry.
+ * A priority queue of simulation events, earliest first. Events with the same time keep their insertion order. A run
+ * has millions of events, so the heap uses parallel arrays and allocates no object per entry.
  */
 
 /** An event of the simulation. */
@@ -9,14 +9,14 @@ export interface Scheduled {
   happen(atMs: number): void;
 }
 
-/** The children of one entry. With four, the heap is flatter than with two, and an entry is moved less often. */
+/** Children per heap node. Four make the heap flatter than two, so entries move less often. */
 const WIDTH = 4;
 
 export class EventQueue {
   #size = 0;
   #added = 0;
   #atMs = new Float64Array(1024);
-  /** The numbers of the entries, in the order in which they were added. */
+  /** Insertion sequence numbers, which break ties. */
   #numbers = new Float64Array(1024);
   readonly #what: (Scheduled | undefined)[] = [];
 

@@ -1,6 +1,6 @@
 /**
- * Both ends of a simulated leaf's connection, as sockets and sessions are for real members. The gateway's end accepts
- * every leaf, because admission is not a part of the protocol.
+ * Both ends of a simulated leaf's connection, in place of real sockets and sessions. The gateway's end accepts every
+ * leaf, because admission is not part of the protocol.
  */
 
 import { GossipError } from '../base/errors.js';
@@ -27,10 +27,10 @@ export interface EndOwner extends LinePlace {
   indexOf(id: MemberId): number;
 }
 
-/** A leaf counts as slow when this part of its queue is in use. Source: as a real gateway's sessions. */
+/** A leaf is slow when its queue exceeds the limit divided by this. Source: as a real gateway's sessions. */
 const SLOW_SHARE = 16;
 const QUEUE_BYTES_MAX = 4 * 1024 * 1024;
-/** The limits that leaves are told. Source: a real gateway's defaults. */
+/** The limits that are announced to leaves. Source: a real gateway's defaults. */
 const TERMS = { messages: 200, bytes: QUEUE_BYTES_MAX, payloadBytesMax: 1024 * 1024, metadataBytesMax: 16 * 1024 };
 
 /** The leaf's end. */
@@ -187,7 +187,7 @@ export class GatewayEnd {
     this.owner.input({ type: 'leaf', event });
   }
 
-  /** Tells the core after its present call, not within it. */
+  /** Delivers an event to the core after its current call returns. */
   #soon(event: LeafEvent): void {
     const { life } = this.owner;
     this.owner.carrier.at(0, () => {

@@ -1,5 +1,5 @@
 /**
- * A connection between a leaf and its gateway. Frames arrive in order, as fast as the leaf's link takes them. While the
+ * A connection between a leaf and its gateway. Frames arrive in order, at the bandwidth of the leaf's link. While the
  * path is cut, they wait as with TCP. An end notices only a closed connection, or a process that has restarted.
  */
 import type { Place } from './place.js';
@@ -20,20 +20,20 @@ export interface LineEnd {
   frame(frame: Uint8Array): void;
   /** The other side has closed the connection. */
   closed(): void;
-  /** Fewer bytes wait than before. */
+  /** The send queue has shrunk. */
   drained?(): void;
 }
 
-/** How many bytes a suspended process receives before others wait. Source: guess, a usual socket buffer. */
+/** The bytes that a suspended process can receive before senders block. Source: guess, a usual socket buffer. */
 const WINDOW_BYTES = 64 * 1024;
-/** The pause before a frame is tried again. Source: RTO_min of Linux. */
+/** The delay before a frame is retransmitted. Source: RTO_min of Linux. */
 const RETRY_MS = 200;
 
 /** The network that a line runs over. */
 interface Path {
-  /** Whether anything gets from one place to another now. */
+  /** Whether traffic can currently pass from one host to another. */
   passes(from: Place, to: Place): boolean;
-  /** When so many bytes arrive. */
+  /** Returns the arrival time of `bytes` bytes that are sent now. */
   reliableAtMs(from: Place, to: Place, bytes: number): number;
   at(delayMs: number, run: () => void): void;
   runAt(atMs: number, run: () => void): void;
@@ -48,7 +48,7 @@ interface Way {
   from: LinePlace;
   to: LinePlace;
   end: LineEnd;
-  /** The lives of both processes when the line was opened. */
+  /** The restart counts of both processes when the line was opened. */
   lives: [number, number];
   /** `undefined` is the end of the connection. */
   queue: (Uint8Array | undefined)[];
@@ -78,7 +78,7 @@ export class Line {
     return this.#open;
   }
 
-  /** Bytes that a place has sent and its link has not taken. */
+  /** The bytes in one end's send queue. */
   queuedBytes(from: LinePlace): number {
     return this.#way(from).queuedBytes;
   }
@@ -111,7 +111,7 @@ export class Line {
     }
   }
 
-  /** A process has died. Its machine closes the line, unless it is off as well. */
+  /** Closes the line if it belongs to this dead process, unless the host is down too. */
   died(place: Place): void {
     if (place.process !== 'silent' && this.#ways.some(({ from }) => from === place)) this.close(place as LinePlace);
   }
@@ -131,7 +131,7 @@ export class Line {
     path.at(held ? RETRY_MS : (bytes / Math.min(from.bytesPerS, to.bytesPerS)) * 1000, () => {
       way.busy = false;
       if (!held && way.queue.length > 0) this.#deliver(way, way.queue.shift());
-      // The machine is off, and nothing will take these frames.
+      // The host is down, so these frames can never be delivered.
       if (to.process === 'silent' && to.life !== way.lives[1]) return;
       this.#pump(way);
     });
@@ -143,7 +143,7 @@ export class Line {
     way.queuedBytes -= bytes;
     if (this.#open) this.#way(to).end.drained?.();
     this.path.runAt(this.path.reliableAtMs(from, to, frame ? reliableBytes(frame) : 0), () => {
-      // A new process does not have this connection, and its machine says so.
+      // A restarted process does not know this connection, so its host resets it.
       if (to.life !== lives[1]) {
         if (this.#open && to.process !== 'silent' && from.life === lives[0]) this.#reset(way);
         return;

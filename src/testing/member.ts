@@ -47,10 +47,10 @@ export interface MemberOwner {
   lost(loss: Loss): void;
 }
 
-/** A drifting clock may be too low by this, because of rounding. */
+/** The rounding error that is tolerated in a drifting clock. */
 const ROUNDING_MS = 1e-6;
 const TICK: Input = { type: 'tick' };
-/** Frames that wait for a suspended process before datagrams are lost. Source: guess, an ordinary socket buffer. */
+/** Frames queued for a suspended process before datagrams are dropped. Source: guess, an ordinary socket buffer. */
 const INBOX_MAX = 512;
 
 export class SimulatedMember implements EndOwner, Scheduled {
@@ -67,7 +67,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   readonly log: Extract<Effect, { type: 'log' }>[] = [];
   /** By error code: frames that could not be decoded. */
   readonly refused = new Map<string, number>();
-  /** When the member will check its timers. The next time is the last one. */
+  /** The times of the scheduled timer checks, the earliest last. */
   readonly #ticksMs: number[] = [];
   #shownMs = 0;
   #suspended = false;
@@ -129,7 +129,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     return this.#gatewayEnd?.size ?? 0;
   }
 
-  /** Sends its leaves to other gateways, and serves them until they are there. */
+  /** Asks its leaves to move to other gateways, and serves them until they have moved. */
   handOver(): void {
     this.input({ type: 'leaf', event: { kind: 'hand-over' } });
   }
@@ -173,7 +173,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     this.config = { ...this.config, epochMs };
   }
 
-  /** Ends the process without a farewell. */
+  /** Ends the process without a leave message. */
   crash(how: 'killed' | 'silent'): void {
     const { carrier } = this.owner;
     if (this.process !== 'running') return;
@@ -230,7 +230,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     return this.shared ? this.shared.peek(id) : this.core.members.get(id);
   }
 
-  /** Hands an input to the core and carries out the effects. */
+  /** Passes an input to the core and executes the effects. */
   input(input: Input): void {
     if (this.process !== 'running') return;
     const { core } = this;
@@ -240,7 +240,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     if (core.left) this.crash('killed');
   }
 
-  /** Hands over a call of the application, and reports its result. */
+  /** Passes an application call to the core. The returned outcome is updated when it settles. */
   ask(input: (ref: number) => Input): Outcome {
     const ref = ++this.#ref;
     const outcome: Outcome = {
@@ -505,7 +505,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     }
   }
 
-  /** What to do when the carrier has taken a frame or has failed. */
+  /** Returns the callback for when the transport accepts a frame or fails. */
   #taken(
     outcome: Outcome | undefined,
     address: string,

@@ -1,6 +1,6 @@
 /**
- * The model of a network. It decides how long a frame takes, whether it arrives, how often, and with which damage. It
- * knows places by their numbers, and moves no frames itself.
+ * The network model. It decides whether a frame is delayed, lost, duplicated or corrupted. It identifies hosts by
+ * number, and moves no frames itself.
  */
 
 import { type Kinds, readOptions } from '../base/read-options.js';
@@ -95,15 +95,15 @@ const HELD_BACK_MS = 100;
 /** A lost segment is sent again after this time. Source: RTO_min of Linux. */
 const RETRANSMIT_MS = 200;
 
-/** Above the highest number of a place. */
+/** An upper bound for host numbers. */
 const PLACES = 0x400_0000;
 
-/** One number for two places in their order. */
+/** A key for an ordered pair of hosts. */
 export function pairOf(from: number, to: number): number {
   return from * PLACES + to;
 }
 
-/** The places of a pair. */
+/** The inverse of {@link pairOf}. */
 export function placesOf(pair: number): [from: number, to: number] {
   return [Math.floor(pair / PLACES), pair % PLACES];
 }
@@ -140,7 +140,7 @@ export class Deadlines {
 /** The simulated network. It decides whether and when each frame is delivered. */
 export class Network {
   #options: Required<NetworkOptions>;
-  /** The options of single links: their own ones, and the result with the general ones. */
+  /** Per-link overrides, and the result of merging them with the general options. */
   readonly #links = new Map<number, { own: NetworkOptions; whole: Required<NetworkOptions> }>();
   readonly #cuts = new Set<number>();
   #group = new Map<number, number>();
@@ -150,9 +150,9 @@ export class Network {
   readonly #reliableAtMs = new Deadlines();
   /** By uplink, or by link with a bandwidth of its own: when its queue will be empty. */
   readonly #freeAtMs = new Deadlines();
-  /** By place: the bandwidth of its access link, and when the queue of each direction will be empty. */
+  /** By host: the bandwidth of its access link, and when the queue of each direction will be empty. */
   readonly #throttles = new Map<number, { readonly bytesPerS: number; in: number; out: number }>();
-  /** By place: when all of its queues will be empty. */
+  /** By host: when all of its queues will be empty. */
   readonly #busyUntilMs = new Map<number, number>();
 
   constructor(
@@ -325,8 +325,8 @@ export class Network {
   }
 
   /**
-   * When a reliable frame arrives that is sent at a time. It keeps its order, and is late for each time that it was
-   * lost.
+   * Returns the arrival time of a reliable frame sent at `nowMs`. Frames stay in order, and each loss adds a
+   * retransmission delay.
    */
   reliableAtMs(from: number, to: number, nowMs: number): number {
     const options = this.#of(from, to);
@@ -337,11 +337,11 @@ export class Network {
     const pair = pairOf(from, to);
     const atMs = Math.max(nowMs + delayMs, this.#reliableAtMs.get(pair) ?? 0);
     this.#reliableAtMs.set(pair, atMs, nowMs);
-    // The time itself. A difference would be rounded when it is added again, and one frame could overtake another.
+    // An absolute time. A delay would be rounded when it is added again, which could reorder frames.
     return atMs;
   }
 
-  /** Draws one delay of a link, or of a link with the general options. */
+  /** Samples the delay of a link. Without arguments, it uses the general options. */
   delayMs(from = -1, to = -1): number {
     return this.#delayMs(this.#of(from, to));
   }

@@ -103,7 +103,7 @@ export interface SimulatedGatewayOptions {
   queueBytesMax?: number;
 }
 
-/** The kinds of the simulation's options, for their checks. */
+/** The types of the simulation's options, for validation. */
 export const SIMULATION_KINDS: Kinds<SimulationOptions> = {
   seed: 'number',
   members: 'number',
@@ -120,7 +120,7 @@ export const SIMULATION_KINDS: Kinds<SimulationOptions> = {
   record: 'flag',
 };
 
-/** The kinds of a member's options. */
+/** The types of a member's options. */
 export const MEMBER_KINDS: Kinds<SimulatedMemberOptions & Named> = {
   id: 'text',
   address: 'text',
@@ -138,10 +138,10 @@ export const MEMBER_KINDS: Kinds<SimulatedMemberOptions & Named> = {
 
 const { address: _address, refuseVersion: _refuseVersion, v1: _v1, ...ofBoth } = MEMBER_KINDS;
 
-/** The kinds of a leaf's options. */
+/** The types of a leaf's options. */
 export const LEAF_KINDS: Kinds<SimulatedLeafOptions & Named> = { ...ofBoth, gateways: 'list' };
 
-/** The kinds of a gateway's options. */
+/** The types of a gateway's options. */
 export const GATEWAY_KINDS: Kinds<SimulatedGatewayOptions> = {
   pingIntervalMs: 'positive',
   batchMs: 'positive',

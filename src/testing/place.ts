@@ -2,7 +2,7 @@
 import type { PacketSource } from '../protocol/input.js';
 import type { Traffic } from './traffic.js';
 
-/** A machine that is on or off, and the process on it that runs a member. */
+/** A simulated host, and the process on it that runs a member. */
 export interface Place {
   readonly index: number;
   readonly traffic: Traffic;
@@ -10,11 +10,11 @@ export interface Place {
   process: 'running' | 'killed' | 'silent';
   /** Counts restarts: a frame for an earlier process does not reach the next one. */
   life: number;
-  /** Takes one frame. `answer` is there when the sender waits on the same connection; it is called once. */
+  /** Receives one frame. `answer` is passed if the sender awaits a response on the same connection. Call it once. */
   receive(frame: Uint8Array, source: PacketSource, answer?: (frame: Uint8Array | undefined) => void): void;
   /** Calls `run` when the receive buffer has accepted the frames so far. Absent: the buffer has no limit. */
   whenAccepted?(run: () => void): void;
-  /** Takes a frame that the network has damaged. The member must refuse it. */
+  /** Receives a corrupted frame, which the member must reject. */
   refuse(frame: Uint8Array): void;
   disconnected(address: string): void;
 }

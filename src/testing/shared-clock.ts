@@ -6,13 +6,13 @@ import { EventQueue, type Scheduled } from './event-queue.js';
 const LATE_MS_MAX = 200;
 
 /**
- * Its turns need no timer, so messages arrive while fake timers stand still. Its time stops while the
- * event loop is blocked. Otherwise many members on a slow machine would time out on each other, and
- * their retries would block the event loop for good.
+ * Creates a clock that yields without timers, so messages arrive while fake timers are paused. Its time stops while the
+ * event loop is blocked. Otherwise many members on a slow machine would time out on each other, and their retries would
+ * block the event loop permanently.
  */
 export function sharedClock(): Clock {
   const platform = plainClock();
-  /** The timers by their time. One that has ended stays until it is the first. */
+  /** Timers by deadline. A finished or cancelled one is removed only when it reaches the front. */
   const queue = new EventQueue();
   const pending = new Set<Scheduled>();
   let stoppedMs = 0;

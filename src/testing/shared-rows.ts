@@ -1,7 +1,6 @@
 /**
- * A table of members that thousands of simulated members share. Each has rows of its own only for members that it has
- * changed. So a simulation of ten thousand members can begin with full tables, which would otherwise have a hundred
- * million rows.
+ * A copy-on-write member table. Each simulated member copies only the rows that it changes, so ten thousand members can
+ * start with full tables, which would otherwise need a hundred million rows.
  */
 
 import { GossipError } from '../base/errors.js';
@@ -53,7 +52,7 @@ export function connectCores(machines: readonly Machine[], nowMs: number): Map<M
  * shared ones.
  */
 export class SharedRows extends Map<MemberId, MemberRow> {
-  /** By place in the shared list: the member's own row, or `null` when the member is gone. */
+  /** By index in the shared list: the member's own row, or `null` when the member is gone. */
   readonly #own: (MemberRow | null | undefined)[];
   #gone = 0;
   readonly #natives: MemberRow[];
@@ -74,7 +73,7 @@ export class SharedRows extends Map<MemberId, MemberRow> {
     if (last.id !== self.id) this.#take(list.length - 1, place);
   }
 
-  /** All rows but its own one. When the member changes a shared row, its copy takes the place here. */
+  /** All rows except the member's own. When the member changes a shared row, the copy replaces it here. */
   get natives(): MemberRow[] {
     return this.#natives;
   }
@@ -131,7 +130,7 @@ export class SharedRows extends Map<MemberId, MemberRow> {
     yield* super.values();
   }
 
-  /** Replaces a shared row by a copy. @param at - its place in `natives`. */
+  /** Replaces a shared row by a copy. @param at - its index in `natives`. */
   #take(place: number, at = place): MemberRow {
     const shared = this.list[place] as MemberRow;
     const row = new MemberRow(shared, shared.stateMs, shared.traits);

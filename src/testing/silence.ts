@@ -1,15 +1,15 @@
 /**
- * An open TCP connection on a path that is cut. It keeps what was sent, and repeats it after pauses that double. So it
- * stays silent for a while after the path works again, while a new connection works at once.
+ * An open TCP connection on a blocked path. It buffers what was sent and retransmits with exponential backoff, so it
+ * stays stalled for a while after the path recovers, although a new connection works at once.
  */
 import type { Scheduled } from './event-queue.js';
 
-/** The first and the longest pause, and the number of tries. Source: Linux, RTO_min, RTO_MAX, tcp_retries2. */
+/** The initial and maximum backoff, and the number of attempts. Source: Linux, RTO_min, RTO_MAX, tcp_retries2. */
 const PAUSE_MS = 200;
 const PAUSE_MS_MAX = 120_000;
 const TRIES = 15;
 
-/** The carrier, for one connection. */
+/** The simulated transport, as one connection sees it. */
 export interface SilenceOwner {
   /** Calls `happen` at a time. */
   when(atMs: number, what: Scheduled): unknown;

@@ -67,7 +67,7 @@ export class Simulation {
   readonly carrier: Carrier;
   /** @internal */
   readonly wire: Wire;
-  /** The wire of members that do not speak with Go peers. @internal */
+  /** The wire format of members that do not talk to Go peers. @internal */
   readonly nativeWire: Wire;
   readonly #random: Random;
   readonly #readId = idReader(65_536);
@@ -238,8 +238,8 @@ export class Simulation {
   }
 
   /**
-   * Adds a station, which is part of the network and no member of this library. It must bind its address to the carrier
-   * itself.
+   * Adds a station: a host on the network that does not run this library, such as a simulated Go peer. It must bind its
+   * own address with `carrier.bind()`.
    * @param make - gets an id, a number from 1,000,000 up, a seed and the wall clock at the start.
    * @internal
    */
@@ -257,8 +257,7 @@ export class Simulation {
   }
 
   id(member: number): MemberId {
-    // The comparison comes first, because an array is slow with an index that it cannot have, and this runs for every
-    // frame.
+    // Compare first, because an out-of-range array index is slow, and this runs for every frame.
     return (member >= STATIONS_FROM && this.#stations[member - STATIONS_FROM]) || this.at(member).config.id;
   }
 
@@ -542,7 +541,7 @@ export class Simulation {
   }
 }
 
-/** The kinds of options that are all numbers. */
+/** Declares every option in `defaults` as a number, for validation. */
 function numbers<T extends object>(defaults: T): Kinds<{ [Name in keyof T]?: number }> {
   return Object.fromEntries(Object.keys(defaults).map((name) => [name, 'number'])) as never;
 }

@@ -65,7 +65,7 @@ export function noTraffic(): Traffic {
   };
 }
 
-/** The sum of several. `queuedBytesMax` is the largest of them. */
+/** Adds up traffic counters. For `queuedBytesMax`, it takes the maximum. */
 export function sumOf(parts: readonly Traffic[]): Traffic {
   const sum = noTraffic();
   for (const part of parts) {

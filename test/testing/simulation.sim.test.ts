@@ -1,4 +1,4 @@
-/** What the simulator itself promises: its network's model, clocks that drift, views that are there from the start, figures. */
+/** Tests of the simulator itself: the network model, clock drift, preconnected tables and traffic counters. */
 import { describe, expect, test } from 'vitest';
 import { Random } from '../../src/protocol/random.js';
 import {
@@ -26,7 +26,7 @@ function tripMs(sim: Simulation, from: number, to: number, options = {}): number
 }
 
 describe('links', () => {
-  test('a link has options of its own, one way, until they are taken back', () => {
+  test("a link's options apply one way until they are removed", () => {
     const sim = connected(3);
     sim.network.link(0, 1, { delayMs: 300 });
     expect(tripMs(sim, 0, 1)).toBe(300);
@@ -38,7 +38,7 @@ describe('links', () => {
     expect(tripMs(sim, 0, 1)).toBe(10);
   });
 
-  test('what a link does not say is as everywhere, also when that changes', () => {
+  test('a link inherits unset options, including later changes', () => {
     const sim = connected(2);
     sim.network.link(0, 1, { loss: 1 });
     sim.network.change({ delayMs: 40 });
@@ -48,7 +48,7 @@ describe('links', () => {
     expect(tripMs(sim, 0, 1, { reliable: false })).toBe(40);
   });
 
-  test('a link of a narrower band than its uplink has a queue of its own', () => {
+  test('a link slower than its uplink has its own queue', () => {
     const sim = connected(3);
     sim.network.link(0, 1, { bandwidthBytesPerS: 1000 });
     sim.send(0, 1, 'x'.repeat(900), { reliable: false });
@@ -58,7 +58,7 @@ describe('links', () => {
 });
 
 describe('bandwidth', () => {
-  test('a frame takes the time that its bytes take, headers included, and waits for those before it', () => {
+  test("a frame's delay includes its size, headers and queueing", () => {
     const sim = connected(3, { bandwidthBytesPerS: 10_000 });
     const before = sim.traffic(0).datagramBytes;
     const first = tripMs(sim, 0, 1, { reliable: false });
@@ -79,7 +79,7 @@ describe('bandwidth', () => {
     expect({ queueDropped, lost }).toEqual({ queueDropped: 15, lost: 0 });
     expect(queuedBytesMax).toBeGreaterThan(5000 + 15 * 900);
     expect(sim.traffic().queueDropped).toBe(15);
-    // Some 45 kB wait, 10 a millisecond; 5,000 of them, or what a tenth of a second takes, may.
+    // About 45 kB are queued and drain at 10 a millisecond. The threshold is 5,000 bytes, or a tenth of a second.
     const chokedMs = (patienceMs: number) => sim.network.chokedUntilMs(0, patienceMs) - sim.nowMs;
     expect(chokedMs(10_000)).toBeCloseTo((queuedBytesMax - 5000) / 10);
     expect(chokedMs(100)).toBeCloseTo(queuedBytesMax / 10 - 100);
@@ -106,7 +106,7 @@ describe('flip-flop', () => {
     ['in', 'xxxxxxxxxx', '..xx..xx..'],
     ['out', '..xx..xx..', 'xxxxxxxxxx'],
     ['both', '..xx..xx..', '..xx..xx..'],
-  ] as const)('%s: cut first, then open, in turn, until it is ended', (ways, out, back) => {
+  ] as const)('%s: alternates between blocked and open until stopped', (ways, out, back) => {
     const sim = connected(3);
     sim.run(50);
     sim.flipFlop(0, { everyMs: 200, ways });
@@ -135,7 +135,7 @@ describe('clocks', () => {
     expect(Math.abs(probes(-0.1) / straight - 0.9)).toBeLessThan(0.02);
   });
 
-  test('a fast clock is ahead by as much as the time and the drift make', () => {
+  test('a fast clock gains elapsed time times drift', () => {
     const sim = createSimulation({ seed: 1 });
     sim.addMember({ clockDrift: 1e-2, clockAheadMs: 250 });
     sim.addMember();
@@ -147,8 +147,8 @@ describe('clocks', () => {
   });
 });
 
-describe('a view that is there from the start', () => {
-  test('each knows each other, and nothing was sent or told', () => {
+describe('connectAll', () => {
+  test('members know each other without traffic or events', () => {
     const sim = connected(50);
     expect(sim.converged()).toBe(true);
     expect(sim.traffic().datagrams + sim.traffic().reliable).toBe(0);
@@ -159,7 +159,7 @@ describe('a view that is there from the start', () => {
     expect(sim.stats(0).probes).toBeGreaterThan(50);
   });
 
-  test('what one comes to know of another is not what others know', () => {
+  test('a change in one table does not affect the others', () => {
     const sim = connected(10);
     sim.partition([[0, 1, 2, 3, 4, 5, 6, 7, 8], [9]]);
     expect(sim.runUntil(() => sim.running().some((i) => sim.state(i, 9) === 'suspect'), 10_000)).toBe(true);
@@ -169,7 +169,7 @@ describe('a view that is there from the start', () => {
     expect(sim.runUntil(() => sim.converged(), 60_000)).toBe(true);
   });
 
-  test('who is removed by one is still known to the others, and may come back', () => {
+  test('a member removed from one table stays in others and can return', () => {
     const sim = connected(8);
     for (let about = 1; about < 8; about++) sim.forget(0, about);
     expect(sim.view(0).map(({ index }) => index)).toEqual([0]);
@@ -181,7 +181,7 @@ describe('a view that is there from the start', () => {
     expect(() => sim.connectAll()).toThrow('do not know any other member');
   });
 
-  test('half of them die and newcomers join: everybody agrees with everybody, row by row', () => {
+  test('tables converge after half crash and new members join', () => {
     const sim = connected(24);
     for (let i = 0; i < 12; i++) sim.crash(i * 2, 'silent');
     for (let i = 0; i < 6; i++) sim.join(sim.addMember({ tags: ['new'] }), 1);
@@ -200,8 +200,8 @@ describe('a view that is there from the start', () => {
   });
 });
 
-describe('what is seen of a run', () => {
-  test('callbacks are told of each change and message, whether they are kept or not', () => {
+describe('observing a run', () => {
+  test('callbacks get every change and message, recorded or not', () => {
     for (const record of [true, false]) {
       const events: SimulationEvent[] = [];
       const deliveries: Delivery[] = [];
@@ -223,7 +223,7 @@ describe('what is seen of a run', () => {
     }
   });
 
-  test('a datagram is counted with its headers where it is sent and where it arrives', () => {
+  test('a datagram is counted with headers at both ends', () => {
     const sim = connected(2, { duplicate: 1 });
     sim.send(0, 1, 'x'.repeat(100), { reliable: false });
     sim.run(50);
@@ -239,7 +239,7 @@ describe('what is seen of a run', () => {
     expect(sim.traffic()).toMatchObject({ datagrams: 2, datagramsIn: 2 });
   });
 
-  test('a reliable frame is counted with its segments, acknowledgements and, once, its connection', () => {
+  test('a reliable frame counts segments, acks and connection setup', () => {
     const sim = connected(2);
     sim.send(0, 1, 'x'.repeat(3000), { reliable: false });
     sim.run(50);
@@ -263,14 +263,14 @@ describe('what is seen of a run', () => {
   });
 });
 
-test('what has passed does not fill the memory', () => {
+test('past deadlines do not accumulate in memory', () => {
   const deadlines = new Deadlines();
   for (let i = 0; i < 100_000; i++) deadlines.set(i, i + 100, i);
   expect(deadlines.size).toBeLessThan(2048);
   expect(deadlines.get(99_999)).toBe(100_099);
 });
 
-test('a frame is spoilt for whom it is spoilt, also when it is a Buffer', () => {
+test('corrupting a Buffer leaves the original unchanged', () => {
   const frame = Buffer.alloc(64);
   const spoilt = new Network({ corrupt: 1 }, new Random(1)).spoil(frame);
   expect([frame.every((byte) => byte === 0), spoilt.some((byte) => byte !== 0)]).toEqual([true, true]);
