@@ -57,7 +57,7 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
     sealsMax: 2 ** 32,
     keyring,
     async seal(plaintext, associatedData) {
-      // Fetched before the first await: what counts is the ring at the time of the call.
+      // Read before the first await, so that a later key change does not affect this call.
       const prepared = sealing();
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
       const how = parameters(iv, associatedData);
@@ -75,7 +75,7 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
         try {
           return new Uint8Array(await crypto.subtle.decrypt(how, await prepared(), input.subarray(NONCE_BYTES)));
         } catch {
-          // Not this key, or too short; WebCrypto does not say more, on purpose.
+          // Wrong key or truncated input. WebCrypto deliberately gives no details.
         }
       }
       return undefined;

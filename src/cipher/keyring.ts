@@ -1,32 +1,32 @@
-/** The keyring every cipher here has: the first key seals, all keys open, and keys change while packets flow. */
+/** The keyring of the built-in ciphers. The first key encrypts, all keys decrypt, and keys can change at run time. */
 import { GossipError } from '../base/errors.js';
 import type { Keyring } from './cipher.js';
 
-/** A key and what a cipher made of it once, so that it is not made again for each packet. */
+/** A key with its prepared form, which is cached so that it is not computed for each packet. */
 interface RingEntry<T> {
-  /** Its bytes as text, to compare keys by. */
+  /** The key's bytes as text, for comparing keys. */
   readonly text: string;
   readonly prepared: T;
-  /** How many packets it has sealed here. */
+  /** The number of packets that this process has encrypted with the key. */
   sealed: number;
 }
 
-/** What a cipher says about its keys. */
+/** A cipher's requirements for its keys. */
 export interface KeyringOptions<T> {
   /** Shown in errors. */
   cipher: string;
   /** Allowed sizes of a key, in bytes. */
   keyBytes: readonly number[];
-  /** Makes the form the cipher works with. */
+  /** Converts a key to the form that the cipher uses. */
   prepare: (key: Uint8Array) => T;
 }
 
-/** A keyring and, for its cipher alone, its entries. */
+/** A public keyring, and the accessors that only its cipher uses. */
 export interface KeyringParts<T> {
   keyring: Required<Keyring>;
-  /** The key that seals, for one packet: it is counted. */
+  /** Returns the primary key, and counts one encrypted packet. */
   sealing: () => T;
-  /** The entries right now, the sealing one first. Never empty, and never changed in place: a loop over it is safe. */
+  /** Returns the entries, primary key first. The array is never empty and never mutated, so it is safe to iterate. */
   entries: () => readonly RingEntry<T>[];
 }
 
@@ -36,7 +36,7 @@ async function fingerprint(keyText: string): Promise<string> {
 }
 
 /**
- * Makes a keyring. Keys are copied; a key given twice counts once.
+ * Creates a keyring. Keys are copied, and duplicates are ignored.
  * @throws GossipError `ERR_KEY`: no key, or one of the wrong size.
  */
 export function createKeyring<T>(keys: readonly Uint8Array[], options: KeyringOptions<T>): KeyringParts<T> {

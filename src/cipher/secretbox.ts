@@ -7,7 +7,7 @@ import type { KeyedCipher } from './cipher.js';
 import { createKeyring } from './keyring.js';
 
 const NONCE_BYTES = nacl.secretbox.nonceLength;
-/** Room for associated data in {@link Cipher.overheadBytes}; the native frames have less than this. */
+/** Bytes reserved for associated data in {@link Cipher.overheadBytes}. Native frames use fewer. */
 const ASSOCIATED_BYTES = 8;
 
 /**

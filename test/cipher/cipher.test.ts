@@ -1,4 +1,4 @@
-/** The ciphers under the contract, and that the two builds of AES-GCM are one cipher. */
+/** Runs the cipher contract, and checks that the two builds of AES-GCM are compatible. */
 import { assert, describe, expect, test } from 'vitest';
 import { aesGcm as aesGcmWeb } from '../../src/cipher/aes-gcm.js';
 import { aesGcm as aesGcmNode } from '../../src/cipher/aes-gcm.node.js';
@@ -14,7 +14,7 @@ const text = new TextEncoder().encode('what the cluster says');
 const NONE = new Uint8Array(0);
 
 describe('aes-gcm', () => {
-  test.each([16, 24, 32])('both builds open each other, %i-byte key', async (bytes) => {
+  test.each([16, 24, 32])("both builds decrypt each other's packets, %i-byte key", async (bytes) => {
     const [web, node] = [aesGcmWeb([key(bytes)]), aesGcmNode([key(bytes)])];
     for (const associated of [NONE, Uint8Array.of(1, 128)]) {
       expect(await web.open(await node.seal(text, associated), associated)).toEqual(text);
@@ -24,12 +24,12 @@ describe('aes-gcm', () => {
     expect((await node.seal(text, NONE)).length).toBe(text.length + node.overheadBytes);
   });
 
-  test('the build for Node answers at once', () => {
+  test('the Node build is synchronous', () => {
     const cipher = aesGcmNode([key(16)]);
     expect(cipher.open(cipher.seal(text, NONE) as Uint8Array, NONE)).toEqual(text);
   });
 
-  test('seals each packet with a nonce of its own, also when two ciphers have the same key', () => {
+  test('nonces are unique, even across ciphers with one key', () => {
     const ciphers = [aesGcmNode([key(16)]), aesGcmNode([key(16)])];
     const nonces = new Set<string>();
     for (let i = 0; i < 500; i++) {
@@ -38,7 +38,7 @@ describe('aes-gcm', () => {
     expect(nonces.size).toBe(1000);
   });
 
-  test('opens the test vector of NIST (case 4 of the GCM specification)', async () => {
+  test("decrypts NIST's GCM test case 4", async () => {
     const hex = (digits: string) => Uint8Array.from(Buffer.from(digits, 'hex'));
     const sealed = hex(
       'cafebabefacedbaddecaf88842831ec2217774244b7221b784d0d49ce3aa212f2c02a4e035c17e2329aca12e21d514b25466931c7d8f6a5aac84aa051ba30b396a0aac973d58e0915bc94fbc3221a5db94fae95ae7121a47',
@@ -81,7 +81,7 @@ describe.each([
     expect(await open(old, NONE)).toBeUndefined();
   });
 
-  test('counts what the key that seals has sealed', async () => {
+  test('counts the packets encrypted with the primary key', async () => {
     const { keyring, seal } = create([keys[0]]);
     for (let i = 0; i < 3; i++) await seal(text, NONE);
     expect(keyring.sealed).toBe(3);
@@ -94,7 +94,7 @@ describe.each([
   });
 });
 
-test.each(['add', 'use', 'remove'] as const)('keyring.%s refuses a key that is a text', (call) => {
+test.each(['add', 'use', 'remove'] as const)('keyring.%s refuses a string as a key', (call) => {
   const { keyring } = aesGcmWeb([new Uint8Array(32)]);
   expect(() => keyring[call]('00ff' as never)).toThrow(expect.objectContaining({ code: 'ERR_KEY' }));
 });
