@@ -6,11 +6,11 @@ import { readOptions } from '../base/read-options.js';
 import type { Compressor } from './compressor.js';
 
 const LENGTH_BYTES = 4;
-/** No deflate stream makes more of its bytes. Source: zlib's technical notes, 1032:1. */
+/** The largest ratio of output to input in deflate. Source: zlib's technical notes, 1032:1. */
 const EXPANSION_MAX = 1032;
 /**
- * Input given to the inflater at a time, so that what exceeds its declared length is noticed after at most
- * `STEP_BYTES × EXPANSION_MAX` bytes and not after all of it. Source: guess, 4 MiB.
+ * Input is inflated in steps of this size, so that output beyond the declared length is detected after at most
+ * `STEP_BYTES × EXPANSION_MAX` bytes. Source: guess, 4 MiB.
  */
 const STEP_BYTES = 4096;
 
@@ -47,7 +47,7 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
 
   const out = new Uint8Array(declared);
   let length = 0;
-  // The one-call function would write past the end of a given buffer in silence, and first do all the work.
+  // The one-shot function would inflate all of the input, and silently drop what does not fit the buffer.
   const inflater = new Inflate((chunk) => {
     if (chunk.length > declared - length) throw refuse('is longer than it declares');
     out.set(chunk, length);

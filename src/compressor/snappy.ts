@@ -14,14 +14,14 @@ const COPY_2 = 2;
 /** Literals up to this many bytes have their length in the first byte. Source: the format. */
 const SHORT_LITERAL_MAX = 60;
 const COPY_LENGTH_MAX = 64;
-/** The farthest back a copy of ours may reach. Source: the format, two-byte offsets. */
+/** The largest copy offset that this encoder emits. Source: the format, two-byte offsets. */
 const OFFSET_MAX = 0xffff;
-/** Shorter matches do not pay. */
+/** Shorter matches save no space. */
 const MATCH_MIN = 4;
-/** Slots of the table of places seen, as a power of two. Source: google/snappy, at most 2^14. */
+/** The size of the hash table of positions, as a power of two. Source: google/snappy, at most 2^14. */
 const TABLE_BITS_MIN = 8;
 const TABLE_BITS_MAX = 14;
-/** No element makes more of its bytes: 64 out of 3. A larger declared length is a lie, known before it is allocated. */
+/** At most, 3 bytes expand to 64. A declared length above this ratio is rejected before allocating. */
 const EXPANSION_MAX = 22;
 
 /**
@@ -60,7 +60,7 @@ function compress(bytes: Uint8Array): Uint8Array {
     const candidate = (seen[slot] as number) - 1;
     seen[slot] = pos + 1;
     if (candidate < 0 || pos - candidate > OFFSET_MAX || load32(bytes, candidate) !== here) {
-      // The longer nothing matches, the larger the steps: what cannot be compressed costs little.
+      // The step grows while nothing matches, so that incompressible data is skipped quickly.
       pos += 1 + ((pos - from) >> 5);
       continue;
     }
@@ -107,7 +107,7 @@ function writeCopy(out: Uint8Array, at: number, offset: number, matched: number)
     out[length++] = offset >> 8;
     rest -= size;
   };
-  // What remains after each must be a copy of at least four bytes.
+  // Split a long match so that the last copy still has at least four bytes.
   while (rest >= COPY_LENGTH_MAX + MATCH_MIN) copy2(COPY_LENGTH_MAX);
   if (rest > COPY_LENGTH_MAX) copy2(COPY_LENGTH_MAX - MATCH_MIN);
   if (rest >= 12 || offset >= 2048) copy2(rest);

@@ -1,4 +1,4 @@
-/** The compressors under the contract, and blocks only an enemy would make. */
+/** Runs the compressor contract, and tests malformed blocks. */
 import fc from 'fast-check';
 import { assert, describe, expect, test } from 'vitest';
 import { GossipError } from '../../src/base/errors.js';
@@ -19,7 +19,7 @@ const outcome = (compressor: Compressor, block: Uint8Array, bytesMax = 100_000):
 for (const kind of compressorKinds) {
   compressorContract({ test, assert }, kind);
 
-  test(`${kind.name}: arbitrary and mutated blocks are restored or refused with ERR_COMPRESSED, nothing else`, () => {
+  test(`${kind.name}: fuzzed blocks decompress or throw ERR_COMPRESSED`, () => {
     const compressor = kind.create();
     const decompress = (block: Uint8Array) => {
       const result = outcome(compressor, block);
@@ -54,21 +54,21 @@ describe('snappy blocks', () => {
     expect(restore(2, 63 << 2, 1, 0, 0, 0, 97, 98)).toEqual(text(97, 98));
   });
 
-  test('copies from before the beginning, from nowhere, and beyond the end are refused', () => {
+  test('refuses copies with a zero offset or out of bounds', () => {
     expect(restore(5, 0x00, 97, 0x01, 2)).toBe('ERR_COMPRESSED');
     expect(restore(5, 0x00, 97, 0x01, 0)).toBe('ERR_COMPRESSED');
     expect(restore(4, 0x00, 97, 0x01, 1)).toBe('ERR_COMPRESSED');
     expect(restore(3, 0x00, 97, (1 << 2) | 3, 255, 255, 255, 255)).toBe('ERR_COMPRESSED');
   });
 
-  test('a literal of 4 GiB, a length that never ends, and one above 32 bits are refused', () => {
+  test('refuses oversized literals and invalid length prefixes', () => {
     expect(restore(5, 63 << 2, 255, 255, 255, 255, 97)).toBe('ERR_COMPRESSED');
     expect(restore(255, 255, 255, 255, 255, 255, 255)).toBe('ERR_COMPRESSED');
     expect(outcome(compressor, text(255, 255, 255, 255, 255, 0, 0), 2 ** 40)).toBe('ERR_COMPRESSED');
     expect(outcome(compressor, text(255, 255, 255, 255, 15), 2 ** 40)).toBe('ERR_COMPRESSED');
   });
 
-  test('what cannot be compressed grows by less than one byte in sixty', () => {
+  test('incompressible data grows by less than one sixtieth', () => {
     const random = crypto.getRandomValues(new Uint8Array(60_000));
     expect(compressor.compress(random).length).toBeLessThan(60_000 + 1_000);
   });
