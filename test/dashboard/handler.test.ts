@@ -43,7 +43,7 @@ test.each(['succeed', 'fail'])('shares calls that %s among twenty tabs', async (
   expect(calls).toEqual({ members: 10, status: 10, events: 5, doctor: 1 });
 });
 
-test('asks a large cluster less often', async () => {
+test('polls a large cluster less often', async () => {
   const { calls, poll } = setUp(1000);
   for (let ms = 0; ms < 30_000; ms += 2000) await poll();
   expect(calls).toMatchObject({ status: 2, events: 1, doctor: 1 });

@@ -1,4 +1,4 @@
-/** The cluster at a glance: the picture while it has room for all servers, else one cell for each. */
+/** The cluster overview: the picture if all servers fit into it, otherwise a grid with one square for each. */
 import type { MemberRow } from '../view.js';
 import { at, fill, make } from './dom.js';
 import { createPicture, type Person } from './picture.js';
@@ -21,7 +21,7 @@ export function createClusterPicture(): (members: readonly MemberRow[]) => void 
     const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
     const servers = sorted.filter(({ role }) => role !== 'leaf');
     const crowded = servers.length > capacity;
-    // Leaves need more room, because they stand outside the ring of servers.
+    // Leaves need more space, because they are drawn outside the ring of servers.
     const drawn = 1.5 * sorted.length <= capacity ? sorted : servers;
     panel.classList.toggle('grid', crowded);
     picture.show(crowded ? [] : drawn.map(toPerson));

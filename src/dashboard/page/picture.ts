@@ -1,6 +1,6 @@
 /**
- * The cluster as a picture: members are nodes that arrange themselves (d3-force), tabs hang on their gateways, messages
- * travel as dots. Shape, colour and a label each show a member's state. It only draws its input.
+ * Draws the cluster as a graph. Members are nodes laid out by d3-force, tabs are linked to their gateways, and messages
+ * are moving dots. Shape, colour and a label each show a member's state. It only renders its input.
  */
 import {
   forceCollide,
@@ -31,7 +31,7 @@ export interface Person {
   readonly caption: string;
 }
 
-/** How a message looks on its way. */
+/** The style of a message in flight. */
 export type Dot = 'broadcast' | 'direct' | 'question' | 'answer';
 
 interface Node extends SimulationNodeDatum {
@@ -56,7 +56,7 @@ interface Bubble {
   box: SVGElement;
   tip: SVGElement;
   words: SVGElement;
-  /** Of its width. */
+  /** Half of its width. */
   half: number;
 }
 
@@ -68,23 +68,23 @@ interface Travelling {
 }
 
 const HOP_MS = 520;
-/** Lines light up as long as this where nothing is to move. */
+/** With reduced motion, edges are highlighted for this long instead of showing a moving dot. */
 const STILL_MS = 1400;
 const DOTS_MAX = 150;
 const BUBBLE_MS = 5000;
 const BUBBLE_CHARS = 30;
 /** The space around a node's centre, including its label. */
 const ROOM = { x: 56, top: 68, bottom: 64 };
-/** The usual size of text, for which the picture is drawn. */
+/** The default font size, which the picture's dimensions assume. */
 const TEXT_PX = 16;
-/** Below this width nodes come closer. */
+/** Below this width, the layout is more compact. */
 const NARROW = 480;
 const NARROW_ROW = 96;
 const LEAF_DISTANCE = 108;
 /** The angle between two tabs of one gateway. */
 const FAN = 0.85;
 
-/** Makes the picture in an empty `<svg>`. */
+/** Creates the picture in an empty `<svg>`. */
 export function createPicture(svg: SVGSVGElement) {
   const still = matchMedia('(prefers-reduced-motion: reduce)');
   const layers = ['edges', 'nodes', 'dots', 'bubbles'].map((name) => svg.appendChild(make('g', { class: name })));
@@ -97,7 +97,7 @@ export function createPicture(svg: SVGSVGElement) {
   let frame = 0;
 
   const servers = () => [...nodes.values()].filter(isServer);
-  /** Those that listen stand around the middle, each at its place, and their tabs fan out from them. */
+  /** Returns a node's target position. Servers surround the centre, and their tabs fan out from them. */
   const home = (node: Node): [number, number] => {
     const gateway = nodes.get(node.person.via ?? '');
     const all = servers();
@@ -165,7 +165,7 @@ export function createPicture(svg: SVGSVGElement) {
     }
   }
 
-  /** Puts a bubble above or below who speaks, where it hides the least of the others. @returns what it takes. */
+  /** Places a bubble above or below its node, where it covers the least. @returns its bounding box. */
   function place({ group, box, tip, words, half }: Bubble, { x, y }: Node, taken: readonly Box[]): Box {
     const places = [y - 65, y + 72].flatMap((top) =>
       [0, 16 - half, half - 16].map((aside): Box => {
@@ -184,7 +184,7 @@ export function createPicture(svg: SVGSVGElement) {
     return best[1];
   }
 
-  /** Lets everything find its place: slowly, or at once. */
+  /** Restarts the layout. It is animated unless the user prefers reduced motion. */
   function settle(alpha: number) {
     simulation.nodes([...nodes.values()]);
     links.links([...edges.values()].filter(({ target, source }) => !isServer(source) || !isServer(target)));
@@ -196,7 +196,7 @@ export function createPicture(svg: SVGSVGElement) {
   new ResizeObserver(() => {
     const { clientWidth, clientHeight } = svg;
     if (clientWidth === 0) return;
-    // As large as the text around it, as far as there is room for everybody.
+    // Scale with the page's font size, as far as the width allows.
     const textScale = Number.parseFloat(getComputedStyle(document.documentElement).fontSize) / TEXT_PX;
     const scale = Math.max(1, Math.min(textScale, clientWidth / NARROW));
     Object.assign(size, { width: clientWidth / scale, height: clientHeight / scale });
@@ -230,7 +230,7 @@ export function createPicture(svg: SVGSVGElement) {
     else draw();
   }
 
-  /** Those that listen all know each other; a tab has its gateway. */
+  /** Updates the edges: one between every two servers, and one from each tab to its gateway. */
   function connect() {
     const wanted = new Map<string, [Node, Node]>();
     const all = servers();
@@ -265,10 +265,10 @@ export function createPicture(svg: SVGSVGElement) {
     return way.filter((id, i) => id !== way[i - 1]);
   }
 
-  /** Sends a dot on its way from one member to others. @returns when it has arrived. */
+  /** Animates a dot from one member to others. Resolves when it has arrived. */
   async function travel(look: Dot, from: string, to: readonly string[]): Promise<void> {
     const colour = nodes.get(from)?.person.colour ?? 'none';
-    // Nothing moves where nobody looks.
+    // Skip the animation in a hidden tab.
     if (document.hidden) return;
     const arrivals: Promise<void>[] = [];
     for (const id of to) {
@@ -312,7 +312,7 @@ export function createPicture(svg: SVGSVGElement) {
     }
   }
 
-  /** Lets somebody say something in the picture. */
+  /** Shows a speech bubble at a member. */
   function say(id: string, text: string) {
     bubbles.get(id)?.group.remove();
     const short = text.length > BUBBLE_CHARS ? `${text.slice(0, BUBBLE_CHARS - 1)}…` : text;
@@ -360,7 +360,7 @@ function drawNode({ group, person }: Node): void {
   group.querySelector('.state-sign')?.setAttribute('href', `#sign-${state === 'unknown' ? 'dead' : state}`);
 }
 
-/** The area that two have in common. */
+/** The area of the intersection of two boxes. */
 function overlap(a: Box, b: Box): number {
   const width = Math.min(a[2], b[2]) - Math.max(a[0], b[0]);
   const height = Math.min(a[3], b[3]) - Math.max(a[1], b[1]);
