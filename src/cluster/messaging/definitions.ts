@@ -15,9 +15,7 @@ export class Definitions {
     private readonly owner: { readonly logger: Logger },
   ) {}
 
-  /**
-   * Notes that the member receives (0) or sends (1) by a definition. @throws GossipError `ERR_OPTION`: it has no type.
-   */
+  /** Records a definition used to receive (0) or send (1). @throws GossipError `ERR_OPTION` if it has no type. */
   use(definition: Definition, how: 0 | 1): void {
     const key = keyOf(definition);
     const before = this.#uses.get(key) ?? [];

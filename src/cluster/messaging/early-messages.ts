@@ -45,7 +45,7 @@ export class EarlyMessages {
     return !this.isEmpty && this.#types.has(type);
   }
 
-  /** Another member is known. The first one restarts the time, because a join may take long. */
+  /** Called when another member is discovered. The first call restarts the period, because a join may be slow. */
   met(): void {
     if (!this.#hasMet) this.#untilMs = this.clock.now() + KEEP_MS;
     this.#hasMet = true;

@@ -1,4 +1,4 @@
-/** Kinds of messages and requests, and their schemas. */
+/** Message and request definitions, and their schemas. */
 import { describe, expect, test } from 'vitest';
 import { defineMessage, defineRequest, type Schema } from '../../../src/index.js';
 import { validate } from '../../../src/messages/message.js';
@@ -24,7 +24,7 @@ describe.each(kinds)('%s', (_, define) => {
     );
   });
 
-  test('may not have a text for a type, and says so', () => {
+  test('rejects a string as its type with a clear error', () => {
     expect(() => define('129' as unknown as number)).toThrow(
       'message type "129" (a string) must be an integer from 128',
     );
@@ -40,7 +40,7 @@ describe('validate', () => {
     expect(await validate(undefined, 'x')).toBe('x');
   });
 
-  test('gives what the schema made of it, at once or later', async () => {
+  test("returns the schema's output, synchronously or not", async () => {
     const [once, later] = [schema(() => ({ value: 'made' })), schema(async () => ({ value: undefined }))];
     expect([await validate(once, 'x'), await validate(later, 'x')]).toEqual(['made', undefined]);
   });

@@ -1,4 +1,4 @@
-/** Messages and requests as an application sends and hears them: types, schemas, handlers that fail, answers that are late. */
+/** The application's API for messages and requests: types, schemas, failing handlers and late responses. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import { type Cluster, defineMessage, defineRequest, type MessageType, type Schema } from '../../../src/index.js';
@@ -7,7 +7,7 @@ import { code, failing, pair, recorder, settled } from '../../support/cluster-ha
 const chat = defineMessage<{ text: string }>(129);
 const add = defineRequest<{ a: number; b: number }, number>(130);
 
-/** A Standard Schema written by hand: numbers only, told at once or later. */
+/** A minimal Standard Schema that accepts only numbers, synchronously or after `delay`. */
 function numbers(delay?: () => Promise<void>): Schema<number> {
   const check = (value: unknown) =>
     typeof value === 'number' ? { value: value * 10 } : { issues: [{ message: `${typeof value} is no number` }] };
@@ -38,7 +38,7 @@ describe('broadcast', () => {
     expect(heard).toEqual([{ text: 'the last words' }]);
   });
 
-  test('a sender that is faster than its carrier waits, or is refused, and nothing is lost in silence', async () => {
+  test('a fast sender waits or is refused, without silent loss', async () => {
     const [h, a, b] = await pair({ limits: { broadcastQueueBytesMax: 400_000 } }, {});
     const heard = heardBy(b);
     const text = 'x'.repeat(70_000);
@@ -63,7 +63,7 @@ describe('broadcast', () => {
     // Two are in flight, the third stayed below a quarter of the limit, and the others wait.
     expect(waiting).toBe(4);
     await expect(a.broadcast(chat, { text })).rejects.toEqual(code('ERR_OVERLOADED'));
-    // Nobody looks at this one.
+    // This promise is deliberately not awaited.
     a.broadcast(chat, { text });
     expect(a.stats()).toMatchObject({ broadcastsSent: 8, broadcastsRefused: 2 });
     expect(a.stats().broadcastsUnsentBytes).toBeGreaterThan(5 * 70_000);
@@ -79,7 +79,7 @@ describe('broadcast', () => {
   });
 
   test.each([{ frameBytesMax: 10_000 }, { decompressedBytesMax: 10_000 }])(
-    'what cannot be sent is refused at the caller, by name, and nothing is sent: %o',
+    'rejects an invalid message and sends nothing: %o',
     async (limits) => {
       const [h, a, b] = await pair({ limits });
       const before = a.stats().framesSent;
@@ -104,7 +104,7 @@ describe('broadcast', () => {
     },
   );
 
-  test('a codec that throws something of its own is reported as the codec', async () => {
+  test("attributes a codec's own exception to the codec", async () => {
     const encode = (value: unknown) => {
       if (value === 'bad') throw new TypeError('what is this');
       return new TextEncoder().encode(JSON.stringify(value));
@@ -136,7 +136,7 @@ describe('broadcast', () => {
 });
 
 describe('send', () => {
-  test('and request refuse whom they cannot reach: strangers, the dead, and what is no id', async () => {
+  test('and request reject unknown, dead and invalid receivers', async () => {
     const [h, a, b] = await pair();
     const id = b.id;
     await b.close();
@@ -152,7 +152,7 @@ describe('send', () => {
   test.each([
     ['rejects', () => Promise.reject(new Error('no route'))],
     ['throws', failing('no route')],
-  ])('rejects when the carrier %s, and nothing else is harmed', async (_, fail) => {
+  ])('rejects when the transport %s, and recovers', async (_, fail) => {
     const [h, a, b] = await pair();
     const { transport } = a.shell.link;
     const { send } = transport;
@@ -205,7 +205,7 @@ describe('schemas', () => {
     },
   );
 
-  test('check the question where it is answered and the answer where it was asked', async () => {
+  test('validate requests at the handler and responses at the caller', async () => {
     const [, a, b] = await pair();
     const checked = defineRequest(301, { request: numbers(), response: numbers(() => settled()) });
     const raw = defineRequest(301);
@@ -229,7 +229,7 @@ describe('schemas', () => {
 });
 
 describe('handlers', () => {
-  test('that throw or reject, whatever they throw, are reported and harm nobody', async () => {
+  test('that throw or reject are reported and isolated', async () => {
     const logger = recorder();
     const [h, a, b] = await pair({}, { logger });
     const poison = Object.create(null);
@@ -263,7 +263,7 @@ describe('handlers', () => {
     expect(a.member(b.id)?.state).toBe('alive');
   });
 
-  test('are called in the order they were added, each as often, until it is removed', async () => {
+  test('run in registration order until they are removed', async () => {
     const [h, a, b] = await pair();
     const heard: string[] = [];
     const twice = () => heard.push('twice');
@@ -285,7 +285,7 @@ describe('handlers', () => {
     expect(heard).toEqual(['stops the last', 'twice']);
   });
 
-  test('hear nothing after leaving', async () => {
+  test('receive nothing after leaving', async () => {
     const [h, a, b] = await pair();
     const heard = heardBy(b);
     const leaving = b.leave();
@@ -297,7 +297,7 @@ describe('handlers', () => {
 });
 
 describe('requests', () => {
-  test('have one handler a type; its stop() removes it and never its successor', async () => {
+  test('have one handler per type, and stop() spares its successor', async () => {
     const [, a, b] = await pair();
     const stop = b.handle(add, () => 1);
     expect(() => b.handle(add, () => 2)).toThrow(code('ERR_OPTION', 'request type 130 already has a handler'));
@@ -330,14 +330,14 @@ describe('requests', () => {
   test.each([
     ['no encoding', () => Symbol('x')],
     ['no room in a frame', () => new Uint8Array(9000)],
-  ])('end in ERR_HANDLER when the answer has %s', async (_, answer) => {
+  ])('end in ERR_HANDLER when the response has %s', async (_, answer) => {
     const [, a, b] = await pair({ limits: { frameBytesMax: 10_000 } });
     b.handle(defineRequest(301), answer);
     await expect(a.request(b.id, defineRequest(301), 1)).rejects.toEqual(code('ERR_HANDLER'));
     expect(b.stats().handlersFailed).toBe(1);
   });
 
-  test('time out, by their own deadline or the cluster’s; a late reply is ignored', async () => {
+  test('time out by either deadline, and ignore late responses', async () => {
     const [h, a, b] = await pair({ requestTimeoutMs: 3000 }, {});
     const answers: ((sum: number) => void)[] = [];
     b.handle(add, () => new Promise<number>((resolve) => answers.push(resolve)));
@@ -360,7 +360,7 @@ describe('requests', () => {
     expect(a.stats().requestsPending).toBe(0);
   });
 
-  test('a deadline that is none is refused', async () => {
+  test('reject an invalid deadline', async () => {
     const [, a, b] = await pair();
     for (const timeoutMs of [0, -1, Number.NaN]) {
       await expect(a.request(b.id, add, { a: 1, b: 1 }, { timeoutMs })).rejects.toEqual(
@@ -371,7 +371,7 @@ describe('requests', () => {
     expect(await a.request(b.id, add, { a: 1, b: 1 }, { timeoutMs: Number.POSITIVE_INFINITY })).toBe(5);
   });
 
-  test('a handler may wrap what it is given, and put another signal into it', async () => {
+  test('a handler may wrap its request and replace the signal', async () => {
     const [, a, b] = await pair();
     const other = new AbortController().signal;
     b.handle(add, (question) => {
@@ -385,7 +385,7 @@ describe('requests', () => {
     expect(await a.request(b.id, add, { a: 1, b: 1 })).toBe(1);
   });
 
-  test('a handler that never answers is told by its signal, reported and let go', async () => {
+  test('a hanging handler is aborted, reported and released', async () => {
     const logger = recorder();
     const [h, a, b] = await pair({ requestTimeoutMs: 1000 }, { requestTimeoutMs: 1000, logger });
     let signal: AbortSignal | undefined;
@@ -405,7 +405,7 @@ describe('requests', () => {
     expect(logger.lines.at(-1)).toBe('error: isogossip: a handler failed');
   });
 
-  test('a signal ends them, before or during; the reply that comes later is ignored', async () => {
+  test('are aborted by a signal, and ignore late responses', async () => {
     const [h, a, b] = await pair();
     let answer: (sum: number) => void = () => {};
     b.handle(add, () => new Promise<number>((resolve) => (answer = resolve)));
@@ -427,7 +427,7 @@ describe('requests', () => {
     expect(a.stats().repliesNobodyAskedFor).toBe(1);
   });
 
-  test('a signal that fires after the answer changes nothing', async () => {
+  test('an abort after the response changes nothing', async () => {
     const [h, a, b] = await pair();
     b.handle(add, ({ data }) => data.a + data.b);
     const controller = new AbortController();
@@ -438,7 +438,7 @@ describe('requests', () => {
     expect(a.member(b.id)?.state).toBe('alive');
   });
 
-  test('are rejected when the asked one dies, whose handler is told', async () => {
+  test('reject when the receiver dies, and abort its handler', async () => {
     const [h, a, b] = await pair();
     const signals: AbortSignal[] = [];
     b.handle(add, ({ signal }) => {
@@ -452,7 +452,7 @@ describe('requests', () => {
     expect(await h.within(dying, 60_000)).toEqual(code('ERR_UNREACHABLE'));
   });
 
-  test('who leaves answers what it is asked, and nothing new', async () => {
+  test('a leaving member finishes running requests and refuses new ones', async () => {
     const logger = recorder();
     const [h, a, b] = await pair({}, { logger });
     let answer: (sum: number) => void = () => {};
@@ -464,7 +464,7 @@ describe('requests', () => {
     await expect(h.within(a.request(b.id, add, { a: 1, b: 1 }), 5)).rejects.toEqual(code('ERR_UNREACHABLE'));
     await h.clock.advance(5000);
     expect([left, a.member(b.id)?.state]).toEqual([false, 'alive']);
-    // Nobody sends it anything new, and nobody restarts it.
+    // It is not ready, so it gets no new traffic, but live, so it is not restarted.
     expect(b.health()).toMatchObject({ status: 'leaving', ready: false, live: true });
     // Its handlers may still use the cluster.
     expect(await h.within(b.send(a.id, defineMessage<string>(129), 'soon'), 5)).toBeUndefined();
@@ -477,7 +477,7 @@ describe('requests', () => {
     expect(logger.lines.filter((line) => line.startsWith('error'))).toEqual([]);
   });
 
-  test('who leaves waits for its handlers as long as it is told to; then their askers hear of it at once', async () => {
+  test('leave() waits for handlers until its timeout, then notifies callers', async () => {
     for (const timeoutMs of [0, 300]) {
       const logger = recorder();
       const [h, a, b] = await pair({}, { logger });
@@ -529,7 +529,7 @@ describe('requests', () => {
   });
 });
 
-test('what no kind of message is cannot be sent, heard or answered', async () => {
+test('an invalid definition cannot be sent or handled', async () => {
   const [, a, b] = await pair();
   for (const none of ['chat', 500, {}, { type: 1.5 }, { type: 65_536 }] as never[]) {
     const wrong = code('ERR_OPTION');

@@ -1,9 +1,9 @@
-/** Handlers of messages with a schema that takes its time, handlers that are stopped, and several that hear the same message. */
+/** Delivery order with asynchronous schemas, removed handlers, and several handlers for one message. */
 import { describe, expect, test } from 'vitest';
 import { type Cluster, defineMessage, defineRequest, type Schema, type SchemaResult } from '../../../src/index.js';
 import { code, failing, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
 
-/** A schema whose answers are given by hand, in any order. */
+/** A schema whose results the test supplies, in any order. */
 function slowSchema() {
   const open = new Map<unknown, (result: SchemaResult<unknown> | Error) => void>();
   const schema: Schema = {
@@ -34,7 +34,7 @@ async function talking(options: Parameters<Harness['member']>[0] = {}) {
 }
 
 describe('with an asynchronous schema', () => {
-  test('messages are heard in the order in which they came, and checked side by side', async () => {
+  test('messages are validated concurrently and delivered in order', async () => {
     const { harness, b, heard, answer, open, say } = await talking();
     await say(1, 2, 3, 4);
     expect([...open.keys()]).toEqual([1, 2, 3, 4]);
@@ -51,7 +51,7 @@ describe('with an asynchronous schema', () => {
     expect(b.stats().messagesInvalid).toBe(2);
   });
 
-  test('a check that never ends holds the others up for requestTimeoutMs', async () => {
+  test('a hanging validation blocks later messages for requestTimeoutMs', async () => {
     const { harness, b, heard, answer, say } = await talking({ requestTimeoutMs: 3000 });
     await say(1, 2);
     answer(2);
@@ -62,7 +62,7 @@ describe('with an asynchronous schema', () => {
     expect(b.stats().messagesInvalid).toBe(1);
   });
 
-  test('a handler that was stopped, or whose member has closed, hears nothing more', async () => {
+  test('a stopped handler or closed member receives nothing more', async () => {
     const { harness, b, heard, stop, answer, say } = await talking();
     await say(1);
     stop();
@@ -77,7 +77,7 @@ describe('with an asynchronous schema', () => {
     expect(heard).toEqual([]);
   });
 
-  test('no more than so many wait for a check', async () => {
+  test('the number of messages awaiting validation is limited', async () => {
     const { harness, b, heard, answer, say } = await talking({ limits: { incomingRequestsMax: 20 } });
     // A few at a time: the network has the same limit.
     for (let i = 0; i < 30; i += 10) await say(...Array.from({ length: 10 }, (_, at) => i + at));
@@ -91,7 +91,7 @@ describe('with an asynchronous schema', () => {
     expect(heard.at(-1)).toBe('checked again');
   });
 
-  test('a handler that fails, at once or later, is told of as every other', async () => {
+  test('a failing handler is reported like any other', async () => {
     const { harness, a, b, heard } = await talking();
     const schema: Schema = { '~standard': { version: 1, vendor: 'x', validate: async (value) => ({ value }) } };
     b.on(defineMessage(130, schema), failing('now'));
@@ -106,7 +106,7 @@ describe('with an asynchronous schema', () => {
     expect(b.stats().handlersFailed).toBe(4);
   });
 
-  test('a question whose handler was stopped meanwhile, or whose time is over, does not reach it', async () => {
+  test('a request skips a handler that was stopped or timed out', async () => {
     const [harness, a, b] = await pair({}, { requestTimeoutMs: 2000 });
     const asked: unknown[] = [];
     const { schema, answer } = slowSchema();
@@ -126,7 +126,7 @@ describe('with an asynchronous schema', () => {
   });
 });
 
-test('each handler hears data of its own', async () => {
+test('each handler gets its own copy of the data', async () => {
   const [harness, a, b] = await pair();
   const note = defineMessage<{ list: number[]; bytes: Uint8Array }>(129);
   const heard: unknown[] = [];
@@ -152,12 +152,12 @@ describe('one number with two definitions', () => {
     '~standard': { version: 1, vendor, validate: (value) => ({ value }) },
   });
 
-  /** A member, and what it has been warned of. */
+  /** A member, and a function that returns its warnings. */
   async function alone(): Promise<[Cluster, () => Promise<string[]>]> {
     const logger = recorder();
     const cluster = await new Harness().member({ logger });
     const warnings = async () => {
-      // What compares is loaded when it is first wanted.
+      // The comparison is loaded on demand.
       await import('../../../src/cluster/messaging/two-definitions.js');
       await settled();
       return logger.lines.filter((line) => line.startsWith('warn'));
@@ -171,32 +171,29 @@ describe('one number with two definitions', () => {
         `\\(a schema of zod\\) and ${how} by the one at \\S+order.test.ts:\\d+:\\d+ \\((a schema of valibot|no schema)\\); `,
     );
 
-  test('is told once, with both, when it is heard by two schemas', async () => {
+  test('warns once, naming both, when two schemas receive it', async () => {
     const [cluster, warnings] = await alone();
     cluster.on(defineMessage(129, schema('zod')), () => {});
     for (let i = 0; i < 3; i++) cluster.on(defineMessage(129, schema('valibot')), () => {});
     expect(await warnings()).toEqual([expect.stringMatching(both('received'))]);
   });
 
-  test.each([schema('valibot'), undefined])(
-    'is told when it is heard by one and sent by the other, in any order',
-    async (other) => {
-      const heard = defineMessage(129, schema('zod'));
-      const sent = defineMessage(129, other);
-      const [first, second, third] = [await alone(), await alone(), await alone()];
-      first[0].on(heard, () => {});
-      first[0].broadcast(sent, 1);
-      second[0].broadcast(sent, 1);
-      second[0].on(heard, () => {});
-      third[0].on(heard, () => {});
-      await third[0].send(third[0].id, sent, 1).catch(() => {});
-      for (const [, warnings] of [first, second, third]) {
-        expect((await warnings())[0]).toMatch(both('sent'));
-      }
-    },
-  );
+  test.each([schema('valibot'), undefined])('warns when one receives and the other sends it', async (other) => {
+    const heard = defineMessage(129, schema('zod'));
+    const sent = defineMessage(129, other);
+    const [first, second, third] = [await alone(), await alone(), await alone()];
+    first[0].on(heard, () => {});
+    first[0].broadcast(sent, 1);
+    second[0].broadcast(sent, 1);
+    second[0].on(heard, () => {});
+    third[0].on(heard, () => {});
+    await third[0].send(third[0].id, sent, 1).catch(() => {});
+    for (const [, warnings] of [first, second, third]) {
+      expect((await warnings())[0]).toMatch(both('sent'));
+    }
+  });
 
-  test('is told where nothing but the number says what is meant', async () => {
+  test('warns when neither definition has a schema', async () => {
     const [cluster, warnings] = await alone();
     const [chat, cursor] = [defineMessage(129), defineMessage(129)];
     for (const kind of [chat, cursor]) {
@@ -206,14 +203,14 @@ describe('one number with two definitions', () => {
     expect(await warnings()).toHaveLength(1);
   });
 
-  test('is told of a request whose question has a schema at one end', async () => {
+  test('warns when only one request definition has a schema', async () => {
     const [cluster, warnings] = await alone();
     cluster.handle(defineRequest(129, { request: schema('zod') }), () => {});
     await cluster.request(cluster.id, defineRequest(129), 1).catch(() => {});
     expect(await warnings()).toEqual([expect.stringContaining('request type 129 has two definitions')]);
   });
 
-  test('is no matter for a shared definition, a shared schema, the same line again, or a log', async () => {
+  test('allows shared definitions, shared schemas, reloads and loggers', async () => {
     const [cluster, warnings] = await alone();
     const chat = defineMessage(129, schema('zod'));
     cluster.on(chat, () => {});

@@ -1,6 +1,6 @@
 /**
- * A flood along a chain: the second member pushes on what the first broadcasts to a third that takes it slowly. Nothing may be
- * lost in between, since the first can wait.
+ * A flood along a chain: the second member relays the first one's broadcasts to a slow third. The relay must lose
+ * nothing, because backpressure can make the first wait.
  */
 import { Duplex } from 'node:stream';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -30,7 +30,7 @@ async function member(options: Partial<ClusterOptions> & { dial?: DialFunction }
   return cluster;
 }
 
-/** A connection on which only so much is taken in a millisecond. */
+/** Limits the bytes that a connection passes per millisecond. */
 function slowly(stream: Duplex): Duplex {
   const slow = new Duplex({
     read: () => void stream.resume(),
@@ -52,7 +52,7 @@ function slowly(stream: Duplex): Duplex {
   return slow;
 }
 
-test('a relay takes from nobody faster than it can pass on, and so a flood reaches all who are behind it', async () => {
+test('a relay applies backpressure, so a flood reaches everyone', async () => {
   let last: Cluster | undefined;
   const isLast = (port: number) => last?.address.endsWith(`:${port}`);
   const first = await member({

@@ -9,7 +9,7 @@ async function isDone(promise: Promise<unknown> | undefined): Promise<boolean> {
 
 const queues = (isFull: boolean, backlogBytes = 0) => ({ isFull, backlogBytes, queuedBytes: backlogBytes });
 
-test('callers wait until the full queues have room', async () => {
+test('callers wait until the full queues have capacity', async () => {
   const pressure = new Pressure(queues(true), 1000);
   const room = pressure.room();
   expect(await isDone(room)).toBe(false);

@@ -25,7 +25,7 @@ interface Proxy {
   close(): void;
 }
 
-/** A proxy whose present connections can be ended or made to swallow bytes. */
+/** A proxy whose current connections can be ended or made to swallow bytes. */
 async function sidecar(port: () => number) {
   const sockets = new Set<Socket>();
   let toRefuse = 0;

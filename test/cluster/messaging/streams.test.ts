@@ -215,7 +215,7 @@ describe('request', () => {
     b.handle(echo, () => new Promise(() => {}));
     const outcome = a.request(b.id, echo, null).catch((error) => error.message);
     await h.clock.advance(500);
-    // Nothing tells `a` that the connection is gone.
+    // `a` is not notified that the connection is gone.
     const { input } = a.shell;
     a.shell.input = (one) => (one.type === 'disconnected' ? undefined : input.call(a.shell, one));
     await b.close();

@@ -81,7 +81,7 @@ describe('a loop of awaited calls lets the event loop turn', () => {
   });
 });
 
-test('a member that has not read its sockets convicts nobody', async () => {
+test('a member with unread sockets declares nobody dead', async () => {
   const h = new Harness();
   const clock = new WorkClock();
   const self = await h.member({ clock });
