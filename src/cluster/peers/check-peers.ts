@@ -1,8 +1,8 @@
 /**
- * Checks whether a connection may carry frames for an address. A peer that connects claims an address, and a stranger
- * can claim any. So we wait for a frame that the cipher opens and that comes from the member with this address. A
- * stranger may have recorded that frame. We therefore send a ping by this connection alone, and the member must answer
- * it there. Without a cipher, anybody who reaches this member can pass both checks.
+ * Verifies the address that an incoming connection claims, since an unauthenticated peer can claim any. We first wait
+ * for a frame that decrypts and comes from the member with that address. Because that frame could be a replay, we then
+ * send a ping on this connection only, and the member must ack it there. Without a cipher, anyone who can reach this
+ * member can pass both checks.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -12,13 +12,13 @@ import type { AddressClaim, FrameSource } from '../../transport/transport.js';
 import type { Cluster } from '../cluster.js';
 import type { Link } from '../link/link.js';
 
-/** The ping that was sent by a connection, and the member that must answer it. */
+/** The ping that was sent on a connection, and the member that must ack it. */
 interface Question {
   readonly seq: number;
   readonly of: MemberId;
 }
 
-/** Checks the peers of a member before it takes their packets. */
+/** Makes a member verify the address that each incoming connection claims. */
 export function checkPeers(cluster: Cluster): void {
   const { core, options } = cluster.shell;
   const link = cluster.shell.link as Link;
@@ -37,7 +37,7 @@ export function checkPeers(cluster: Cluster): void {
     claim.ask(link.encode({ type: 'ping', seq, from: core.self.id, news: [] }, false));
   };
 
-  /** @returns true when the packet was only an answer to our ping, so that the core does not need it. */
+  /** @returns true if the packet is the ack of our ping, which the core does not need. */
   const look = (packet: Packet, { address = '', claim }: FrameSource): boolean => {
     if (!claim || packet.dialect === 'v1') return false;
     const question = questions.get(claim);

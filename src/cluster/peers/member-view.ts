@@ -72,7 +72,7 @@ export class MemberView {
     return member;
   }
 
-  /** Makes the event of a change. */
+  /** Converts a membership change to a public event. */
   event(change: MembershipChange): ClusterEvent {
     const current = this.member(change.row);
     if (change.kind === 'metadata') return { type: 'metadata', member: current };

@@ -8,13 +8,13 @@ import { readAddresses } from '../../base/read-options.js';
 import type { Cluster } from '../cluster.js';
 import type { PeerMemory } from './peer-memory.js';
 
-/** Hands the saved addresses to a member, and saves those that it learns. */
+/** Passes the saved addresses to a member, and saves those that it discovers. */
 export async function keepPeers(
   cluster: Cluster,
   making: PeerMemory | Promise<PeerMemory>,
   log: ResolvedLogger,
 ): Promise<void> {
-  /** How many are saved, so that some are still there after a long time. Source: guess. */
+  /** Enough addresses that some are still valid after a long downtime. Source: guess. */
   const PEERS_MAX = 32;
   /** The first save comes after this time. The pauses between saves then grow to the maximum. Source: guess. */
   const FIRST_MS = 2_000;
@@ -47,7 +47,7 @@ export async function keepPeers(
       saved = list;
       isFailing = false;
     } catch (error) {
-      // A failure that goes on, such as a full disk, is logged once.
+      // A failure that persists, such as a full disk, is logged once.
       if (!isFailing) log.error('could not save the remembered peers', { reason: errorMessage(error) });
       isFailing = true;
     }

@@ -1,6 +1,6 @@
 /**
- * Who may speak for an address: members by WebSocket, in memory, and strangers that claim the addresses of others. What members send
- * each other goes to members alone.
+ * Address claims over in-memory WebSockets. An unauthenticated peer that claims a member's address must not receive
+ * that member's traffic.
  */
 import { afterEach, expect, test, vi } from 'vitest';
 import { secretbox } from '../../../src/cipher/secretbox.js';
@@ -12,7 +12,7 @@ const KEY = new Uint8Array(32).fill(7);
 const echo = defineRequest<number, number>(130);
 
 const servers = new Map<string, WebSocketTransport>();
-/** Connections that were opened, and what went by them in binary, from who opened them. */
+/** The opened connections, with the binary frames that the dialling side sent. */
 const dialled: { url: string; frames: Uint8Array<ArrayBuffer>[] }[] = [];
 const open: Cluster[] = [];
 afterEach(async () => {
@@ -66,7 +66,7 @@ async function together(count: number): Promise<Cluster[]> {
   return members;
 }
 
-/** Each asks each. @returns how many of the requests were answered. */
+/** Sends a request between all pairs. @returns how many got a response. */
 async function answered(members: readonly Cluster[]): Promise<string> {
   const pairs = members.flatMap((from) => members.filter((to) => to !== from).map((to) => [from, to] as const));
   const asked = pairs.map(([from, to]) => from.request(to.id, echo, 1, { timeoutMs: 2_000 }));
@@ -74,7 +74,7 @@ async function answered(members: readonly Cluster[]): Promise<string> {
   return `${answers.filter(({ status }) => status === 'fulfilled').length} of ${pairs.length}`;
 }
 
-/** A stranger connects to a member, says that it has an address, and sends frames. */
+/** Connects to a member as an unauthenticated peer, claims an address, and sends frames. */
 async function claim(at: Cluster, address: string, frames: readonly Uint8Array<ArrayBuffer>[] = []): Promise<Client> {
   const stranger = new Client(at.address);
   await new Promise((resolve) => stranger.addEventListener('open', resolve));
@@ -83,7 +83,7 @@ async function claim(at: Cluster, address: string, frames: readonly Uint8Array<A
   return stranger;
 }
 
-test('a stranger that claims the addresses of all members changes nothing', async () => {
+test("a peer that claims every member's address changes nothing", async () => {
   const members = await together(5);
   expect(await answered(members)).toBe('20 of 20');
   const strangers: Client[] = [];
@@ -91,23 +91,23 @@ test('a stranger that claims the addresses of all members changes nothing', asyn
     for (const of of members) if (of !== at) strangers.push(await claim(at, of.address, [new Uint8Array(40)]));
   }
   expect(await answered(members)).toBe('20 of 20');
-  // Nor does its going.
+  // Its disconnect changes nothing either.
   for (const stranger of strangers) stranger.terminate();
   expect(await answered(members)).toBe('20 of 20');
   expect(members.map(alive)).toEqual([5, 5, 5, 5, 5]);
 });
 
-test('nor does one that has recorded what a member has sent', async () => {
+test("a peer that replays a member's frames changes nothing", async () => {
   const [a, b] = (await together(2)) as [Cluster, Cluster];
   const recorded = dialled.filter(({ url }) => url === a.address).flatMap(({ frames }) => frames);
   expect(recorded.length).toBeGreaterThan(2);
   const heard = messagesOf(await claim(a, b.address, recorded));
   expect(await a.request(b.id, echo, 1, { timeoutMs: 3_000 })).toBe(1);
-  // It was asked who it is, and told nothing.
+  // It received only the verifying ping.
   expect(heard).toHaveLength(1);
 });
 
-test('a member that nobody can dial is reached by the connections that it has opened', async () => {
+test('an undialable member is reached over its own connections', async () => {
   const hub = await start('hub');
   const behind = await start('behind', false);
   expect(await behind.join(hub.address)).toBe(1);

@@ -1,4 +1,4 @@
-/** Copies of rows and the events that carry them, when a row has gone on before its events are told. */
+/** Member snapshots and their events, including rows that change again before an event is emitted. */
 import { expect, test } from 'vitest';
 import { MemberView } from '../../../src/cluster/peers/member-view.js';
 import type { Member } from '../../../src/index.js';
@@ -8,7 +8,7 @@ import { recordOf } from '../../support/fake-context.js';
 
 const row = (state: MemberRow['state']) => new MemberRow(recordOf(1, { state }), 0);
 
-test('an event shows the state it tells of, and the row what it is now', () => {
+test('an event keeps its state after the row changes', () => {
   const view = new MemberView();
   const dead = row('dead');
   const now = view.member(dead);
@@ -31,7 +31,7 @@ test.each([
   ['dead', 'leaving', 'state'],
   ['leaving', 'alive', 'left'],
   ['removed', 'dead', 'removed'],
-] as const)('%s after %s is told as %s', (state, previous, type) => {
+] as const)('%s after %s is emitted as %s', (state, previous, type) => {
   const changed = row(state === 'removed' ? 'dead' : state);
   const event = new MemberView().event({ kind: 'state', row: changed, state, previous });
   expect(event).toMatchObject({ type, previous, member: { state } });
@@ -71,7 +71,7 @@ test.each([
   expect(a.members()).toBe(a.members());
 });
 
-test('rows are not looked at again until the core has had another input', () => {
+test("rows are cached until the core's next input", () => {
   const view = new MemberView();
   const rows = [row('alive')];
   const before = view.list(rows, 1);
@@ -80,7 +80,7 @@ test('rows are not looked at again until the core has had another input', () => 
   expect(view.list(rows, 2)).toHaveLength(2);
 });
 
-test('one change is told for all that changes together, after the events about each, and when a member closes', async () => {
+test('one change event follows each batch of events, and closing', async () => {
   const [h, a, b] = await pair();
   const told: string[] = [];
   a.on('change', () => told.push(`change: ${a.status}, ${a.members({ state: 'alive' }).length} alive`));

@@ -1,4 +1,4 @@
-/** `rememberPeers` with a file: who starts again finds its cluster without being told, and no file keeps a member from starting. */
+/** `rememberPeers` with a file: a restarted member finds its cluster, and a bad file never prevents a start. */
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -37,7 +37,7 @@ async function start(options: Partial<ClusterOptions> = {}): Promise<Cluster> {
 
 const soon = (check: () => unknown) => vi.waitFor(async () => assert.isOk(await check()), 10_000);
 
-/** Starts with a file of that content. @returns the member and what its log was warned of. */
+/** Starts a member with this file content. @returns the member and its logged warnings. */
 async function startWith(content: string): Promise<{ member: Cluster; warnings: string[] }> {
   path = join(folder, 'peers.json');
   await writeFile(path, content);
@@ -47,7 +47,7 @@ async function startWith(content: string): Promise<{ member: Cluster; warnings: 
   return { member, warnings };
 }
 
-test('a member that starts again finds those it knew, at other addresses than its seeds', async () => {
+test('a restarted member finds remembered peers beyond its seeds', async () => {
   const [a, b] = [await start(), await start()];
   await b.join(a.address);
   const c = await start({ rememberPeers: path, join: a.address });
@@ -62,7 +62,7 @@ test('a member that starts again finds those it knew, at other addresses than it
 test.each([
   ['empty', '', /is empty/],
   ['damaged', '{"isogossip peers":1,"addresses":["127.0.0.1:1', /is damaged/],
-])('a file that is %s is a line in the log, and is written anew', async (_what, content, reason) => {
+])('a file that is %s is logged and rewritten', async (_what, content, reason) => {
   const { member, warnings } = await startWith(content);
   await soon(() => warnings.length > 0);
   assert.match(warnings[0] as string, reason);
@@ -76,7 +76,7 @@ test.each([
   ['other JSON', '{"addresses":["127.0.0.1:2"]}', /is not a file of remembered peers/],
   ['commented', '// seeds\n{"isogossip peers":1}', /is damaged .*JSON.*not be changed/s],
   ['newer', '{"isogossip peers":2,"addresses":{"other":"form"}}', /has an unsupported version \(2, not 1\)/],
-])('a file that is %s is a line in the log, and stays as it is', async (_what, content, reason) => {
+])('a file that is %s is logged and left unchanged', async (_what, content, reason) => {
   const { warnings } = await startWith(content);
   await soon(() => warnings.length > 0);
   assert.match(warnings[0] as string, reason);
@@ -105,21 +105,18 @@ test.each([
   assert.equal(await readFile(path, 'utf8'), '{"isogossip peers":1,"addresses":[\n "10.0.0.3:8000"\n]}\n');
 });
 
-test.runIf(existsSync('/dev/full'))(
-  'a full disk is an error with the path, and leaves nothing beside the file',
-  async () => {
-    path = join(folder, 'peers.json');
-    // What is written beside the file goes to a device that is always full.
-    await symlink('/dev/full', `${path}.${process.pid}.new`);
-    const error = await peerFile(path)
-      .save(['127.0.0.1:1'])
-      .catch((cause) => cause);
-    assert.equal(error.message, `${path} cannot be written: ENOSPC: no space left on device, write`);
-    assert.deepEqual(await readdir(folder), []);
-  },
-);
+test.runIf(existsSync('/dev/full'))('a full disk names the path and leaves no temporary file', async () => {
+  path = join(folder, 'peers.json');
+  // The temporary file is a link to a device that is always full.
+  await symlink('/dev/full', `${path}.${process.pid}.new`);
+  const error = await peerFile(path)
+    .save(['127.0.0.1:1'])
+    .catch((cause) => cause);
+  assert.equal(error.message, `${path} cannot be written: ENOSPC: no space left on device, write`);
+  assert.deepEqual(await readdir(folder), []);
+});
 
-test('a disk that is full for a while is one line in the log, and is tried again', async () => {
+test('a temporarily full disk is logged once and retried', async () => {
   const h = new Harness();
   const log = recorder();
   let fails = 3;
@@ -141,7 +138,7 @@ test('a disk that is full for a while is one line in the log, and is tried again
   await a.leave();
 });
 
-test('a folder in place of the file, and addresses that are none, keep nobody from starting', async () => {
+test('a folder or invalid addresses do not prevent a start', async () => {
   const member = await start({ rememberPeers: folder });
   const { member: other } = await startWith('{"isogossip peers":1,"addresses":["not an address",7,"","127.0.0.1:1"]}');
   assert.equal(await member.join(other.address), 1);
