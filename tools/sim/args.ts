@@ -1,4 +1,4 @@
-/** The command line of `npm run sim`, read by Node's own `parseArgs`, as that of the command `isogossip` is. */
+/** Parses the arguments of `npm run sim` with Node's `parseArgs`, as the `isogossip` CLI does. */
 import { type ParseArgsConfig, parseArgs } from 'node:util';
 import { EXPERIMENTS } from './experiments/experiments.js';
 import { SCENARIOS, type ScenarioName } from './scenarios.js';
@@ -35,7 +35,7 @@ const OPTIONS = {
   help: { type: 'boolean', help: 'show this' },
 } as const satisfies Record<string, { type: 'string' | 'boolean'; value?: string; help: string }>;
 
-/** What was asked for. */
+/** The parsed command. */
 export type Wish =
   | { kind: 'help' }
   | { kind: 'experiment'; name: string; quick: boolean; json: boolean; members: number | undefined }
@@ -51,7 +51,7 @@ export type Wish =
       preset: 'local' | 'lan' | 'wan';
     } & Output);
 
-/** What is to be shown. */
+/** Output options. */
 interface Output {
   json: boolean;
   replay: boolean;
@@ -60,7 +60,7 @@ interface Output {
 
 /**
  * Reads the command line.
- * @throws Error with one line for people.
+ * @throws Error with a one-line message for the user.
  */
 export function readArgs(argv: readonly string[]): Wish {
   const options: ParseArgsConfig['options'] & typeof OPTIONS = OPTIONS;
@@ -98,7 +98,7 @@ export function readArgs(argv: readonly string[]): Wish {
   };
 }
 
-/** What there is, for people. */
+/** Returns the help text. */
 export function helpText(): string {
   const rows = Object.entries(OPTIONS).map(([name, option]): [string, string] => [
     `--${name}${'value' in option ? ` ${option.value}` : ''}`,

@@ -1,44 +1,44 @@
 /**
- * How long things may take, from the timing of the preset and the number of members. What is later than this breaks an
- * invariant; what is usual stands among the figures, far below.
+ * Worst-case time bounds, derived from the timing preset and the cluster size. Exceeding one violates an invariant.
+ * Typical times are far lower, and are reported as figures.
  */
 import type { Timing } from '../../src/protocol/config.js';
 
 /** Bounds of one run, in milliseconds. */
 export interface Bounds {
-  /** A suspicion that nobody confirms. */
+  /** The duration of a suspicion without confirmations. */
   suspicionMs: number;
-  /** After whatever made a member seem silent has ended, for so long it may still be declared dead because of it. */
+  /** How long after a fault ends a member may still be declared dead because of it. */
   recoveryMs: number;
-  /** Whose link has come and gone may say for so long that it is dead. */
+  /** How long a member may keep reporting itself as dead after its link has flapped. */
   illMs: number;
-  /** From a crash until everybody holds the member dead. */
+  /** From a crash until all members have marked the member dead. */
   deathMs: number;
   /** From the end of the last fault until all views are equal. */
   convergenceMs: number;
 }
 
 /**
- * Probe intervals after which a crashed member has been probed by somebody, but for one run in a million: each of N − 1
- * members probes it once in N − 1 intervals, so that e^-14 remain.
+ * The probe intervals within which some member probes a crashed one, except once in a million runs. Each of N − 1
+ * members probes it once in N − 1 intervals, so the chance of no probe is e^-14.
  */
 const INTERVALS_UNTIL_PROBED = 14;
 
 /** How much slower a member probes at its worst local health, which many failed probes lead to. Source: suspicion.ts. */
 const SLOWEST = 9;
 
-/** Probe intervals in which a link that came and went is found well, from the worst health, thrice: those that crash meanwhile do not answer. */
+/** Probe intervals for local health to recover fully after flapping, tripled because crashed peers do not ack. */
 const INTERVALS_UNTIL_WELL = 3 * 44;
 
 /**
- * @param harsh - the network loses datagrams, or a tenth or more of the members die: probes fail, and members blame themselves.
+ * @param harsh - datagrams are lost, or at least a tenth of the members die. Failed probes then worsen local health.
  *
  * - `suspicionMs`: `suspicionMult × max(1, log10 N) × probeIntervalMs × suspicionMaxMult`
- * - `recoveryMs`: a suspicion that began just before the end, and two intervals for the news of it
- * - `illMs`: after that as long as it takes to be sure
- * - `deathMs`: until it is probed, the suspicion; whom the news missed hears of it by a comparison, which counts as a
- *   suspicion only: two more of those
- * - `convergenceMs`: as long, and what it takes to find those that are thought dead, a probe of one of them at a time
+ * - `recoveryMs`: a suspicion that began just before the fault ended, plus two intervals to spread it
+ * - `illMs`: a suspicion, plus the time to trust the link again
+ * - `deathMs`: the first probe and the suspicion. A member that misses the gossip learns of the death by a sync, which
+ *   only starts another suspicion, so that time is added too
+ * - `convergenceMs`: that, plus the time to rediscover members believed dead, which are probed one at a time
  */
 export function boundsOf(timing: Timing, members: number, harsh: boolean): Bounds {
   const { probeIntervalMs, suspicionMult, suspicionMaxMult, syncIntervalMs, deadProbeIntervalMs, seedRetryMs } = timing;

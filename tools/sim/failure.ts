@@ -1,4 +1,4 @@
-/** What is told of a run that broke a rule: the rule, a smaller plan that breaks it too, and how to see it again. */
+/** Reports a run that violated an invariant: the rule, a minimized plan, and the command that replays it. */
 import { RULES, type Rule, type Violation } from './invariants.js';
 import { minimise } from './minimise.js';
 import type { Plan } from './plan.js';
@@ -9,8 +9,8 @@ const LINES_BEFORE = 60;
 const LINES_AFTER = 10;
 
 /**
- * A smaller plan that breaks the same rule.
- * @param maxMs - processor time for it, so that one who waits is not kept for long.
+ * Returns a smaller plan that violates the same invariant.
+ * @param maxMs - the CPU time limit of the search.
  */
 export function smaller(plan: Plan, rule: Rule, maxMs: number): Plan {
   const startedAt = process.cpuUsage();
@@ -32,7 +32,7 @@ export function replayLine(plan: Plan): string {
   return `npm run sim -- --replay --plan '${JSON.stringify(plan)}'`;
 }
 
-/** What happened around the first violation, to those it is about. */
+/** Formats the events around the first violation, for the members involved. */
 export function replayText({ violations: [first], happenings }: Run): string {
   if (!first) return 'no rule was broken';
   const about = happenings.filter(

@@ -1,7 +1,7 @@
-/** What is printed of a run, or of several together. How each figure is defined stands in docs/internals/simulator.md. */
+/** The statistics of one or more runs. docs/internals/simulator.md defines each figure. */
 import type { Accusation, Samples, TRAFFIC } from './meter.js';
 
-/** Of many values. */
+/** A summary of a distribution. */
 export interface Summary {
   count: number;
   mean: number;
@@ -13,7 +13,7 @@ export interface Summary {
 /** The figures of runs, as they are printed with `--json`. */
 export type Figures = ReturnType<typeof figuresOf>;
 
-/** Makes figures of what was noted of one run, or of several. */
+/** Computes the figures from the samples of one or more runs. */
 export function figuresOf(runs: readonly Samples[]) {
   const sum = (of: (run: Samples) => number) => runs.reduce((total, run) => total + of(run), 0);
   const most = (of: (run: Samples) => number) => runs.reduce((max, run) => Math.max(max, of(run)), 0);
@@ -97,7 +97,7 @@ function memory(runs: readonly Samples[]) {
   return { rows, heapBytesPerMember: bytes / members, heapBytesPerRow: bytes / Math.max(1, rows) };
 }
 
-/** Sums up values; all of it is 0 when there are none. */
+/** Summarizes values. All fields are 0 if there are none. */
 function summary(...lists: readonly (readonly number[])[]): Summary {
   const sorted = new Float64Array(lists.reduce((count, list) => count + list.length, 0));
   let filled = 0;

@@ -1,4 +1,4 @@
-/** The model of a Go peer in a simulation: on its clock and its network, with an application that counts. */
+/** Runs the model of a Go peer on a simulation's clock and network, with an application that counts messages. */
 import type { GossipError } from '../../src/base/errors.js';
 import type { MemberId } from '../../src/base/member-id.js';
 import { Random } from '../../src/protocol/random.js';
@@ -15,7 +15,7 @@ export interface GoLikeOptions extends GoPeerOptions {
   address?: string;
   /** How far its wall clock is ahead. Default 0. */
   clockAheadMs?: number;
-  /** Answers requests of type 128; `undefined`: there is no handler, so that the asker waits in vain. */
+  /** Handles requests of type 128. `undefined` means no handler, so the caller times out. */
   answer?: (data: unknown, from: number) => unknown;
 }
 
@@ -34,16 +34,16 @@ export class GoLikePeer extends GoPeer implements Place {
   process: Place['process'] = 'running';
   life = 0;
   readonly traffic = noTraffic();
-  /** Why it could not read frames. */
+  /** The errors of frames that it could not decode. */
   readonly broken: string[] = [];
   readonly deliveries: GoDelivery[] = [];
-  /** Copies of each application message that arrived, those it has seen before included. */
+  /** How often each application message arrived, including duplicates. */
   readonly copies = new Map<string, number>();
-  /** Packets of application messages that it has sent, those that it has passed on included. */
+  /** The packets of application messages that it has sent or forwarded. */
   spread = 0;
   /** Packets that arrived, by type and sender's number: `4 from 0`. */
   readonly received = new Map<string, number>();
-  /** Exchanges it opened to ask whether somebody lives, by number. */
+  /** The pings that it has sent over connections, by member number. */
   readonly pings = new Map<number, number>();
   /** Why its joins were refused. */
   readonly rejections: string[] = [];
@@ -83,7 +83,7 @@ export class GoLikePeer extends GoPeer implements Place {
     return outcome;
   }
 
-  /** How it sees somebody. */
+  /** The state of a member in its table. */
   stateOf(about: number): GoState {
     return this.table.get(this.sim.id(about))?.state ?? 'unknown';
   }
@@ -116,7 +116,7 @@ export class GoLikePeer extends GoPeer implements Place {
     this.sim.carrier.broken(this.address, this);
   }
 
-  /** A new process with the same id, which knows nobody. */
+  /** Restarts with the same id and an empty table. */
   restart(address = this.address): void {
     this.crash();
     this.sim.carrier.unbind(this.address);
@@ -193,7 +193,7 @@ function count<Key>(map: Map<Key, number>, key: Key): void {
   map.set(key, (map.get(key) ?? 0) + 1);
 }
 
-/** Starts a Go-like peer, which knows nobody until it joins. */
+/** Starts a simulated Go peer that has not joined yet. */
 export function addGoLike(sim: Simulation, options: GoLikeOptions = {}): GoLikePeer {
   return sim.addStation((id, index, seed, epochMs) => {
     return new GoLikePeer(sim, id, index, seed, epochMs, options);

@@ -1,27 +1,27 @@
 /**
- * Who is well: up, on time, and connected both ways to most others that are up. It is the run's own knowledge, by which what
- * members think of each other is judged.
+ * Tracks which members are healthy: running, on time, and connected both ways to most other running members. This is
+ * the ground truth against which the members' views are checked.
  */
 
-/** Whether anything gets from one member to another, in general: flip-flops and the like are told by {@link Health.ail}. */
+/** Whether traffic can pass between two members. Flapping links and similar faults go through {@link Health.ail}. */
 type Passes = (from: number, to: number) => boolean;
 
 interface Condition {
   up: boolean;
-  /** Since when its process has run. */
+  /** When its process started. */
   upSinceMs: number;
-  /** Since when nothing is wrong with it; of no meaning while something is. */
+  /** When its last fault ended. Meaningless while it has one. */
   wellSinceMs: number;
-  /** Troubles that it has now. */
+  /** The number of its active faults. */
   troubles: number;
   cutOff: boolean;
 }
 
 export class Health {
   readonly #conditions = new Map<number, Condition>();
-  /** Asked for all the time, and changed now and then. */
+  /** Cached, because it is read often and rarely changes. */
   #up: readonly number[] | undefined;
-  /** Troubles that everyone has. */
+  /** The number of active faults that affect all members. */
   #common = 0;
   #commonUntilMs = Number.NEGATIVE_INFINITY;
   #divided = false;
@@ -30,13 +30,13 @@ export class Health {
   constructor(
     private readonly now: () => number,
     private readonly passes: Passes,
-    /** The gateway where a leaf is, or while it is at none all it could go to: it is as well as the best of them. */
+    /** A leaf's gateway, or all its candidates while it is disconnected. It is as healthy as the best of them. */
     private readonly gatewaysOf: (member: number) => readonly number[] | undefined = () => undefined,
-    /** Until when what a member sends comes too late, or not at all, for all that it sends itself. */
+    /** Until when a member's own traffic saturates its uplink, so that its packets are late or dropped. */
     private readonly chokedUntilMs: (member: number) => number = () => Number.NEGATIVE_INFINITY,
   ) {}
 
-  /** A process began. @param longAgo - it is known to all, and whatever was wrong with it is forgotten. */
+  /** Records a process start. @param longAgo - treats it as known to all, with no recent fault. */
   started(member: number, longAgo = false): void {
     const nowMs = longAgo ? Number.NEGATIVE_INFINITY : this.now();
     const before = this.#conditions.get(member);
@@ -53,7 +53,7 @@ export class Health {
     if (this.#divided) this.connectionsChanged(true);
   }
 
-  /** Members are in trouble from now on; @returns what ends it. */
+  /** Marks members as faulty. @returns a function that ends the fault. */
   ail(members: readonly number[]): () => void {
     for (const member of members) this.#of(member).troubles++;
     return () => {
@@ -67,7 +67,7 @@ export class Health {
     };
   }
 
-  /** Everyone is; @returns what ends it. */
+  /** Marks all members as faulty. @returns a function that ends the fault. */
   ailAll(): () => void {
     this.#common++;
     return () => {
@@ -79,13 +79,13 @@ export class Health {
   /**
    * Cuts or partitions have changed.
    * @param divided - whether there are any.
-   * @param sideOf - members on the same side reach the same others. Without it each member is looked at by itself.
+   * @param sideOf - members on the same side reach the same others. Without it, each member is checked separately.
    */
   connectionsChanged(divided: boolean, sideOf: (member: number) => unknown = this.#sideOf): void {
     const nowMs = this.now();
     this.#divided = divided;
     this.#sideOf = sideOf;
-    // Who has troubles of its own may not be reached at any moment.
+    // A member with its own fault may be unreachable at any time.
     const sound = [...this.#conditions]
       .filter(([, { up, troubles }]) => up && troubles === 0)
       .map(([member]) => member);
@@ -94,7 +94,7 @@ export class Health {
     const reaches = (member: number) =>
       sound.filter((other) => other !== member && this.passes(member, other) && this.passes(other, member)).length;
     for (const member of up) {
-      // Who has troubles does not count itself, but is reached by the same others.
+      // A faulty member does not count itself, so it cannot share its side's cached count.
       const side = this.#of(member).troubles > 0 ? member : sideOf(member);
       const reached = divided ? (reachedFrom.get(side) ?? reaches(member)) : up.length;
       reachedFrom.set(side, reached);
@@ -105,7 +105,7 @@ export class Health {
     }
   }
 
-  /** Numbers of those whose processes run. */
+  /** The numbers of the running members. */
   up(): readonly number[] {
     this.#up ??= [...this.#conditions].filter(([, { up }]) => up).map(([member]) => member);
     return this.#up;
@@ -115,13 +115,13 @@ export class Health {
     return this.#conditions.get(member)?.up ?? false;
   }
 
-  /** Since when a member's process has run; infinity when it does not. */
+  /** When a member's process started, or infinity if it is not running. */
   upSinceMs(member: number): number {
     const condition = this.#conditions.get(member);
     return condition?.up ? condition.upSinceMs : Number.POSITIVE_INFINITY;
   }
 
-  /** Since when a member has been well; infinity when it is not. */
+  /** Since when a member has been healthy, or infinity if it is not. */
   wellSinceMs(member: number): number {
     const condition = this.#conditions.get(member);
     if (!condition?.up || condition.troubles > 0 || condition.cutOff || this.#common > 0)
@@ -133,7 +133,7 @@ export class Health {
     return gateways ? Math.max(ownMs, Math.min(...gateways.map((gateway) => this.wellSinceMs(gateway)))) : ownMs;
   }
 
-  /** Whether a member has been well for so long. */
+  /** Whether a member has been healthy for at least `forMs`. */
   isWell(member: number, forMs = 0): boolean {
     return this.now() - this.wellSinceMs(member) >= forMs;
   }

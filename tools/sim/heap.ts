@@ -2,7 +2,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** Bytes of heap in use, after all that is not needed is gone. */
+/** Bytes of heap in use after garbage collection. */
 export function heapBytes(): number {
   setFlagsFromString('--expose-gc');
   runInNewContext('gc')();

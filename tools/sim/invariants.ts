@@ -1,6 +1,6 @@
 /**
- * What must hold at every moment of every run, whatever the network does. Each rule has a name and a sentence; a run that
- * breaks one has found a mistake in the protocol, or in the rule.
+ * The invariants that must hold in every run, under any network conditions. Each has a name and a description. A
+ * violation is a bug in the protocol or in the invariant.
  */
 
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
@@ -36,44 +36,41 @@ export interface Violation {
   rule: Rule;
   atMs: number;
   text: string;
-  /** Whom it is about: what is printed of a replay. */
+  /** The members involved, whose events a replay prints. */
   members: readonly number[];
 }
 
-/** What somebody holds of a member, or that member of itself. */
+/** One member's view of another member, or of itself. */
 export interface Opinion {
   incarnation: bigint;
   state: MemberState;
 }
 
-/** Where a leaf has its table from that is on its way to a gateway, or waits for the table. */
+/** The source of a leaf's table while the leaf is connecting or waiting for the table. */
 export const NOWHERE = 'nowhere';
 
-/** What the rules look at; a run's members, or what a test makes up. */
+/** The state that the invariants read, from a run or from a test's fake. */
 export interface Facts {
   nowMs(): number;
-  /** Whether a member has been well for so long. */
+  /** Whether a member has been healthy for at least `forMs`. */
   isWell(member: number, forMs: number): boolean;
-  /** Of a leaf: which life of which gateway it has its table from, or {@link NOWHERE}. */
+  /** Identifies the gateway process that supplied a leaf's table, or returns {@link NOWHERE}. */
   tableFrom(member: number): string | undefined;
-  /** Since when a member's process has run; infinity when it does not. */
+  /** When a member's process started, or infinity if it is not running. */
   upSinceMs(member: number): number;
-  /** Our own kind, leaves included, that run. */
+  /** The running native members, including leaves. */
   observers(): readonly number[];
-  /** What an observer holds of somebody now. */
+  /** An observer's current view of a member. */
   opinion(at: number, about: number): Opinion | undefined;
-  /** Sizes of everything that a member keeps. */
+  /** The sizes of a member's queues and tables. */
   sizes(member: number): Record<string, number>;
 }
 
-/**
- * What a member may keep of each thing that `stats()` has a size of. Source: `limits.ts`, and the constants beside each
- * queue in `protocol/`.
- */
+/** The limit for each size in `stats()`. Source: `limits.ts`, and the constants beside each queue in `protocol/`. */
 const SIZES_MAX = Object.entries({
   members: DEFAULT_LIMITS.membersMax,
   newsWaiting: DEFAULT_LIMITS.membersMax * 2,
-  // Those for others, one of our own each interval, and one for each member met.
+  // Indirect probes for others, our own probe in each interval, and one for each pending contact.
   probesOpen: 1024 + DEFAULT_LIMITS.pendingContactsMax + 64,
   suspicionsRunning: DEFAULT_LIMITS.membersMax,
   contactsPending: DEFAULT_LIMITS.pendingContactsMax + 64,
@@ -84,7 +81,7 @@ const SIZES_MAX = Object.entries({
   localHealth: 8,
   neighbours: 64,
   broadcastsHeld: 65_536,
-  // What came in one packet stays until the next has come.
+  // The cache may exceed its limit by one packet, until the next one arrives.
   broadcastsHeldBytes: DEFAULT_LIMITS.broadcastCacheBytesMax + DEFAULT_LIMITS.frameBytesMax,
   broadcastsMissing: 2 * 32_768,
 });
@@ -92,31 +89,31 @@ const SIZES_MAX = Object.entries({
 interface Message {
   from: number;
   atMs: number;
-  /** When it was first delivered to each. */
+  /** The time of the first delivery, by receiver. */
   got: Map<number, number>;
 }
 
-/** Violations kept; a broken run has thousands. */
+/** The number of violations to keep. A broken run can have thousands. */
 const VIOLATIONS_MAX = 100;
 
-/** Watches one run. */
+/** Checks the invariants of one run. */
 export class Checker {
   readonly violations: Violation[] = [];
   readonly messages = new Map<number, Message>();
-  /** How often anything was looked at, by rule. */
+  /** The number of checks of each invariant. */
   readonly looks: Partial<Record<Rule, number>> = {};
-  /** By observer, then by whom it is about. */
+  /** The last observed views, by observer and then by subject. */
   readonly #held = new Map<number, Map<number, Opinion>>();
   readonly #tableFrom = new Map<number, string>();
   readonly #own = new Map<number, bigint>();
-  /** Declared dead, with the incarnation, so that only the first to hold it counts as having declared it. */
+  /** The incarnation at which each member was declared dead. Only the first observer counts as the declarer. */
   readonly #declared = new Map<number, bigint>();
   readonly #crashed = new Map<number, number>();
 
   constructor(
     private readonly facts: Facts,
     private readonly bounds: Bounds,
-    /** Whether all clocks are equal: a clock that was ahead may leave an incarnation behind that a new process has not reached. */
+    /** Whether all clocks agree. Otherwise a restarted process may start below its earlier incarnation. */
     private readonly clocksAgree: boolean,
   ) {}
 
@@ -129,18 +126,18 @@ export class Checker {
     if (!opinion || this.#declared.get(about) === opinion.incarnation) return;
     this.#declared.set(about, opinion.incarnation);
     this.#look('healthy-declared-dead');
-    // Its link has come and gone, and it is not sure yet that it works; for how long that may be is looked at below.
+    // The member reports itself as dead because its link flapped. The duration of that is checked below.
     if (this.facts.opinion(about, about)?.state === 'dead') return;
     const { recoveryMs } = this.bounds;
     if (!this.facts.isWell(at, recoveryMs) || !this.facts.isWell(about, recoveryMs)) return;
     this.#break('healthy-declared-dead', `${at} declared ${about} dead`, [at, about]);
   }
 
-  /** Compares what an observer holds of a member with what it held before. @param forgotten - it may begin anew. */
+  /** Compares an observer's view of a member with its previous one. @param forgotten - the view may start over. */
   heldBy(at: number, about: number, forgotten = false): void {
     const held = this.#held.get(at) ?? new Map<number, Opinion>();
     if (held.size === 0) this.#held.set(at, held);
-    // A leaf takes over what its gateway holds, which may be less than another held.
+    // A leaf adopts its gateway's table, which may be older than that of its previous gateway.
     const from = this.facts.tableFrom(at);
     if (from !== undefined && this.#tableFrom.get(at) !== from) {
       held.clear();
@@ -155,7 +152,7 @@ export class Checker {
     this.#look('merge-law');
     const { incarnation, state } = opinion;
     const before = held.get(about);
-    // It was looked at when it came, and the other's own does not go back.
+    // This view was already checked, and the subject's own incarnation never decreases.
     if (before && before.state === state && before.incarnation === incarnation) return;
     if (before && outranks(before.incarnation, before.state, incarnation, state)) {
       this.#break('merge-law', `${at} held ${about} ${text(before)}, now ${text(opinion)}`, [at, about]);
@@ -173,19 +170,19 @@ export class Checker {
     held.set(about, { incarnation, state });
   }
 
-  /** A process has begun: it knows nobody, and is not gone any more. */
+  /** Records a process start, which resets its views and its crash. */
   started(member: number): void {
     this.#crashed.delete(member);
     this.#held.delete(member);
     if (!this.clocksAgree) this.#own.delete(member);
   }
 
-  /** A process has ended without coming back at once. */
+  /** Records that a process has ended without an immediate restart. */
   gone(member: number): void {
     this.#crashed.set(member, this.facts.nowMs());
   }
 
-  /** Looks at a member's own incarnation. Only for those that mint it themselves: no leaves, no v1 peers. */
+  /** Checks a member's own incarnation. Not for leaves and v1 peers, which do not generate their own. */
   own(member: number): void {
     const opinion = this.facts.opinion(member, member);
     if (!opinion) return;
@@ -204,7 +201,7 @@ export class Checker {
     this.messages.set(n, { from, atMs: this.facts.nowMs(), got: new Map() });
   }
 
-  /** A broadcast was delivered. @param n - what its data says it is. */
+  /** Checks a delivered broadcast. @param n - the sequence number in its data. */
   delivered(to: number, from: number, n: unknown): void {
     this.#look('message-from-nobody');
     const message = typeof n === 'number' ? this.messages.get(n) : undefined;
@@ -214,14 +211,14 @@ export class Checker {
     }
     this.#look('delivered-twice');
     const before = message.got.get(to);
-    // A new process does not know what the former one has heard.
+    // A restarted process may receive a message again.
     if (before !== undefined && before >= this.facts.upSinceMs(to)) {
       this.#break('delivered-twice', `${to} got ${n} of ${from} at ${Math.round(before)} ms and again`, [to, from]);
     }
     message.got.set(to, this.facts.nowMs());
   }
 
-  /** A broadcast's time is up: these should have got it. */
+  /** Checks at a broadcast's deadline that these members have received it. */
   due(n: number, to: readonly number[]): void {
     this.#look('not-delivered');
     const message = this.messages.get(n);
@@ -234,24 +231,24 @@ export class Checker {
     );
   }
 
-  /** The ledger has checked its messages. */
+  /** Records the result of the ledger's check. */
   accounted(finding: { rule: Rule; text: string; members: readonly number[] } | undefined): void {
     this.#look('lost-silently');
     if (finding) this.#break(finding.rule, finding.text, finding.members);
   }
 
-  /** The time to become equal is up. @param difference - what is not, if anything. */
+  /** Checks convergence at its deadline. @param difference - describes how the views differ, if they do. */
   settled(difference: string | undefined, members: readonly number[] = []): void {
     this.#look('no-convergence');
     if (difference !== undefined) this.#break('no-convergence', `still ${difference}`, members);
   }
 
-  /** Something was thrown out of the simulation; the run is over. */
+  /** Records an exception from the simulation, which ends the run. */
   threw(error: unknown): void {
     this.#break('threw', error instanceof Error ? (error.stack ?? error.message) : String(error), []);
   }
 
-  /** Looks at sizes. */
+  /** Checks a member's queues and tables against their limits. */
   sizes(member: number): void {
     this.#look('queue-over-limit');
     const sizes = this.facts.sizes(member);
@@ -261,7 +258,7 @@ export class Checker {
     }
   }
 
-  /** Looks whether everybody knows of those that crashed long enough ago. */
+  /** Checks that all healthy members have detected the crashes whose deadline has passed. */
   crashes(): void {
     const { deathMs } = this.bounds;
     const nowMs = this.facts.nowMs();

@@ -134,7 +134,7 @@ export class Ledger {
     return joinedMs !== undefined && joinedMs <= atMs;
   }
 
-  /** Whether a full member still runs that has sent or received a broadcast. */
+  /** Whether a full member that sent or received the broadcast is still running. */
   #isKnown({ from, life, got }: Entry): boolean {
     const knowers = [[from, life] as const, ...got];
     return knowers.some(([member, then]) => this.#runs(member, then) && this.sim.at(member).core instanceof Core);

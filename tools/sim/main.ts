@@ -17,7 +17,7 @@ import { soak } from './soak.js';
 import type { Streams } from './streams.js';
 import { figuresText } from './table.js';
 
-/** Processor time for making a failure smaller. */
+/** The CPU time limit for minimizing a failing plan. */
 const MINIMISE_MS = 60_000;
 
 const STREAMS: Streams = {
@@ -41,7 +41,7 @@ export async function main(argv: readonly string[], streams: Streams = STREAMS):
   if (wish.kind === 'experiment') {
     const { name, quick, members } = wish;
     const { title, text, rows } = (EXPERIMENTS[name] as Experiment)(quick, streams.progress, members);
-    // As the reports of `npm run bench`, so that `bench/page.mjs` takes both.
+    // The format of `npm run bench`, so that `bench/page.mjs` can read both.
     const date = new Date().toISOString().slice(0, 10);
     const report = { quick, date, machine: machine(), kinds: [], load: loadavg()[0], [name]: rows ?? text };
     streams.out(wish.json ? JSON.stringify(report, null, 2) : `## ${title}\n\n${text}\n`);

@@ -1,6 +1,6 @@
 /**
- * Watches one run and notes what it costs and how fast it is; `figures.ts` makes figures of it. Times are virtual
- * milliseconds, bytes are those of a network, headers included.
+ * Collects traffic and timing samples of one run, which `figures.ts` summarizes. Times are virtual milliseconds, and
+ * byte counts include network headers.
  */
 import type { Delivery, SimulationEvent } from '../../src/testing/index.js';
 import type { Bounds } from './bounds.js';
@@ -10,29 +10,29 @@ import type { Sent, World } from './world.js';
 /** One second of a run, for the picture. */
 export interface Moment {
   atS: number;
-  /** Rows of all members by state, ourselves not counted, in share of all rows. */
+  /** The fraction of all table rows in each state, excluding each member's own row. */
   alive: number;
   suspect: number;
   dead: number;
-  /** Sent by one member in the mean. */
+  /** The mean sent per member. */
   bytesPerMember: number;
   packetsPerMember: number;
-  /** Processor time of this process since it began, the rules' own included. */
+  /** The CPU time of this process so far, including the invariant checks. */
   cpuMs: number;
 }
 
-/** What was seen of one crash; times since it. */
+/** The detection of one crash. Times are relative to the crash. */
 interface Crash {
   member: number;
   how: 'killed' | 'silent';
   atMs: number;
   suspectedMs?: number;
   firstMs?: number;
-  /** When each observer held it dead. */
+  /** When each observer marked it dead. */
   dead: Map<number, number>;
 }
 
-/** Who suspected somebody who was there. */
+/** An accusation of a member that was running. */
 export interface Accusation {
   accuser: number;
   accused: number;
@@ -43,7 +43,7 @@ export interface Accusation {
 /** What is counted of each member each second. */
 export const TRAFFIC = ['bytesOut', 'bytesIn', 'packetsOut', 'packetsIn'] as const;
 
-/** One number of each. */
+/** One value for each traffic counter. */
 type PerTraffic<T> = Record<(typeof TRAFFIC)[number], T>;
 
 /** Names of the sizes that are queues. */
@@ -57,20 +57,20 @@ const QUEUES = [
   'probesOpen',
 ];
 
-/** Members whose sizes are looked at each second: all, up to so many, in turn. */
+/** The most members whose sizes are sampled each second. Larger clusters are sampled in rotation. */
 const MEMBERS_EACH_SECOND = 100;
 
-/** All that was noted of a run, as plain data; of several runs it can be put together. */
+/** The samples of a run as plain data, which can be pooled across runs. */
 export interface Samples {
   /** One number for each member and second. */
   traffic: PerTraffic<number[]>;
   crashes: { how: 'killed' | 'silent'; atMs: number; suspectedMs?: number; firstMs?: number; fullMs?: number }[];
   suspicions: readonly Accusation[];
   deaths: readonly Accusation[];
-  /** Healthy members that took a healthy one for dead because somebody else did. */
+  /** Healthy members that marked a healthy one dead only because of gossip. */
   believed: number;
   convergedMs: number | undefined;
-  /** Broadcasts whose sender has been well ever since, and how long each delivery to such members took. */
+  /** Broadcasts whose sender has stayed healthy, with the latency to each healthy receiver. */
   messages: { quiet: boolean; receivers: number; timesMs: readonly number[]; hops: number }[];
   delivered: number;
   duplicates: number;
@@ -81,7 +81,7 @@ export interface Samples {
   cpuMs: number;
 }
 
-/** Who holds one member suspect or dead, and how many do. */
+/** The observers that consider one member suspect or dead, and their counts. */
 class Held {
   readonly #by = new Map<number, 'suspect' | 'dead'>();
   suspect = 0;
@@ -107,14 +107,14 @@ export class Meter {
     number,
     Sent & { got: Map<number, number>; hops: number; quiet: boolean; away: Set<number> }
   >();
-  /** By member that is up: who holds it suspect or dead. */
+  /** By running member: who considers it suspect or dead. */
   readonly #held = new Map<number, Held>();
-  /** How many probes of each member had failed, and deaths it had declared, when it was last looked at. */
+  /** Each member's counts of failed probes and declared deaths at its last check. */
   readonly #verdicts = new Map<number, Record<'suspect' | 'dead', number>>();
   readonly #suspicions: Accusation[] = [];
   readonly #deaths: Accusation[] = [];
   #believed = 0;
-  /** When a process last began or ended: for some time after that not all know of it. */
+  /** When a process last started or ended. Views lag behind for a while after that. */
   #changedMs = Number.NEGATIVE_INFINITY;
   #queueMax = 0;
   #uplinkQueueBytesMax = 0;
@@ -128,7 +128,7 @@ export class Meter {
     private readonly bounds: Bounds,
   ) {}
 
-  /** A process has begun anew. */
+  /** A process has restarted. */
   started(): void {
     this.#changedMs = this.world.sim.nowMs;
   }
@@ -149,8 +149,8 @@ export class Meter {
   }
 
   /**
-   * Whoever has had a probe fail, or declared a death, since it was last looked at accuses; so does the first who
-   * suspects somebody. All others have heard it.
+   * A member is an accuser if it is the first to suspect, or if its own probe failed or it declared a death since its
+   * last check. All others only received gossip.
    */
   #accuse(accuser: number, accused: number, state: 'suspect' | 'dead'): void {
     const held = this.#held.get(accused) ?? new Held();
@@ -214,7 +214,7 @@ export class Meter {
       packets += sent.packets;
     }
     const observers = this.world.observers();
-    // Looking at all of thousands would cost more than what they do in a second.
+    // Sampling thousands of members would cost more than simulating them.
     const step = Math.ceil(observers.length / MEMBERS_EACH_SECOND);
     for (const [i, member] of observers.entries()) {
       this.#lookAtVerdicts(member);
@@ -240,7 +240,7 @@ export class Meter {
     });
   }
 
-  /** One sample of a member, unless it is looked at for the first time. @returns what it sent. */
+  /** Samples a member's traffic. The first call only sets the baseline. @returns what it sent. */
   #countTraffic(member: number): { bytes: number; packets: number } {
     const traffic = this.world.go(member)?.traffic ?? this.world.sim.at(member).traffic;
     this.#uplinkQueueBytesMax = Math.max(this.#uplinkQueueBytesMax, traffic.queuedBytesMax);
@@ -265,7 +265,7 @@ export class Meter {
     return sent;
   }
 
-  /** The run is over: all that was noted. */
+  /** Returns all samples at the end of the run. */
   samples(): Samples {
     const { world } = this;
     let [delivered, duplicates, rows] = [0, 0, 0];
@@ -294,7 +294,7 @@ export class Meter {
     };
   }
 
-  /** When the last of those held it dead that have been well all the time. */
+  /** When the last of the continuously healthy members marked it dead. */
   #fullMs({ atMs, dead }: Crash): number | undefined {
     const wanted = this.world.observers().filter((at) => this.health.wellSinceMs(at) <= atMs);
     const times = wanted.map((at) => dead.get(at) ?? Number.POSITIVE_INFINITY);

@@ -1,6 +1,6 @@
 /**
- * Makes a plan that breaks a rule smaller, as long as it still breaks it: fewer kinds of members, fewer steps, fewer members,
- * a plainer network, shorter times.
+ * Shrinks a failing plan while it still fails: fewer kinds of members, fewer steps, fewer members, a simpler network
+ * and shorter times.
  *
  * @source Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input" (2002), for the steps.
  */
@@ -11,7 +11,7 @@ type Breaks = (plan: Plan) => boolean;
 
 /**
  * Makes a plan smaller.
- * @param mayGoOn - asked before each try.
+ * @param mayGoOn - called before each attempt. Returns false to stop.
  */
 export function minimise(plan: Plan, breaks: Breaks, mayGoOn: () => boolean): Plan {
   let best = plan;
@@ -72,8 +72,8 @@ function shorter(plan: Plan, attempt: (plan: Plan) => boolean): void {
 }
 
 /**
- * Leaves out the steps about members that are not there any more, and gives leaves their new numbers.
- * @param before - what the numbers of the steps mean.
+ * Removes the steps of members that no longer exist, and renumbers the leaves.
+ * @param before - the plan whose numbering the steps use.
  */
 function fitted(plan: Plan, before: Plan = plan): Plan {
   const { members, leaves, v1 } = plan;

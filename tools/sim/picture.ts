@@ -1,6 +1,6 @@
 /**
- * A picture of a run over time: what members hold each other for, what they send, and when the dead were found. The scales and
- * paths are d3's; the rest is text.
+ * A timeline of a run: member states, traffic and crash detection. d3 computes the scales and paths, and the rest of
+ * the SVG is built from strings.
  */
 import { type ScaleLinear, scaleLinear } from 'd3-scale';
 import { area, line, stack } from 'd3-shape';

@@ -1,44 +1,41 @@
 /**
- * What happens in a run, as plain data: a cluster, and a list of steps with their times. Because it is data it can be printed,
- * replayed, and made smaller piece by piece when a run fails.
+ * Describes a run as plain data: a cluster and a list of timed steps. So a plan can be printed, replayed, and minimized
+ * when it fails.
  */
 import type { FlipFlop, NetworkOptions } from '../../src/testing/index.js';
 
-/** A network as data: a delay is a number of milliseconds or drawn evenly between two. */
+/** Serializable network options. A delay is in milliseconds, either fixed or uniform in a range. */
 export type PlainNetwork = Omit<NetworkOptions, 'delayMs'> & { delayMs?: number | readonly [number, number] };
 
-/**
- * One thing that is done. Members are named by their numbers: full members from 0, then leaves, v1 peers from
- * {@link V1_FROM}.
- */
+/** One action. Members are named by their numbers: full members from 0, then leaves, v1 peers from {@link V1_FROM}. */
 export type Action =
   /** Joins through another. */
   | { do: 'join'; member: number; through: number }
-  /** Ends without a word; with `forMs` it starts anew and joins again after that. */
+  /** Crashes. With `forMs`, it restarts and rejoins after that time. */
   | { do: 'crash'; member: number; how: 'killed' | 'silent' }
-  /** A new process with the same id takes its place at once, without a disk. */
+  /** Restarts at once with the same id and no saved state. */
   | { do: 'restart'; member: number }
-  /** Says farewell and ends; with `forMs` it is back after that. */
+  /** Leaves gracefully. With `forMs`, it returns after that time. */
   | { do: 'leave'; member: number }
-  /** Stands still for `forMs`. */
+  /** Is paused for `forMs`. */
   | { do: 'suspend'; member: number }
-  /** Does everything up to so much late. */
+  /** Its timers fire up to `lateMs` late. */
   | { do: 'slow'; member: number; lateMs: number }
-  /** Its clocks, from the start of the run on. */
+  /** Sets its clock offset and drift for the whole run. */
   | { do: 'clock'; member: number; aheadMs: number; drift: number }
-  /** Its wall clock is set: so far ahead of the right time for `forMs`. */
+  /** Sets its wall clock ahead by `aheadMs`, for `forMs`. */
   | { do: 'set-clock'; member: number; aheadMs: number }
   | { do: 'cut'; from: number; to: number; ways: 'one' | 'both' }
-  /** Hears nothing (`in`), or is not heard (`out`). */
+  /** Blocks its incoming (`in`) or outgoing (`out`) traffic. */
   | { do: 'deafen'; member: number; ways: FlipFlop['ways'] }
   | ({ do: 'flip-flop'; member: number } & FlipFlop)
-  /** These reach each other, and all others reach each other. */
+  /** Separates these members from all others. */
   | { do: 'partition'; members: readonly number[] }
   /** The whole network changes. */
   | { do: 'network'; network: PlainNetwork }
   /** All links from a member (`out`), to it (`in`), or both. */
   | { do: 'links'; member: number; ways: FlipFlop['ways']; network: PlainNetwork }
-  /** So many messages, one each `everyMs`. */
+  /** Broadcasts `times` messages, one every `everyMs`. */
   | {
       do: 'broadcast';
       member: number;
@@ -47,35 +44,35 @@ export type Action =
       everyMs: number;
       reliable: boolean;
     }
-  /** So many direct messages, one each `everyMs`. Their sizes vary, up to `bytes`. */
+  /** Sends `times` direct messages, one every `everyMs`. Their sizes vary, up to `bytes`. */
   | { do: 'send'; from: number; to: number; bytes: number; times: number; everyMs: number }
-  /** Each call of its handlers takes so long. */
+  /** Each call of its handlers takes `handlerMs`. */
   | { do: 'busy'; member: number; handlerMs: number }
   /** Limits its bandwidth in both directions. */
   | { do: 'throttle'; member: number; bytesPerS: number }
   /** Its proxy closes all connections, and for `forMs` accepts new ones and closes them. */
   | { do: 'proxy'; member: number }
   | { do: 'metadata'; member: number; bytes: number }
-  /** A gateway sends its leaves away. */
+  /** A gateway closes and disconnects its leaves. */
   | { do: 'close-gateway'; member: number }
   /** A leaf's connection ends. */
   | { do: 'disconnect'; member: number }
   /** A leaf's page is hidden. */
   | { do: 'hide'; member: number };
 
-/** An action, when it is done and how long it lasts, in milliseconds since the cluster was whole. */
+/** An action with its start and duration in milliseconds. Time 0 is when the cluster has formed. */
 export type Step = Action & { atMs: number; forMs?: number };
 
 /** A whole run. */
 export interface Plan {
   scenario: string;
   seed: number;
-  /** Full members of our own kind. */
+  /** The number of native full members. */
   members: number;
-  /** Members that are gateways, the first ones; and leaves, in turn at each of them. */
+  /** The first `gateways` members are gateways. Leaves are assigned to them round-robin. */
   gateways: number;
   leaves: number;
-  /** Peers that behave as the Go library's. With some, every member speaks v1 as well. */
+  /** The number of simulated Go peers. If there are any, every member also supports v1. */
   v1: number;
   preset: 'local' | 'lan' | 'wan';
   /** `connected`: all know each other at the start. `apart`: nobody knows anybody. */
@@ -89,7 +86,7 @@ export interface Plan {
 /** Numbers of v1 peers begin here. Source: the simulation's numbers of stations. */
 export const V1_FROM = 1_000_000;
 
-/** Everyone that an action is about. */
+/** The members that an action involves. */
 export function membersOf(action: Action): readonly number[] {
   if (action.do === 'partition') return action.members;
   if (action.do === 'cut' || action.do === 'send') return [action.from, action.to];

@@ -1,4 +1,4 @@
-/** Plans of the soak: a small cluster to which all sorts of things happen, in any combination. One seed makes one plan. */
+/** Random plans for the soak test: a small cluster with any combination of faults. The seed determines the plan. */
 import { Random } from '../../src/protocol/random.js';
 import type { Action, PlainNetwork, Plan, Step } from './plan.js';
 import { V1_FROM } from './plan.js';
@@ -34,7 +34,7 @@ export function randomPlan(seed: number): Plan {
   };
 }
 
-/** Of whom a step may be about: leaves keep one gateway that nothing happens to, the first. */
+/** Draws one step. The first gateway is spared, so that leaves always have one. */
 function randomStep(
   random: Random,
   { members, gateways, leaves, v1 }: Pick<Plan, 'members' | 'gateways' | 'leaves' | 'v1'>,
@@ -79,7 +79,7 @@ function traffic(
 type About = (member: number, other: number) => Action;
 const ways: Draw<'in' | 'out' | 'both'> = (random) => oneOf(random, ['in', 'out', 'both']);
 
-/** What may happen to members of every kind. */
+/** Faults that apply to every kind of member. */
 const ANYBODY: readonly Draw<(member: number) => Action>[] = [
   (random) => (member) => ({ do: 'crash', member, how: oneOf(random, ['killed', 'silent']) }),
   () => (member) => ({ do: 'leave', member }),
@@ -127,7 +127,7 @@ const WHOLE: readonly ((random: Random, members: number) => Action)[] = [
   (random) => ({ do: 'network', network: { bandwidthBytesPerS: 1000 + random.below(50_000), queueBytes: 10_000 } }),
 ];
 
-/** A network on which everybody counts as connected. */
+/** A network mild enough that all members count as connected. */
 function mildNetwork(random: Random): PlainNetwork {
   const share = () => (chance(random, 0.5) ? random.unit() * 0.1 : 0);
   return {
@@ -140,7 +140,7 @@ function mildNetwork(random: Random): PlainNetwork {
   };
 }
 
-/** In some runs clocks are apart, within what members take from each other, and run at different speeds. */
+/** In some runs clocks drift, and are skewed within the range that members tolerate. */
 function clocks(random: Random, members: number): Step[] {
   if (!chance(random, 0.3)) return [];
   return [random.below(members), random.below(members)].map((member) => ({
@@ -152,7 +152,7 @@ function clocks(random: Random, members: number): Step[] {
   }));
 }
 
-/** In some runs wall clocks are set wrongly, by seconds or hours, and right again. */
+/** In some runs wall clocks jump by seconds or hours, and are later corrected. */
 function wallClocks(random: Random, members: number): Step[] {
   if (!chance(random, 0.3)) return [];
   return Array.from({ length: 1 + random.below(8) }, () => ({
@@ -164,7 +164,7 @@ function wallClocks(random: Random, members: number): Step[] {
   }));
 }
 
-/** Only the first partition: several would leave nobody connected to most. */
+/** Keeps only the first partition. With several, no member might reach a majority. */
 function onePartition(steps: readonly Step[]): readonly Step[] {
   const first = steps.find((step) => step.do === 'partition');
   return steps.filter((step) => step.do !== 'partition' || step === first);

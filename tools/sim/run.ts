@@ -1,6 +1,6 @@
 /**
- * Runs a plan from its start to the time when all faults are over and all views are equal again, with every rule looked at on
- * every event and at frequent moments in between.
+ * Runs a plan until all faults are over and all views have converged. Invariants are checked on every event, and
+ * periodically in between.
  */
 import { Random } from '../../src/protocol/random.js';
 import type { Delivery, SimulationEvent } from '../../src/testing/index.js';
@@ -18,18 +18,18 @@ export interface Happening {
   text: string;
 }
 
-/** What became of a plan. */
+/** The result of a run. */
 export interface Run {
   plan: Plan;
   bounds: Bounds;
-  /** A name for everything that was sent. */
+  /** A hash of all traffic. */
   traceHash: string;
   violations: readonly Violation[];
-  /** How often each rule was looked at. */
+  /** The number of checks of each invariant. */
   looks: Readonly<Record<string, number>>;
   samples: Samples;
   moments: readonly Moment[];
-  /** Everything that happened, when it was asked for. */
+  /** All events, if `keepHappenings` is set. */
   happenings: readonly Happening[];
 }
 
@@ -43,17 +43,17 @@ export interface RunOptions {
   heapBytes?: () => number;
 }
 
-/** Everything that can be looked at without an event is looked at this often. */
+/** The interval of the periodic checks. */
 const LOOK_MS = 250;
 const SECOND_MS = 1000;
-/** Rows and members looked at each time, drawn at random; every change is looked at anyway. */
+/** The rows and members sampled at random in each periodic check. Every change is checked anyway. */
 const ROWS_EACH_LOOK = 50;
 const MEMBERS_EACH_LOOK = 5;
-/** How long floods that a plan began may take to drain, before what must hold without faults is looked at. Source: guess. */
+/** How long a plan's floods may take to drain before the final checks start. Source: guess. */
 const CLEAR_MS = 120_000;
-/** Until members that begin alone are one cluster, with leaves and v1 peers. Source: guess, above what 2,000 need. */
+/** The time limit for the cluster to form, with leaves and v1 peers. Source: guess, above what 2,000 need. */
 const WHOLE_MS = 120_000;
-/** A broadcast has reached everybody in so long. Source: guess, far above any that was seen. */
+/** The deadline for a broadcast to reach all members. Source: guess, far above any that was seen. */
 const DELIVERY_MS = 10_000;
 
 /** Every message is delivered or reported this long after the views are equal. Source: the longest timeouts in a row. */
@@ -73,7 +73,7 @@ class Runner {
   readonly #random: Random;
   readonly #happenings: Happening[] = [];
   readonly #heapBefore: number;
-  /** When the cluster was whole: steps count from here. */
+  /** When the cluster had formed. Step times are relative to this. */
   #startMs = 0;
 
   constructor(
@@ -132,7 +132,7 @@ class Runner {
       isWell: (member, forMs) => health.isWell(member, forMs),
       tableFrom: (member) => {
         if (!this.#world.isLeaf(member)) return undefined;
-        // A former life of its gateway may be where it still believes to be.
+        // The leaf may still believe that it is attached to an earlier process of its gateway.
         const { attached, current } = sim.stats(member);
         return current ? `${sim.gatewayOf(member)}, ${attached}` : NOWHERE;
       },
@@ -172,7 +172,7 @@ class Runner {
     };
   }
 
-  /** Members that begin as one get leaves and v1 peers; those that begin apart begin with the plan. */
+  /** A connected cluster first waits for its leaves and v1 peers. Otherwise the plan starts at once. */
   #begin(): void {
     const world = this.#world;
     world.begin();
@@ -190,7 +190,7 @@ class Runner {
     });
   }
 
-  /** The faults are over, and what they have held up is through: views must become equal, and a broadcast must reach all. */
+  /** After the faults end and the queues drain, views must converge and a broadcast must reach everyone. */
   #settle(): void {
     const world = this.#world;
     const observers = () => this.#random.sample(world.observers(), VIEWS_MAX);
@@ -206,7 +206,7 @@ class Runner {
     this.#runUntil(() => !this.#ledger.open(world.observers()), REPORT_MS);
     this.#checker.accounted(this.#ledger.open(world.observers()));
     if (this.#over()) return;
-    // Somebody's uplink may be flooded still.
+    // Some uplinks may still be saturated.
     const [from] = this.#random.sample(
       world.observers().filter((member) => !world.isLeaf(member) && world.health.isWell(member)),
       1,
@@ -222,7 +222,7 @@ class Runner {
     return this.options.stopAtViolation === true && this.#checker.violations.length > 0;
   }
 
-  /** Lets time pass, looking at everything now and then. */
+  /** Advances time, and runs the periodic checks. */
   #runTo(untilMs: number): void {
     this.#runUntil(() => this.#over(), untilMs - this.#world.sim.nowMs);
   }
@@ -276,7 +276,7 @@ class Runner {
     this.#meter.delivered(to, n, delivery);
   }
 
-  /** What v1 peers were given since the last look. */
+  /** Checks the deliveries to v1 peers since the last call. */
   #hearV1(): void {
     for (const go of this.#world.gos) {
       for (const { from, data, atMs } of go.deliveries.splice(0))
@@ -301,7 +301,7 @@ function loses({ loss = 0, corrupt = 0 }: PlainNetwork): boolean {
   return loss + corrupt > 0;
 }
 
-/** Whether probes fail for reasons of the network, or because many are dead at a time. */
+/** Whether probes will fail because of packet loss or many simultaneous deaths. */
 function isHarsh({ network, steps, members }: Plan): boolean {
   const ends = steps.filter((step) => step.do === 'crash' || step.do === 'leave').length;
   return loses(network) || steps.some((step) => step.do === 'network' && loses(step.network)) || ends * 10 > members;

@@ -1,6 +1,6 @@
 /**
- * The scenarios: each is a small function from the number of members and a source of randomness to what happens. All times are
- * milliseconds since the cluster was whole.
+ * The scenarios. Each is a function from the cluster size and a random source to a plan. Times are milliseconds since
+ * the cluster formed.
  */
 import { Random } from '../../src/protocol/random.js';
 import type { Plan, Step } from './plan.js';
@@ -9,7 +9,7 @@ import type { Plan, Step } from './plan.js';
 type Script = Pick<Plan, 'durationMs'> & Partial<Omit<Plan, 'scenario' | 'seed' | 'members' | 'preset'>>;
 
 interface Scenario {
-  /** One line for people. */
+  /** A one-line description for the help text. */
   about: string;
   script(members: number, random: Random): Script;
 }
@@ -22,7 +22,7 @@ export interface PlanOptions {
   preset?: Plan['preset'];
 }
 
-/** One in so many members is faulty, where some are. Source: Rapid (ATC 2018) §7, 1 % of 1,000. */
+/** The fraction of members that a fault affects. Source: Rapid (ATC 2018) §7, 1 % of 1,000. */
 const FAULTY_SHARE = 0.01;
 
 export const SCENARIOS = {
@@ -223,7 +223,7 @@ function numbers(from: number, to: number): number[] {
   return Array.from({ length: Math.max(0, to - from) }, (_, i) => from + i);
 }
 
-/** So many different members; at least one remains. */
+/** Picks up to `count` distinct members, and always leaves one out. */
 function some(random: Random, members: number, count: number): number[] {
   return random.sample(numbers(0, members), Math.min(count, members - 1));
 }
@@ -236,7 +236,7 @@ function faulty(members: number): number {
   return Math.ceil(members * FAULTY_SHARE);
 }
 
-/** Messages of 100 bytes by somebody else each time. */
+/** Periodic broadcasts of 100 bytes, each from a random member. */
 function talk(random: Random, members: number, everyMs: number, untilMs: number): Step[] {
   return numbers(0, Math.floor((untilMs - 5000) / everyMs)).map((i) => ({
     atMs: 5000 + i * everyMs,

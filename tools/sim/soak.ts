@@ -4,9 +4,9 @@ import { randomPlan } from './random-plan.js';
 import { runPlan } from './run.js';
 import type { Streams } from './streams.js';
 
-/** How often it says that it is still there. */
+/** The interval of progress lines. */
 const PROGRESS_MS = 15_000;
-/** Processor time for making a failure smaller. */
+/** The CPU time limit for minimizing a failing plan. */
 const MINIMISE_MS = 60_000;
 
 /** @returns whether all rules held in all runs. */

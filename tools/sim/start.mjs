@@ -1,4 +1,4 @@
-/** `npm run sim`: bundles the instrument with the source it tries, so that nothing has to be built, and runs it. */
+/** `npm run sim`: bundles the simulator with the library's source and runs it, so no build is needed. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';

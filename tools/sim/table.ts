@@ -1,7 +1,7 @@
-/** The figures of a run as tables, for people. */
+/** Formats the figures of a run as text tables. */
 import type { Figures, Summary } from './figures.js';
 
-/** Tables of all figures that say something. */
+/** Formats all figures that have samples. */
 export function figuresText(figures: Figures): string {
   const { perMemberPerS, detection, falseSuspicions, falseDeaths, convergenceMs, broadcast, memory, speed } = figures;
   return [
@@ -81,7 +81,7 @@ function number(value: number, digits = 0): string {
   return value.toLocaleString('en', { maximumFractionDigits: digits });
 }
 
-/** Columns: the first to the left, the others to the right. */
+/** The first column is left-aligned, and the others right-aligned. */
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = head.map((text, i) => Math.max(text.length, ...rows.map((row) => (row[i] ?? '').length)));
   const line = (row: readonly string[]) =>

@@ -1,6 +1,6 @@
 /**
- * The cluster of a run: members, leaves and v1 peers in one simulation, and what each action of a plan does to them. It tells
- * {@link Health} what is wrong with whom.
+ * The cluster of a run: members, leaves and v1 peers in one simulation, and what each action of a plan does to them. It
+ * reports each fault to {@link Health}.
  */
 
 import { type Metadata, NO_METADATA } from '../../src/base/metadata.js';
@@ -21,18 +21,18 @@ import { addGoLike, type GoLikePeer } from './go-like-peer.js';
 import { Health } from './health.js';
 import { type Action, type PlainNetwork, type Plan, type Step, V1_FROM } from './plan.js';
 
-/** What a world tells as it happens. Times are those of the simulation. */
+/** Callbacks for the events of a run. Times are virtual. */
 export interface WorldOptions {
   onEvent?: (event: SimulationEvent) => void;
   onDelivery?: (delivery: Delivery) => void;
   /** A broadcast is about to be sent. */
   onSent?: (message: Sent) => void;
-  /** A native member has taken a broadcast, or a direct message for `to`. */
+  /** A native member has accepted a broadcast, or a direct message for `to`. */
   onAccepted?: (n: number, from: number, to: number | undefined, outcome: Outcome) => void;
   onLoss?: (loss: Loss) => void;
-  /** A process has ended without coming back at once. */
+  /** A process has ended without an immediate restart. */
   onGone?: (member: number, how: 'killed' | 'silent' | 'left') => void;
-  /** A process has begun anew. */
+  /** A process has restarted. */
   onStarted?: (member: number) => void;
 }
 
@@ -44,12 +44,12 @@ export interface Sent {
   bytes: number;
 }
 
-/** Loss and damage up to this share count as a network that works. Source: guess; SWIM's authors tried up to 0.2. */
+/** Loss and corruption up to this rate count as a working network. Source: guess; SWIM's authors tried up to 0.2. */
 const LOSS_MAX = 0.25;
 
-/** Bytes a second below which a member is not on time. Source: guess, some thirty times what it sends at rest. */
+/** Below these bytes per second a member is unhealthy. Source: guess, about thirty times its idle traffic. */
 const BANDWIDTH_MIN = 20_000;
-/** Members whose views are compared: all, up to so many. */
+/** The most members whose views are compared. */
 export const VIEWS_MAX = 300;
 /** Longer than any run. */
 const FOR_EVER_MS = 1e15;
@@ -59,12 +59,12 @@ export class World {
   readonly health: Health;
   readonly timing: Timing;
   readonly gos: GoLikePeer[] = [];
-  /** Every message so far. */
+  /** The number of messages sent so far. */
   sentCount = 0;
-  /** Full members, and with them leaves and v1 peers, those that are down included. */
+  /** The full members, and all members including leaves and v1 peers. Both include those that are down. */
   readonly #full: readonly number[];
   readonly #everyone: readonly number[];
-  /** Those that are up, and of them our own kind. */
+  /** The running members, and the native ones among them. */
   #up: readonly number[] = [];
   #observers: readonly number[] = [];
   readonly #cuts = new Set<Extract<Action, { do: 'cut' }>>();
@@ -117,7 +117,7 @@ export class World {
       this.health.started(member, plan.start === 'connected' && member < plan.members);
   }
 
-  /** Lets them meet, as the plan says. */
+  /** Connects the members as the plan specifies. */
   begin(): void {
     const { sim, plan } = this;
     for (const member of this.fullMembers()) this.options.onStarted?.(member);
@@ -140,7 +140,7 @@ export class World {
     return member >= this.plan.members && member < V1_FROM;
   }
 
-  /** Leaves that are at no gateway, or at one that is not there: they miss what is broadcast. */
+  /** Leaves without a running gateway, which miss broadcasts. */
   leavesAway(): number[] {
     return this.everyone().filter((member) => {
       if (!this.isLeaf(member) || !this.health.isUp(member)) return false;
@@ -150,11 +150,11 @@ export class World {
   }
 
   go(member: number): GoLikePeer | undefined {
-    // Only with an index that can be: looking up a negative one is slow.
+    // Check first, because a negative array index is slow.
     return member < V1_FROM ? undefined : this.gos[member - V1_FROM];
   }
 
-  /** Our own kind, leaves included, that run. */
+  /** The running native members, including leaves. */
   observers(): readonly number[] {
     const up = this.health.up();
     if (up !== this.#up) this.#observers = up.filter((member) => member < V1_FROM);
@@ -167,14 +167,14 @@ export class World {
     return this.go(at)?.stateOf(about) ?? this.sim.state(at, about);
   }
 
-  /** Whether nobody's uplink is flooded. */
+  /** Whether no uplink is saturated. */
   clear(): boolean {
     return this.health.up().every((member) => this.#chokedUntilMs(member) <= this.sim.nowMs);
   }
 
   /**
-   * The first difference between what observers see and who is there; `undefined` when there is none. Counts are compared of
-   * all, rows of some.
+   * Describes the first difference between the observers' views and the truth, or returns `undefined`. It compares
+   * member counts at all observers, and individual rows at a sample.
    */
   difference(some: readonly number[] = this.#some()): string | undefined {
     const up = this.health.up();
@@ -203,13 +203,13 @@ export class World {
     return observers.filter((_, i) => i % step === 0);
   }
 
-  /** Does what a step says, and plans its end. */
+  /** Executes a step, and schedules its end. */
   perform(step: Step): void {
     const end = this.#do(step, step);
     if (step.forMs !== undefined && end) this.sim.carrier.at(step.forMs, end);
   }
 
-  /** @returns what ends it, when it can be ended. */
+  /** @returns a function that undoes the action, if it can be undone. */
   #do(action: Action, { forMs }: Step): (() => void) | undefined {
     const { sim, health } = this;
     switch (action.do) {
@@ -241,7 +241,7 @@ export class World {
         sim.setClock(action.member, action.aheadMs);
         return () => this.#setRight(action.member);
       case 'cut': {
-        // A leaf has no other way than that to its gateway.
+        // A leaf has no path other than the one to its gateway.
         const well = health.ail([action.from, action.to].filter((member) => this.isLeaf(member)));
         this.#cuts.add(action);
         this.#cutAnew();
@@ -295,7 +295,7 @@ export class World {
         sim.restartProxy(action.member, forMs ?? 0);
         return health.ail([action.member]);
       case 'metadata': {
-        // A gateway takes no more from a leaf, whose call throws.
+        // A gateway accepts no more than this from a leaf, whose call would throw.
         const bytes = this.isLeaf(action.member) ? Math.min(action.bytes, 16_000) : action.bytes;
         const metadata: Metadata = bytes > 0 ? { pad: new Uint8Array(bytes) } : NO_METADATA;
         if (!health.isUp(action.member)) return undefined;
@@ -316,7 +316,7 @@ export class World {
     }
   }
 
-  /** Until when what a member sends would come too late to be an answer: a ping and its ack share the time for a probe. */
+  /** Until when a member's uplink would delay an ack too long. A ping and its ack each get half the probe timeout. */
   #chokedUntilMs(member: number): number {
     return this.sim.network.chokedUntilMs(member, this.timing.probeTimeoutMs / 2);
   }
@@ -335,14 +335,14 @@ export class World {
     };
   }
 
-  /** Its wall clock shows again what it did at the start of the run. */
+  /** Restores a member's wall clock to its initial offset. */
   #setRight(member: number): void {
     const clock = this.plan.steps.find((step) => step.do === 'clock' && step.member === member);
     if (member < this.plan.members) this.sim.setClock(member, clock?.do === 'clock' ? clock.aheadMs : 0);
   }
 
   #start(member: number): void {
-    // With a wrong clock it would not be let in.
+    // With a wrong clock its join would be refused.
     this.#setRight(member);
     const { sim, health, options, plan } = this;
     const go = this.go(member);
@@ -353,7 +353,7 @@ export class World {
     if (this.isLeaf(member)) return;
     const seeds = this.fullMembers().filter((other) => other !== member);
     const from = member % plan.members;
-    // Several, as an application would name: one of them may be down.
+    // Several seeds, as in a real application, because one may be down.
     const through = [...seeds.slice(from), ...seeds.slice(0, from)].slice(0, 3);
     if (go) go.join(through.map((other) => sim.address(other)));
     else if (through.length > 0) sim.join(member, ...through);
@@ -398,7 +398,7 @@ export class World {
     if (left > 1) this.sim.carrier.at(action.everyMs, () => this.#broadcast(action, left - 1));
   }
 
-  /** Broadcasts one message of about so many bytes. */
+  /** Broadcasts one message of about `bytes` bytes. */
   send(member: number, bytes: number, reliable: boolean): void {
     const { sim, health, options } = this;
     if (!health.isUp(member)) return;
@@ -422,7 +422,7 @@ export class World {
     this.options.onAccepted?.(n, from, to, outcome);
   }
 
-  /** The model of the network ends all cuts or none, so that those that remain are made again. */
+  /** The network model can only heal all cuts at once, so the remaining ones are applied again. */
   #cutAnew(): void {
     const { sim } = this;
     sim.heal();
@@ -436,7 +436,7 @@ export class World {
     );
   }
 
-  /** Those on the same side of every partition. */
+  /** Groups the members that are on the same side of every partition. */
   #groups(): number[][] {
     const sides = [...this.#partitions].map((members) => new Set(members));
     const groups = new Map<string, number[]>();

@@ -1,4 +1,4 @@
-/** What experiments share: clusters that begin whole, and rows for people. */
+/** Helpers for experiments: converged clusters and table formatting. */
 import { createSimulation, type Simulation, type SimulationOptions } from '../../../src/testing/index.js';
 
 /** Tables under one heading, as Markdown. */
@@ -9,10 +9,10 @@ interface Report {
   rows?: readonly object[];
 }
 
-/** One experiment; `quick` takes a look. `members`: of several sizes only this one. */
+/** An experiment. `quick` runs a smaller version, and `members` selects one cluster size. */
 export type Experiment = (quick: boolean, progress: (line: string) => void, members?: number) => Report;
 
-/** Members that know each other and have nothing to tell, a while later. */
+/** Creates a converged cluster, and runs it until it is idle. */
 export function wholeCluster(options: SimulationOptions): Simulation {
   const sim = createSimulation(options);
   sim.connectAll();
@@ -20,7 +20,7 @@ export function wholeCluster(options: SimulationOptions): Simulation {
   return sim;
 }
 
-/** A value below which a share of all is, `–` without any. */
+/** Returns the value below which `share` of all values lie. */
 export function quantile(values: readonly number[], share: number): number {
   const sorted = [...values].sort((a, b) => a - b);
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;

@@ -1,6 +1,6 @@
 /**
- * What a member of 100, 1,000 and 10,000 costs while the same happens to all three clusters: members crash, leave and join,
- * somebody broadcasts, and some are cut off for a while.
+ * Measures the cost per member in clusters of 100, 1,000 and 10,000 under the same workload: crashes, leaves, joins,
+ * broadcasts and a temporary partition.
  */
 import { Random } from '../../../src/protocol/random.js';
 import { figuresOf } from '../figures.js';
@@ -11,7 +11,7 @@ import { runPlan } from '../run.js';
 import { planOf } from '../scenarios.js';
 import { type Experiment, percent, seconds, table } from './experiment.js';
 
-/** Parts of each run, in virtual seconds. Before the partition all of 10,000 members know of the crashes. */
+/** The phases of a run, in virtual seconds. Even 10,000 members learn of the crashes before the partition. */
 const PARTS = {
   rest: [3, 8],
   churn: [8, 14],
@@ -36,7 +36,7 @@ const SCHEDULE = [
   `\`reunion\` is the ${lasts('reunion')} after the partition ends.`,
 ].join(' ');
 
-/** What one member costs in one second of one part. */
+/** The cost per member and second in one phase. */
 interface Cost {
   bytes: number;
   packets: number;
@@ -49,16 +49,16 @@ interface Growth extends Record<Part, Cost> {
   kind: string;
   members: number;
   cutOff: number;
-  /** What happened, for people. */
+  /** A readable description of the workload. */
   schedule: string;
   /** Heap of the whole simulation, divided by its members. */
   heapBytes: number;
-  /** From a crash until the last member holds it dead, the longest of all crashes. */
+  /** The longest time from a crash until the last member has marked it dead. */
   deathMs: number;
   broadcasts: number;
-  /** The share of the receivers that were there all the time. */
+  /** The delivered fraction, among receivers that were present throughout. */
   delivered: number;
-  /** From the end of the partition until all see all. */
+  /** From the end of the partition until all members see each other. */
   wholeMs: number;
   violations: number;
   cpuS: number;
@@ -139,7 +139,7 @@ function lasts(part: Part): string {
   return `${toS - fromS} s`;
 }
 
-/** What a member cost in each second between two moments, in the mean. */
+/** The mean cost per member and second between two times. */
 function cost(moments: readonly Moment[], fromS: number, toS: number, members: number): Cost {
   const before = moments.find(({ atS }) => atS === fromS);
   const during = moments.filter(({ atS }) => atS > fromS && atS <= toS);
@@ -159,7 +159,7 @@ function plan(members: number): Plan {
     Array.from({ length: members }, (_, i) => i),
     CUT_OFF + Math.ceil((toS - fromS) / CHURN_EVERY_S),
   );
-  // Who has crashed is not there to be cut off.
+  // Crashed members cannot be part of the partition.
   const away = chosen.splice(CUT_OFF);
   const others = Array.from({ length: members }, (_, i) => i).filter((member) => !away.includes(member));
   const steps: Step[] = away.map((member, i) => {

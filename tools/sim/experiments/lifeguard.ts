@@ -1,7 +1,7 @@
 /**
- * Lifeguard's interval experiment: 128 members, of which C at a time are stuck for D, are well for I, are stuck again, for
- * two minutes. As in the paper, who is stuck neither sends nor receives until the end, while its timers run. Counted is who is
- * declared dead although it is not one of the C; and, apart from it, how fast one that dies is found.
+ * Lifeguard's interval experiment. Of 128 members, C are repeatedly blocked for D and run for I, for two minutes. As in
+ * the paper, a blocked member neither sends nor receives, but its timers run. We count deaths declared of members
+ * outside the C, and separately measure how fast a real crash is detected.
  *
  * @source Dadgar, Phillips, Currey (2018) §V. The paper runs C from 1 to 32, D from 128 ms to 32,768 ms and I from 1 ms to
  *   16,384 ms; we take a part of that grid.
@@ -19,7 +19,7 @@ interface Variant {
   plain: boolean;
 }
 
-/** Those of memberlist at the time of the paper: an interval of 1 s, half of it for the direct ack, k = 3. */
+/** memberlist's defaults at the time of the paper: an interval of 1 s, half of it for the direct ack, k = 3. */
 const PAPER: Partial<Timing> = { probeIntervalMs: 1000, probeTimeoutMs: 500, indirectProbes: 3 };
 const VARIANTS: readonly Variant[] = [
   { name: 'SWIM, α 5', timing: { ...PAPER, suspicionMult: 5, suspicionMaxMult: 1 }, plain: true },
@@ -28,7 +28,7 @@ const VARIANTS: readonly Variant[] = [
   { name: 'ours, preset lan', timing: {}, plain: false },
 ];
 
-/** How often healthy members were declared dead, anywhere, and at healthy members. */
+/** Counts false deaths of healthy members: at all observers, and at healthy observers. */
 function falsePositives(variant: Variant, lengthMs: number, c: number, d: number, i: number): [number, number] {
   const sim = wholeCluster({ seed: 1, members: MEMBERS, timing: variant.timing });
   const random = new Random(1);
@@ -46,7 +46,7 @@ function falsePositives(variant: Variant, lengthMs: number, c: number, d: number
   return [dead.length, dead.filter(({ at }) => !sick.has(at)).length];
 }
 
-/** When a member that has died is first declared dead by somebody, and by all. */
+/** The times until the first member, and all members, declare a crashed one dead. */
 function detection(variant: Variant, seed: number): [first: number, all: number] {
   const sim = wholeCluster({ seed, members: MEMBERS, timing: variant.timing });
   sim.run((seed * 137) % 1000);

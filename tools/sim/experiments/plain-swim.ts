@@ -1,6 +1,7 @@
 /**
- * SWIM without Lifeguard, to compare with: our own members with those rules taken out while an experiment runs. What is left
- * is SWIM §4: ping, ping-req, suspicion of a fixed time, refutation, piggyback. No option of the product does this.
+ * The baseline for comparisons: SWIM without Lifeguard, made by patching out those rules during an experiment. What
+ * remains is SWIM §4: ping, ping-req, a fixed suspicion timeout, refutation and piggybacking. The product has no such
+ * option.
  */
 
 import { LocalHealth } from '../../../src/protocol/failure/local-health.js';
@@ -12,28 +13,28 @@ import { NewsQueue } from '../../../src/protocol/membership/news.js';
 
 const nothing = () => {};
 
-/** Runs something with members that are plain SWIM. */
+/** Calls `run` while all members use plain SWIM. */
 export function asPlainSwim<T>(run: () => T): T {
   const { take } = NewsQueue.prototype;
   const { verify } = Pings.prototype;
   const restore = [
-    // Local health: no score, so that nothing is stretched.
+    // No local health score, so timeouts never stretch.
     replace(LocalHealth.prototype, 'adjust', nothing),
-    // A pause of our own is not noticed.
+    // A member does not detect its own pauses.
     replace(Core.prototype, 'woke' as never, nothing as never),
-    // Nor that we hear nobody.
+    // Nor does it detect that it receives nothing.
     replace(LocalHealth.prototype, 'heard', nothing),
-    // Nacks say nothing, and nobody confirms anything.
+    // Nacks are ignored, and suspicions get no confirmations.
     replace(Pings.prototype, 'onNack', nothing),
     replace(SuspicionTable.prototype, 'confirm', nothing),
-    // No ack counts but that of a probe under way.
+    // Only the ack of a probe in flight counts.
     replace(Members.prototype, 'heard', nothing),
-    // No last look before the verdict, which alone asks a member with a verdict of its own to give.
+    // Every `verify` with a callback and no options fails at once. This removes the final ping before a death.
     replace(Pings.prototype, 'verify', function (this: Pings, row, done, ...how) {
       if (done && how.length === 0) done(false, false);
       else verify.call(this, row, done, ...how);
     }),
-    // No buddy: a suspect hears of it by chance.
+    // No buddy system: a suspect learns of its suspicion only through ordinary gossip.
     replace(NewsQueue.prototype, 'take', function (this: NewsQueue, receiver, large) {
       return take.call(this, receiver?.state === 'alive' ? receiver : undefined, large);
     }),
