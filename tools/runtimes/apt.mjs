@@ -1,4 +1,4 @@
-/** Programs from the distribution, the browsers first of all: where they are, and how they come there. */
+/** Finds and installs programs from the Linux distribution, mainly browsers. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -24,7 +24,7 @@ export function program(name) {
   throw new Error(`${name} is not there: apt-get install --no-install-recommends ${PACKAGES[name]}`);
 }
 
-/** WebKitGTK's browser, which is in a folder of the machine's architecture and not in the PATH. */
+/** The path of WebKitGTK's browser, which is in an architecture-specific folder and not in the PATH. */
 export function miniBrowser() {
   const path = readdirSync('/usr/lib')
     .map((folder) => `/usr/lib/${folder}/webkit2gtk-4.1/MiniBrowser`)
@@ -40,7 +40,7 @@ export const BROWSER_PACKAGES = Object.values(PACKAGES);
 export const installBrowsers = () => install(PACKAGES);
 
 /**
- * Installs what is missing where that is allowed without a question; says what to type where it is not.
+ * Installs missing packages if that needs no password prompt. Otherwise prints the command to run.
  * @param {Record<string, string>} packages - Debian's package of each program.
  * @returns whether all programs are there.
  */

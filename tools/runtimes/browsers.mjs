@@ -7,7 +7,7 @@ import { program } from './apt.mjs';
 import { startRelay } from './relay.mjs';
 import { openWebKit } from './webkit.mjs';
 
-/** No traffic but ours: nothing is looked up, updated or reported. */
+/** Disables the browser's own traffic: lookups, updates and telemetry. */
 const CHROMIUM_ARGS = [
   '--no-sandbox',
   '--disable-gpu',
@@ -39,7 +39,7 @@ export const firefox = browser('Firefox', async (url) => {
 
 export const webkit = browser('WebKit', openWebKit);
 
-/** A runtime that is a page. `open(url)` answers with the browser's version and how to close it. */
+/** A runtime that is a browser page. `open(url)` returns the browser's version and a function that closes it. */
 function browser(title, open) {
   return async (bundles, { deadlineMs, gateways }) => {
     const relay = await startRelay(bundles.web);

@@ -1,7 +1,7 @@
 /**
- * Bundles the contracts once for each family of runtimes: one file that Node, Deno and Bun run, and one that browsers and
- * workerd run. The libraries of the first stay outside, so that each runtime finds those it gives its users (Bun has a
- * `ws` of its own). And the stage of the leaves' contract, which plays in Node, wherever the leaves are.
+ * Bundles the contracts into one file for Node, Deno and Bun, and one for browsers and workerd. The first keeps its
+ * dependencies external, so that each runtime uses the ones that its users get (Bun has its own `ws`). A third bundle
+ * has the gateway fixture, which always runs in Node.
  */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -14,7 +14,7 @@ export const root = fileURLToPath(new URL('../..', import.meta.url));
 /** Where bundles and reports are. */
 export const outDir = `${root}dist.contracts/`;
 
-/** @returns the paths of all three, and a name for the code that is in them. */
+/** @returns the paths of the three bundles, and a hash of their code. */
 export async function bundle() {
   const one = async (name, entry, options) => {
     const outfile = `${outDir}${name}.mjs`;

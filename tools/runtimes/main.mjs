@@ -41,7 +41,7 @@ if (file) {
   await writeFile(file, JSON.stringify({ numPassedTests: passedCount, numFailedTests: failed.length, testResults }));
 }
 
-/** Puts the matrix where people read it; in CI it must be there already. */
+/** Writes the matrix to the docs. In CI, it must already be up to date. */
 async function keep(table) {
   const path = 'docs/reference/runtimes-matrix.md';
   const before = await readFile(root + path, 'utf8');

@@ -1,13 +1,13 @@
 /** The matrix: a row for each suite, a column for each runtime, as Markdown. */
 
 /**
- * Writes of `reports` (by a runtime's name) which suites passed, what failed and what did not run. It has no counts and no trace, so that it
- * changes only when a suite or a runtime does.
+ * Renders `reports`, keyed by runtime name: which suites passed, failed or did not run. It has no counts and no trace,
+ * so that it changes only when a suite or a runtime does.
  */
 export function matrix(runtimes, reports) {
   const suites = [];
   for (const { results } of Object.values(reports)) {
-    // A suite that only some runtimes have stands after the one it follows there.
+    // A suite that only some runtimes have is placed after its predecessor in those runtimes.
     let at = 0;
     for (const suite of new Set(results.map((result) => result.suite))) {
       const found = suites.indexOf(suite);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { install } from '../packages.mjs';
 import { outDir, root } from './bundle.mjs';
 
-/** Runs a program to its end, or until the deadline. Rejects with what it wrote when it failed. */
+/** Runs a program until it exits or the deadline passes. On failure, rejects with its output. */
 async function run(command, args, deadlineMs) {
   const child = spawn(command, args, { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';

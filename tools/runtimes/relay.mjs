@@ -1,7 +1,7 @@
 /**
- * The server on loopback for a page that runs the contracts: it serves the page and the bundle, takes the report, and
- * accepts WebSockets in the page's name (`test/system/runtime/relay-listener.ts` is the other half). It joins two sockets frame
- * by frame, so that each end speaks with the other, its closing handshake included, and not with the relay.
+ * The loopback server for a page that runs the contracts. It serves the page and the bundle, receives the report, and
+ * accepts WebSockets on the page's behalf (`test/system/runtime/relay-listener.ts` is the other half). It pipes frames
+ * between the two sockets, so the ends talk to each other directly, including the closing handshake.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -15,11 +15,11 @@ import { runOnPage } from '/web.mjs';
 runOnPage();
 </script>`;
 
-/** Of RFC 6455. */
+/** Source: RFC 6455. */
 const ACCEPT_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
 
 /**
- * Starts it.
+ * Starts the relay.
  * @returns the page's `url`, `report` (settles when the page has posted it) and `close`.
  */
 export async function startRelay(bundlePath) {
@@ -28,7 +28,7 @@ export async function startRelay(bundlePath) {
   const report = new Promise((resolve, reject) => {
     [onReport, onFailed] = [resolve, reject];
   });
-  // Whoever stops waiting for it has a reason of their own.
+  // A caller that stops waiting for the report has its own error.
   report.catch(() => {});
 
   const answers = {
@@ -65,7 +65,8 @@ export async function startRelay(bundlePath) {
 }
 
 /**
- * `/listen` is a page's own connection: it is told a URL, and then of each dial there, which waits until the page takes it.
+ * A page opens a control connection at `/listen`. On it, the relay sends a URL and then announces each connection to
+ * that URL, which waits until the page accepts it.
  * @returns the sockets that are open.
  */
 function acceptInItsName(server, origin) {
@@ -102,7 +103,7 @@ function acceptInItsName(server, origin) {
   return open;
 }
 
-/** Answers a handshake, and keeps what comes after it: a browser opens one WebSocket after another to the same host. */
+/** Completes a handshake at once and buffers later data, because a browser opens WebSockets to one host serially. */
 function shakeHands(request, socket, head) {
   const key = request.headers['sec-websocket-key'] + ACCEPT_SUFFIX;
   const lines = [
@@ -116,12 +117,12 @@ function shakeHands(request, socket, head) {
   return { socket, head };
 }
 
-/** Lets two clients speak with each other. Both are clients, so both mask what they send, and neither may be sent that. */
+/** Pipes two clients together. Clients mask their frames but must receive unmasked ones, so the masks are removed. */
 function join(a, b) {
   let closes = 0;
   const onClose = () => {
     closes++;
-    // Both have said goodbye; the server's end is closed first.
+    // Both have sent a close frame. The server closes the TCP connection first.
     if (closes === 2) for (const { socket } of [a, b]) socket.end();
   };
   for (const [from, to] of [

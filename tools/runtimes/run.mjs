@@ -1,16 +1,16 @@
-/** Runs the contracts in runtimes, some at a time, and judges what comes back. */
+/** Runs the contracts in several runtimes at a time, and checks their reports. */
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { bundle, outDir } from './bundle.mjs';
 
-/** What one runtime may take. Source: a run takes 10–20 s here; a machine under load several times that. */
+/** The timeout of one runtime. Source: a run takes 10–20 s, and several times that under load. */
 const DEADLINE_MS = 180_000;
 /** Most of a run is waiting. */
 const AT_A_TIME = 3;
 
 /**
- * @param wanted - of `runtimes.mjs`.
- * @param told - is called with a line about each that has ended.
- * @returns by a runtime's name its report, or an `error` that says why there is none, and the name of the code that ran.
+ * @param wanted - entries of `runtimes.mjs`.
+ * @param told - called with a line of text when a runtime has finished.
+ * @returns each runtime's report or `error`, by name, and the hash of the code that ran.
  */
 export async function runContracts(wanted, told = () => {}) {
   await mkdir(outDir, { recursive: true });
@@ -30,7 +30,7 @@ export async function runContracts(wanted, told = () => {}) {
 }
 
 async function runOne({ name, title, run }, bundles) {
-  // One each: what the leaves of one runtime do to their gateways must not reach those of another.
+  // A fixture for each runtime, so that their leaves cannot affect each other.
   const { startNodeStage } = await import(bundles.stage);
   const stage = await startNodeStage();
   try {
@@ -57,7 +57,7 @@ export async function storedReports(runtimes, code) {
   return reports;
 }
 
-/** The tests that failed, a line for each; what did not run is one. */
+/** Returns a line for each failed test. A runtime that did not run counts as one failure. */
 export function failures({ title }, { report, error }) {
   if (!report) return [`${title}: not run: ${error.message}`];
   return report.results.filter(({ ok }) => !ok).map((result) => `${title}: ${result.name}: ${result.error}`);

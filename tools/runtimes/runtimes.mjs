@@ -1,6 +1,6 @@
 /**
- * Every runtime in which the contracts run, in the order of the matrix. `run(bundles, { name, deadlineMs, gateways })` answers with
- * the runtime's report, or rejects with the reason why there is none.
+ * Every runtime in which the contracts run, in the order of the matrix. `run(bundles, { name, deadlineMs, gateways })`
+ * resolves to the runtime's report, or rejects with the reason why there is none.
  */
 import { chromium, firefox, webkit } from './browsers.mjs';
 import { bun, deno, otherNode, ownNode } from './processes.mjs';

@@ -26,7 +26,7 @@ export function createUnmask(onClose) {
   });
 }
 
-/** The first frame, if all of it is there: its head without the mask, its mask and its payload, masked. */
+/** Parses the first frame, if it is complete, into its header without the mask, its mask and its masked payload. */
 function read(buffer) {
   if (buffer.length < 2) return undefined;
   const short = buffer[1] & ~MASKED;

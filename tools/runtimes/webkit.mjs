@@ -1,6 +1,6 @@
 /**
- * WebKit as Debian has it: WebKitGTK's MiniBrowser on a virtual screen, through WebKitWebDriver. The few words of the
- * WebDriver protocol that are needed are spoken by fetch.
+ * Debian's WebKit: WebKitGTK's MiniBrowser on a virtual display, driven through WebKitWebDriver. The few WebDriver
+ * commands that are needed are sent with fetch.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { freePort } from '../free-port.mjs';
 import { miniBrowser, program } from './apt.mjs';
 
-/** How long the driver may take to answer for the first time, and how often it is asked. */
+/** The driver's startup timeout, and the polling interval. */
 const START_MS = 20_000;
 const ASK_EVERY_MS = 50;
 
@@ -58,7 +58,7 @@ export async function openWebKit(url) {
   }
 }
 
-/** Speaks WebDriver: the value of an answer, or its error. */
+/** Sends a WebDriver command. Returns the response's value, or throws its error. */
 const webDriver = (port) => async (method, path, body) => {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, body: body && JSON.stringify(body) });
   const { value } = await response.json();

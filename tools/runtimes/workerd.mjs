@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { requireFrom } from '../packages.mjs';
 
-/** As late as the pinned workerd allows, so that what it does today is what is tested. */
+/** The latest date that the pinned workerd allows, so that its current behavior is tested. */
 const COMPATIBILITY_DATE = '2026-04-26';
 
 export async function workerd(bundles, { deadlineMs, gateways }) {
