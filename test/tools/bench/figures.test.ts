@@ -19,7 +19,7 @@ const before = renew(
   },
 );
 
-test('rows of a library that was not measured stay, and say of when they are', () => {
+test('rows of an unmeasured library stay, with their date', () => {
   const after = renew(before, {
     date: '2026-02-02',
     machine,
@@ -44,7 +44,7 @@ test('rows of a library that was not measured stay, and say of when they are', (
   expect(older(before.idle, before)).toBe('');
 });
 
-test('a quick look and a failed measurement are no figures', () => {
+test('quick runs and failed measurements are not recorded', () => {
   expect(() => renew(before, { quick: true })).toThrow('--quick');
   const failed = { date: '2026-02-02', machine, kinds: [], idle: [{ kind: 'isogossip', error: 'ended' }] };
   expect(() => renew(before, failed)).toThrow('isogossip: ended');

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { BYTES, Tally, TEXT } from '../../../bench/contract.mjs';
 import { median, quantile } from '../../../bench/statistics.mjs';
 
-describe('what the benches count with', () => {
-  test('quantiles are values that were seen, whatever the order; of nothing there are none', () => {
+describe('benchmark statistics', () => {
+  test('quantiles are observed values, and absent without samples', () => {
     const values = [9, 1, 10, 2, 3, 8, 4, 7, 5, 6];
     expect(median(values)).toBe(5);
     expect(quantile(values, 0.99)).toBe(10);
@@ -13,7 +13,7 @@ describe('what the benches count with', () => {
     expect(values[0]).toBe(9);
   });
 
-  test('messages have the size that was asked for and say what was put in', () => {
+  test('messages have the requested size and content', () => {
     for (const form of [BYTES, TEXT]) {
       const message = form.make(3, 70_000, 1_764_000_000_123.25, 100);
       expect(message).toHaveLength(100);
@@ -21,7 +21,7 @@ describe('what the benches count with', () => {
     }
   });
 
-  test('a tally counts each message of a run once, and what comes again apart', () => {
+  test('a tally counts messages once, and duplicates separately', () => {
     const tally = new Tally();
     for (const number of [0, 1, 1, 200_000, 0]) tally.take([7, number, Date.now()]);
     expect(tally.heard(7)).toMatchObject({ messages: 3, duplicates: 2 });

@@ -1,6 +1,6 @@
 /**
- * The stand-in for a Go peer speaks the Go library's wire: encoded by it, what each golden frame says is that frame, byte for
- * byte, and decoded by it each golden frame says what the library put in.
+ * The model of a Go peer must encode each golden vector to the Go library's exact bytes, and decode those bytes to the
+ * original value.
  */
 import { describe, expect, test } from 'vitest';
 import { decodeFrame, encodeFrame, type Format, type GoPacket } from '../../../tools/go-like/frame.js';
@@ -32,7 +32,7 @@ function given(value: unknown, order: unknown, key = ''): unknown {
   return Object.fromEntries(keys.map((name) => [name, given(fields[name], (order as typeof fields)[name], name)]));
 }
 
-/** Without Go types and widths, as it arrives; the old format tells text and bytes apart as little as its readers do. */
+/** The value as it arrives, without Go types and widths. Old msgpack does not distinguish text from bytes. */
 function arrived(value: unknown): unknown {
   if (value instanceof Typed) return arrived(value.value);
   if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1');
@@ -65,7 +65,7 @@ describe.each(Object.keys(codecs))('%s', (name) => {
     const message = messageOf(vector)?.struct;
     const decoded = codec.decode(bytes);
 
-    // What was said, put together from the vector alone …
+    // The message, built from the vector alone …
     let said: unknown;
     let payload: Buffer;
     if (message) {
@@ -100,7 +100,7 @@ describe.each(Object.keys(codecs))('%s', (name) => {
       compressFrom: vector.compressor ? 256 : undefined,
       key: vector.keyHex ? Buffer.from(vector.keyHex, 'hex') : undefined,
     };
-    // … is the golden frame, with the nonce that Go drew.
+    // … encodes to the golden frame, given the nonce that Go used.
     expect(payload.toString('hex')).toBe(vector.payloadHex);
     expect(encodeFrame(packet, format, golden.subarray(2, 14)).toString('hex')).toBe(vector.frameHex);
 

@@ -12,7 +12,7 @@ test('docs/reference/runtimes-matrix.md has a column for each runtime', () => {
   for (const { title } of runtimes) expect(table).toContain(` ${title} `);
 });
 
-test('the matrix tells what failed, what is not there and what did not run', () => {
+test('the matrix shows failed, missing and skipped suites', () => {
   const result = (suite: string, ok = true) => ({ suite, name: 'x', ok, tookMs: 1 });
   const [a, b, c] = ['a', 'b', 'c'].map((name) => ({ name, title: name.toUpperCase() }));
   const reports = {
@@ -32,7 +32,7 @@ test('the matrix tells what failed, what is not there and what did not run', () 
   ]);
 });
 
-test('a runtime that does not run, is another, or runs nothing has failed', async () => {
+test('a missing, wrong or empty runtime counts as failed', async () => {
   const empty = { runtime: 'Y 1', trace: '', results: [] };
   const broken = [
     { name: 'x', title: 'X', run: () => Promise.reject(new Error('it is not there')) },

@@ -1,4 +1,4 @@
-/** The rules of `npm run sim`: each of them catches a run that breaks it, and lets one pass that does not. */
+/** Each invariant of `npm run sim` must catch a run that violates it, and pass one that does not. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { PRESETS } from '../../../src/cluster/options.js';
@@ -18,7 +18,7 @@ import { planOf, SCENARIOS, type ScenarioName } from '../../../tools/sim/scenari
 
 const bounds = boundsOf(PRESETS.lan, 10, false);
 
-/** What the rules look at, made up. */
+/** Fake facts for the checker. */
 function madeUp() {
   const opinions = new Map<string, Opinion>();
   const world = {
@@ -54,7 +54,7 @@ describe('each rule catches what breaks it', () => {
     ({ world, checker, broken } = madeUp());
   });
 
-  test('healthy-declared-dead: a healthy member of a healthy one; not of or by one that is not, nor of one that says so', () => {
+  test('healthy-declared-dead: only between healthy members, unless self-reported', () => {
     world.holds(0, 1, 'dead', 5n);
     world.unwell.add(1);
     checker.changed(0, 1, 'dead');
@@ -62,7 +62,7 @@ describe('each rule catches what breaks it', () => {
     world.holds(0, 2, 'dead', 5n);
     checker.changed(0, 2, 'dead');
     world.unwell.clear();
-    // Somebody has declared it before: this one only believes it.
+    // Another member declared it first, and this one only received the gossip.
     world.holds(1, 2, 'dead', 5n);
     checker.changed(1, 2, 'dead');
     world.holds(3, 3, 'dead', 5n);
@@ -97,7 +97,7 @@ describe('each rule catches what breaks it', () => {
     expect(broken()).toHaveLength(1);
   });
 
-  test('merge-law: an older incarnation, a lesser state, an incarnation that nobody has minted', () => {
+  test('merge-law: an older incarnation or state, or an invented incarnation', () => {
     const see = (state: Opinion['state'], incarnation: bigint) => {
       world.holds(0, 1, state, incarnation);
       checker.heldBy(0, 1);
@@ -113,7 +113,7 @@ describe('each rule catches what breaks it', () => {
     see('alive', 5n);
     see('alive', 8n);
     expect(broken()).toEqual(['merge-law', 'merge-law', 'merge-law']);
-    // What a leaf has while it waits for a table is nobody's any more.
+    // A leaf's rows are not checked while it waits for a new table.
     world.tableFrom = NOWHERE;
     world.holds(0, 1, 'alive', 9n);
     checker.heldBy(0, 1);
@@ -121,7 +121,7 @@ describe('each rule catches what breaks it', () => {
     world.holds(0, 1, 'alive', 1n);
     checker.heldBy(0, 1);
     expect(broken()).toHaveLength(3);
-    // Whoever was forgotten, and who begins anew, is met for the first time.
+    // A forgotten member, and a restarted observer, start without history.
     checker.heldBy(0, 1, true);
     see('alive', 1n);
     checker.started(0);
@@ -188,7 +188,7 @@ describe('each rule catches what breaks it', () => {
   });
 });
 
-describe('who is well', () => {
+describe('a healthy member', () => {
   function five(cut: Set<string>) {
     const clock = { nowMs: 0 };
     const health = new Health(
@@ -199,7 +199,7 @@ describe('who is well', () => {
     return { clock, health };
   }
 
-  test('who is connected both ways to more than half of the others', () => {
+  test('is connected both ways to most others', () => {
     const cut = new Set(['0 1', '2 0']);
     const { clock, health } = five(cut);
     health.connectionsChanged(true);
@@ -211,7 +211,7 @@ describe('who is well', () => {
     expect([health.isWell(0, 50), health.isWell(0, 51), health.isWell(1, 150)]).toEqual([true, false, true]);
   });
 
-  test('who is up and has no trouble, for so long', () => {
+  test('has run without a fault for the given time', () => {
     const { clock, health } = five(new Set());
     const end = health.ail([1]);
     const endAll = health.ailAll();
@@ -227,7 +227,7 @@ describe('who is well', () => {
     expect(health.wellSinceMs(2)).toBe(30);
   });
 
-  test('not who floods its own uplink, until it is clear', () => {
+  test('does not have a saturated uplink', () => {
     const clock = { nowMs: 0 };
     let chokedUntilMs = 50;
     const health = new Health(
@@ -249,7 +249,7 @@ describe('a failing plan is made smaller', () => {
   const quiet: Plan = planOf('steady', { members: 16, seed: 1 });
   const step = (member: number): Step => ({ atMs: member * 100, forMs: 8000, do: 'suspend', member });
 
-  test('to the two steps that it takes, the members that these need, and a plain network', () => {
+  test('to the necessary steps and members, on a plain network', () => {
     const plan = { ...quiet, v1: 2, network: { loss: 0.1 }, steps: Array.from({ length: 16 }, (_, i) => step(i)) };
     let tries = 0;
     const breaks = ({ steps }: Plan) => {
@@ -297,7 +297,7 @@ describe('a failing plan is made smaller', () => {
 });
 
 describe('plans that once broke a rule', () => {
-  test('soak 587: eleven broadcasts of 60 kB leave room for probes on an uplink of 43 kB/s', () => {
+  test('soak 587: large broadcasts on a slow uplink spare probes', () => {
     const network = { bandwidthBytesPerS: 42_750, queueBytes: 10_000 };
     const plan: Plan = {
       ...planOf('steady', { members: 3, seed: 587 }),
@@ -312,7 +312,7 @@ describe('plans that once broke a rule', () => {
     expect(samples.deaths).toEqual([]);
   });
 
-  test('soak 2903: who begins with a clock that is ahead gets what is said right after, though its link is not there yet', () => {
+  test('soak 2903: a new member with a fast clock gets early broadcasts', () => {
     const plan: Plan = {
       ...planOf('steady', { members: 4, seed: 2903, preset: 'wan' }),
       durationMs: 141_789,
@@ -325,7 +325,7 @@ describe('plans that once broke a rule', () => {
     expect(runPlan(plan).violations).toEqual([]);
   });
 
-  test('soak 910: a leaf that has lost its gateway and tries one that stands still finds another before it is taken for dead', () => {
+  test('soak 910: a leaf skips a paused gateway before it times out', () => {
     const plan: Plan = {
       ...{ scenario: 'soak', seed: 910, members: 2, gateways: 2, leaves: 1, v1: 0, preset: 'lan', start: 'connected' },
       network: {},
@@ -352,7 +352,7 @@ describe('a broken protocol is found', () => {
     expect(found(planOf('crash', { members: 3, seed: 1 }))).toBe('crash-unnoticed');
   });
 
-  test('when the dead are not asked, halves of a cluster stay apart', () => {
+  test('without probes of dead members, a partition never heals', () => {
     vi.spyOn(DeadMembers.prototype, 'start').mockReturnValue(undefined);
     expect(found(planOf('partition', { members: 4, seed: 1 }))).toBe('no-convergence');
   });
@@ -421,7 +421,7 @@ describe('one seed decides everything', () => {
     expect(randomPlan(8)).not.toEqual(randomPlan(7));
   });
 
-  test('a run has the same trace each time, whether or not it is watched', () => {
+  test('a run has the same trace, observed or not', () => {
     const plan = { ...planOf('one-way', { members: 6, seed: 3, v1: 1 }), durationMs: 30_000 };
     const [a, b] = [runPlan(plan), runPlan(plan, { keepHappenings: true, heapBytes: () => 0 })];
     expect(a.traceHash).toBe(b.traceHash);
