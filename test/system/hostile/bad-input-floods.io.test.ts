@@ -1,6 +1,6 @@
 /**
- * Too much of everything: connections that say nothing, more connections than there is room for, and a hundred thousand
- * members that do not exist (outside of CI a fifth of them), by every way in which members can be invented.
+ * Floods: idle connections, connections above the limit, and 100,000 fake members (a fifth of that outside CI),
+ * introduced through every kind of packet that can name a member.
  */
 import { afterEach, assert, test, vi } from 'vitest';
 import type { NativePacket, News } from '../../../src/wire/packet.js';
@@ -33,11 +33,11 @@ afterEach(cleanUp);
 
 const MIB = 1024 * 1024;
 
-test('hundreds of connections that dribble are closed in time, and the member works meanwhile', async () => {
+test('hundreds of trickling connections time out while the member works', async () => {
   const victim = await startVictim({ socket: { timeoutMs: 1500 } });
   const peer = await startPeer(victim);
   const before = memberIds(victim);
-  // Streams as they go on, one byte at a time; the first never begins, the second promises 1,000 bytes.
+  // Streams sent one byte at a time. The first never starts, and the second announces 1,000 bytes.
   const streams = [[], [0xe8, 3, 0, 0, 1, 2, 3], [0xff, 0xff, 0xff, 0xff], [0, 0, 0, 0]];
   const slow = await Promise.all(Array.from({ length: 300 }, () => stream(victim.port)));
   let at = 0;
@@ -65,7 +65,7 @@ test('hundreds of connections that dribble are closed in time, and the member wo
   );
 });
 
-test('more connections than there is room for are refused, and our own still go out', async () => {
+test('excess connections are refused, and outgoing ones still work', async () => {
   const victim = await startVictim({ limits: { connectionsMax: 40 } });
   const peer = await startPeer(victim);
   const before = memberIds(victim);
@@ -77,7 +77,7 @@ test('more connections than there is room for are refused, and our own still go 
   await assertUnharmed(victim, before, ['transport.refusedConnections']);
 });
 
-/** Sends frames by datagram, so many at a time that the kernel keeps them all. */
+/** Sends datagrams in batches that fit the kernel's receive buffer. */
 async function datagramsInBatches(victim: Victim, frames: readonly Uint8Array[]): Promise<void> {
   for (let at = 0; at < frames.length; at += 200) {
     const before = victim.stat('framesReceived');
@@ -89,11 +89,11 @@ async function datagramsInBatches(victim: Victim, frames: readonly Uint8Array[])
 
 const inventedFrom = (n: number, count: number) => Array.from({ length: count }, (_, i) => n + i);
 
-/** Of every way to invent members. */
+/** Scales the number of fake members of each kind. */
 const SHARE = tries(5, 1);
 
-test('members invented by every way there is are not believed', { timeout: 180_000 }, async () => {
-  // Short, so that the invented ones that are being looked for are given up soon.
+test('fake members are rejected, however they are introduced', { timeout: 180_000 }, async () => {
+  // A short join timeout, so that attempts to contact fake members end soon.
   const limits = { connectionsMax: 2000 };
   const victim = await startVictim({ v1: true, timing: { joinTimeoutMs: 1000 }, limits });
   const goId = inventedId(999_999);
@@ -108,7 +108,7 @@ test('members invented by every way there is are not believed', { timeout: 180_0
   };
   const native = (packet: NativePacket) => frameOf(victim, packet);
 
-  // Lists of strangers about strangers.
+  // Member lists from unknown senders about unknown members.
   await framesByStream(
     victim.port,
     Array.from({ length: 3 * SHARE }, (): Uint8Array => {
@@ -145,7 +145,7 @@ test('members invented by every way there is are not believed', { timeout: 180_0
     invent(1000 * SHARE).map((n) => frameOf(victim, v1Packet(inventedId(n), V1_TYPE.ping, ping(n)))),
   );
 
-  // Lists in v1, from a stranger and from a member.
+  // Member lists in v1, from an unknown sender and from a member.
   const entries = (count: number) =>
     invent(count).map(
       (n) => ({ id: inventedId(n), address: inventedAddress(n), state: 'alive', stateTime: timeIn() }) as const,
@@ -164,7 +164,7 @@ test('members invented by every way there is are not believed', { timeout: 180_0
     const answer = goAnswer(packet, goId, go.address);
     return answer?.kind === 'join-reply' ? { ...answer, nodes } : (answer ?? goAnswer(packet, goId, address));
   });
-  // What was sent before may take longer to read than a Go peer has to answer.
+  // Reading the earlier flood may take longer than a Go peer's response timeout.
   await vi.waitFor(() => victim.cluster.join(liar.address), 20_000);
 
   await victim.counted('framesReceived', 2223 * SHARE + joins.length + lists.length);
@@ -177,7 +177,7 @@ test('members invented by every way there is are not believed', { timeout: 180_0
   await assertUnharmed(victim, before, ['unknownSenders', 'contactsOverLimit', 'joinersUnreachable']);
 });
 
-test('the application joins whom it wants while strangers flood', async () => {
+test('the application can join during a flood', async () => {
   const victim = await startVictim({ limits: { pendingContactsMax: 8 } });
   const friend = await startVictim();
   const joins = inventedFrom(0, 2000).map((n) =>
@@ -189,7 +189,7 @@ test('the application joins whom it wants while strangers flood', async () => {
   assert.equal(await victim.cluster.request(friend.cluster.id, double, 2), 4);
 });
 
-test('one joiner that knocks thousands of times, or is refused as often, costs no more than once', async () => {
+test('thousands of joins from one peer cost no more than one', async () => {
   const joinTimeoutMs = 1000;
   const victim = await startVictim({ timing: { joinTimeoutMs } });
   const before = memberIds(victim);
@@ -206,14 +206,14 @@ test('one joiner that knocks thousands of times, or is refused as often, costs n
   );
   await victim.counted('joinsRepeated', 1000 * SHARE - 100);
   await victim.counted('joinsRejected', 1000 * SHARE);
-  // Every answer is one frame to an address that the stranger chose: at most 256 of them in each time that a join may take.
+  // Each response is one frame to an address that the sender chose. At most 256 are sent per join timeout.
   assert.isAtMost(victim.stat('framesSent'), 260 * Math.ceil((performance.now() - startedMs) / joinTimeoutMs));
   assert.isAtMost(victim.stat('probesOpen'), 1);
   await victim.until(() => victim.stat('contactsPending') === 0, 'the joiner is given up');
   await assertUnharmed(victim, before, ['joinsRejected', 'joinersUnreachable']);
 });
 
-test('an invented member cannot vouch for itself by guessing', async () => {
+test('a fake member cannot confirm itself by guessing', async () => {
   const victim = await startVictim();
   const joiner = inventedRecord(1);
   await framesByStream(victim.port, [frameOf(victim, { type: 'join', seq: 1, from: joiner.id, record: joiner })]);
@@ -224,7 +224,7 @@ test('an invented member cannot vouch for itself by guessing', async () => {
   assert.isUndefined(victim.cluster.member(joiner.id));
 });
 
-test('a member that invents others fills the table up to its limit and not beyond', async () => {
+test('a member that invents others cannot exceed the table limit', async () => {
   const victim = await startVictim({ limits: { membersMax: 500 } });
   const peer = await startPeer(victim);
   const heap = heapBytes();

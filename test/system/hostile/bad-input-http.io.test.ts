@@ -1,4 +1,4 @@
-/** Requests that are no frames, by HTTP: refused with the status that says why, counted, told once, and forgotten. */
+/** Invalid HTTP requests are refused with a specific status, counted and logged once, and leave no state behind. */
 import { request as httpRequest } from 'node:http';
 import { afterEach, assert, describe, test } from 'vitest';
 import { msgpack } from '../../../src/codec/msgpack.js';
@@ -32,7 +32,7 @@ const transport = () =>
 
 const start = (options: VictimOptions = {}) => startVictim({ transport: transport(), ...options });
 
-/** Sends one request. @returns the status; 0 when the connection was closed instead of an answer. */
+/** Sends one request. @returns the status; 0 when the connection was closed without a response. */
 function send(
   victim: Victim,
   body: Uint8Array | Iterable<Uint8Array>,
@@ -77,7 +77,7 @@ describe.each([
   { sealed: false, v1: false },
   { sealed: true, v1: true },
 ])('sealed: $sealed, v1: $v1', (kind) => {
-  test('requests that are no frames', async () => {
+  test('refuses requests that are not frames', async () => {
     const victim = await start(kind);
     const before = memberIds(victim);
     const heap = heapBytes();
@@ -88,21 +88,21 @@ describe.each([
     }
     for (const token of ['wrong', '', `${TOKEN}x`, TOKEN.slice(0, -1)])
       assert.equal(await send(victim, good, { token }), 401);
-    // The connection of a body that is not read is closed; whoever is still writing may not see why.
+    // The server closes the connection without reading the body, so a writing client may miss the status.
     assert.equal(await send(victim, good, { headers: { 'content-length': String(2 ** 40) } }), 413);
     assert.oneOf(await send(victim, new Uint8Array(5 * MIB)), [413, 0]);
     assert.oneOf(await send(victim, endless()), [413, 0]);
     await victim.counted('transport.oversizedFrames', 3);
     assert.equal(await send(victim, Uint8Array.of(1)), 400);
     assert.equal(await send(victim, new Uint8Array(0)), 400);
-    // A Go peer is told what cannot be read, as by its own kind. One of ours is not: with another key it is still a member.
+    // A Go peer gets an error status, as from Go. A native peer does not: with another key it is still a member.
     assert.equal(await send(victim, new Uint8Array(40)), 400);
     assert.equal(await send(victim, Uint8Array.of(1, 0, 200, 1)), 204);
     const malformed = new Uint8Array(60).fill(0xc1).fill(40, 0, 1);
     assert.equal(await send(victim, malformed.fill(0, 1, 2)), kind.v1 ? 400 : 204);
     assert.equal(await send(victim, malformed.fill(0x40, 1, 2)), kind.v1 ? 400 : 200);
     assert.equal(await send(victim, malformed.fill(0x20, 1, 2)), kind.v1 ? 501 : 200, 'a stream');
-    // A request that never ends, and something that is no HTTP.
+    // A request that never ends, and bytes that are not HTTP.
     const slow = await stream(victim.port);
     slow.socket.write(`POST / HTTP/1.1\r\nhost: x\r\nauthorization: Bearer ${TOKEN}\r\ncontent-length: 100\r\n\r\nabc`);
     const noise = await stream(victim.port);
@@ -118,7 +118,7 @@ describe.each([
       'transport.brokenRequests',
       'framesMalformed',
       kind.sealed ? 'framesNotOpened' : 'packetsMalformed',
-      // By HTTP a v1 frame is never sealed.
+      // Over HTTP, v1 frames are never encrypted.
       ...(kind.v1 ? ['packetsNotDecoded'] : ['v1FramesRefused']),
     ];
     for (const name of names) await victim.counted(name);
@@ -131,7 +131,7 @@ describe.each([
   });
 });
 
-test('without a token whoever has no key says nothing in v1, which HTTP does not seal', async () => {
+test('without a token, unencrypted v1 over HTTP admits nobody', async () => {
   const open = () => httpTransport({ listen: httpListener({ bind: '127.0.0.1:0' }) });
   const told: string[] = [];
   const logger = { info: (line: string) => void told.push(line), warn() {}, error() {}, debug() {} };
@@ -140,7 +140,7 @@ test('without a token whoever has no key says nothing in v1, which HTTP does not
   const before = memberIds(victim);
   const stranger = await start({ v1: true, transport: open() });
   const join = v1Join(1, { address: stranger.cluster.address });
-  // It is told to go on natively, for which it lacks the key.
+  // The response tells it to switch to the native protocol, for which it lacks the key.
   assert.equal(await send(victim, frameOf(victim, join, true)), 200);
   assert.equal(await send(victim, frameOf(victim, { ...join, replyExpected: false }, true)), 204);
   await victim.counted('v1FramesRefused', 2);
@@ -149,7 +149,7 @@ test('without a token whoever has no key says nothing in v1, which HTTP does not
   assert.equal(await peer.cluster.join(victim.cluster.address), 1);
 });
 
-test('replies nobody asked for, strangers and invented members', async () => {
+test('ignores unsolicited replies, unknown senders and fake members', async () => {
   const victim = await start({ v1: true, timing: { joinTimeoutMs: 500 } });
   const before = memberIds(victim);
   const from = inventedId(1);

@@ -1,4 +1,4 @@
-/** What members send that they should not, and what is sent again in their name. */
+/** Invalid packets from members, and replays of their packets. */
 import { afterEach, assert, describe, test } from 'vitest';
 import { msgpack } from '../../../src/codec/msgpack.js';
 import { defineMessage } from '../../../src/index.js';
@@ -32,7 +32,7 @@ afterEach(cleanUp);
 const chat = defineMessage<string>(129);
 const codec = msgpack();
 
-test.each([false, true])('captured frames sent again are delivered once (sealed: %s)', async (sealed) => {
+test.each([false, true])('replayed frames are delivered once (sealed: %s)', async (sealed) => {
   const victim = await startVictim({ sealed });
   const tap = recording(socketTransport({ bind: '127.0.0.1:0' }));
   const peer = await startPeer(victim, { transport: tap.transport });
@@ -59,11 +59,11 @@ test.each([false, true])('captured frames sent again are delivered once (sealed:
     );
   await attack(victim, 'duplicates', again.slice(1, 2));
   assert.deepEqual([heard.sort(), asked], [['direct', 'to all'], 1]);
-  // Copies of a broadcast are what gossip is made of, so they are counted and not told.
+  // Duplicate broadcasts are normal in gossip, so they are counted and not logged.
   await assertUnharmed(victim, before, ['replays']);
 });
 
-test('messages of strangers wait for news of their sender, but only so many of them', async () => {
+test('a limited number of messages from unknown senders is held', async () => {
   const victim = await startVictim();
   const before = memberIds(victim);
   const payload = codec.encode('hello');
@@ -85,7 +85,7 @@ test('messages of strangers wait for news of their sender, but only so many of t
   await assertUnharmed(victim, before, ['unknownSenders']);
 });
 
-test('what a member sends is believed no more than it must be', async () => {
+test('packets from members are validated too', async () => {
   const victim = await startVictim();
   const peer = await startPeer(victim);
   const before = memberIds(victim);
@@ -149,7 +149,7 @@ describe('a peer of the Go library', () => {
     return { victim, go, before: memberIds(victim) };
   }
 
-  test('that repeats itself is heard once', async () => {
+  test('that repeats a message has it delivered once', async () => {
     const { victim, before } = await startWithGoPeer();
     const heard: string[] = [];
     let asked = 0;
@@ -178,7 +178,7 @@ describe('a peer of the Go library', () => {
     await assertUnharmed(victim, before, ['replays', 'repliesNobodyAskedFor', 'clockDrift', 'packetsForOthers']);
   });
 
-  test('that answers our join under our own id does not become us', async () => {
+  test('that answers our join with our id does not replace us', async () => {
     const victim = await startVictim({ v1: true });
     const before = memberIds(victim);
     const { address, cluster } = { address: victim.cluster.address, cluster: victim.cluster };
@@ -189,7 +189,7 @@ describe('a peer of the Go library', () => {
     assert.deepEqual([victim.told, memberIds(victim)], [['idConflicts'], before]);
   });
 
-  test('whose answers are no answers is refused', async () => {
+  test('that sends invalid responses is refused', async () => {
     const victim = await startVictim({ v1: true });
     const before = memberIds(victim);
     const wrong = await startGoPeer(victim, goId, () => ({ kind: 'data', payload: msgpackNested(10_000) }));

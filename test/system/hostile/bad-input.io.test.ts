@@ -1,6 +1,6 @@
 /**
- * Frames that are broken, forged or sent again, against real members on real sockets: each is dropped, counted under its
- * own name and told once, and the member goes on as if nothing had happened.
+ * Malformed, forged and replayed frames, sent to real members on real sockets. Each is dropped, counted under its own
+ * name and logged once, and the member keeps working.
  */
 
 import { createSocket } from 'node:dgram';
@@ -74,7 +74,7 @@ describe.each(KINDS)('sealed: $sealed, v1: $v1', (kind) => {
       names.add(name);
       await attack(victim, name, frames);
     };
-    /** What a name is for a v1 frame: without the plug-in nobody looks further. */
+    /** The expected counter for a v1 frame. Without the plug-in, it is refused before decoding. */
     const ifV1 = (name: string) => (v1 ? name : 'v1FramesRefused');
 
     await expect('framesMalformed', Uint8Array.of(1), Uint8Array.of(1, 0), new Uint8Array(40));
@@ -84,7 +84,7 @@ describe.each(KINDS)('sealed: $sealed, v1: $v1', (kind) => {
     await expect(ifV1(sealed ? 'framesNotOpened' : 'framesMalformed'), old.slice(0, 40));
     await expect(ifV1('framesMalformed'), old.slice(0, 20), joined(Uint8Array.of(20, 0), new Uint8Array(60)));
 
-    // A datagram of 65,000 bytes is one frame like another, and none of these is one.
+    // A datagram of 65,000 bytes is an allowed size, but none of these is a valid frame.
     await expect(ifV1(sealed ? 'framesNotOpened' : 'packetsNotDecoded'), new Uint8Array(65_000).fill(0xc1));
 
     const bombs = [
@@ -130,7 +130,7 @@ describe.each(KINDS)('sealed: $sealed, v1: $v1', (kind) => {
         v1Frame(victim, header({ mt: V1_TYPE.join }), codec.encode({ id, addr: 'a:1', pv: 1, s: 1, mdts: 1, md: {} })),
       );
     }
-    // Decoding four megabytes of empty maps takes a second, and as a block they are small.
+    // Four megabytes of empty maps compress to a small block, but would take a second to decode.
     const nothings = new Uint8Array(4_000_000).fill(0x80);
     nothings.set([0xdd, 0, 0x3d, 0x08, 0xfb]);
     const squeezed = snappy().compress(nothings);
@@ -148,7 +148,7 @@ describe.each(KINDS)('sealed: $sealed, v1: $v1', (kind) => {
     assert.isBelow(heapBytes() - heap, 24 * 1024 * 1024);
   });
 
-  test('frames of strangers that say what only members may say', async () => {
+  test('refuses member-only packets from unknown senders', async () => {
     const victim = await startVictim(kind);
     const before = memberIds(victim);
     const self = victim.cluster.id;
@@ -219,7 +219,7 @@ describe.each(KINDS)('sealed: $sealed, v1: $v1', (kind) => {
   });
 });
 
-test('frames that are sealed with another key, altered, or not sealed', async () => {
+test('refuses frames with a wrong key, tampering or no encryption', async () => {
   const victim = await startVictim({ sealed: true, v1: true });
   const before = memberIds(victim);
   const env = { codec, compressBytesMin: 256, limits: DEFAULT_LIMITS, packets: MEMBER_PACKETS };
@@ -235,14 +235,14 @@ test('frames that are sealed with another key, altered, or not sealed', async ()
     }
   }
   await attack(victim, 'framesNotOpened', frames);
-  // A native frame's flags are sealed with it; a v1 frame's are not, and what they lie about is found out later.
+  // A native frame's flags are authenticated. A v1 frame's are not, so false ones are detected later.
   const flags = frameOf(victim, packets[0] as NativePacket);
   flags[1] = 0x80;
   await attack(victim, 'framesNotOpened', [flags]);
   await assertUnharmed(victim, before, ['framesNotOpened']);
 });
 
-test('a recorded ping is answered where its member is, not where it comes from', async () => {
+test("a replayed ping is acked to the member's known address", async () => {
   const victim = await startVictim({ sealed: true });
   const peer = await startPeer(victim);
   const before = memberIds(victim);
@@ -253,13 +253,13 @@ test('a recorded ping is answered where its member is, not where it comes from',
   for (const [seq, from] of [peer.cluster.id, unknown].entries()) {
     socket.send(frameOf(victim, { type: 'ping', seq, from, news: [] }), victim.port, '127.0.0.1');
   }
-  // Whom nobody knows is answered, and comes second: so the first answer would be here.
+  // The second ping, from an unknown id, is acked to its source. An ack of the first would arrive before it.
   const [ack] = await answered;
   assert.deepInclude(await victim.wire.decode(new Uint8Array(ack), false), { type: 'ack', seq: 1 });
   assert.deepEqual(memberIds(victim), before);
 });
 
-test('a stream that announces more than a frame may have is closed, whatever it announces', async () => {
+test('closes a stream that announces an oversized frame', async () => {
   const victim = await startVictim({ limits: { frameBytesMax: 60_000 } });
   const before = memberIds(victim);
   for (const length of [60_001, 4 * 1024 * 1024 + 1, 0xffffffff]) {
@@ -274,7 +274,7 @@ test('a stream that announces more than a frame may have is closed, whatever it 
   await assertUnharmed(victim, before, ['transport.oversizedFrames']);
 });
 
-test.each([json(), msgpackRaw()])('what $name cannot carry', async (codec) => {
+test.each([json(), msgpackRaw()])('refuses values that $name cannot represent', async (codec) => {
   const victim = await startVictim({ v1: true, codec });
   const before = memberIds(victim);
   const id = (bytes: number) => {

@@ -1,4 +1,4 @@
-/** A seeded bender of values: what somebody would put in the place of what belongs there, to see what comes of it. */
+/** A seeded mutator of decoded values. It replaces fields with unexpected ones. */
 import type { Random } from '../../../src/protocol/random.js';
 
 const ODD: readonly unknown[] = [
@@ -10,7 +10,7 @@ const ODD: readonly unknown[] = [
 ];
 
 export class Bender {
-  /** @param words - ids, addresses and names that mean something here. */
+  /** @param words - ids, addresses and names that exist in the cluster under test. */
   constructor(
     readonly random: Random,
     private readonly words: () => readonly unknown[],
@@ -20,7 +20,7 @@ export class Bender {
     return list[this.random.below(list.length)] as T;
   }
 
-  /** Something that may stand anywhere: mostly of the kind that stands there, so that it is read further. */
+  /** Returns a replacement value, usually of the same type, so that it passes the first checks. */
   private odd(value: unknown): unknown {
     const { random } = this;
     if (typeof value === 'bigint' && random.below(3) > 0)
@@ -32,7 +32,7 @@ export class Bender {
     return this.pick(alike.length > 0 && random.below(6) > 0 ? alike : ODD);
   }
 
-  /** A copy with some places changed; now and then all that weighs something says more. */
+  /** Returns a copy with some fields changed. Sometimes it also raises all numbers, such as terms and versions. */
   bend(value: unknown, changes = this.random.below(4)): unknown {
     const isMore = changes > 0 && this.random.below(3) === 0;
     let bent = isMore ? this.#more(value, this.pick([1, 5, 2 ** 20, 2 ** 50])) : value;

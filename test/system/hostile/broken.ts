@@ -1,4 +1,4 @@
-/** The history with one guard of the product taken out. */
+/** Builds the history runner with one of the product's guards removed. */
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,14 +9,14 @@ import type { play } from './history.js';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 
-/** A text of a source file, and what stands there without the guard. */
+/** A piece of a source file, and its replacement without the guard. */
 export interface Guard {
   file: string;
   text: string;
   without: string;
 }
 
-/** @throws Error: the text is not there, or more than once. */
+/** @throws Error unless the text occurs exactly once. */
 export async function broken({ file, text, without }: Guard): Promise<typeof play> {
   const source = readFileSync(`${ROOT}src/${file}`, 'utf8');
   if (source.split(text).length !== 2) throw new Error(`src/${file} does not have this once: ${text}`);

@@ -1,6 +1,6 @@
 /**
- * Whatever comes by a real carrier, from somebody without the key or from a page: the members go on as before, and nothing is left of who
- * said it. A seed chooses what is said, and in which order; the frames that it is made of are recorded anew in each run.
+ * Fuzzes real transports, as a peer without the key or as a page. The members must keep working, and keep no state for
+ * the sender. The seed chooses the input and its order, but the source frames are recorded again in each run.
  */
 import type { Socket } from 'node:net';
 import { assert } from 'vitest';
@@ -22,19 +22,19 @@ import { FRAME_BYTES_MAX, Loopback, portsOf } from './loopback.js';
 import { type PageSocket, page, Words, withoutKey } from './speakers.js';
 
 const UTTERANCES = 150;
-/** In CI. */
+/** The number of seeds in CI. */
 const SEEDS = 3;
-/** Of all seeds of a test: several times what they take on a busy machine. */
+/** For all seeds of a test: several times what they take on a busy machine. */
 const TIMEOUT_MS = 120_000;
 const bind = '127.0.0.1:0';
 
-/** Frames as a carrier has them on its stream. `claim`: an address that the sender says is its own. */
+/** Wraps frames in a transport's stream format. `claim` is the address that the sender claims. */
 type OnStream = (frames: readonly Uint8Array[], claim: string, odd: boolean) => Uint8Array;
 
 const text = (...lines: string[]) => new TextEncoder().encode(lines.join('\r\n'));
 const hostOf = (claim: string) => claim.replace(/^\w+:\/\//, '').replace(/\/.*$/, '');
 
-/** The head of a request that comes to, from and through the address that is claimed. */
+/** An HTTP request head that names the claimed address as host, origin and proxy. */
 const head = (method: string, claim: string, odd: boolean, ...more: string[]) => {
   const host = hostOf(claim);
   const origin = odd ? [`origin: http://${host}`] : [];
@@ -47,7 +47,7 @@ const posted: OnStream = (frames, claim, odd) => {
   return joined(...bodies.flatMap((body) => [head('POST', claim, odd, type, `content-length: ${body.length}`), body]));
 };
 
-/** A message of a WebSocket's client; its mask is zero, which changes nothing. */
+/** A WebSocket client frame. Its mask is zero, so the payload is unchanged. */
 function message(data: string | Uint8Array): Uint8Array {
   const bytes = typeof data === 'string' ? text(data) : data;
   const start = new DataView(new ArrayBuffer(14));
@@ -86,7 +86,7 @@ const CARRIERS: Record<string, Carrier> = {
   'a gateway': { transport: sockets, onStream: inWebSocket, isGateway: true },
 };
 
-/** One who comes by real connections. */
+/** A fuzzing peer that uses real connections. */
 interface Visitor {
   say(): Promise<void>;
   /** Breaks all of its connections. @returns their ports. */
@@ -101,7 +101,7 @@ function stranger(world: Loopback, words: Words, { onStream, hasDatagrams, isGat
   const frame = () => {
     const how = random.below(20);
     if (how === 18) return Uint8Array.from({ length: random.below(300) }, () => random.below(256));
-    // What follows one that is too large is hardly read.
+    // Little is read after an oversized frame.
     if (how === 19) return new Uint8Array(FRAME_BYTES_MAX + random.below(3));
     return isGateway ? said.toGateway() : said.toMember(how % 5);
   };
@@ -129,7 +129,7 @@ function stranger(world: Loopback, words: Words, { onStream, hasDatagrams, isGat
   };
 }
 
-/** A page, which also sends what is no frame, and loses its connections in every way. */
+/** A page that also sends invalid frames, and ends its connections in every possible way. */
 function visitingPage(world: Loopback, words: Words): Visitor {
   const { random, bender } = words;
   const opened: Client[] = [];
@@ -188,7 +188,7 @@ async function play(carrier: Carrier, isPage: boolean, seed: number): Promise<vo
     const words = new Words(world, seed);
     const visitor = isPage ? visitingPage(world, words) : stranger(world, words, carrier);
     for (let i = 0; i < UTTERANCES; i++) await visitor.say();
-    // While connections are left open, and when they are gone.
+    // Checks the cluster both while the connections are open and after they have closed.
     await world.assertWorks();
     await world.assertGone(visitor.leave());
     await world.assertWorks();

@@ -1,10 +1,10 @@
-/** Guards of the product, each with somebody who finds out when it is gone. */
+/** The product's guards, each with the role whose history detects its removal. */
 import type { Guard } from './broken.js';
 import type { Role } from './speakers.js';
 
 interface Watched extends Guard {
   role: Role;
-  /** What is said most, by the names that the speakers give to kinds of packets. */
+  /** The packet kinds to send most often, as `speakers.ts` names them. */
   topic: RegExp;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Whatever somebody says to a cluster, in any order: when they have gone, all members know each other, each voter votes, locks are held by
- * whom they were given to, the store is the same everywhere, and nothing has failed unseen.
+ * Fuzzes a cluster with packets in any order. Afterwards all members must know each other, every voter must vote, locks
+ * must have the right holders, the store must be equal everywhere, and nothing may have failed silently.
  */
 import { expect, test } from 'vitest';
 import { heapBytes } from '../../support/io/attack.js';
@@ -9,7 +9,7 @@ import { play } from './history.js';
 import { speaker } from './speakers.js';
 import { World } from './world.js';
 
-test('four who say hundreds of things leave no more behind than the memory of the last', async () => {
+test('hundreds of fuzzed packets leave only bounded state behind', async () => {
   const world = new World(1);
   await world.start();
   const roles = ['a stranger', 'a page', 'a member', 'a Go peer'] as const;

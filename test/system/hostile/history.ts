@@ -1,10 +1,10 @@
-/** One history: somebody says many things to a cluster, and goes. */
+/** One history: a peer sends many fuzzed packets to a cluster, and disappears. */
 import { type Role, speaker } from './speakers.js';
 import { World } from './world.js';
 
 const UTTERANCES = 400;
 
-/** Whom servers may come to know and hear: nobody new; pages; everybody; the Go peer. */
+/** By role, whom the servers may admit and receive from: nobody new, pages, anyone, or the Go peer. */
 const MAY: Record<Role, RegExp> = {
   'a stranger': /^$/,
   'a page': /by a gateway|of wss:/,
@@ -12,7 +12,7 @@ const MAY: Record<Role, RegExp> = {
   'a Go peer': /^go v1$|^\d+ of/,
 };
 
-/** @returns what is wrong afterwards. */
+/** Runs one history. @returns the problems found afterwards. */
 export async function play(role: Role, seed: number, topic?: RegExp): Promise<string[]> {
   const lost: string[] = [];
   const note = (reason: unknown) => void lost.push(`unseen: ${reason instanceof Error ? reason.stack : reason}`);

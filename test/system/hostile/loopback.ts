@@ -1,6 +1,6 @@
 /**
- * The cluster of `world.ts`, but on real sockets of loopback and in real time: three members with the key that keep locks, a gateway at one
- * of them, and a page. It remembers what passed, and sees to it that members dial each other alone, whatever they are told.
+ * The cluster of `world.ts` on real loopback sockets and in real time: three members with a key and locks, one gateway,
+ * and a page. It records the traffic, and lets members dial only each other, whatever input they get.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
@@ -18,9 +18,9 @@ import { cleanUp, double, later, startVictim, type Victim } from '../../support/
 import type { Scene } from './speakers.js';
 import { TICKET } from './world.js';
 
-/** Small, so that frames above it cost little. */
+/** Small, so that oversized frames are cheap to send. */
 export const FRAME_BYTES_MAX = 60_000;
-/** For answers and locks, on a busy machine too. */
+/** The timeout of requests and locks, long enough for a busy machine. */
 const DEADLINE_MS = 20_000;
 const LEASE_MS = 500;
 const chat = defineMessage<string>(129);
@@ -37,14 +37,14 @@ export class Loopback implements Scene {
   page!: Cluster;
   gateway!: Gateway;
   session = 0;
-  /** What must not happen: errors in logs, and addresses that members would have dialled. */
+  /** Failures: logged errors, and outside addresses that members tried to dial. */
   readonly odd: string[] = [];
-  /** What applications were told or asked, and whether by a page. */
+  /** The messages and requests that reached applications, and whether a page sent them. */
   readonly heard: { what: string; byPage: boolean }[] = [];
   readonly #random: Random;
   readonly #addresses = new Set<string>();
   readonly #locks: Locks[] = [];
-  /** Connections that were accepted and are open, by their ports: two to different members may come from the same. */
+  /** Open accepted connections, by both ports, because connections to different members may share a source port. */
   readonly #accepted = new Map<Socket, string>();
   #isRecording = true;
 
@@ -77,7 +77,7 @@ export class Loopback implements Scene {
     this.gateway = await createGateway(first.cluster, {
       listen: webSocketListener({ bind: '127.0.0.1:0' }),
       authorize: ({ ticket }) => ticket === TICKET,
-      // A history says in a moment what takes a page longer.
+      // A history sends much faster than a real page.
       limits: { messagesPerS: 10_000 },
     });
     const { pageFrames } = this;
@@ -94,7 +94,7 @@ export class Loopback implements Scene {
     await this.#talk();
   }
 
-  /** What is said in good days. */
+  /** Generates normal traffic. */
   async #talk(): Promise<void> {
     const [first] = this.servers as [Victim];
     const all = [...this.servers.map(({ cluster }) => cluster), this.page];
@@ -126,7 +126,7 @@ export class Loopback implements Scene {
     return memberIdFromBytes(Uint8Array.from({ length: 16 }, () => this.#random.below(256)));
   }
 
-  /** Remembers frames, and dials members alone: a test must reach nobody else, and no stranger may have a member do so. */
+  /** Records frames, and dials only members. Tests must not reach other hosts, nor may input make a member try. */
   #guarded(transport: Transport): Transport {
     const check = (address: string, frame?: Uint8Array) => {
       if (frame && this.#isRecording) this.frames.push(frame.slice());
@@ -156,7 +156,7 @@ export class Loopback implements Scene {
     return Object.assign(Object.create(transport) as Transport, own);
   }
 
-  /** Each answers each, sees the three alive and nobody new, and gets a lock. */
+  /** Asserts that every member responds to the others, sees exactly the three as alive, and can get a lock. */
   async assertWorks(): Promise<void> {
     const addresses = [...this.#addresses].sort().join();
     for (const [i, one] of this.servers.entries()) {
@@ -178,7 +178,7 @@ export class Loopback implements Scene {
     assert.deepEqual(this.odd, []);
   }
 
-  /** None of these connections is left, each named as {@link portsOf} does. */
+  /** Asserts that these connections, named by {@link portsOf}, are closed. */
   async assertGone(gone: ReadonlySet<string>): Promise<void> {
     const [first] = this.servers as [Victim];
     const left = () => [...this.#accepted.values()].filter((ports) => gone.has(ports));

@@ -1,6 +1,6 @@
 /**
- * Four who may talk to a cluster: a stranger, a page, a member with the key, and a Go peer. Each says, in any order, all that it can: what
- * was said before, as it was or bent, and what the formats allow beside that.
+ * Four fuzzing roles: an unauthenticated peer, a page, a member with the key, and a Go peer. Each sends, in random
+ * order, recorded packets (unchanged or mutated) and other packets that the formats allow.
  */
 
 import { Hlc } from '../../../src/base/hlc.js';
@@ -22,11 +22,11 @@ import { PairSocket } from '../../support/socket-pair.js';
 import { Bender } from './bend.js';
 import { KEY, TICKET, VOTERS, type World } from './world.js';
 
-/** One who talks. */
+/** A fuzzing peer. */
 export interface Speaker {
-  /** Says one thing. */
+  /** Sends one input. */
   say(): void;
-  /** Goes away without a word. */
+  /** Disappears without a leave message. */
   stop(): Promise<void> | void;
 }
 
@@ -44,7 +44,7 @@ const sealed = new Wire({ ...common, cipher: aesGcm([KEY]) }, gossipV1().wire);
 const otherKey = new Wire({ ...common, cipher: aesGcm([new Uint8Array(32).fill(8)]) }, gossipV1().wire);
 const open = new Wire(common, gossipV1().wire);
 
-/** What they know of a cluster, in virtual time or on real carriers. */
+/** What a speaker knows of a cluster, in virtual time or on real transports. */
 export interface Scene extends Pick<World, 'page' | 'session' | 'frames' | 'pageFrames' | 'newId'> {
   clock: Pick<World['clock'], 'epochMs' | 'now'>;
   servers: readonly { cluster: Cluster }[];
@@ -56,20 +56,20 @@ interface Said {
   frame: Uint8Array;
 }
 
-/** What carries the words of modules and applications. */
+/** A packet with a payload of a module or an application. */
 type Carrier = Extract<NativePacket, { messageType: number }>;
 
-/** What they have in common: what was said until now, and how to say it otherwise. */
+/** The corpus that all roles use: the recorded packets, and ways to mutate them. */
 export class Words {
   readonly random: Random;
   readonly bender: Bender;
   readonly #hlc: Hlc;
-  /** Some packets of each kind, with their frames, by its name: type of the packet, and of what it carries. */
+  /** Sample packets and their frames by kind, which combines the types of the packet and of its payload. */
   readonly #kinds = new Map<string, Said[]>();
-  /** What it talks about most: deep things come of much of the same. */
+  /** The kind that it sends most. Deep states are reached only by many packets of one kind. */
   readonly #topic: string;
 
-  /** @param topic - what it is to talk about; by default it chooses. */
+  /** @param topic - the kinds to focus on. Default: chosen at random. */
   constructor(
     private readonly world: Scene,
     seed: number,
@@ -81,7 +81,7 @@ export class Words {
     const words = [
       ...members.flatMap(({ id, address }) => [id, address, `${address}#1`]),
       ...['held', 'each', 'locks', 'lock/locks', 'count', 'election first', 'default', 'key 1', 'names'],
-      // A session has the number before its first lock's token.
+      // A session's number is one less than its first lock's token.
       world.session,
     ];
     this.bender = new Bender(this.random, () => [...words, this.time(), this.time() + (1n << 44n)]);
@@ -104,11 +104,11 @@ export class Words {
   #keep(kind: string, said: Said): void {
     const list = this.#kinds.get(kind) ?? [];
     this.#kinds.set(kind, list);
-    // The latest, with what the others hold now.
+    // Keep the latest, because they match the members' current state.
     if (list.push(said) > 12) list.shift();
   }
 
-  /** Something that was said. */
+  /** Picks a recorded packet. */
   heard(fits: (kind: string) => boolean = () => true): Said {
     const { bender, random } = this;
     const isTopic = fits(this.#topic) && random.below(3) > 0;
@@ -140,7 +140,7 @@ export class Words {
     return { ...message, messageType, payload, messageId: this.time() };
   }
 
-  /** A packet of any kind, said by somebody: bent, and new, so that it is not taken for one sent again. */
+  /** Returns a mutated packet from the given sender, with a new id so that it is not dropped as a replay. */
   packet(id: string, address: string): NativePacket {
     const { bender, random } = this;
     const heard = this.heard().packet;
@@ -156,7 +156,7 @@ export class Words {
     return bender.bend({ ...own, ...to }, random.below(3)) as NativePacket;
   }
 
-  /** A message of the Go library's dialect. */
+  /** A packet in the Go wire format. */
   v1(id: string, address: string): V1Packet {
     const { bender, random } = this;
     const about = bender.pick([
@@ -186,7 +186,7 @@ export class Words {
     return bender.bend(packet, random.below(2)) as V1Packet;
   }
 
-  /** Sends something to a server, by datagram or not, or asks it. */
+  /** Sends a frame to a server as a datagram, a reliable frame or an exchange. */
   send(transport: Transport, frame: Uint8Array): void {
     const to = this.bender.pick(VOTERS);
     const { random } = this;
@@ -198,7 +198,7 @@ export class Words {
     }
   }
 
-  /** Encodes a packet; one that has no encoding is bytes that are almost one. */
+  /** Encodes a packet. If it cannot be encoded, returns bytes that are almost a valid frame. */
   encode(wire: Wire, packet: () => Packet): Uint8Array {
     for (let tries = 0; tries < 20; tries++) {
       try {
@@ -218,7 +218,7 @@ function itemsOf({ from, receiver: to, batch }: StreamPacket): Carrier[] {
   );
 }
 
-/** Of what kind a message is: those of one type may mean very different things. */
+/** Classifies a message by its content too, because one type can have many meanings. */
 function kindOf({ messageType, payload }: { messageType: number; payload: Uint8Array }): string {
   const kinds: unknown[] = [messageType];
   const look = (value: unknown) => {
@@ -234,7 +234,7 @@ function kindOf({ messageType, payload }: { messageType: number; payload: Uint8A
   return kinds.join(' ');
 }
 
-/** A copy in which one text stands for another. */
+/** Returns a copy with one string replaced by another. */
 function replaced(value: unknown, from: string, to: string): unknown {
   if (value === from) return to;
   if (Array.isArray(value)) return value.map((one) => replaced(one, from, to));
@@ -242,14 +242,14 @@ function replaced(value: unknown, from: string, to: string): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, replaced(one, from, to)]));
 }
 
-/** What a voter said, as another member would say it in its own name. */
+/** Rewrites a voter's message as if another member had sent it. */
 function renamed(value: unknown, by: string): unknown {
   const { m, ...others } = (value ?? {}) as { m?: { from?: unknown } };
   if (typeof m?.from !== 'string') return value;
   return { ...others, m: { ...m, from: m.from.replace(/^.*#/, `${by}#`) } };
 }
 
-/** Who answers to an address without being anybody. */
+/** Listens at an address without being a member. */
 async function listen(
   world: World,
   address: string,
@@ -266,7 +266,7 @@ async function listen(
   return transport;
 }
 
-/** What somebody without the key can send: to members, in one of five ways, and to a gateway, without a ticket. */
+/** Generates input of a peer without the key: five kinds for members, and one for a gateway, without a ticket. */
 export function withoutKey(scene: Scene, words: Words, address: string) {
   const own = scene.newId();
   const { random } = words;
@@ -311,7 +311,7 @@ async function stranger(world: World, words: Words): Promise<Speaker> {
 /** What a page uses of its connection to the gateway. */
 export type PageSocket = Pick<PairSocket, 'readyState' | 'send' | 'terminate'>;
 
-/** A page that is let in. @param dial - connects it to the gateway. */
+/** An authorized page. @param dial - connects it to the gateway. */
 export function page(scene: Scene, words: Words, dial: () => PageSocket): Speaker {
   const { random } = words;
   let id = scene.newId();
@@ -393,7 +393,7 @@ async function goPeer(world: World, words: Words): Promise<Speaker> {
   };
 }
 
-/** Has one of them come. */
+/** Starts a speaker in one of the roles. */
 export async function speaker(role: Role, world: World, seed: number, topic?: RegExp): Promise<Speaker> {
   const words = new Words(world, seed, topic);
   if (role === 'a page') return page(world, words, () => dialled(world));

@@ -1,6 +1,6 @@
 /**
- * A cluster in virtual time with all that can be built on one: three servers that are voters of a quorum, locks and an election and keep
- * a store, a gateway, and a page. It remembers each frame that passed, and says what is wrong with it. Needs no test runner.
+ * A cluster in virtual time for fuzzing: three servers that vote in a quorum, locks and an election and share a store,
+ * a gateway, and a page. It records all frames, and can check its own state. Needs no test runner.
  */
 
 import { memberIdFromBytes } from '../../../src/base/member-id.js';
@@ -21,11 +21,11 @@ import { VirtualClock } from '../../support/virtual-clock.js';
 
 export const KEY = new Uint8Array(32).fill(7);
 export const VOTERS = ['m0', 'm1', 'm2'];
-/** What a page needs to be let in. */
+/** The ticket that authorizes a page. */
 export const TICKET = 'ticket';
 const GATEWAY = 'wss://a/';
 const LEASE_MS = 1000;
-/** What members have under way: nothing, now and then. */
+/** Gauges of work in flight, which must return to zero from time to time. */
 const OPEN = ['contactsPending', 'strangersWaiting', 'suspicionsRunning', 'broadcastsMissing', 'broadcastsUnsentBytes'];
 
 export interface Server {
@@ -44,13 +44,13 @@ export class World {
   page!: Cluster;
   pageStore!: Store;
   gateway!: Gateway;
-  /** Frames between members, as they passed in good days. */
+  /** Frames between members, recorded during normal operation. */
   readonly frames: Uint8Array[] = [];
   /** Frames of pages to their gateway. */
   readonly pageFrames: Uint8Array[] = [];
   /** Errors in the log of a server. */
   readonly errors: string[] = [];
-  /** Whom servers took for members since all was well, and what their applications were told since, by whom. */
+  /** The members that joined after setup, and the senders of what the applications have received since. */
   readonly joined: string[] = [];
   readonly heard: string[] = [];
   #held: Lock | undefined;
@@ -90,7 +90,7 @@ export class World {
     this.gateway = await createGateway(first.cluster, { url: GATEWAY, authorize: ({ ticket }) => ticket === TICKET });
     this.page = await this.leaf();
     this.pageStore = await createStore(this.page, { clock, random });
-    // All that servers and pages say to each other in good days.
+    // Generate every kind of normal traffic, so that it is recorded.
     this.#held = await this.within(first.locks.acquire('held'), 20_000);
     for (const [i, { cluster, store, locks, quorum }] of this.servers.entries()) {
       store.set(`key ${i}`, i);
@@ -132,18 +132,18 @@ export class World {
     return (this.#held as Lock).token - 1;
   }
 
-  /** An id of the seed's, so that all comes out the same again. */
+  /** Derives an id from the seed, so that runs are repeatable. */
   newId(): string {
     return memberIdFromBytes(Uint8Array.from({ length: 16 }, () => this.random.below(256)));
   }
 
-  /** Of each voter's quorums: they grow when somebody else is to lead. */
+  /** The terms of each voter's quorums. They grow with each election. */
   #terms(): string {
     const terms = this.servers.flatMap((one) => [one.quorum, one.locks, one.election].map((of) => of.stats().term));
     return terms.join();
   }
 
-  /** A member on the network, sealed, that Go peers may join. */
+  /** Starts a member with encryption, which Go peers may join. */
   member(address: string, transport = this.network.transport({ address })): Promise<Cluster> {
     const { clock, errors } = this;
     const logger: Logger = {
@@ -179,7 +179,7 @@ export class World {
     });
   }
 
-  /** A page that has been let in. */
+  /** Starts an authorized page. */
   async leaf(): Promise<Cluster> {
     const world = this;
     class Dial extends PairSocket {
@@ -207,7 +207,7 @@ export class World {
     this.gateway.accept(theirs, { url: GATEWAY, headers: new Headers() });
   }
 
-  /** Lets time pass until a promise has settled, at most so much. */
+  /** Advances time by up to `ms` until the promise settles. */
   async within<T>(promise: Promise<T>, ms: number): Promise<T> {
     let done = false;
     const finished = promise.finally(() => {
@@ -220,9 +220,9 @@ export class World {
   }
 
   /**
-   * @param maySay - whether somebody may have had a leader replaced.
-   * @param mayWrite - whether somebody may have written to the store, and had commands applied.
-   * @returns what is wrong, when nobody has said anything odd for a while; nothing: all is as it was.
+   * @param maySay - whether the speaker was allowed to cause a change of leader.
+   * @param mayWrite - whether the speaker was allowed to write to the store and have commands applied.
+   * @returns the problems that remain after a quiet period. Empty if the cluster is unharmed.
    */
   async troubles({ maySay = true, mayWrite = true } = {}): Promise<string[]> {
     const troubles = [...this.errors];
@@ -280,7 +280,7 @@ export class World {
       await tries(`${cluster.address} locks`, async () =>
         (await locks.acquire('after', { timeoutMs: 20_000 })).release(),
       );
-      // Over whatever stands there now.
+      // Overwrites whatever the speaker has left.
       store.set(`key ${VOTERS.indexOf(cluster.address)}`, 'after');
       store.counter('visits').increment();
     }
