@@ -6,12 +6,12 @@ import { existsSync, readFileSync } from 'node:fs';
 import ts from 'typescript';
 import { entries, importable } from '../../../tools/entries.mjs';
 
-/** The source files of the entries that the page asks for. */
+/** The source files of the entries that the page imports. */
 const OWN = entries
   .filter(({ subpath }) => ['.', './browser', './transport/websocket'].includes(subpath))
   .map(({ source, browserSource }) => browserSource ?? source);
 
-/** The other entries and the libraries that a module of the installed package, or of a library, is made of. */
+/** Returns the other entries and libraries that a bundled module contains. */
 function unwantedIn(module: string): string[] {
   const map = `${module}.map`;
   const sources: string[] = existsSync(map) ? JSON.parse(readFileSync(map, 'utf8')).sources : [];
@@ -22,7 +22,7 @@ function unwantedIn(module: string): string[] {
   );
 }
 
-/** What every such page has, and has once. */
+/** What every such page must contain exactly once. */
 const WANTED: Record<string, string> = {
   'the class GossipError': 'GossipError',
   'the MessagePack codec': '0xc1 is not a msgpack type',
@@ -32,10 +32,10 @@ const WANTED: Record<string, string> = {
 /** Globals that only Node has, and what a strict Content-Security-Policy forbids. */
 const FORBIDDEN = 'require module exports __dirname __filename Buffer process global setImmediate eval'.split(' ');
 
-/** A text this long that stands twice in a page is two copies of one thing: it is not said in two places of one source. */
+/** A string this long that occurs twice indicates duplicated code, because the source never repeats one. */
 const COPY_CHARS_MIN = 24;
 
-/** One line for each thing that is in the scripts and should not be, or should be and is not. */
+/** Returns a line for each unexpected or missing part of the scripts. */
 export function leaks(scripts: Iterable<string>, modules: readonly string[]): string[] {
   const found = new Set(modules.flatMap(unwantedIn).map((what) => `contains ${what}`));
   const times = new Map<string, number>();
@@ -63,7 +63,7 @@ export function leaks(scripts: Iterable<string>, modules: readonly string[]): st
   return [...found].sort();
 }
 
-/** A name after a dot or of a property is not the global of that name. */
+/** A property name is not a reference to the global of that name. */
 function isMemberName(node: ts.Identifier): boolean {
   const { parent } = node;
   return (

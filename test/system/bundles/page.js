@@ -1,4 +1,4 @@
-/** A page as a user writes one: it joins through its gateway, says what is in its URL, and shows what it hears. */
+/** A typical user's page. It joins through its gateway, sends the text in its URL, and shows what it receives. */
 import { createCluster, defineMessage } from 'isogossip';
 import { webSocketTransport } from 'isogossip/transport/websocket';
 

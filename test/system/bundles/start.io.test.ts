@@ -1,10 +1,10 @@
-/** What is loaded with a member: few files, as each takes Node up to a millisecond; and nothing of Node in other runtimes. */
+/** A member loads few files, as each costs Node up to a millisecond. Other runtimes' entries load no Node modules. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'vitest';
 import { sources } from '../../../tools/entries.mjs';
 
-/** What is loaded with some entries: files, and `node:` modules. */
+/** The files and `node:` modules that these entries load. */
 function loaded(...entries: string[]): string[] {
   const found = new Set<string>();
   const walk = (file: URL) => {
@@ -24,12 +24,12 @@ test('a member over sockets starts from six files', () => {
   assert.equal(files.length, 6, files.join('\n'));
 });
 
-test('every file that an entry loads is there', () => {
+test('every file that an entry loads exists', () => {
   const entries = sources.map((source: string) => source.replace(/^src\//, '').replace(/\.ts$/, '.js'));
   assert.ok(loaded(...entries).length > entries.length);
 });
 
-test('what also runs in workers loads nothing of Node', () => {
+test('entries for workers load no Node modules', () => {
   const entries = [
     'index.js',
     'gateway/gateway.js',

@@ -1,6 +1,6 @@
 /**
- * The types of the packed package, as strict users compile against them: nothing skipped, with and without a browser's
- * types, and with both ways in which TypeScript finds the types of a package.
+ * Compiles against the packed package's types in strict mode with no check skipped, with and without the DOM types, and
+ * under both kinds of module resolution.
  */
 import { copyFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,11 +1,11 @@
 /**
- * What an edge worker is sent that uses the full WebSocket transport, bundled as for a browser: no byte of `ws` and nothing
- * of Node. The unused half of isomorphic-ws is told apart by whoever bundles so. Pages: `test/system/bundles/`.
+ * An edge worker that bundles the full WebSocket transport for the browser platform must get neither `ws` nor Node
+ * modules. The bundler drops the unused half of isomorphic-ws. Other files in this folder test pages.
  */
 import { type BuildOptions, build } from 'esbuild';
 import { expect, test } from 'vitest';
 
-/** The files that have bytes in a bundle, and what it still imports. */
+/** The files that contribute bytes to a bundle, and its remaining imports. */
 async function bundled(file: string, options: BuildOptions): Promise<{ files: string[]; imports: string[] }> {
   const { metafile } = await build({
     ...options,
@@ -39,7 +39,7 @@ test('a bundle for a browser contains nothing of ws', async () => {
   }
 });
 
-test('a bundle for no platform needs to be told of the main fields, and contains nothing of ws either', async () => {
+test('a neutral bundle with mainFields contains nothing of ws', async () => {
   const { files, imports } = await bundled('src/transport/websocket/websocket.ts', {
     platform: 'neutral',
     mainFields: ['browser', 'module', 'main'],
@@ -48,7 +48,7 @@ test('a bundle for no platform needs to be told of the main fields, and contains
   expect(imports).toEqual([]);
 });
 
-test('a bundle for Node contains ws, so that the test above can fail', async () => {
+test('a bundle for Node does contain ws', async () => {
   const { files } = await bundled('src/transport/websocket/websocket.ts', { platform: 'node' });
   expect(libraries(files)).toContain('node_modules/ws/lib/websocket.js');
 });
