@@ -1,4 +1,4 @@
-/** The demo without a terminal tells its story and ends; cut off in the middle, it leaves no process behind. */
+/** Without a terminal, the demo runs its script and exits. If it is interrupted, it leaves no process behind. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
@@ -40,7 +40,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Looks again and again, because nobody tells a stranger of a process's end. */
+/** Polls, because only a parent is notified when a process exits. */
 async function untilGone(pids: readonly number[]): Promise<void> {
   const giveUpMs = performance.now() + 10_000;
   while (pids.some(isAlive) && performance.now() < giveUpMs) await new Promise((resolve) => setTimeout(resolve, 20));

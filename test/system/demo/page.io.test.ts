@@ -1,4 +1,4 @@
-/** The demo's page as a program sees it: what it lets in, what it refuses, and that whoever comes in is a member. */
+/** Tests the demo's page over HTTP: what it accepts and refuses, and that each visitor becomes a member. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createMembers } from '../../../demo/members.mjs';
 import { chat, howAreYou } from '../../../demo/messages.mjs';
@@ -43,7 +43,7 @@ afterAll(async () => {
   page.close();
 }, 30_000);
 
-test('its files come with a policy that lets nothing else in', async () => {
+test('serves its files with a strict Content-Security-Policy', async () => {
   for (const path of ['/', '/page.js', '/page.css', '/icon.svg']) {
     const response = await fetch(new URL(path, url));
     expect(response.status, path).toBe(200);
@@ -72,7 +72,7 @@ test('serves the dashboard only under its secret path', async () => {
   expect((await fetch(new URL('/dashboard/guessed', url))).status).toBe(403);
 }, 60_000);
 
-test('a visitor becomes a member at a gateway, is welcomed, and is answered', async () => {
+test('a visitor joins through a gateway and gets responses', async () => {
   const { tab, name } = await openTab();
   const welcome = new Promise<{ text: string }>((resolve) => {
     tab.on(chat, ({ data, direct }) => direct && resolve(data));
@@ -80,13 +80,13 @@ test('a visitor becomes a member at a gateway, is welcomed, and is answered', as
   expect((await welcome).text).toMatch(new RegExp(`^Welcome, ${name}! I am (Ada|Ben), your gateway`));
   await expect.poll(() => members.tabs().map((one) => one.name), { timeout: SEE_MS }).toContain(name);
   const cleo = members.all[2]?.id as string;
-  // On a busy machine the third member may still be on its way in.
+  // On a busy machine the third member may still be joining.
   await expect.poll(() => tab.member(cleo)?.state, { timeout: SEE_MS }).toBe('alive');
   const answer = await tab.request(cleo, howAreYou, null);
   expect(answer.text).toMatch(/^mood: fresh; process \d+/);
 }, 60_000);
 
-test('two visitors have two names, and gateways in another order', async () => {
+test('two visitors get different names and gateway orders', async () => {
   const [one, other] = [await openTab(), await openTab()];
   expect(one.name).not.toBe(other.name);
   expect(one.gateways).toEqual([...other.gateways].reverse());
@@ -99,7 +99,7 @@ test('a visitor without the ticket is refused by the gateways', async () => {
   await expect(stranger.join()).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
 });
 
-test('a gateway that is killed and started again is at the same address; what makes no sense is refused', async () => {
+test('a restarted gateway keeps its address; invalid commands are refused', async () => {
   const { tab, gateways } = await openTab();
   await tab.join();
   const ada = () => tab.member(members.all[0]?.id as string)?.state;
