@@ -50,7 +50,7 @@ test.each(some(WAYS))('basic: members by %s see each other and their metadata, a
   expect(await one.ended).toBe(0);
 });
 
-test('events: who comes, what they say of themselves and who leaves is told', async () => {
+test('events: prints joins, metadata changes and leaves', async () => {
   const [one, two] = (await started('events')) as [Program, Program];
   const second = await idOf(two);
   await one.prints(new RegExp(`joined: ${second} was unknown, is alive`));
@@ -61,7 +61,7 @@ test('events: who comes, what they say of themselves and who leaves is told', as
   await one.prints(new RegExp(`left: ${second} was alive, is leaving`));
 });
 
-test('usermessages: what one says the other prints', async () => {
+test('usermessages: one member prints what the other sends', async () => {
   const [one, two] = (await started('usermessages')) as [Program, Program];
   const [first, second] = [await idOf(one), await idOf(two)];
   await one.answers('peers', new RegExp(`${second}.*alive`));
@@ -70,7 +70,7 @@ test('usermessages: what one says the other prints', async () => {
   expect(one.printed).not.toContain('good morning');
 });
 
-test('tagged: a message reaches those with its tag, and nobody else', async () => {
+test('tagged: a message reaches only members with its tag', async () => {
   const [one, two, three] = (await started('tagged')) as [Program, Program, Program];
   const ids = await Promise.all([one, two, three].map(async (each) => (await idOf(each)).slice(-8)));
   for (const each of [one, two, three]) {
@@ -86,7 +86,7 @@ test('tagged: a message reaches those with its tag, and nobody else', async () =
   expect(listed).toContain(ids[2]);
 });
 
-test('health: who leaves and who dies is told, with how many are left', async () => {
+test('health: prints leaves, deaths and the remaining count', async () => {
   const [one, two, three] = (await started('health')) as [Program, Program, Program];
   await one.prints(/\(3 alive, 0 suspect, 0 leaving, 0 dead\)/);
   const [second, third] = await Promise.all([two, three].map(async (each) => (await idOf(each)).slice(-8)));
@@ -96,7 +96,7 @@ test('health: who leaves and who dies is told, with how many are left', async ()
   await one.prints(new RegExp(`${second}: suspect -> dead \\(1 alive, 0 suspect, 1 leaving, 1 dead\\)`));
 });
 
-test('kv: what one writes the other has, and who comes later as well', async () => {
+test('kv: writes reach current and later members', async () => {
   const [one, two] = (await started('kv')) as [Program, Program];
   const [, address = ''] = /I am \S+ at (\S+)/.exec(two.printed) ?? [];
   one.type('set colour bright green');
@@ -111,7 +111,7 @@ test('kv: what one writes the other has, and who comes later as well', async () 
   await three.answers('get shape', /shape = nothing/);
 });
 
-test('leader: one of three leads, all know it, and another one when it is killed', async () => {
+test('leader: three members agree on a leader, and fail over', async () => {
   const all = await started('leader');
   const elected = async (program: Program) => {
     await program.prints(/I am the leader, with token/);
