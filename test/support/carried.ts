@@ -1,6 +1,6 @@
-/** How histories carry what voters say and save: as by a codec, so that nothing is shared by accident. */
+/** Copies voters' messages and saved state in histories, as a codec would, so that no object is shared by accident. */
 
-/** Nothing is shared with the sender, and what is undefined is left out. By hand, as most of the time went into JSON. */
+/** Deep-copies a value and omits `undefined` fields. Written by hand, because JSON took most of the run time. */
 export function carried<T>(value: T): T {
   return carry(value) as T;
 }

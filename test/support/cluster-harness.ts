@@ -1,4 +1,4 @@
-/** Members for tests of the public API: on one memory network, in virtual time, every rejection accounted for. */
+/** Members for tests of the public API, on a memory network in virtual time. Unhandled rejections fail the test. */
 import { expect, onTestFinished } from 'vitest';
 import { createLeaf } from '../../src/cluster/create-leaf.js';
 import { createGateway, type Gateway, type GatewayOptions } from '../../src/gateway/gateway.js';
@@ -10,7 +10,7 @@ import { settled, VirtualClock } from './virtual-clock.js';
 
 export { settled, VirtualClock };
 
-/** An error with this code, and with this message or one that fits. */
+/** Matches an error by its code and, optionally, its message. */
 export const code = (wanted: string, message: string | RegExp = /^/) =>
   expect.objectContaining({
     code: wanted,
@@ -22,7 +22,7 @@ export const failing = (message: string) => (): never => {
   throw new Error(message);
 };
 
-/** A logger that remembers its lines as `level: message`, fields apart. */
+/** A logger that records its lines as `level: message`, and their fields separately. */
 export function recorder(): Logger & { lines: string[]; fields: (Record<string, unknown> | undefined)[] } {
   const lines: string[] = [];
   const fields: (Record<string, unknown> | undefined)[] = [];
@@ -37,7 +37,7 @@ const open = new Set<Cluster>();
 const unhandled: unknown[] = [];
 process.on('unhandledRejection', (reason) => unhandled.push(reason));
 
-/** Closes a member when its test ends, which fails if a promise was rejected that nobody awaits. */
+/** Closes a member when its test ends. The test fails if there was an unhandled rejection. */
 function closing<T extends Cluster>(cluster: T): T {
   if (open.size === 0) {
     onTestFinished(async () => {
@@ -72,7 +72,7 @@ export class Harness {
   readonly clock = new VirtualClock();
   #made = 0;
 
-  /** One member that knows nobody; its address is `m0`, `m1` … in the order they are made. */
+  /** Starts a member that has not joined. Addresses are `m0`, `m1` … in order of creation. */
   async member(options: Partial<ClusterOptions> = {}): Promise<Cluster> {
     const index = this.#made++;
     return closing(
@@ -101,7 +101,7 @@ export class Harness {
     return (await this.members(2, (i) => (i === 0 ? a : b))) as [Cluster, Cluster];
   }
 
-  /** A leaf, as in a page, that dials gateways by their URLs: the members of a map that can be changed while it lives. */
+  /** Starts a leaf that dials the gateways in a map, by URL. The map may change while the leaf runs. */
   async leaf(
     gateways: ReadonlyMap<string, Gateway>,
     options: Partial<ClusterOptions> = {},
@@ -128,7 +128,7 @@ export class Harness {
     return closing(await createLeaf({ transport, preset: 'local', clock: this.clock, seed: ++this.#made, ...options }));
   }
 
-  /** A leaf that has joined by a new gateway of a member. */
+  /** Creates a gateway on a member, and returns a leaf that has joined through it. */
   async leafAt(member: Cluster, gateway: GatewayOptions = {}, options: Partial<ClusterOptions> = {}): Promise<Cluster> {
     const url = 'wss://a/';
     const leaf = await this.leaf(new Map([[url, await createGateway(member, { url, ...gateway })]]), options);
@@ -136,7 +136,7 @@ export class Harness {
     return leaf;
   }
 
-  /** Lets up to `ms` pass until a promise has settled, and answers as it does. */
+  /** Advances time by up to `ms` until the promise settles, and returns its result. */
   async within<T>(promise: Promise<T>, ms: number): Promise<T> {
     let done = false;
     const finished = promise.finally(() => {
@@ -148,7 +148,7 @@ export class Harness {
     return finished;
   }
 
-  /** Lets up to `ms` pass until something holds. */
+  /** Advances time by up to `ms` until the condition is true. */
   async until(holds: () => boolean, ms: number): Promise<void> {
     for (let passed = 0; passed <= ms && !holds(); passed += 50) await this.clock.advance(50);
     expect(holds(), `held within ${ms} ms of virtual time`).toBe(true);

@@ -19,7 +19,7 @@ export function seedOf(name: string): number {
   return seed;
 }
 
-/** @returns so many tries in CI, else a few of them. */
+/** @returns `all` in CI, and `few` otherwise. */
 export function tries(all: number, few = Math.ceil(all / 10)): number {
   return ALL ? all : Math.min(all, few);
 }

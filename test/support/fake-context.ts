@@ -1,4 +1,4 @@
-/** What one part of a member gets in its unit test, instead of a member: time that the test moves, other members, and all that was sent. */
+/** A fake member for unit tests of protocol parts, with a manual clock, a table and a record of sent packets. */
 
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { PRESETS } from '../../src/cluster/options.js';
@@ -67,7 +67,7 @@ export function fakeContext<T extends object>(others: readonly number[], parts: 
     count: (name: string): void => void context.counted.push(name),
     drop: (name: string): void => void context.counted.push(name),
     emit: (): void => {},
-    /** Lets time pass, and takes what was sent meanwhile. */
+    /** Advances time, and returns the packets sent meanwhile. */
     pass(ms: number): Sent[] {
       const endMs = context.nowMs + ms;
       while (timers.nextMs <= endMs) {

@@ -1,6 +1,6 @@
 /**
- * Tabs of one origin in one process: Web Locks that are granted in the order in which they were asked for and fall with
- * their tab, Node's own BroadcastChannel, and a page that can be closed, crashed or frozen.
+ * Simulates the tabs of one origin in one process: Web Locks that are granted in request order and released with their
+ * tab, Node's own BroadcastChannel, and pages that can be closed, crashed or frozen.
  */
 
 import { setMaxListeners } from 'node:events';
@@ -16,7 +16,7 @@ interface LockRequest {
 
 /** The lock manager of an origin. */
 class FakeLocks {
-  /** First in a queue is who holds it. */
+  /** The first request in each queue holds the lock. */
   readonly queues = new Map<string, LockRequest[]>();
 
   request(tab: FakeTab, name: string, signal: AbortSignal | undefined, callback: () => unknown): Promise<unknown> {
@@ -74,18 +74,18 @@ class FakeLocks {
   }
 }
 
-/** An origin with a server that shares connections and gives back what it hears. */
+/** An origin with an echo server that supports shared connections. */
 export class FakeOrigin {
   readonly locks = new FakeLocks();
   /** The server's ends of the real sockets that are open. */
   readonly connections = new Set<PairSocket>();
-  /** What was ever dialled. */
+  /** Every connection attempt so far. */
   readonly dialled: { url: string; protocols: string[] }[] = [];
   /** Channels that are open at the server. */
   readonly sockets = new Set<WebSocketLike>();
   readonly tabs: FakeTab[] = [];
   limits = { frameBytesMax: 1_000_000, sendQueueBytesMax: 2_000_000 };
-  /** What a server chooses of what it is offered. */
+  /** Selects one of the offered subprotocols. */
   chooses = (protocols: string[]): string => protocols[0] ?? '';
   refuses = false;
 
@@ -99,7 +99,7 @@ export class FakeOrigin {
     this.dialled.push({ url, protocols });
     queueMicrotask(() => {
       if (client.readyState !== 0) return;
-      // Node's own client tells no more than this.
+      // Node's own client gives no more detail than this.
       if (this.refuses) return client.tell('error', { message: 'refused' });
       const server = new PairSocket();
       [server.peer, client.peer] = [client, server];
@@ -161,7 +161,7 @@ export class FakeTab {
       }
     }
     const Real: WebSocketConstructor = options.WebSocket ?? RealSocket;
-    // That of a dead tab never opens.
+    // A dead tab's socket never opens.
     const LivingSocket = new Proxy(Real, {
       construct: (Base, [url, protocols]) => (tab.#dead ? new PairSocket() : new Base(url, protocols)),
     });
@@ -169,7 +169,7 @@ export class FakeTab {
       request: (name: string, { signal }: { signal?: AbortSignal }, callback: () => unknown) =>
         this.#dead ? new Promise(() => {}) : origin.locks.request(this, name, signal, callback),
     };
-    // What a tab finds around it; it looks once.
+    // The tab's globals, which the code under test reads only once.
     const around = { BroadcastChannel: TabChannel, navigator: { locks }, document: this.#document };
     const before = Object.keys(around).map((key) => [key, Object.getOwnPropertyDescriptor(globalThis, key)] as const);
     for (const [key, value] of Object.entries(around)) {
@@ -190,15 +190,15 @@ export class FakeTab {
     return [...this.#real].some(({ readyState }) => readyState < 2);
   }
 
-  /** What it still holds. */
+  /** The channels and locks that it still holds. */
   get holds(): { channels: number; locks: number } {
     const locks = [...this.#origin.locks.queues.values()].flat().filter(({ tab }) => tab === this).length;
     return { channels: this.#channels.size, locks };
   }
 
-  /** It is gone without a word, as a renderer that was killed. */
+  /** Ends the tab without any event, like a killed renderer. */
   crash(): void {
-    // Its code runs on in our process, but nobody hears it.
+    // Its code keeps running in this process, but its messages go nowhere.
     this.#dead = true;
     for (const channel of [...this.#channels]) channel.close();
     for (const socket of this.#real) socket.terminate();

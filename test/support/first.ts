@@ -1,9 +1,9 @@
-/** The order in which a run begins its files. */
+/** The order in which a test run starts its files. */
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /**
- * @returns what sorts as vitest does, but some files before all others of their project, in their order. One project after the other,
- * because a process that takes many files goes on only while the next one is of its kind.
+ * @returns a sequencer that sorts as vitest does, but starts the named files first within their project, in the given
+ * order. Projects stay contiguous, because a worker is reused only while the next file is of the same kind.
  */
 export function first(names: readonly string[]): typeof BaseSequencer {
   return class extends BaseSequencer {

@@ -21,7 +21,7 @@ export interface Vector {
 
 export const vectors: Vector[] = JSON.parse(readFileSync(new URL('./vectors/v1.json', import.meta.url), 'utf8'));
 
-/** The library's messages by the names that we give them, and what a reply of each kind answers. */
+/** The Go library's messages under our names, and the request that each kind of reply belongs to. */
 const MESSAGES = {
   join: { type: 1, struct: messages.join },
   'join-reply': { replyTo: 1, struct: messages.joinReply },
@@ -31,7 +31,7 @@ const MESSAGES = {
   pong: { replyTo: 5, struct: messages.pong },
 };
 
-/** What a vector carries; none where it is data of an application, or a farewell. */
+/** Returns the message in a vector, or nothing for application data and leave messages. */
 export function messageOf({ name, type }: Vector) {
   for (const [kind, { struct, ...of }] of Object.entries(MESSAGES)) {
     const replyTo = type === 0 && name.startsWith(kind) && 'replyTo' in of ? { replyTo: of.replyTo } : undefined;

@@ -37,7 +37,7 @@ export class MemoryGoPeer extends GoPeer {
     super(id, address, {}, { codec: shamaton(), version }, new Random(7), harness.clock.epochMs + aheadMs);
   }
 
-  /** A peer that knows nobody. */
+  /** Starts a peer that has not joined. */
   static async start(harness: Harness, id: string, given: Given = {}): Promise<MemoryGoPeer> {
     const { address = 'go', tcpOnly = false } = given;
     const transport = harness.network.transport({ address });
@@ -66,7 +66,7 @@ export class MemoryGoPeer extends GoPeer {
     return this.harness.clock.now();
   }
 
-  /** Asks a member it knows. @returns the decoded answer, or the error that there is none. */
+  /** Sends a request to a known member. @returns the decoded response, or the error if there is none. */
   request(id: string, type: number, data: unknown = {}): Promise<unknown> {
     const node = this.table.get(id);
     if (!node) throw new Error(`the Go peer does not know ${id}`);
@@ -91,7 +91,7 @@ export class MemoryGoPeer extends GoPeer {
     return {};
   }
 
-  /** Told of members that it thinks ill of. */
+  /** Called when it stops considering a member alive. */
   onState: (id: string, state: string) => void = () => {};
 
   stateChanged({ id, state }: GoNode): void {

@@ -1,7 +1,7 @@
-/** A seeded mutator of frames: what goes wrong on a wire, and what somebody would try who wants it to go wrong. */
+/** A seeded frame mutator, which imitates both accidental corruption and deliberately malformed input. */
 import { Random } from '../../src/protocol/random.js';
 
-/** Lengths, counts and numbers no honest frame has, as the formats in use write them. */
+/** Extreme lengths, counts and numbers, in the encodings of the formats in use. */
 const BLOWN_UP: readonly (readonly number[])[] = [
   [0xff, 0xff, 0xff, 0xff],
   [0xff, 0xff, 0xff, 0xff, 0x0f],
@@ -84,7 +84,7 @@ const cross: Step = (frame, random, other) => {
   return splice(frame, random.below(frame.length + 1), frame.length, back.subarray(random.below(back.length + 1)));
 };
 
-/** A piece of the frame once more: duplicate keys, repeated items. */
+/** Repeats a part of the frame, which produces duplicate keys and items. */
 const repeat: Step = (frame, random) => {
   const from = random.below(frame.length + 1);
   return splice(frame, random.below(frame.length + 1), 0, frame.subarray(from, from + 1 + random.below(32)));

@@ -1,4 +1,4 @@
-/** A link between an owner and a transport that only take notes, for the tests of what is between core and carriers. */
+/** A link with a fake owner and transport, for tests of the layer between the core and the transports. */
 
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { resolveLogger } from '../../src/base/logger.js';
@@ -21,7 +21,7 @@ interface Sent {
   options: SendOptions;
 }
 
-/** A link between an owner and a transport that only take notes. */
+/** Creates a link whose owner and transport only record their calls. */
 export function linkWith(env: Partial<WireEnv> = {}, options: { v1?: boolean; transport?: Partial<Transport> } = {}) {
   const sent: Sent[] = [];
   const packets: { packet: Packet; source: FrameSource & { exchange?: number } }[] = [];

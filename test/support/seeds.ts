@@ -1,7 +1,7 @@
 /**
- * Runs before each test file and makes chance repeatable: fast-check, `Math.random` and
- * `crypto.getRandomValues` follow the seed of the run. The last two restart for each test, from its
- * name, so a test draws the same numbers alone as among others. Child processes are not affected.
+ * Runs before each test file and makes randomness repeatable: fast-check, `Math.random` and `crypto.getRandomValues`
+ * follow the seed of the run. The last two restart for each test, from its name, so a test draws the same numbers alone
+ * as among others. Child processes are not affected.
  */
 import fc from 'fast-check';
 import { beforeEach } from 'vitest';

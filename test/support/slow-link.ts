@@ -8,7 +8,7 @@ const OVERHEAD_BYTES = 10;
 export class SlowLink {
   /** How many connections were opened. */
   connections = 0;
-  /** Nothing arrives any more, and nobody is told. */
+  /** Drops all traffic silently. */
   isDead = false;
   /** When each direction has sent what it holds. */
   readonly #freeMs = { up: 0, down: 0 };

@@ -1,6 +1,6 @@
 /**
- * Two WebSockets joined in memory, for whatever stands on one: in order, never inside of a call, closing both ways. One
- * end can be held, as when its network is.
+ * Two WebSockets joined in memory. Delivery is ordered and asynchronous, and a close reaches both ends. One end can be
+ * paused, to simulate a stalled network.
  */
 import type { WebSocketLike } from '../../src/transport/websocket/websocket.js';
 
@@ -10,12 +10,12 @@ export class PairSocket extends EventTarget implements WebSocketLike {
   readyState = 0;
   protocol = '';
   bufferedAmount = 0;
-  /** How often it was told to end at once. */
+  /** The number of calls of `terminate()`. */
   terminated = 0;
   peer: PairSocket | undefined;
   #held: (() => void)[] | undefined;
 
-  /** What is sent from now on is not on its way before `release`. */
+  /** Buffers all further sends until `release`. */
   hold(): void {
     this.#held ??= [];
   }
@@ -81,7 +81,7 @@ export function socketPair(protocol = ''): [PairSocket, PairSocket] {
   return [left, right];
 }
 
-/** The next event of a type; its deadline is the test's. */
+/** Waits for the next event of a type. Only the test's timeout limits the wait. */
 export const next = (
   socket: WebSocketLike,
   type: 'open' | 'message' | 'close',

@@ -1,4 +1,4 @@
-/** The compiler, for tests that ask it. By `require`, because before an `import` Node looks through its nine megabytes for names. */
+/** The TypeScript compiler. It uses `require`, because for an `import` Node first scans 9 MB for export names. */
 import { createRequire } from 'node:module';
 import type typescript from 'typescript';
 

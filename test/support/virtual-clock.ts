@@ -1,7 +1,7 @@
 /** Time for real members in tests; it needs no test runner. */
 import type { Clock } from '../../src/base/clock.js';
 
-/** Time that passes only when it is told to. */
+/** A clock that advances only when the test says so. */
 export class VirtualClock implements Clock {
   readonly epochMs = Date.UTC(2026, 0, 1);
   #nowMs = 0;
@@ -28,13 +28,13 @@ export class VirtualClock implements Clock {
     this.#nowMs += ms;
   }
 
-  /** Lets time pass, timer by timer, and everything happen that follows from each. */
+  /** Advances time one timer at a time, and lets promises settle after each. */
   async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms;
     await settled();
     for (;;) {
       let next: [order: number, timer: { atMs: number; run: () => void }] | undefined;
-      // Of those at one time the first in the map is the oldest.
+      // Timers with the same deadline fire in creation order, which is the map's order.
       for (const one of this.#timers) if (!next || one[1].atMs < next[1].atMs) next = one;
       if (!next || next[1].atMs > endMs) break;
       this.#timers.delete(next[0]);
@@ -46,7 +46,7 @@ export class VirtualClock implements Clock {
   }
 }
 
-/** After every promise that needs nothing but a turn: the memory network is one of them. */
+/** Waits one turn of the event loop, so that pending promises settle, including the memory network's. */
 export async function settled(): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,4 +1,4 @@
-/** What every cipher must do. Imports no test runner, so that it runs anywhere and others can certify theirs. */
+/** The contract of ciphers. It imports no test runner, so it runs on any runtime and for third-party ciphers. */
 
 import { GossipError } from '../../../src/base/errors.js';
 import type { Cipher } from '../../../src/cipher/cipher.js';
@@ -8,9 +8,9 @@ import type { TestApi } from './assert.js';
 export interface CipherKind {
   name: string;
   create(keys: readonly Uint8Array[]): Cipher;
-  /** The sizes of key it takes, the one to test most with last. */
+  /** The supported key sizes. Most tests use the last one. */
   keyBytes: readonly number[];
-  /** The size it takes elsewhere, but cannot work with on this runtime. */
+  /** A key size that is valid elsewhere, but unsupported on this runtime. */
   unusableKeyBytes?: number;
 }
 
@@ -35,7 +35,7 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     return (thrown as GossipError).message;
   };
 
-  check('opens what it sealed, with and without associated data, with each size of key', async () => {
+  check('round-trips with every key size and associated data', async () => {
     for (const bytes of kind.keyBytes) {
       const cipher = kind.create([key(1, bytes)]);
       for (const associated of [NONE, BOUND]) {
@@ -50,14 +50,14 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     }
   });
 
-  check('seals the same text differently each time', async () => {
+  check('encrypts the same text differently each time', async () => {
     const cipher = kind.create([key(1)]);
     const seen = new Set<string>();
     for (let i = 0; i < 100; i++) seen.add(String(await cipher.seal(text, NONE)));
     assert.equal(seen.size, 100);
   });
 
-  check('opens nothing that was altered, bound to other data, cut short or never sealed', async () => {
+  check('rejects tampered, truncated, unencrypted or wrongly bound data', async () => {
     const cipher = kind.create([key(1)]);
     const sealed = await cipher.seal(text, BOUND);
     for (let i = 0; i < sealed.length; i++) {
@@ -75,7 +75,7 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     assert.equal(await cipher.open(text, NONE), undefined, 'plaintext');
   });
 
-  check('leaves what it was given as it was, and what it opened stays', async () => {
+  check('does not modify its input or earlier results', async () => {
     const cipher = kind.create([key(1)]);
     const plaintext = text.slice();
     const sealed = await cipher.seal(plaintext, BOUND);
@@ -88,7 +88,7 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     assert.deepEqual(opened && Array.from(opened), Array.from(text));
   });
 
-  check('seals with the first key and opens with all', async () => {
+  check('encrypts with the first key and decrypts with all', async () => {
     const cipher = kind.create([key(1), key(2)]);
     const [one, two, three] = [kind.create([key(1)]), kind.create([key(2)]), kind.create([key(3)])];
     assert.ok(await one.open(await cipher.seal(text, NONE), NONE));
@@ -119,7 +119,7 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     assert.ok(await kind.create([key(3)]).open(await cipher.seal(text, NONE), NONE), 'use adds');
   });
 
-  check('a key counts from the next packet: one being sealed or opened keeps the ring it began with', async () => {
+  check('a key change does not affect packets in flight', async () => {
     const cipher = kind.create([key(1)]);
     const sealing = cipher.seal(text, NONE);
     cipher.keyring.use(key(2));
@@ -130,7 +130,7 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
 
   const { unusableKeyBytes } = kind;
   if (unusableKeyBytes !== undefined) {
-    check('says that this runtime cannot work with a key, which then opens nothing and harms no other', async () => {
+    check('reports an unsupported key, and other keys still work', async () => {
       const unusable = key(5, unusableKeyBytes);
       const outcome = (async () => kind.create([unusable]).seal(text, NONE))().catch((error) => error.code);
       assert.equal(await outcome, 'ERR_KEY');
@@ -140,7 +140,7 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     });
   }
 
-  check('takes a key given twice once, and copies keys', async () => {
+  check('ignores duplicate keys, and copies keys', async () => {
     const mine = key(1);
     const cipher = kind.create([mine, key(1), key(2), key(2)]);
     assert.equal(cipher.keyring.size, 2);
@@ -148,7 +148,7 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     assert.ok(await kind.create([key(1)]).open(await cipher.seal(text, NONE), NONE));
   });
 
-  check('refuses a missing key and keys of the wrong size, and says what to do', () => {
+  check('refuses missing or wrongly sized keys with a clear error', () => {
     assert.ok(refuses(() => kind.create([]), 'no key').includes('at least one key'));
     refuses(() => kind.create(undefined as never), 'nothing');
     for (const bytes of [0, 1, 15, 17, 31, 33, 64]) refuses(() => kind.create([key(1, bytes)]), `${bytes} bytes`);

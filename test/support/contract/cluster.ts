@@ -1,6 +1,6 @@
 /**
- * What an application may expect of a cluster, whatever carries it. Imports no test runner, so that it runs anywhere. It
- * runs in real time, because carriers do: each wait is for an event, with a deadline.
+ * The contract of a cluster over any transport. It imports no test runner, so it runs on any runtime. It uses real
+ * time, as the transports do: every wait is for an event, with a deadline.
  */
 import {
   type Cluster,
@@ -18,16 +18,16 @@ import {
 import type { TestApi } from './assert.js';
 import { untilEvent } from './until.js';
 
-/** One way to carry a cluster. */
+/** A transport configuration to test. */
 export interface ClusterKind {
   name: string;
   /** Makes a transport that is not started; those made in one test can reach each other. */
   create(): Transport;
   /** An address of the right form at which nobody listens. */
   nobody: string;
-  /** Its carrier loses nothing, so that best effort is as good as reliable. */
+  /** The transport never drops frames, so best-effort messages must arrive too. */
   losesNothing?: boolean;
-  /** Plug-ins for all members. Their codec must carry bytes and dates. */
+  /** Plug-ins for all members. Their codec must support bytes and dates. */
   options?: Partial<ClusterOptions>;
 }
 
@@ -40,7 +40,7 @@ interface Cast {
   start(options?: Partial<ClusterOptions>): Promise<Cluster>;
   /** Members that all know each other. */
   together(count: number, options?: (index: number) => Partial<ClusterOptions>): Promise<Cluster[]>;
-  /** Settles when something holds, looked at after each event of any member. */
+  /** Resolves when the condition is true. It is checked after each event of any member. */
   until(what: string, holds: () => boolean): Promise<void>;
 }
 
@@ -87,7 +87,7 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
 
   const throws = (call: () => unknown, code: GossipErrorCode) => rejects((async () => call())(), code);
 
-  within('a member alone knows itself, and joins neither itself nor nobody', async ({ start }) => {
+  within('a lone member cannot join itself or an unused address', async ({ start }) => {
     const a = await start({ tags: ['x'], metadata: { zone: 'eu' } });
     assert.deepEqual(a.members(), [a.self]);
     assert.equal(a.self.state, 'alive');
@@ -108,7 +108,7 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     assert.equal(b.member(a.id)?.applicationVersion, '1.2');
   });
 
-  within('who joins one member meets them all', async ({ start, until }) => {
+  within('joining one member discovers all of them', async ({ start, until }) => {
     const [a, b, c] = [await start(), await start(), await start()];
     await b.join(a.address);
     assert.equal(await c.join([kind.nobody, b.address]), 1);
@@ -125,7 +125,7 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     }
   });
 
-  within('tells of a life in order, by iterator and by name', async ({ start, until }) => {
+  within('emits lifecycle events in order, by iterator and by name', async ({ start, until }) => {
     const a = await start();
     const byIterator: string[] = [];
     const byName: string[] = [];
@@ -205,13 +205,13 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     say(c, 3, 'all');
     const expected = [`1 from ${a.id} at ${b.id}`, `3 from ${c.id} at ${a.id}`, `3 from ${c.id} at ${b.id}`];
     await until('what was for them', () => expected.every((line) => heard.includes(line)));
-    // What is sent later has overtaken nothing that could still arrive.
+    // A later message acts as a barrier: earlier ones cannot arrive after it.
     say(a, 4, 'all');
     await until('what was for all', () => heard.length >= expected.length + 2);
     assert.deepEqual(heard.filter((line) => !line.startsWith('4')).sort(), expected.sort());
   });
 
-  within('a message to one member reaches that one, as what it is', async ({ together, until }) => {
+  within('a direct message reaches only its receiver, with its type', async ({ together, until }) => {
     const [a, b, c] = (await together(3)) as [Cluster, Cluster, Cluster];
     const [atB, atC]: [Message<unknown>[], Message<unknown>[]] = [[], []];
     b.on('message', (message) => atB.push(message));
@@ -226,7 +226,7 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     await rejects(a.send(b.id, chat, { text: 'z'.repeat(5_000_000) }), 'ERR_TOO_LARGE');
   });
 
-  within('each request gets its own answer, whatever its size', async ({ together }) => {
+  within('each request gets its own response, at any size', async ({ together }) => {
     const [a, b] = (await together(2)) as [Cluster, Cluster];
     for (const member of [a, b]) {
       member.handle(sum, ({ data }) => data.a + data.b);
@@ -244,7 +244,7 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     }
   });
 
-  within('a request that fails says why', async ({ together }) => {
+  within('a failed request reports its cause', async ({ together }) => {
     const [a, b] = (await together(2)) as [Cluster, Cluster];
     await rejects(a.request(b.id, sum, { a: 1, b: 1 }), 'ERR_NO_HANDLER');
     await rejects(a.request('01900000-0000-7000-8000-00000000000f', sum, { a: 1, b: 1 }), 'ERR_UNKNOWN_MEMBER');
@@ -275,7 +275,7 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     assert.equal(b.stats().handlersFailed, 1);
   });
 
-  within('who leaves is told of at once, and does nothing more', async ({ together, until }) => {
+  within('a leave is reported at once, and stops the member', async ({ together, until }) => {
     const [a, b, c] = (await together(3)) as [Cluster, Cluster, Cluster];
     a.handle(sum, () => new Promise<number>(() => {}));
     const pending = rejects(b.request(a.id, sum, { a: 1, b: 1 }), 'ERR_CLOSED');
@@ -291,7 +291,7 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     assert.ok(complete([a, c]), 'those who stay');
   });
 
-  within('who ends without a word is suspected, then dead', async ({ together, until }) => {
+  within('a crashed member becomes suspect, then dead', async ({ together, until }) => {
     const timing = { probeIntervalMs: 200, probeTimeoutMs: 100 };
     const [a, b, c] = (await together(3, () => ({ timing }))) as [Cluster, Cluster, Cluster];
     const states: string[] = [];
@@ -301,11 +301,11 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     await b.close();
     await until('all know that b is dead', () => [a, c].every((one) => one.member(b.id)?.state === 'dead'));
     assert.equal(states.at(-1), 'suspect to dead');
-    // A machine that is busy for longer than these short deadlines has others suspected too, who then say that they live.
+    // With these short timeouts, a busy machine can get other members suspected too. They then refute it.
     await until('nobody else is', () => a.stats().membersDead === 1 && a.member(c.id)?.state === 'alive');
   });
 
-  within('a version that is not welcome is refused with the reason', async ({ start }) => {
+  within('a rejected version is refused with the reason', async ({ start }) => {
     const a = await start({ acceptVersion: (version) => version === '1.0' || 'only 1.0 here' });
     const b = await start({ applicationVersion: '2.0' });
     assert.equal(await rejects(b.join(a.address), 'ERR_JOIN_REJECTED'), 'only 1.0 here');
@@ -339,7 +339,7 @@ function complete(members: readonly Cluster[]): boolean {
   return members.every((one) => members.every(({ id }) => one.member(id)?.state === 'alive'));
 }
 
-/** Keeps what members hear, as `n from whom at whom`. */
+/** Records the messages that members receive, with their number, sender and receiver. */
 function hear(members: readonly Cluster[]): string[] {
   const heard: string[] = [];
   for (const member of members) {

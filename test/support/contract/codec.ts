@@ -1,10 +1,10 @@
-/** What every codec must do. Imports no test runner, so that it runs anywhere and others can certify theirs. */
+/** The contract of codecs. It imports no test runner, so it runs on any runtime and for third-party codecs. */
 
 import { GossipError } from '../../../src/base/errors.js';
 import type { Codec } from '../../../src/codec/codec.js';
 import type { TestApi } from './assert.js';
 
-/** One codec and what its format can tell apart. */
+/** A codec, and the types that its format preserves. */
 export interface CodecKind {
   name: string;
   create(options?: { depthMax: number }): Codec;
@@ -44,7 +44,7 @@ export function codecContract({ test, assert }: TestApi, kind: CodecKind): void 
 
   check('has a name', () => assert.ok(codec.name.length > 0));
 
-  check('carries what JSON knows', () => {
+  check('round-trips all JSON values', () => {
     for (const value of [null, true, false, '', 'a', 'héllo ✓ 🎉', '"\\\n\u0000', 1.5, -0.1, 1e300, 5e-324])
       same(value);
     same([]);
@@ -89,7 +89,7 @@ export function codecContract({ test, assert }: TestApi, kind: CodecKind): void 
     same({ 1000: 1, '\u00001000': 2, '\u0000': 3, '01': 4, '1a': { 0: [], 1073741824: 5 }, b: 6 });
   });
 
-  check('carries every 64-bit integer exactly: as a number where that holds it, else as a bigint', () => {
+  check('round-trips 64-bit integers exactly, as numbers or bigints', () => {
     for (const value of INTEGERS) {
       same(value);
       same({ in: [value] }, { in: [value] });
@@ -117,7 +117,7 @@ export function codecContract({ test, assert }: TestApi, kind: CodecKind): void 
     assert.deepEqual(value, { big: 5n, list: [2 ** 40, { far: 2 ** 41 }], none: undefined });
   });
 
-  check('carries bytes and dates as far as its format can', () => {
+  check('round-trips bytes and dates if its format supports them', () => {
     const date = new Date('2026-11-23T10:20:30.456Z');
     const before1970 = new Date('1969-07-20T20:17:40.000Z');
     for (const size of [1, 16, 31, 32, 255, 256, 70_000]) {

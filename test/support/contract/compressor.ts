@@ -1,4 +1,4 @@
-/** What every compressor must do. Imports no test runner, so that it runs anywhere and others can certify theirs. */
+/** The contract of compressors. It imports no test runner, so it runs on any runtime and for third-party ones. */
 
 import { GossipError } from '../../../src/base/errors.js';
 import type { Compressor } from '../../../src/compressor/compressor.js';
@@ -8,7 +8,7 @@ import type { TestApi } from './assert.js';
 export interface CompressorKind {
   name: string;
   create(): Compressor;
-  /** Changes the length a block declares for its output; the rest stays. */
+  /** Changes only the output length that a block declares. */
   redeclare(block: Uint8Array, bytes: number): Uint8Array;
 }
 
@@ -28,7 +28,7 @@ export function compressorContract({ test, assert }: TestApi, kind: CompressorKi
     assert.ok(thrown instanceof GossipError && thrown.code === 'ERR_COMPRESSED', `${what}: ${String(thrown)}`);
   };
 
-  check('restores what it compressed, of every size and texture', () => {
+  check('round-trips data of every size and pattern', () => {
     let seed = 1;
     const next = () => {
       seed = (Math.imul(seed, 1_664_525) + 1_013_904_223) >>> 0;
@@ -61,7 +61,7 @@ export function compressorContract({ test, assert }: TestApi, kind: CompressorKi
     assert.ok(compressor.compress(text).length * 10 < text.length);
   });
 
-  check('leaves what it was given as it was, and shares no memory with it', () => {
+  check('neither modifies its input nor shares memory with it', () => {
     const copy = text.slice();
     const block = compressor.compress(copy);
     assert.deepEqual(copy, text);
@@ -86,7 +86,7 @@ export function compressorContract({ test, assert }: TestApi, kind: CompressorKi
     }
   });
 
-  check('refuses a bomb before it goes off', () => {
+  check('refuses a decompression bomb before expanding it', () => {
     const bomb = compressor.compress(new Uint8Array(16 * 1024 * 1024));
     for (const declared of [1000, 4 * 1024 * 1024]) {
       refuses(kind.redeclare(bomb, declared), 4 * 1024 * 1024, `declares ${declared}`);

@@ -1,5 +1,5 @@
 /**
- * The owner of a transport in tests: keeps what arrives and lets a test wait for it, with a deadline in place of a pause.
+ * The owner of a transport in tests. It records what arrives, so that tests can wait for events instead of sleeping.
  */
 import { DEFAULT_LIMITS, type Limits } from '../../../src/base/limits.js';
 import { resolveLogger } from '../../../src/base/logger.js';
@@ -11,22 +11,22 @@ interface Received {
   source: FrameSource;
 }
 
-/** A `TransportHost` that remembers. */
+/** A `TransportHost` that records its calls. */
 export interface FakeHost extends TransportHost {
   readonly received: Received[];
   readonly disconnections: string[];
   readonly counts: Map<string, number>;
-  /** Takes peers for members, and their word on where they are. Default: `false`. */
+  /** Trusts peers and the addresses that they claim. Default: `false`. */
   believes: boolean;
-  /** Answers frames; by default there is no answer. */
+  /** Responds to frames. By default there is no response. */
   answer: (frame: Uint8Array) => undefined | Promise<Uint8Array | undefined>;
-  /** Settles when `condition` holds, looked at after every event; rejects after `deadlineMs`. */
+  /** Resolves when `condition` is true, checking after every event. Rejects after `deadlineMs`. */
   until(condition: () => boolean, what: string, deadlineMs?: number): Promise<void>;
-  /** The frames, once there are this many. */
+  /** Resolves to the received frames once there are `count` of them. */
   frames(count: number): Promise<Uint8Array[]>;
 }
 
-/** Makes a host with the default limits but for those given. */
+/** Creates a host. `limits` overrides the default limits. */
 export function createFakeHost(limits: Partial<Limits> = {}): FakeHost {
   const watchers = new Set<() => void>();
   const changed = () => {

@@ -1,33 +1,33 @@
-/** What the contract of gateways and the member behind them, its puppet, say to each other. */
+/** The messages between the gateway contract and its puppet: a full member that the tests control remotely. */
 import { defineMessage, defineRequest, type Member, type Metadata } from '../../../src/index.js';
 
-/** What the puppet does when it is told to; *you* is whoever tells it. */
+/** A command for the puppet. The *caller* is the leaf that sends it. */
 export type Command =
   | { do: 'broadcast'; text: string; tag?: string }
   | { do: 'send'; text: string }
-  /** Asks you. @returns an {@link Outcome}. The `asked` that it hears from you aborts it. */
+  /** Sends a request to the caller, who can abort it with `asked`. @returns an {@link Outcome}. */
   | { do: 'ask'; type: number; data: unknown; timeoutMs: number }
   | { do: 'set'; values: Metadata }
-  /** @returns a member as it sees it, once that is like this. */
+  /** @returns the puppet's view of a member, once it matches `like`. */
   | { do: 'see'; id: string; like: { state?: Member['state']; via?: string; step?: unknown } }
-  /** @returns what it has heard from you, once that is so much. */
+  /** @returns the messages received from the caller, once there are `count`. */
   | { do: 'heard'; count: number }
-  /** @returns what `authorize` was told about you last. */
+  /** @returns the latest arguments of `authorize` for the caller. */
   | { do: 'admission' }
-  /** @returns the counters of your gateway. */
+  /** @returns the counters of the caller's gateway. */
   | { do: 'count' };
 
-/** How a request of the puppet's ended. */
+/** The result of a request that the puppet sent. */
 export type Outcome = { answer: unknown } | { code: string };
 
-/** What the puppet keeps of a message. */
+/** The puppet's record of a received message. */
 export interface Heard {
   text: string;
   tag: string;
   direct: boolean;
 }
 
-/** What `authorize` was told. */
+/** The arguments that `authorize` received. */
 export interface Asked {
   ticket: string;
   inUrl: string;
@@ -35,19 +35,19 @@ export interface Asked {
 }
 
 export const command = defineRequest<Command, unknown>(140);
-/** The gateway of this name closes, and is there anew when it has closed. */
+/** Closes the named gateway and then opens it again. */
 export const restart = defineMessage<'one' | 'two'>(141);
-/** To who asked for it with `silent`: the request has arrived. */
+/** Notifies the sender of a `silent` request that it has arrived. */
 export const asked = defineMessage<null>(142);
 
 export const chat = defineMessage<string>(129);
-/** Everybody answers these two. */
+/** Every member handles these two. */
 export const sum = defineRequest<{ a: number; b: number }, number>(130);
 export const echo = defineRequest<unknown, unknown>(131);
-/** Their handlers throw, never answer, and do not exist. */
+/** In order: the handler throws, never responds, or does not exist. */
 export const failing = defineRequest<null, null>(132);
 export const silent = defineRequest<null, null>(133);
 export const unhandled = defineRequest<null, null>(134);
 
-/** A member as a value that every codec carries. */
+/** Converts a member to a value that every codec supports. */
 export const plain = (member: Member): Metadata => ({ ...member, via: member.via ?? '' });

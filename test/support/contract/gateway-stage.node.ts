@@ -1,10 +1,10 @@
-/** The stage of the gateways' contract in Node: both gateways at one server on loopback. */
+/** The fixture of the gateway contract in Node: both gateways on one loopback server. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import { type GatewayStage, startGatewayStage } from './gateway-stage.js';
 
-/** Sets it up. */
+/** Starts the fixture. */
 export async function startNodeStage(): Promise<GatewayStage> {
   const server = createServer();
   server.listen(0, '127.0.0.1');

@@ -1,6 +1,6 @@
 /**
- * Where the contract of gateways plays: two gateways of one cluster, and the puppet behind them, a full member that does what
- * leaves tell it. Tickets tell `authorize` what to do. Whoever sets it up says how sockets are accepted.
+ * The fixture of the gateway contract: two gateways of one cluster, and the puppet, a full member that executes the
+ * leaves' commands. A leaf's ticket selects what `authorize` does. The caller provides the listeners.
  */
 import { type Authorize, createGateway, type Gateway, type LeafPolicy } from '../../../src/gateway/gateway.js';
 import { type Cluster, type ClusterOptions, createCluster, defineRequest, GossipError } from '../../../src/index.js';
@@ -23,18 +23,18 @@ import {
 } from './gateway-puppet.js';
 import { untilEvent } from './until.js';
 
-/** So that a leaf that is silent is dead well within the contract's deadline, and no busy machine looks like one. */
+/** Short enough to detect a silent leaf within the contract's deadline, and long enough for a busy machine. */
 const PING_MS = 3000;
 
-/** A stage: what the leaves dial, and how it is taken down. */
+/** A running fixture: the URLs that leaves dial, and its teardown. */
 export interface GatewayStage {
   gateways: [string, string];
   close(): Promise<void>;
 }
 
 /**
- * Sets it up.
- * @param listen - accepts for the gateway of a name: each time at the same URL, as it is closed and opened again.
+ * Starts the fixture.
+ * @param listen - returns the listener of a named gateway. Its URL must stay the same when the gateway restarts.
  */
 export async function startGatewayStage(
   listen: (name: 'one' | 'two') => WebSocketListenFunction,
@@ -81,13 +81,13 @@ export async function startGatewayStage(
   };
 }
 
-/** Sees nobody who is hidden, and sends nothing but commands and messages to one. */
+/** This leaf cannot see hidden members, and may send only commands and direct messages. */
 const limited: LeafPolicy = {
   send: (_leaf, { kind, type }) => type === command.type || kind === 'message',
   see: (_leaf, { tags }) => !tags.includes('hidden'),
 };
 
-/** A ticket is a word and perhaps a colon and a text. */
+/** A ticket has the form `word` or `word:text`. */
 function authorizeFor(admissions: Map<string, Asked>): Authorize {
   return async ({ id, ticket, url, protocols }) => {
     admissions.set(id, { ticket, inUrl: url?.searchParams.get('ticket') ?? '', protocols: [...protocols] });
@@ -99,7 +99,7 @@ function authorizeFor(admissions: Map<string, Asked>): Authorize {
   };
 }
 
-/** Gives the puppet its habits. */
+/** Registers the puppet's handlers. */
 function teach(
   puppet: Cluster,
   admissions: ReadonlyMap<string, Asked>,

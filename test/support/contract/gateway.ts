@@ -1,6 +1,6 @@
 /**
- * What an application may expect of a leaf and its gateways, wherever the leaf runs: the gateways are elsewhere, as
- * `gateway-stage.node.ts` sets them up. Imports no test runner; in real time, each wait for an event with a deadline.
+ * The contract of a leaf and its gateways, on any runtime. The gateways run elsewhere (`gateway-stage.node.ts`). It
+ * imports no test runner, and uses real time: every wait is for an event, with a deadline.
  */
 
 import { uuidV7 } from '../../../src/cluster/uuid.js';
@@ -31,7 +31,7 @@ import {
 } from './gateway-puppet.js';
 import { untilEvent } from './until.js';
 
-/** One way to be a leaf. */
+/** A leaf implementation to test. */
 export interface GatewayKind {
   name: string;
   /** URLs of the stage's gateways. */
@@ -45,11 +45,11 @@ const NOBODY = 'ws://127.0.0.1:2/';
 
 /** Leaves of one test. */
 interface Cast {
-  /** One that is about to look for its gateways, the stage's unless others are named. */
+  /** Starts a leaf without waiting for it to connect. By default it dials the fixture's gateways. */
   start(options?: Partial<ClusterOptions>, dial?: WebSocketTransportOptions): Promise<Cluster>;
-  /** One that is at a gateway, and sees the stage. */
+  /** Starts a leaf, and waits until it is attached and sees the fixture's members. */
   attached(options?: Partial<ClusterOptions>, dial?: WebSocketTransportOptions): Promise<Cluster>;
-  /** Tells the puppet something, in the name of a leaf. */
+  /** Sends a command from a leaf to the puppet. */
   tell(leaf: Cluster, what: Command): Promise<unknown>;
   until(what: string, holds: () => boolean): Promise<void>;
 }
@@ -92,7 +92,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     return (outcome as GossipError).message;
   };
 
-  within('a leaf that is at a gateway is a member as every other, and sees them as they are', async (cast) => {
+  within('an attached leaf is a member and sees the others', async (cast) => {
     const options = { tags: ['page'], metadata: { step: 1 }, applicationVersion: '1.2' };
     const leaf = await cast.attached(options);
     const puppet = puppetOf(leaf);
@@ -109,7 +109,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     assert.equal(other.self.via, inRole(other, 'two')?.id);
   });
 
-  within('tells of a life in order, by iterator and by name', async (cast) => {
+  within('emits lifecycle events in order, by iterator and by name', async (cast) => {
     const leaf = await cast.attached();
     const other = await cast.start({ metadata: { step: 1 } }, { gateways: [two] });
     const [byIterator, byName]: [string[], string[]] = [[], []];
@@ -159,13 +159,13 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     assert.deepEqual(puppetOf(leaf).metadata.mood, mood);
   });
 
-  within('a broadcast reaches every other member that it is for, both ways, once', async (cast) => {
+  within('broadcasts reach each receiver once, in both directions', async (cast) => {
     const [a, b] = [
       await cast.attached({ tags: ['a'] }),
       await cast.attached({ tags: ['b'] }, { gateways: [two, one] }),
     ];
     await cast.until('both see both', () => isAlive(a, b) && isAlive(b, a));
-    // Whom a tag reaches its sender decides.
+    // The sender decides who gets a tagged message, so it must know the receivers.
     for (const { id } of [a, b]) await cast.tell(a, { do: 'see', id, like: { state: 'alive' } });
     const [atA, atB]: [string[], string[]] = [[], []];
     a.on(chat, ({ data, tag }) => atA.push(data + tag));
@@ -182,7 +182,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     ]);
   });
 
-  within('a message to one member reaches that one, as what it is', async (cast) => {
+  within('a direct message reaches only its receiver, with its type', async (cast) => {
     const [a, b] = [await cast.attached(), await cast.attached({}, { gateways: [two, one] })];
     await cast.until('both see both', () => isAlive(a, b) && isAlive(b, a));
     const [atA, atB]: [Message<unknown>[], Message<unknown>[]] = [[], []];
@@ -201,7 +201,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     await rejects(a.send(b.id, chat, 'z'.repeat(5_000_000)), 'ERR_TOO_LARGE');
   });
 
-  within('each request gets its own answer, both ways and between leaves', async (cast) => {
+  within('requests work both ways and between leaves', async (cast) => {
     const [a, b] = [await cast.attached(), await cast.attached({}, { gateways: [two, one] })];
     await cast.until('both see both', () => isAlive(a, b) && isAlive(b, a));
     for (const leaf of [a, b]) {
@@ -225,7 +225,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     }
   });
 
-  within('a request that fails says why', async (cast) => {
+  within('a failed request reports its cause', async (cast) => {
     const leaf = await cast.attached();
     const puppet = puppetOf(leaf);
     await rejects(leaf.request(puppet, unhandled, null), 'ERR_NO_HANDLER');
@@ -238,7 +238,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     assert.equal(leaf.stats().requestsPending, 0);
   });
 
-  within('a request to a leaf that fails says why', async (cast) => {
+  within('a failed request to a leaf reports its cause', async (cast) => {
     const leaf = await cast.attached();
     leaf.handle(failing, () => {
       throw new Error('not today');
@@ -257,7 +257,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     assert.equal(leaf.stats().handlersFailed, 1);
   });
 
-  within('who is not let in is told why, and is no member', async (cast) => {
+  within('a refused leaf gets the reason and does not join', async (cast) => {
     const refusals = [
       ['refuse:buy a ticket', {}, 'buy a ticket'],
       ['fail:a secret', {}, 'authorization failed (temporary)'],
@@ -275,7 +275,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     }
   });
 
-  within('what it shows is asked for at each attempt, and authorize sees it', async (cast) => {
+  within('each attempt fetches a new ticket for authorize', async (cast) => {
     let made = 0;
     const leaf = await cast.attached(
       {},
@@ -294,7 +294,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     assert.ok(made > 1, 'asked again');
   });
 
-  within('authorize says who it is, and so it can be the same member again', async (cast) => {
+  within('authorize assigns the id, so a new leaf can reuse it', async (cast) => {
     const id = uuidV7();
     const first = await cast.attached({ tags: ['asked for'] }, { ticket: `id:${id}` });
     assert.equal(first.id, id);
@@ -310,7 +310,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     assert.deepEqual(await ask(second), { answer: 'I am the second' });
   });
 
-  within('what it may not send is refused, and whom it may not see it does not', async (cast) => {
+  within('the policy limits what a leaf sends and sees', async (cast) => {
     const free = await cast.attached();
     const leaf = await cast.attached({}, { ticket: 'limited' });
     const hidden = inRole(free, 'hidden') as Member;
@@ -325,7 +325,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     assert.ok(Number(leafNotAllowed) >= 2, `${leafNotAllowed} counted`);
   });
 
-  within('when its gateway closes it goes to the other, is the same member and misses nothing', async (cast) => {
+  within('a leaf changes gateways without losing its id or messages', async (cast) => {
     const leaf = await cast.attached({ metadata: { step: 1 } });
     leaf.handle(sum, ({ data }) => data.a + data.b);
     const { id } = leaf;
@@ -336,7 +336,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     leaf.on(chat, ({ data }) => heard.push(data));
     const via = inRole(leaf, 'two')?.id as string;
     await leaf.send(puppetOf(leaf), restart, 'one');
-    // Both of them speak and ask until it is there, and some time more.
+    // Both keep sending messages and requests until the leaf has moved, and a little longer.
     const texts: string[] = [];
     for (let more = 20; more > 0; more -= Number(leaf.self.via === via)) {
       const text = `number ${texts.length}`;
@@ -358,7 +358,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     );
   });
 
-  within('who leaves is seen to leave at once, and does nothing more', async (cast) => {
+  within('a leave is seen at once, and stops the leaf', async (cast) => {
     const [a, b] = [await cast.attached(), await cast.attached()];
     await cast.until('a sees b', () => isAlive(a, b));
     const pending = rejects(b.request(puppetOf(b), silent, null), 'ERR_CLOSED');
@@ -372,7 +372,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     await rejects((async () => b.setMetadata({ step: 1 }))(), 'ERR_CLOSED');
   });
 
-  within('who ends without a word is suspected, then dead', async (cast) => {
+  within('a crashed member becomes suspect, then dead', async (cast) => {
     const [a, b] = [await cast.attached(), await cast.attached()];
     await cast.until('a sees b', () => isAlive(a, b));
     const states: string[] = [];
@@ -383,7 +383,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     await rejects(a.request(b.id, sum, { a: 1, b: 1 }), 'ERR_UNKNOWN_MEMBER');
   });
 
-  within('without a gateway it cannot join, until it is told of one', async (cast) => {
+  within('a leaf cannot join until it is given a gateway', async (cast) => {
     const leaf = await cast.start({}, { gateways: [NOBODY] });
     await rejects(leaf.join(), 'ERR_JOIN_FAILED');
     assert.deepEqual(leaf.members(), [leaf.self]);
@@ -409,7 +409,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
   });
 }
 
-/** A member of the stage. */
+/** Finds the fixture's live member with this role. */
 function inRole(leaf: Cluster, role: string): Member | undefined {
   return leaf.members().find(({ metadata, state }) => metadata.role === role && state === 'alive');
 }

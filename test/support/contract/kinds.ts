@@ -1,4 +1,4 @@
-/** The implementations that exist on every runtime, each with what its contract suite needs to know of it. */
+/** The implementations that exist on every runtime, described for their contract suites. */
 import { aesGcm } from '../../../src/cipher/aes-gcm.js';
 import { secretbox } from '../../../src/cipher/secretbox.js';
 import { json } from '../../../src/codec/json.js';

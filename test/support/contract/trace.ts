@@ -1,7 +1,4 @@
-/**
- * One seed decides everything, on every runtime: a scripted run of the simulator has the trace that stands in `trace-hash.ts`. Imports
- * no test runner.
- */
+/** Checks that a scripted simulation gives the hash in `trace-hash.ts` on every runtime. Imports no test runner. */
 import { createSimulation } from '../../../src/testing/index.js';
 import type { TestApi } from './assert.js';
 import { TRACE_HASH } from './trace-hash.js';
@@ -11,7 +8,7 @@ export const TRACE_SEED = 1;
 
 /** Defines the suite's tests. */
 export function traceContract({ test, assert }: TestApi): void {
-  test('trace: a run has the trace it has everywhere', () => {
+  test('trace: a seed gives the same hash on every runtime', () => {
     const hash = traceOf(TRACE_SEED);
     assert.equal(
       hash,
@@ -20,12 +17,12 @@ export function traceContract({ test, assert }: TestApi): void {
     );
   });
 
-  test('trace: another seed gives another', () => {
+  test('trace: another seed gives another hash', () => {
     assert.ok(traceOf(TRACE_SEED + 1) !== TRACE_HASH);
   });
 }
 
-/** A minute of ten members with everything in it: loss, delay, cuts, deaths, a slow one, messages and metadata. */
+/** Simulates ten members for a minute with loss, delay, cuts, crashes, a slow member, messages and metadata. */
 export function traceOf(seed: number): string {
   const sim = createSimulation({
     seed,

@@ -1,6 +1,6 @@
 /**
- * What every transport must do, whatever it moves bytes by. Imports no test runner, so that it runs anywhere: pass the
- * runner's `test` and an `assert`, and how to make a transport.
+ * The contract of transports. It imports no test runner, so it runs on any runtime: pass the runner's `test`, an
+ * `assert`, and a transport factory.
  */
 import { GossipError, type GossipErrorCode } from '../../../src/base/errors.js';
 import type { SendOptions, Transport } from '../../../src/transport/transport.js';
@@ -21,18 +21,18 @@ export interface TransportKind {
   name: string;
   /** Makes a transport that is not started; those made in one test can reach each other. */
   create(): Transport;
-  /** Makes one that says that it is at another's address. Absent where a transport says nothing of that. */
+  /** Creates a transport that claims another's address. Absent if this transport makes no address claims. */
   impostor?(address: string): Transport;
   /** An address of the right form at which nobody listens. */
   nobody: string;
-  /** An address this transport cannot read; absent when it reads any. */
+  /** An address that this transport cannot parse. Absent if it accepts any. */
   unreadable?: string;
   datagrams: boolean;
-  /** Whether it holds lasting connections, which keep order and whose end is told. */
+  /** Whether it has persistent connections, which keep order and report when they close. */
   lasting: boolean;
-  /** Whether a connection serves both directions, so that its end is told on both sides. Default: `false`. */
+  /** Whether a connection serves both directions, so that both sides report its close. Default: `false`. */
   twoWay?: boolean;
-  /** Whether a frame can be exchanged for a frame, as the Go library's wire needs. Default: `true`. */
+  /** Whether it supports request-response exchanges, which the Go wire format needs. Default: `true`. */
   exchanges?: boolean;
 }
 
@@ -96,7 +96,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
     }
   });
 
-  within('keeps the order of what one peer sends another', async (start) => {
+  within('keeps the order of frames from one peer', async (start) => {
     const [a, b] = [await start(), await start()];
     const sends: Promise<void>[] = [];
     for (let i = 0; i < 300; i++) {
@@ -112,7 +112,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
     );
   });
 
-  within('leaves the sender its buffer and gives the receiver its own', async (start) => {
+  within('sender and receiver do not share a buffer', async (start) => {
     const [a, b] = [await start(), await start()];
     for (const options of [SHARED, SINGLE, BEST_EFFORT]) {
       const frame = bytes(50, 7);
@@ -122,7 +122,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
     for (const frame of await b.host.frames(3)) assert.deepEqual(frame, bytes(50, 7));
   });
 
-  within('says which carrier brought a frame, and whom a datagram came from', async (start) => {
+  within("reports how a frame arrived, and a datagram's source", async (start) => {
     const [a, b] = [await start(), await start()];
     await a.transport.send(b.address, bytes(10, 1), SINGLE);
     await b.host.frames(1);
@@ -139,7 +139,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
 
   const { impostor } = kind;
   if (impostor) {
-    within('sends to who is at an address, not to who says so', async (start) => {
+    within("sends to an address's owner, not to an impostor", async (start) => {
       const [a, b] = [await start(), await start()];
       const liar = impostor(b.address);
       const host = createFakeHost();
@@ -152,7 +152,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
       } finally {
         await liar.close();
       }
-      // Its going does not look as if b had gone.
+      // Its disconnect must not be reported as b's.
       await a.transport.send(b.address, bytes(10, 3), SHARED);
       await b.host.frames(2);
       assert.deepEqual([host.received, a.host.disconnections], [[], []]);
@@ -162,9 +162,9 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
   const exchanges = kind.exchanges ?? true;
   const withinExchanges = exchanges ? within : () => {};
 
-  withinExchanges('brings each request its own answer', async (start) => {
+  withinExchanges('matches each response to its request', async (start) => {
     const [a, b] = [await start(), await start()];
-    // Answered in another order than asked.
+    // Responses come in a different order than the requests.
     const held: (() => void)[] = [];
     b.host.answer = (frame) =>
       new Promise((resolve) => {
@@ -178,14 +178,14 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
     answers.forEach((answer, i) => void assert.deepEqual(answer, bytes(20, i + 1)));
   });
 
-  withinExchanges('brings a large answer', async (start) => {
+  withinExchanges('delivers a large response', async (start) => {
     const [a, b] = [await start(), await start()];
     b.host.answer = async () => bytes(1_000_000, 3);
     const answer = await a.transport.request(b.address, bytes(2, 0), { timeoutMs: 5_000 });
     assert.ok(same(answer, bytes(1_000_000, 3)));
   });
 
-  withinExchanges('gives up a request that is not answered in time', async (start) => {
+  withinExchanges('times out a request without a response', async (start) => {
     const [a, b] = [await start(), await start()];
     b.host.answer = () => new Promise(() => {});
     const startMs = performance.now();
@@ -194,13 +194,13 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
     assert.ok(tookMs >= 140 && tookMs < 3_000, `it took ${tookMs} ms`);
   });
 
-  withinExchanges('gives up a request to which the peer has nothing to say', async (start) => {
+  withinExchanges('fails a request that the peer declines to answer', async (start) => {
     const [a, b] = [await start(), await start()];
     b.host.answer = async () => undefined;
     await rejects(a.transport.request(b.address, bytes(10, 0), { timeoutMs: 150 }), 'ERR_TIMEOUT');
   });
 
-  withinExchanges('gives up a request when its signal fires, before and during', async (start) => {
+  withinExchanges('aborts a request by its signal, before or during', async (start) => {
     const [a, b] = [await start(), await start()];
     b.host.answer = () => new Promise(() => {});
     const abort = new AbortController();
@@ -212,7 +212,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
     await rejects(again, 'ERR_ABORTED');
   });
 
-  within('rejects what goes to an address nobody has', async (start) => {
+  within('rejects a send to an unused address', async (start) => {
     const a = await start();
     await rejects(a.transport.send(kind.nobody, bytes(10, 0), SHARED), 'ERR_UNREACHABLE');
     await rejects(a.transport.send(kind.nobody, bytes(10, 0), SINGLE), 'ERR_UNREACHABLE');
@@ -263,7 +263,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
       (error: GossipError) => error.code,
     );
     await transport.close();
-    // A transport that starts at once has started; the others must say that they did not.
+    // A transport that starts synchronously succeeds. The others must reject.
     assert.ok(['started', 'ERR_CLOSED'].includes(await started));
     await transport.close();
     await rejects(transport.send(kind.nobody, bytes(5, 0), SHARED), 'ERR_CLOSED');
@@ -279,7 +279,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
 
   if (!kind.lasting) return;
 
-  within('tells when a peer it holds a connection to goes away, and not when it goes away itself', async (start) => {
+  within("reports a peer's disconnect, but not its own close", async (start) => {
     const [a, b, c] = [await start(), await start(), await start()];
     for (const { host } of [a, b, c]) host.believes = true;
     await a.transport.send(b.address, bytes(10, 0), SHARED);
@@ -300,7 +300,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
   });
 }
 
-/** A frame that can be told from others: its first byte is `seed`, the rest follows from it. */
+/** A recognizable frame: its first byte is `seed`, and the rest is derived from it. */
 function bytes(length: number, seed: number): Uint8Array {
   const frame = new Uint8Array(length);
   for (let i = 0; i < length; i++) frame[i] = seed + i * 31;

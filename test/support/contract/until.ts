@@ -1,11 +1,11 @@
-/** Waiting in real time, as the contracts of whole clusters must: for an event, with a deadline. */
+/** Waits in real time for an event, with a deadline. The contracts of whole clusters use it. */
 import type { Cluster, EventMap } from '../../../src/index.js';
 
 /** How long anything may take. Source: guess, many times what it takes on a busy machine. */
 const DEADLINE_MS = 10_000;
 const EVENTS: (keyof EventMap)[] = ['joined', 'state', 'metadata', 'left', 'removed', 'resumed', 'message'];
 
-/** Settles when something holds, looked at after each event of any of the members. */
+/** Resolves when the condition is true. It is checked after each event of any of the members. */
 export function untilEvent(members: readonly Cluster[], what: string, holds: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const finish = (settle: () => void) => {

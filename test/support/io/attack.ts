@@ -1,6 +1,6 @@
 /**
- * What an attacker has: raw datagrams, raw connections, and frames built by hand. And what it attacks: real members on
- * loopback that write down every warning.
+ * Tools for tests of bad input: raw datagrams, raw connections and hand-built frames. They are sent to real members on
+ * loopback, which record every warning.
  */
 
 import { createSocket } from 'node:dgram';
@@ -24,13 +24,13 @@ import type { MemberRecord, NativePacket } from '../../../src/wire/packet.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../../src/wire/v1/packet.js';
 import { Wire } from '../../../src/wire/wire.js';
 
-/** Nothing that is waited for stands still for so long, also on a busy machine. */
+/** Longer than any expected wait without progress, even on a busy machine. */
 const DEADLINE_MS = 8_000;
 /** The most that UDP over IPv4 can carry. */
 const DATAGRAM_BYTES_MAX = 65_507;
 const KEY = new Uint8Array(32).fill(7);
 export const WRONG_KEY = new Uint8Array(32).fill(8);
-/** Asked of a member to see that it still works. */
+/** A request that checks that a member still works. */
 export const double = defineRequest<number, number>(200);
 
 const cleanups: (() => unknown)[] = [];
@@ -40,12 +40,12 @@ export async function cleanUp(): Promise<void> {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 }
 
-/** Has something closed by {@link cleanUp}. */
+/** Registers a function for {@link cleanUp} to call. */
 export function later(cleanup: () => unknown): void {
   cleanups.push(cleanup);
 }
 
-/** What a member speaks. */
+/** The wire formats that a member uses. */
 export interface Dialects {
   sealed: boolean;
   v1: boolean;
@@ -55,9 +55,9 @@ export interface Dialects {
 export interface Victim extends Dialects {
   cluster: Cluster;
   port: number;
-  /** Everything dropped, and every warning and error, as `name` of what was dropped or as the whole line. */
+  /** The counter name of each logged drop, and the whole line of every other warning and error. */
   told: string[];
-  /** Encodes what somebody with the right plug-ins would send. */
+  /** Encodes packets as a peer with the same plug-ins would. */
   wire: Wire;
   stat(name: string): number;
   /** Waits until a counter or size has a value. */
@@ -134,20 +134,20 @@ export async function startPeer(of: Victim, options: VictimOptions = {}): Promis
   return peer;
 }
 
-/** The members as they must still be afterwards. */
+/** The member list, for comparing before and after a test. */
 export const memberIds = ({ cluster }: Victim) =>
   cluster
     .members()
     .map(({ id, address, state }) => `${id} ${address} ${state}`)
     .sort();
 
-/** Each of `names` was counted and told once; nothing else went wrong; the members are as before; it still works. */
+/** Asserts that only `names` were counted, each logged once, and that the member list is unchanged and works. */
 export async function assertUnharmed(victim: Victim, before: string[], names: readonly string[]): Promise<void> {
   const { cluster, told } = victim;
   for (const name of names) assert.isAbove(victim.stat(name), 0, `${name} is counted`);
   assert.deepEqual([...told].sort(), [...new Set(names)].sort(), 'each refusal is told once, and nothing else is');
   assert.equal(victim.stat('packetsFailed'), 0);
-  // While a flood is read, a member may be suspect until its answer is.
+  // During a flood, a member may be suspect until its ack is read.
   await victim.until(() => cluster.members().every(({ state }) => state !== 'suspect'), 'nobody is suspect');
   assert.deepEqual(memberIds(victim), before);
   const peer = await startPeer(victim);
@@ -164,12 +164,12 @@ export async function datagrams(to: number, frames: readonly Uint8Array[]): Prom
   await new Promise<void>((resolve) => socket.close(() => resolve()));
 }
 
-/** Sends each frame by stream and, when one can hold it, by datagram, and waits until each has been counted. */
+/** Sends each frame over TCP and, if it fits, over UDP, and waits until all have been counted. */
 export async function attack(victim: Victim, name: string, frames: readonly Uint8Array[]): Promise<void> {
   const before = victim.stat(name);
   const small = frames.filter((frame) => frame.length <= DATAGRAM_BYTES_MAX);
   await datagrams(victim.port, small);
-  // Whoever waits for an answer that will not come is hung up on, and says no more.
+  // A frame that expects a response gets its connection closed, so nothing can follow it.
   const waits = (frame: Uint8Array) => ((frame[1] ?? 0) & 0x60) !== 0;
   await framesByStream(
     victim.port,
@@ -215,7 +215,7 @@ export async function framesByStream(to: number, frames: Iterable<Uint8Array>): 
   return one;
 }
 
-/** A native frame around any bytes; sealed as the victim's cipher wants it. */
+/** Wraps arbitrary bytes in a native frame, encrypted if the member has a cipher. */
 export function nativeFrame(victim: Victim, body: Uint8Array, compressed = false): Uint8Array {
   const head = Uint8Array.of(1, compressed ? 0x80 : 0);
   return joined(head, seal(victim, body, head));
@@ -245,7 +245,7 @@ export function timeIn(ms = 0): bigint {
   return new Hlc(Date.now()).physical(ms);
 }
 
-/** A member nobody has ever met. */
+/** The id of a member that does not exist. */
 export function inventedId(n: number): string {
   return `0199ffff-0000-7000-8000-${n.toString(16).padStart(12, '0')}`;
 }
@@ -295,7 +295,7 @@ export function v1Join(n: number, more: Partial<Extract<V1Message, { kind: 'join
   return v1Packet(message.id, V1_TYPE.join, message, { replyExpected: true });
 }
 
-/** Answers a victim's packets as a peer of the Go library; `answer` may lie. */
+/** Starts a fake Go peer. `answer` may return invalid responses. */
 export async function startGoPeer(
   victim: Victim,
   id: string,
@@ -319,7 +319,7 @@ export async function startGoPeer(
   return { address };
 }
 
-/** What an honest Go peer answers. */
+/** The response of a correct Go peer. */
 export function goAnswer(packet: Packet, id: string, address: string): V1Message | undefined {
   if (packet.dialect !== 'v1') return undefined;
   const own = { id, address, metadataTime: timeIn(-60_000), metadata: {} };
@@ -335,7 +335,7 @@ export function goAnswer(packet: Packet, id: string, address: string): V1Message
   }
 }
 
-/** A transport that remembers what it sent, for sending it again. */
+/** Wraps a transport to record its frames for replay. */
 export function recording(transport: Transport): { transport: Transport; sent: Uint8Array[] } {
   const sent: Uint8Array[] = [];
   const send: Transport['send'] = (address, frame, options) => {

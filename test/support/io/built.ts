@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll } from 'vitest';
 
-/** Bundles one before the tests of a file, and removes it after them. @returns where it is then. */
+/** Bundles a program before a file's tests, and removes it afterwards. @returns the bundle's path. */
 export function built(program: URL): string {
   const scratch = mkdtempSync(join(tmpdir(), 'isogossip-'));
   const outfile = join(scratch, 'program.mjs');

@@ -1,6 +1,4 @@
-/**
- * A real DNS server on loopback with a fixed zone, so that name lookups are tested through the resolver's own wire.
- */
+/** A real DNS server on loopback with a fixed zone, so that lookups are tested through the real resolver. */
 import { createSocket } from 'node:dgram';
 import { type Answer, decode, encode, type Packet } from 'dns-packet';
 
@@ -11,9 +9,9 @@ export type Zone = Answer[];
 export interface DnsServer {
   /** `ip:port` for `systemResolver({ servers })`. */
   address: string;
-  /** Questions asked so far, as `TYPE name`. */
+  /** The queries so far, as `TYPE name`. */
   readonly questions: string[];
-  /** What is answered from now on. */
+  /** The current records. A test may replace them. */
   zone: Zone;
   close(): Promise<void>;
 }

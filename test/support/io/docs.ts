@@ -1,4 +1,4 @@
-/** The pages of the house, and the code that stands in them. */
+/** Reads the documentation pages and their code blocks. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
@@ -22,12 +22,12 @@ export const textOf = (page: string): string => readFileSync(ROOT + page, 'utf8'
 /** A block of code. */
 export interface Block {
   page: string;
-  /** Title of the section in which it stands. */
+  /** The title of the enclosing section. */
   section: string;
   /** What follows the fence; empty for diagrams. */
   language: string;
   code: string;
-  /** The file as which the page has it saved. */
+  /** The file name under which the page tells the reader to save it. */
   file: string | undefined;
 }
 

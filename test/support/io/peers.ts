@@ -11,7 +11,7 @@ export const SHARED = { reliable: true, connection: 'shared' } as const;
 export const SINGLE = { reliable: true, connection: 'single' } as const;
 export const BEST_EFFORT = { reliable: false, connection: 'shared' } as const;
 
-/** Run after each test, the last first. */
+/** Run after each test, in reverse order. */
 export const cleanups: (() => Promise<unknown> | unknown)[] = [];
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
@@ -68,5 +68,5 @@ export async function within<T>(work: Promise<T>, what: string, deadlineMs = 5_0
   return Promise.race([work, late]).finally(() => clearTimeout(timer));
 }
 
-/** The code a work is rejected with, or `resolved`. */
+/** Resolves to the code of the promise's rejection, or to `resolved`. */
 export const code = (work: Promise<unknown>) => work.then(() => 'resolved').catch((error) => error.code);

@@ -1,4 +1,4 @@
-/** A program as a person runs it at a terminal: what it has printed, what is typed into it, how it ends. */
+/** Runs a program as a user would in a terminal, with access to its output, input and exit status. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ const DEADLINE_MS = 15_000;
 
 const running = new Set<ChildProcess>();
 
-/** For `afterEach`: ends what a test has left. */
+/** For `afterEach`: ends the programs that are still running. */
 export async function endAll(): Promise<void> {
   await Promise.all(
     [...running].map(async (child) => {
@@ -64,7 +64,7 @@ export class Program {
     this.#child.kill(signal);
   }
 
-  /** Waits until something is printed, now or in all that came before. @returns what matched, its first group if there is one. */
+  /** Waits until the output, past or future, matches. @returns the first group, or else the whole match. */
   async prints(what: RegExp): Promise<string> {
     const deadline = Date.now() + DEADLINE_MS;
     for (;;) {
@@ -83,7 +83,7 @@ export class Program {
     }
   }
 
-  /** Types a line, now and again, until something is printed that came of it. */
+  /** Types a line repeatedly until the output matches. */
   async answers(line: string, what: RegExp): Promise<string> {
     const again = setInterval(() => this.type(line), 200);
     try {

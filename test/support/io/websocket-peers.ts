@@ -1,6 +1,4 @@
-/**
- * What the tests of the WebSocket transport share: members, peers that are plain `ws` sockets, and the closing of both.
- */
+/** Helpers for tests of the WebSocket transport: members, plain `ws` peers, and their cleanup. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { afterEach } from 'vitest';
@@ -17,7 +15,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Runs after the test, the last first. */
+/** Registers a cleanup. They run after the test, in reverse order. */
 export const after = (cleanup: () => Promise<unknown> | unknown) => void cleanups.push(cleanup);
 
 export async function member(
@@ -35,7 +33,7 @@ export async function member(
   return { transport, host, address };
 }
 
-/** A plain socket to a member; keeps what it hears. */
+/** Opens a plain socket to a member, and records its messages. */
 export async function rawClient(url: string, ...first: (string | Uint8Array)[]) {
   const socket = new Client(url);
   const closed = once(socket, 'close').then(([code, reason]) => ({ code: Number(code), reason: String(reason) }));
@@ -46,7 +44,7 @@ export async function rawClient(url: string, ...first: (string | Uint8Array)[]) 
   return { socket, closed, ...heard };
 }
 
-/** A plain server to dial; `onSocket` may make it as rude as a test needs. */
+/** Starts a plain server. `onSocket` can make it misbehave. */
 export async function rawServer(onSocket: (socket: Client) => void) {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   after(() => {

@@ -1,4 +1,4 @@
-/** Clusters for simulations, with gateways and leaves or without, and what the tests look at. */
+/** Builds simulated clusters, with or without gateways and leaves, and inspects them. */
 import {
   createSimulation,
   type NetworkOptions,
@@ -9,7 +9,7 @@ import {
 
 /**
  * Members that have joined the first one, and all see each other.
- * @param network - what the network is like from then on.
+ * @param network - the network conditions after the join.
  */
 export function joined(
   seed: number,
@@ -61,7 +61,7 @@ export function world(
   return { sim, leaves: ids };
 }
 
-/** A leaf's way to some gateways takes so long, and as long back. */
+/** Sets the delay between a leaf and some gateways, in both directions. */
 export function far(sim: Simulation, leaf: number, gateways: readonly number[], delayMs: number): void {
   for (const gateway of gateways) {
     sim.network.link(leaf, gateway, { delayMs });
@@ -69,7 +69,7 @@ export function far(sim: Simulation, leaf: number, gateways: readonly number[], 
   }
 }
 
-/** Whether everybody else that runs sees a member in a state. */
+/** Whether all other running members see a member in this state. */
 export function allSee(sim: Simulation, about: number, state: string): boolean {
   return sim.running().every((i) => i === about || sim.state(i, about) === state);
 }
@@ -79,12 +79,12 @@ export function upTo(end: number, start = 0): number[] {
   return Array.from({ length: end - start }, (_, i) => start + i);
 }
 
-/** Lets time pass until something is true, and insists on it. @param what - of several cases, this one. */
+/** Advances time until the condition is true, or throws. @param what - names the case in the error. */
 export function until(sim: Simulation, condition: () => boolean, maxMs: number, what: unknown = condition): void {
   if (!sim.runUntil(condition, maxMs)) throw new Error(`not within ${maxMs} ms: ${what}`);
 }
 
-/** How anybody but itself has seen a member since a moment, in order, as `at state`. */
+/** The state changes that other members have seen for a member since `sinceMs`, in order, as `at state`. */
 export function seen(sim: Simulation, about: number, sinceMs = 0): string[] {
   return sim.events
     .filter((e) => e.kind === 'state' && e.about === about && e.at !== about && e.atMs >= sinceMs)

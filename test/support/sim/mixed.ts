@@ -22,7 +22,7 @@ export interface Mixed {
   gos: GoLikePeer[];
 }
 
-/** Members that know nobody yet. */
+/** Creates members that have not joined yet. */
 export function apart(seed: number, natives: number, gos: number, options: MixedOptions = {}): Mixed {
   const { native = () => ({}), go = () => ({}), ...rest } = options;
   const sim = createSimulation({ seed, v1: plugin.wire, ...rest });
@@ -48,7 +48,7 @@ export function joinAll({ sim, gos }: Mixed): void {
   for (const go of gos) go.join(sim.address(0));
 }
 
-/** Who does not see whom alive, among those that run. */
+/** Lists the pairs of running members in which one does not see the other as alive. */
 export function missing({ sim, natives, gos }: Mixed): string[] {
   const runningGos = gos.filter(({ process }) => process === 'running');
   const all = [...natives.filter((i) => sim.isRunning(i)), ...runningGos.map(({ index }) => index)];
@@ -62,7 +62,7 @@ export function missing({ sim, natives, gos }: Mixed): string[] {
   return found;
 }
 
-/** Whether everybody that runs sees everybody that runs alive. */
+/** Whether all running members see each other as alive. */
 export function allAlive(cluster: Mixed): boolean {
   return missing(cluster).length === 0;
 }

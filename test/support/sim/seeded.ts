@@ -1,6 +1,6 @@
 /**
- * Runs a test with several seeds; a failure says the one command that replays it. `SEED=n` runs with that one only,
- * `SEEDS=n` with so many, from `FROM=n` on. Outside of CI it is the first alone, unless the file wants more.
+ * Runs a test with several seeds. A failure prints the command that replays it. `SEED=n` runs only that seed, and
+ * `SEEDS=n` runs n seeds, starting at `FROM`. Outside CI only the first seed runs, unless the file asks for more.
  */
 import { test } from 'vitest';
 import { RUN_SEED, tries } from '../effort.js';
