@@ -7,7 +7,16 @@ import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { decodeTime, encodeTime, type FineDate } from './time.js';
 import { hasLoneSurrogate } from './utf8.js';
-import { type CodecOptions, keysOf, kindOf, readLimits, refuse, tooDeep, withSenderCheck } from './value.js';
+import {
+  type CodecOptions,
+  keysOf,
+  kindOf,
+  readLimits,
+  refuse,
+  tooDeep,
+  withFormat,
+  withSenderCheck,
+} from './value.js';
 
 export type { CodecOptions } from './value.js';
 
@@ -42,7 +51,7 @@ export function msgpackRaw(options: CodecOptions = {}): Codec {
       }),
     decode: createMsgpackDecode(name, limits, textOf),
   };
-  return withSenderCheck(codec, limits);
+  return withSenderCheck(withFormat(codec, 'msgpack'), limits);
 }
 
 const FROM_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });

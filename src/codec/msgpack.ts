@@ -2,7 +2,7 @@
 import type { Codec } from './codec.js';
 import { uncheckedMsgpack } from './msgpack-base.js';
 import { createQuickEncode, quickDecode } from './msgpack-quick.js';
-import { type CodecOptions, readLimits, withSenderCheck } from './value.js';
+import { type CodecOptions, readLimits, withFormat, withSenderCheck } from './value.js';
 
 export type { CodecOptions } from './value.js';
 
@@ -33,5 +33,5 @@ export function msgpack(options: CodecOptions = {}): Codec {
     encode: (value) => quickEncode(value) ?? base.encode(value),
     decode: (bytes) => quickDecode(bytes) ?? base.decode(bytes),
   };
-  return withSenderCheck(codec, limits);
+  return withSenderCheck(withFormat(codec, 'msgpack'), limits);
 }

@@ -2,11 +2,11 @@
  * The frames on their way to one browser. The queue may hold `limits.queueBytesMax` plus its largest frame, so that
  * one large message disconnects nobody. Above that the connection ends, and no later frame is sent.
  */
+import type { Clock } from '../base/clock.js';
 import { supports } from '../base/features.js';
 import { BUFFER_BYTES } from '../base/memory-costs.js';
-import { type WebSocketLike, WRITTEN } from '../transport/websocket/connection.js';
-import { Batch } from './batches.js';
-import type { Connection } from './connection.js';
+import { type WebSocketConnection, type WebSocketLike, WRITTEN } from '../transport/websocket/connection.js';
+import { Batch, type Batches } from './batches.js';
 import type { Account } from './limits/accounts.js';
 import { type Frame, QueuedFrames } from './limits/shared-frames.js';
 
@@ -22,7 +22,18 @@ type FrameKind = 'plain' | 'batched' | 'following' | 'response' | 'bye';
 /** A send queue is long above this share of `queueBytesMax`. Source: guess. */
 const SLOW_SHARE = 16;
 /** A shorter send queue is not counted against its user. */
-const COUNTED_BYTES_MIN = 32 * 1024;
+export const COUNTED_BYTES_MIN = 32 * 1024;
+const RECOUNT_MS = 100;
+
+/** What a send queue needs of its connection. */
+interface Connection {
+  readonly socket: WebSocketConnection;
+  readonly limits: { readonly queueBytesMax: number };
+  readonly channels: { readonly revision: number | undefined } | undefined;
+  readonly host: { clock: Clock; batches: Batches; drop(name: 'leaf.sendQueueFull', detail: string): void };
+  readonly isOpen: boolean;
+  end(why: 'slow', reason: string): void;
+}
 
 export class SendQueue {
   /** From the admission on. */
@@ -36,6 +47,7 @@ export class SendQueue {
   #frames: QueuedFrames | undefined;
   /** The promise after which `#frames` is trimmed. */
   #drained: Promise<void> | undefined;
+  #releaseShort: (() => void) | undefined;
   #hasOverflowed = false;
   #batch: Batch | undefined;
 
@@ -112,6 +124,7 @@ export class SendQueue {
 
   /** Leaves its account. */
   close(): void {
+    this.#releaseShort?.();
     this.#frames?.trim(0);
     this.account?.close(this);
     this.account = undefined;
@@ -127,16 +140,35 @@ export class SendQueue {
   #respond(frame: Frame, isUrgent: boolean): Promise<void> | undefined {
     const { socket, limits } = this.connection;
     const bytes = frame.length + BUFFER_BYTES;
-    const release = socket.retainedBytes + frame.length > limits.queueBytesMax / 2 && this.account?.holdResponse(bytes);
-    if (!release) return this.#write(frame, 'response', isUrgent);
+    const isLong = socket.retainedBytes + frame.length > limits.queueBytesMax / SLOW_SHARE;
+    const release = isLong ? this.account?.holdResponse(bytes) : undefined;
+    if (release) this.#responseBytes += bytes;
+    // A slice would retain its whole buffer, which may be twice as large.
+    const own = isLong && frame.length < frame.buffer.byteLength ? frame.slice() : frame;
+    const sent = this.#write(own, 'response', isUrgent);
     const end = () => {
       this.#responseBytes -= bytes;
+      release?.();
+      this.#countShort();
+    };
+    if (release) Promise.resolve(sent).then(end, end);
+    else this.#countShort();
+    return sent;
+  }
+
+  /** Counts a short queue with responses. No promise tells when they have gone. */
+  #countShort(): void {
+    const { socket, host } = this.connection;
+    const { retainedBytes } = socket;
+    this.#releaseShort?.();
+    const release = socket.quiet && retainedBytes > COUNTED_BYTES_MIN && this.account?.holdResponse(retainedBytes);
+    if (!release) return;
+    const cancel = host.clock.schedule(RECOUNT_MS, () => this.#countShort());
+    this.#releaseShort = () => {
+      this.#releaseShort = undefined;
+      cancel();
       release();
     };
-    this.#responseBytes += bytes;
-    const sent = this.#write(frame, 'response', isUrgent);
-    Promise.resolve(sent).then(end, end);
-    return sent;
   }
 
   #write(frame: Frame, kind: FrameKind, isUrgent = false): Promise<void> | undefined {

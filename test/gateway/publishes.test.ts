@@ -52,7 +52,10 @@ test('a mix of quick, slow and failing callbacks keeps the order', async () => {
 
 test('a long line behind one slow check is released in order', () => {
   const [results, released]: [number[], number[]] = [[], []];
-  const publishes = new Publishes({ isStopped: () => false, result: ({ seq }) => void results.push(seq) });
+  const publishes = new Publishes(
+    () => false,
+    ({ seq }) => void results.push(seq),
+  );
   const hooks: PublishHooks[] = [];
   const publish = (_: Publish, one: PublishHooks) => hooks.push(one) > 1 && one.passed();
   const subscriber = { publish } as unknown as ClientSubscriber;

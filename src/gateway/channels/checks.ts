@@ -2,12 +2,11 @@
  * The open calls of `authorizeChannel` for one connection. A subscription shares the call that is open for its
  * channel, so a browser that tries again adds no load. Connections never share a call.
  */
-import type { Clock } from '../../base/clock.js';
 import { GossipError } from '../../base/errors.js';
 import type { Shell } from '../../cluster/shell.js';
 import { CALLBACK_MS, type CallbackQueue, isAbort, type QueuedCall } from '../limits/callback-queue.js';
 import type { Bans } from './bans.js';
-import { type AuthorizeChannel, type ChannelAccess, type ConnectedUser, type Identity, readAccess } from './options.js';
+import { type AuthorizeChannel, type Caller, type ChannelAccess, readAccess } from './options.js';
 
 /** A subscription that waits for its rights. It gets at most one of the two calls. */
 export interface Applicant {
@@ -16,14 +15,6 @@ export interface Applicant {
   readonly isResuming: boolean;
   authorized(access: ChannelAccess): void;
   ended(error: GossipError): void;
-}
-
-/** What the checks of all connections share. */
-interface ChecksHost {
-  readonly shell: Shell;
-  readonly clock: Clock;
-  readonly bans: Bans;
-  readonly checkQueue: CallbackQueue;
 }
 
 interface Check {
@@ -39,8 +30,8 @@ export class ChannelChecks {
   readonly #open = new Map<string, Check>();
 
   constructor(
-    private readonly clients: ChecksHost,
-    private readonly identity: Identity<ConnectedUser>,
+    private readonly clients: { readonly shell: Shell; readonly bans: Bans; readonly checkQueue: CallbackQueue },
+    private readonly identity: Caller,
     private readonly authorizeChannel: AuthorizeChannel,
     /** Called when no call is open any more. */
     private readonly onIdle: () => void,
@@ -62,7 +53,7 @@ export class ChannelChecks {
       unwatch: clients.bans.watch(identity, channel, revoked),
     };
     this.#open.set(channel, check);
-    check.call = clients.checkQueue.add(identity.name, async () => {
+    check.call = clients.checkQueue.add(identity.account, async () => {
       check.isRunning = true;
       for (const one of check.applicants.keys()) check.applicants.set(one, this.#startTimeout(one));
       return readAccess(await authorizeChannel(identity.from, channel));
@@ -91,7 +82,7 @@ export class ChannelChecks {
   #startTimeout(applicant: Applicant): (() => void) | undefined {
     if (applicant.isResuming) return undefined;
     const timedOut = () => applicant.ended(this.#failure(`it took longer than ${CALLBACK_MS} ms`));
-    return this.clients.clock.schedule(CALLBACK_MS, timedOut);
+    return this.clients.shell.options.clock.schedule(CALLBACK_MS, timedOut);
   }
 
   #failure(error: unknown): GossipError {

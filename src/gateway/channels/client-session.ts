@@ -46,7 +46,7 @@ export class ClientSession implements Session {
   }
 
   expel(why: ByeWhy, text: string, code: Reason): void {
-    const reason = wordForOldPeers(text.replace('pass webSocketTransport({', 'pass connect({'), code);
+    const reason = wordForOldPeers(text, code);
     // The reason of a close frame has only 123 bytes.
     if (why === 'refused' || why === 'abusive')
       this.connection.queue.send(this.clients.encode({ kind: 'refused', reason, code }), 'bye');

@@ -3,28 +3,25 @@
  * busy server accepts few connections per second. So clients are asked as fast as they leave, and
  * the others are served meanwhile.
  */
+import type { Session } from '../connection.js';
 
 /** Clients that may be moving at first. Source: guess; a second's worth for an overloaded server. */
 const WINDOW_MIN = 32;
 
-interface Mover {
-  handOver(): void;
-}
-
 export class Moves {
-  readonly #waiting: Set<Mover>;
-  readonly #moving = new Set<Mover>();
+  readonly #waiting: Set<Session>;
+  readonly #moving = new Set<Session>();
   #window = WINDOW_MIN;
   /** Clients that have left since the last tick. */
   #left = 0;
 
-  constructor(clients: Iterable<Mover>) {
+  constructor(clients: Iterable<Session>) {
     this.#waiting = new Set(clients);
     this.#ask();
   }
 
   /** A connection has ended. */
-  ended(client: Mover): void {
+  ended(client: Session): void {
     this.#waiting.delete(client);
     if (!this.#moving.delete(client)) return;
     this.#left++;

@@ -6,6 +6,7 @@ import type { MessageType, Schema } from '../../messages/message.js';
 import type { ChannelPort } from '../../subscriptions/port.js';
 import { readRules } from '../admission.js';
 import { Exposure } from '../exposure.js';
+import type { Account } from '../limits/accounts.js';
 
 /** The result of `createChannels` of `isogossip/channels`. */
 export interface GatewayChannels {
@@ -39,6 +40,11 @@ export interface Identity<From = ChannelUser> {
   readonly name: string;
 }
 
+/** An admitted connection, on whose behalf callbacks run. */
+export interface Caller extends Identity<ConnectedUser> {
+  readonly account: Account;
+}
+
 /** What a user may do in a channel. Everything is denied unless it is `true`. */
 export interface ChannelAccess {
   /** Receive messages. */
@@ -54,8 +60,9 @@ export interface ChannelAccess {
  * everything. Any other result except a {@link ChannelAccess} denies. So does an exception, but the
  * browser treats that as temporary.
  */
-export type AuthorizeChannel = (
-  from: ConnectedUser,
+// biome-ignore lint/suspicious/noExplicitAny: callers written for 0.2.0 pass a user without a signal
+export type AuthorizeChannel = <From extends ConnectedUser = any>(
+  from: NoInfer<From>,
   channel: string,
 ) => ChannelAccess | boolean | undefined | Promise<ChannelAccess | boolean | undefined>;
 
@@ -93,59 +100,39 @@ export type OnPublish<Event = PublishEvent> = (message: Event) => unknown;
  */
 export type LoadSnapshot = (from: ConnectedUser, channel: string) => unknown;
 
-/** The gateway's validated options for clients. */
-export interface ClientsOptions {
+/** The gateway's options for channels. */
+interface ChannelOptions {
+  readonly channels?: GatewayChannels;
+  readonly authorizeChannel?: AuthorizeChannel;
+  readonly onPublish?: OnPublish;
+  readonly snapshot?: LoadSnapshot;
+  readonly presence?: Schema;
+  readonly pingIntervalMs?: number;
+  readonly callbacksMax?: number;
+}
+
+/** The same, validated. */
+export interface ClientsOptions extends ChannelOptions {
   readonly port: ChannelPort | undefined;
-  readonly authorizeChannel: AuthorizeChannel | undefined;
-  readonly onPublish: OnPublish | undefined;
-  readonly snapshot: LoadSnapshot | undefined;
-  readonly presence: Schema | undefined;
   /** Empty if the option `expose` is not set. */
   readonly exposure: Exposure;
   readonly hasExpose: boolean;
   readonly pingIntervalMs: number;
-  readonly callbacksMax: number | undefined;
 }
 
 /** A ping carries the position to resume from, which must not be older. */
 const PING_MS_MAX = 10_000;
 
 /** @throws GossipError `ERR_OPTION` */
-export function readChannelOptions(
-  cluster: Cluster,
-  options: {
-    channels?: GatewayChannels;
-    authorizeChannel?: AuthorizeChannel;
-    onPublish?: OnPublish;
-    snapshot?: LoadSnapshot;
-    presence?: Schema;
-    pingIntervalMs?: number;
-    callbacksMax?: number;
-  },
-  exposure: Exposure | undefined,
-): ClientsOptions {
-  const {
-    channels,
-    authorizeChannel,
-    onPublish,
-    snapshot,
-    presence,
-    callbacksMax,
-    pingIntervalMs = PING_MS_MAX,
-  } = options;
+export function readChannelOptions(cluster: Cluster, options: ChannelOptions, exposure?: Exposure): ClientsOptions {
+  const { channels, authorizeChannel, onPublish, snapshot, presence, pingIntervalMs = PING_MS_MAX } = options;
   if (channels ? channels.cluster !== cluster : authorizeChannel || onPublish || snapshot || presence) {
-    throw new GossipError(
-      'ERR_OPTION',
-      "option channels must be the result of createChannels() for the gateway's cluster",
-    );
+    const message = "option channels must be the result of createChannels() for the gateway's cluster";
+    throw new GossipError('ERR_OPTION', message);
   }
   return {
+    ...options,
     port: channels?.port,
-    authorizeChannel,
-    onPublish,
-    snapshot,
-    presence,
-    callbacksMax,
     exposure: exposure ?? new Exposure([]),
     hasExpose: exposure !== undefined,
     pingIntervalMs: Math.min(pingIntervalMs, PING_MS_MAX),

@@ -1,18 +1,13 @@
 /** Validates the presence states of browsers with the gateway's option `presence`. */
 import { errorMessage } from '../../base/errors.js';
 import { applySchema } from '../../messages/message.js';
-import { decodeValue } from '../../wire/env.js';
 import type { Clients } from './clients.js';
 
-/** Counts and logs a decodable state that is invalid. @returns the reason for the browser, or `undefined` if it is valid. */
-export function presenceProblem(
-  { options, shell }: Clients,
-  id: string,
-  state: Uint8Array | undefined,
-): string | undefined {
-  if (!state || !options.presence) return undefined;
+/** Counts and logs a state that is invalid. @returns the reason for the browser, or `undefined` if it is valid. */
+export function presenceProblem({ options, shell }: Clients, id: string, state: unknown): string | undefined {
+  if (!options.presence) return undefined;
   try {
-    const result = applySchema(options.presence, decodeValue(state, shell.options));
+    const result = applySchema(options.presence, state);
     if (!(result instanceof Promise)) return undefined;
     // Waiting would reorder the updates, and let a browser start any number of checks.
     result.catch(() => {});

@@ -6,14 +6,6 @@ import { GossipError } from '../../base/errors.js';
 import { RequestError } from '../../messages/request-error.js';
 import { type ClientSubscriber, notActive, type Publish, type PublishHooks } from './subscriber.js';
 
-/** What the publishes need of their session. */
-export interface PublishesSession {
-  /** The client is moving or gone, so no further message may start. */
-  isStopped(): boolean;
-  /** Sends the result of a message. */
-  result(packet: Publish, error?: GossipError): void;
-}
-
 /** One message, from its arrival to its result. */
 class Message implements PublishHooks {
   next: Message | undefined;
@@ -30,7 +22,7 @@ class Message implements PublishHooks {
   ) {}
 
   checkSession(): void {
-    if (this.all.session.isStopped()) throw new GossipError('ERR_CLOSED', 'the session starts no more messages');
+    if (this.all.isStopped()) throw new GossipError('ERR_CLOSED', 'the session starts no more messages');
   }
 
   readonly passed = (): void => this.all.checked(this);
@@ -38,7 +30,7 @@ class Message implements PublishHooks {
   readonly failed = (error: unknown): void => {
     const { code } = error as GossipError;
     if (error instanceof RequestError) this.outcome ??= error;
-    else if (code === 'ERR_CLOSED' || this.all.session.isStopped()) this.outcome ??= 'repeated';
+    else if (code === 'ERR_CLOSED' || this.all.isStopped()) this.outcome ??= 'repeated';
     else this.outcome ??= code === 'ERR_ABORTED' ? notActive() : (error as GossipError);
     this.all.checked(this);
   };
@@ -67,7 +59,11 @@ export class Publishes {
   #isAdvancing = false;
   #onSettled: (() => void) | undefined;
 
-  constructor(readonly session: PublishesSession) {}
+  /** @param isStopped - the client is moving or gone, so no further message may start. */
+  constructor(
+    readonly isStopped: () => boolean,
+    private readonly result: (packet: Publish, error?: GossipError) => void,
+  ) {}
 
   /** Resolves when all messages are confirmed. Call it once, after the last `add`. */
   settled(): Promise<void> {
@@ -103,7 +99,7 @@ export class Publishes {
       // A callback that hangs must not retain the later messages.
       message.next = undefined;
       if (!this.#first) this.#last = undefined;
-      if (outcome !== 'repeated') this.session.result(packet, outcome === 'confirmed' ? undefined : outcome);
+      if (outcome !== 'repeated') this.result(packet, outcome === 'confirmed' ? undefined : outcome);
       message.release();
     }
     if (!this.#first) this.#onSettled?.();

@@ -2,7 +2,9 @@
 import { supports } from '../../base/features.js';
 import type { ChannelMessage } from '../../subscriptions/port.js';
 import type { Connection } from '../connection.js';
-import type { Clients, Frame } from './clients.js';
+import type { Account } from '../limits/accounts.js';
+import type { Frame } from '../limits/shared-frames.js';
+import type { Clients } from './clients.js';
 
 /** What a queued frame retains beside its payload. */
 const OVERHEAD_BYTES = 512;
@@ -23,11 +25,10 @@ export class Resume {
   #deliveredBytes = 0;
   #isPositionDue = false;
 
-  /** @param session - its `name` is the user whose replay budget is used. */
   constructor(
     private readonly clients: Clients,
     private readonly connection: Connection,
-    private readonly session: { readonly name: string; readonly revision: number | undefined },
+    private readonly session: { readonly account: Account; readonly revision: number | undefined },
   ) {
     this.#pingedMs = clients.clock.now();
   }
@@ -57,8 +58,7 @@ export class Resume {
 
   /** A subscription has resumed. @param bytes - what the hubs have read for it; counts against `replayBytesPerS`. */
   resumed(bytes: number): void {
-    const { replays, clock } = this.clients;
-    if (bytes > 0) replays.spend(this.session.name, bytes, this.connection.limits.replayBytesPerS, clock.now());
+    if (bytes > 0) this.session.account.replayed(bytes);
     // Without it, the next absence would count from the start of this one.
     this.#sendPositionSoon();
   }

@@ -14,11 +14,12 @@ import type { TypeKey } from '../../messages/message-types.js';
 import { checkChannelName, PRESENCE_BYTES_MAX } from '../../subscriptions/port.js';
 import { type CallPacket, TO_GATEWAY, type ToClient, type ToGateway } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
-import type { LeafPolicy } from '../admission.js';
+import { type LeafPolicy, tooLarge } from '../admission.js';
 import type { Connection } from '../connection.js';
 import { type Account, Intake, type Job } from '../limits/accounts.js';
 import { Allowance } from '../limits/allowance.js';
-import type { Clients, Frame, Types } from './clients.js';
+import type { Frame } from '../limits/shared-frames.js';
+import type { Clients, Types } from './clients.js';
 import type { ConnectedUser, Identity } from './options.js';
 import { presenceProblem } from './presence.js';
 import { Publishes } from './publishes.js';
@@ -101,7 +102,7 @@ export class ChannelSession implements SubscriberSession {
   constructor(
     readonly clients: Clients,
     private readonly connection: Connection,
-    private readonly account: Account,
+    readonly account: Account,
     { from, name }: Identity,
     { secret, revision }: Hello,
     private readonly client?: { tick(nowMs: number): void },
@@ -116,10 +117,8 @@ export class ChannelSession implements SubscriberSession {
     this.#intake = new Intake(account);
     this.#allowance = new Allowance(this.#limits);
     // A client that reconnects subscribes to all its channels at once.
-    this.#subscribes = new TokenBucket(
-      this.#limits.subscribesPerS,
-      this.#limits.channelsMax + this.#limits.subscribesPerS,
-    );
+    const { subscribesPerS, channelsMax } = this.#limits;
+    this.#subscribes = new TokenBucket(subscribesPerS, channelsMax + subscribesPerS);
     this.resume = new Resume(clients, connection, this);
     clients.add(this.#key, this);
     connection.channels = this;
@@ -311,7 +310,7 @@ export class ChannelSession implements SubscriberSession {
     this.#refusals.add({
       bytes: 0,
       take: () => this.#allowance.take(0, this.clients.clock.now()),
-      start: this.#refuse.bind(this, empty, 'leafOverRate', 'ERR_OVERLOADED', this.account.overload),
+      start: this.#refuse.bind(this, empty, 'leafOverRate', 'ERR_OVERLOADED', this.account.overload, undefined),
     });
   }
 
@@ -369,8 +368,7 @@ export class ChannelSession implements SubscriberSession {
   #setPresence(subscription: number): void {
     const state = this.#states?.get(subscription);
     if (!this.#states?.delete(subscription)) return;
-    if (this.#isDecodable(state) && !presenceProblem(this.clients, this.from.id, state))
-      this.#subscribers.get(subscription)?.setPresence(state);
+    if (!this.#checkPresence(state)) this.#subscribers.get(subscription)?.setPresence(state);
   }
 
   /** Subscribers take a number that does not grow for a late message, and report a gap. */
@@ -383,26 +381,23 @@ export class ChannelSession implements SubscriberSession {
       return false;
     }
     if (subscriber) this.#seqs.set(subscription, seq);
-    this.#publishes ??= this.#createPublishes();
+    this.#publishes ??= new Publishes(this.#isStopped.bind(this), this.#result.bind(this));
     this.#publishes.add(packet, subscriber, release);
     return true;
   }
 
-  #createPublishes(): Publishes {
-    return new Publishes({
-      isStopped: () => this.#phase === 'moving' || this.#phase === 'ended',
-      result: (packet, error) => this.#result(packet, error),
-    });
+  #isStopped(): boolean {
+    return this.#phase === 'moving' || this.#phase === 'ended';
   }
 
-  /** A state that cannot be decoded would fail at every subscriber. */
-  #isDecodable(state: Uint8Array | undefined): boolean {
+  /** A state that cannot be decoded would fail at every subscriber, and ends the connection. @returns why it is invalid. */
+  #checkPresence(state: Uint8Array | undefined): string | undefined {
     try {
-      if (state) decodeValue(state, this.clients.shell.options);
-      return true;
+      return state && presenceProblem(this.clients, this.from.id, decodeValue(state, this.clients.shell.options));
     } catch (error) {
-      this.#expel('payloadsNotDecoded', `invalid presence state: ${errorMessage(error)}`);
-      return false;
+      const problem = `invalid presence state: ${errorMessage(error)}`;
+      this.#expel('payloadsNotDecoded', problem);
+      return problem;
     }
   }
 
@@ -433,8 +428,7 @@ export class ChannelSession implements SubscriberSession {
     } else if (types?.includes(type) === false) {
       this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its limits.types`);
     } else if (payload.length > payloadBytesMax) {
-      const message = `data of ${payload.length} bytes exceeds the gateway's limits.payloadBytesMax (${payloadBytesMax})`;
-      this.#refuse(packet, 'leafOverSize', 'ERR_TOO_LARGE', message);
+      this.#refuse(packet, 'leafOverSize', 'ERR_TOO_LARGE', tooLarge('data', payload.length, this.#limits));
     } else if (kind === 'request' && !isRequestAllowed(this.clients, this.policy, type, this.from)) {
       this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its policy.send`);
     } else return true;
@@ -451,7 +445,6 @@ export class ChannelSession implements SubscriberSession {
       this.#expel('leafFramesMalformed', errorMessage(error));
       return;
     }
-    if (!this.#isDecodable(packet.presence)) return;
     if (!port) {
       const message = 'the gateway has no channels; pass createChannels(cluster) as its option channels';
       // Another gateway has served this subscription before.
@@ -466,7 +459,8 @@ export class ChannelSession implements SubscriberSession {
       const message = `subscribing exceeds the gateway's limits.subscribesPerS (${this.#limits.subscribesPerS})`;
       this.#refuse(packet, 'leafOverRate', 'ERR_OVERLOADED', message);
     } else {
-      const problem = presenceProblem(this.clients, this.from.id, packet.presence);
+      const problem = this.#checkPresence(packet.presence);
+      if (!this.connection.isOpen && problem) return;
       if (problem && !packet.position) {
         this.#result(packet, new GossipError('ERR_INVALID_DATA', problem));
         return;

@@ -1,15 +1,19 @@
 /**
  * The calls of the option `snapshot` for one connection. The browser is told when a call begins, and holds later
  * messages until it has the result. So no message is missing after a snapshot.
+ * The size of a result is not known before. A large one that finds no memory is dropped, and loaded again when there is.
  */
 import { errorMessage, GossipError } from '../../base/errors.js';
+import { andThen } from '../../base/now-or-later.js';
 import { backoffMs } from '../../base/reconnect.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import { RequestError } from '../../messages/request-error.js';
 import type { Failure } from '../../wire/client-packets.js';
 import type { Connection } from '../connection.js';
+import { Intake } from '../limits/accounts.js';
 import { isAbort } from '../limits/callback-queue.js';
-import type { Frame } from './clients.js';
+import type { Frame } from '../limits/shared-frames.js';
+import { COUNTED_BYTES_MIN } from '../send-queue.js';
 import type { LoadSnapshot } from './options.js';
 import { type ClientSubscriber, type SubscriberSession, toFailure } from './subscriber.js';
 
@@ -21,8 +25,8 @@ interface Request {
   readonly subscriber: ClientSubscriber;
   readonly subscription: number;
   failures: number;
-  /** Gives up its call, or its pause after a failure. */
-  cancel?: () => void;
+  /** Gives up its call, its wait for memory, or its pause after a failure. */
+  cancel?: (() => void) | undefined;
 }
 
 export class Snapshots {
@@ -74,10 +78,7 @@ export class Snapshots {
   /** After a temporary failure the subscription stays, so that it can still publish. */
   #failed(request: Request, error: GossipError): void {
     const { clients } = this.session;
-    if (!error.temporary || error instanceof RequestError) {
-      request.subscriber.interrupt(error);
-      return;
-    }
+    if (!error.temporary) return void request.subscriber.interrupt(error);
     const pauseMs = (backoffMs(++request.failures) * (1 + clients.random.unit())) / 2;
     request.cancel = clients.clock.schedule(pauseMs, () => this.#queue(request));
     this.session.send(request.subscription, this.#encode(request, { failure: toFailure(error) }));
@@ -92,41 +93,67 @@ export class Snapshots {
       if (this.#active >= ACTIVE_MAX) return;
       this.#waiting.delete(request);
       this.#active++;
-      // The call of a subscription that has ended frees its place at once. The gateway's queue still counts it.
-      void new Promise<void>((free) => void this.#serve(request, free).then(free)).then(() => {
+      void new Promise<void>((free) => void this.#serve(request, free)).then(() => {
         this.#active--;
         this.#startCalls();
       });
     }
   }
 
-  /** Resolves when the send queue is short again. Never rejects. */
-  async #serve(request: Request, onCancel: () => void): Promise<void> {
+  /**
+   * Never rejects.
+   * @param free - frees its place: when the send queue is short again, or at once if the subscription ends.
+   * @param release - present if memory is reserved for the result.
+   */
+  async #serve(request: Request, free: () => void, release?: () => void): Promise<void> {
     const { session, load } = this;
-    const { clients } = session;
+    const { clients, account } = session;
     const { subscriber, subscription } = request;
+    const { channel } = subscriber;
     const isWanted = () => this.#wanted.get(subscriber) === request;
-    const call = clients.snapshotQueue.add(session.name, async () => {
+    const mustWait = (bytes: number) => !release && bytes > COUNTED_BYTES_MIN && account.isFull;
+    let bytes = 0;
+    let isLoaded = false;
+    const encode = (data: unknown) => {
+      isLoaded = true;
+      return isWanted() ? this.#encode(request, { payload: clients.shell.encode(data) }) : undefined;
+    };
+    const call = clients.snapshotQueue.add(account, () => {
+      if (clients.largeSnapshot?.channel === channel) bytes = clients.largeSnapshot.bytes;
+      if (mustWait(bytes)) return undefined;
       session.send(subscription, this.#encode(request));
-      return load(session.from, subscriber.channel);
+      return andThen(load(session.from, channel), (data) => account.timed(() => encode(data)));
     });
     request.cancel = () => {
       call.abort();
-      onCancel();
+      free();
     };
-    let isLoaded = false;
     try {
-      const data = await call.result;
-      if (!isWanted()) return;
-      isLoaded = true;
-      const frame = this.#encode(request, { payload: clients.shell.encode(data) });
+      const frame = await call.result;
+      if (!isWanted()) return free();
+      request.cancel = undefined;
+      if (!frame || mustWait(frame.length)) return this.#awaitMemory(request, frame?.length ?? bytes, free);
       this.#wanted.delete(subscriber);
       this.select(subscription);
-      await this.connection.queue.send(frame, 'response')?.catch(() => {});
+      Promise.resolve(this.connection.queue.send(frame, 'response')).then(free, free);
     } catch (error) {
       if (!(error instanceof RequestError) && (isWanted() || !isAbort(error))) clients.shell.failed(error, 'snapshot');
       if (isWanted()) this.#failed(request, failureOf(error, isLoaded));
+      free();
+    } finally {
+      release?.();
     }
+  }
+
+  #awaitMemory(request: Request, bytes: number, free: () => void): void {
+    const intake = new Intake(this.session.account);
+    this.session.clients.largeSnapshot = { channel: request.subscriber.channel, bytes };
+    request.cancel = () => {
+      intake.clear();
+      free();
+    };
+    const start = (release: () => void) => void this.#serve(request, free, release);
+    intake.add({ bytes: 0, holds: 'response', reservedBytes: bytes, start });
   }
 }
 

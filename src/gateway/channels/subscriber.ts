@@ -20,20 +20,18 @@ import {
 import type { CallPacket, Failure, ToClient } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
 import { CALLBACK_MS } from '../limits/callback-queue.js';
+import type { Frame } from '../limits/shared-frames.js';
 import type { Applicant, ChannelChecks } from './checks.js';
-import type { Clients, Frame } from './clients.js';
-import type { ChannelAccess, ConnectedUser, PublishEvent } from './options.js';
+import type { Clients } from './clients.js';
+import type { Caller, ChannelAccess, PublishEvent } from './options.js';
 import type { Resume } from './resume.js';
 
 type Subscribe = Extract<CallPacket, { kind: 'subscribe' }>;
 export type Publish = Extract<CallPacket, { kind: 'publish' }>;
 
 /** What a subscriber needs of its session. */
-export interface SubscriberSession {
+export interface SubscriberSession extends Caller {
   readonly clients: Clients;
-  readonly from: ConnectedUser;
-  /** The user that other subscribers see. */
-  readonly name: string;
   readonly revision: number | undefined;
   readonly resume: Resume;
   /** Sends a frame that is about a subscription. */
@@ -137,11 +135,8 @@ export class ClientSubscriber implements Subscriber, Applicant {
       // A subscription that resumes goes on with the rights that it still has.
       if (presence && !this.watches && !position) throw this.#denial('presence');
       if (position && this.reads) this.#checkReplayBudget();
-      this.port.attach(this, {
-        position,
-        presence: this.watches ? presence : undefined,
-        isPresenceOptional: !!position,
-      });
+      const isPresenceOptional = this.isResuming;
+      this.port.attach(this, { position, presence: this.watches ? presence : undefined, isPresenceOptional });
     } catch (error) {
       this.ended(error as GossipError);
     }
@@ -149,10 +144,9 @@ export class ClientSubscriber implements Subscriber, Applicant {
 
   /** The client tries again later, from the same position. */
   #checkReplayBudget(): void {
-    const { replays, clock, shell } = this.session.clients;
-    if (!replays.isSpent(this.user, clock.now())) return;
+    if (this.session.account.mayReplay) return;
     const message = "the user's replays of missed messages exceed the gateway's limits.replayBytesPerS";
-    shell.drop('leafOverRate', `client ${this.session.from.id}: ${message}`);
+    this.session.clients.shell.drop('leafOverRate', `client ${this.session.from.id}: ${message}`);
     throw new GossipError('ERR_OVERLOADED', message);
   }
 
@@ -160,7 +154,9 @@ export class ClientSubscriber implements Subscriber, Applicant {
     const { shell, options } = this.session.clients;
     const hint = options.authorizeChannel ? '' : ': the gateway has no option authorizeChannel';
     const message = `${right} to channel ${JSON.stringify(this.channel)} is denied${hint}`;
-    shell.drop('leafNotAllowed', `client ${this.session.from.id}: ${message}`);
+    // A denial by the application is no reason for a warning.
+    if (hint) shell.drop('leafNotAllowed', `client ${this.session.from.id}: ${message}`);
+    else shell.count('leafNotAllowed');
     return new GossipError('ERR_REFUSED', message);
   }
 
@@ -176,14 +172,11 @@ export class ClientSubscriber implements Subscriber, Applicant {
     };
     checkOpen();
     if (!this.#writes) throw this.#denial('write access');
-    if (!saves) {
-      const pass = () => {
-        checkOpen();
-        publish();
-      };
-      void settle(() => andThen(read(), pass), hooks.passed, hooks.failed);
-      return;
-    }
+    const pass = () => {
+      checkOpen();
+      publish();
+    };
+    if (!saves) return void settle(() => andThen(read(), pass), hooks.passed, hooks.failed);
     let isEnded = false;
     const ended = (error?: unknown) => {
       isEnded = true;
@@ -193,15 +186,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
       hooks.release();
     };
     hooks.hold();
-    const { drop } = saves.add({
-      identity: session,
-      subscriber: this,
-      read,
-      checkOpen,
-      publish,
-      timedOut: hooks.failed,
-      ended,
-    });
+    const { drop } = saves.add(session, this, { read, checkOpen, publish, timedOut: hooks.failed, ended });
     if (!isEnded) this.#unsaved = { packet, drop };
   }
 
@@ -277,10 +262,8 @@ export class ClientSubscriber implements Subscriber, Applicant {
     this.#isAnnounced = this.#isOrdinary;
     if (this.#isAnnounced) session.clients.events.emit('subscribed', session.from, this.channel);
     const hasSnapshot = session.clients.options.snapshot && this.hasSnapshot;
-    session.answer(
-      { kind: 'ready', call: this.#call as number, position, hasPresence, changes, reads, hasSnapshot },
-      this.#number,
-    );
+    const call = this.#call as number;
+    session.answer({ kind: 'ready', call, position, hasPresence, changes, reads, hasSnapshot }, this.#number);
     // It may have had the right to read before, and a 0.2.0 client ignores `reads`.
     if (this.isResuming && !this.reads && session.revision === undefined) this.gap();
     this.#endStart();

@@ -2,14 +2,13 @@
  * Passes the packets of a leaf through the account of its user. They keep their order, except that a request
  * which exceeds a limit steps aside: the handlers that it waits for may need the leaf's later packets.
  */
-import type { Clock } from '../../base/clock.js';
 import { isModuleType, readNamed } from '../../messages/message-types.js';
 import type { NativePacket } from '../../wire/packet.js';
+import type { ConnectionHost } from '../connection.js';
 import { type Account, Intake, type Job } from '../limits/accounts.js';
 import type { LeftBehind, MovedRequests } from './moved.js';
 
-interface CostsHost {
-  readonly clock: Clock;
+export interface CostsHost extends ConnectionHost {
   /** After this long a handler has timed out, even if its response was lost. */
   readonly requestTimeoutMs: number;
   /** The packets that the gateway has sent to its leaves so far. */
@@ -17,7 +16,6 @@ interface CostsHost {
   /** Releases the memory of the requests that have no response yet. It may arrive on a later connection of the leaf. */
   readonly unanswered: Map<string, () => void>;
   readonly moved: MovedRequests;
-  drop(name: 'leafOverRate', detail: string): void;
 }
 
 /** What becomes of a request that steps aside. */

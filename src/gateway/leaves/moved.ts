@@ -46,14 +46,12 @@ export class MovedRequests {
   }
 
   /** Makes a handover wait for a handler. */
-  async run(work: () => Promise<void>): Promise<void> {
+  run(work: () => Promise<void>): Promise<void> {
     this.#running++;
-    try {
-      await work();
-    } finally {
+    return work().finally(() => {
       this.#running--;
       this.changed();
-    }
+    });
   }
 
   disconnect(target: Target): void {

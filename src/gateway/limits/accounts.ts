@@ -1,15 +1,16 @@
 /**
- * Accounts for what each user costs a gateway, over all of the user's connections: memory, and deliveries caused.
- * Every packet of a client or leaf that causes work passes through an {@link Intake}. It starts at once, or waits
- * until its user is within the limits again. Users that wait take turns.
+ * Accounts for what each user costs a gateway, over all of the user's connections: time, memory, and deliveries.
+ * Work waits in an {@link Intake} until its user is within the limits, and users take turns. Callbacks run through a
+ * `CallbackQueue`, and what they return is sent as a `response`. See docs/internals/gateway-limits.md.
  */
-import { isolate } from '../../base/async-context.js';
 import type { Clock } from '../../base/clock.js';
 import { Queue } from '../../base/queue.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import { afterTurn } from '../../base/turns.js';
-import { decodedSize } from '../../codec/decoded-size.js';
+import { EXPANSION, type PayloadSizes } from '../../codec/decoded-size.js';
+import type { UserLimits } from '../admission.js';
 import { SharedFrames } from './shared-frames.js';
+import { TimeSlice } from './time-slice.js';
 
 /** A burst of deliveries may be as large as what the rate allows in this time. */
 const BURST_MS = 2000;
@@ -19,14 +20,16 @@ const DELIVERY_BYTES = 2048;
 const DECODE_BYTES = 256;
 /** Starting a packet takes as long as this many deliveries. Source: as above. */
 const PACKET_WORK = 16;
-/** The work that one user, and all together, may start in a turn of the event loop. Source: about 5 and 40 ms. */
+/** The work that one user may start in a turn of the event loop, and what a measured millisecond counts. */
 const USER_TURN_WORK = 2048;
-const TURN_WORK = 16_384;
+const WORK_PER_MS = 400;
+/** After blocking the thread for this long at once, a user rests as long. The others need several turns for a message. */
+const BLOCK_MS = 20;
+const REST_MS_MAX = 100;
 /** Deliveries count less against a turn, because those of one turn share their system calls. */
 const GATHERED_SHARE = 1 / 8;
-/** A payload up to this size is not measured. It counts as if every byte were an empty object. */
+/** A payload up to this size is not measured. */
 const SMALL_PAYLOAD_BYTES = 512;
-const EXPANSION = 64;
 /** A user who holds less than this may start small calls in a gateway that is full. */
 const RESERVED_BYTES = 32 * 1024;
 /** The memory of a packet beside its payload. Source: estimate. */
@@ -47,26 +50,19 @@ const RESPONSES_SHARE = 1 / 8;
 const READ_BYTES = 4096;
 /** A burst of reads may be as large as what their rate allows in this time. */
 const READ_BURST_MS = 100;
+/** The same for replays of missed messages, and for a debt of them. */
+const REPLAY_BURST_MS = 60_000;
 /** Paused sockets that are resumed in one turn. Each may have a full window of packets to read. */
 const RESUMED_MAX = 2;
 /** How often packets that wait for a rate are tried again. */
 const RETRY_MS = 10;
-
-/** The limits of one user. */
-interface UserLimits {
-  readonly messagesPerS: number;
-  readonly bytesPerS: number;
-  readonly queueBytesMax: number;
-  readonly deliveriesPerS: number;
-  readonly memoryBytesPerUserMax: number;
-}
 
 interface AccountsOptions {
   readonly clock: Clock;
   readonly memoryBytesMax: number;
   /** The requests that one user may have running. */
   readonly requestsMax: number;
-  decode(payload: Uint8Array): unknown;
+  readonly sizes: PayloadSizes;
 }
 
 /** The work that one packet causes. */
@@ -75,8 +71,9 @@ export interface Job {
   readonly bytes: number;
   /** The encoded value that it carries. */
   readonly payload?: Uint8Array | undefined;
-  /** A callback or handler keeps the decoded value until `release` is called. */
-  readonly holds?: 'message' | 'request' | undefined;
+  /** A callback or handler keeps the decoded value, or `reservedBytes` for a response, until `release` is called. */
+  readonly holds?: 'message' | 'request' | 'response' | undefined;
+  readonly reservedBytes?: number;
   /** The number of its receivers, as far as it is known before. A job that has this waits for `deliveriesPerS`. */
   readonly receivers?: (() => number) | undefined;
   /** Takes it from the rate limit of its connection. @returns false if it must wait. */
@@ -111,10 +108,7 @@ export class Intake {
   add(job: Job): void {
     const { account } = this;
     if (!this.jobs && job.divert?.()) return;
-    if (!this.jobs && account.mayStart(job, true)) {
-      account.start(job);
-      return;
-    }
+    if (!this.jobs && account.mayStart(job, true)) return void account.start(job);
     this.jobs ??= new Queue();
     this.jobs.push(job);
     account.waitingBytes += job.bytes + PACKET_BYTES;
@@ -165,10 +159,12 @@ export class Account {
   /** They count milliseconds at the user's rate, which an admission may change. Absent while full, to save memory. */
   #deliveries: TokenBucket | undefined;
   #reads: TokenBucket | undefined;
+  #replays: TokenBucket | undefined;
   /** The connections that are not read, in the order of their turns. */
   #paused: Set<UserConnection> | undefined;
   #turn = -1;
   #turnWork = 0;
+  #restsUntilMs = 0;
 
   /** @param limits - those of the user's latest admission. */
   constructor(
@@ -201,46 +197,76 @@ export class Account {
     return Math.floor(Math.min(this.#heldBytes - unchargedBytes, USER_SHARE * memoryBytesMax));
   }
 
+  /** Whether large work must wait for memory, of the user or of the gateway. */
+  get isFull(): boolean {
+    return !this.#hasRoom(this.#heldBytes, false);
+  }
+
+  get mayReplay(): boolean {
+    return (this.#replays?.available(this.all.options.clock.now()) ?? 0) >= 0;
+  }
+
+  get isResting(): boolean {
+    return this.#restsUntilMs > 0 && this.#restsUntilMs > this.all.options.clock.now();
+  }
+
   /** Drops the buckets that are full. @returns whether forgetting the account would change nothing. */
   sweep(nowMs: number): boolean {
     if (this.#deliveries?.waitMs(BURST_MS, nowMs) === 0) this.#deliveries = undefined;
     if (this.#reads?.waitMs(READ_BURST_MS, nowMs) === 0) this.#reads = undefined;
-    return !this.#deliveries && !this.#reads && this.connections.length + this.#heldBytes + this.waitingBytes === 0;
+    if (this.#replays?.waitMs(REPLAY_BURST_MS, nowMs) === 0) this.#replays = undefined;
+    if (this.#deliveries || this.#reads || this.#replays || this.isResting) return false;
+    return this.connections.length + this.#heldBytes + this.waitingBytes === 0;
   }
 
   /** The cost of a job is known only once it has started, so each limit can be exceeded by one job. */
   mayStart(job: Job, yields: boolean): boolean {
-    const { all } = this;
-    const { clock, requestsMax, memoryBytesMax } = all.options;
-    if (yields && (all.turnWork >= TURN_WORK || (this.#turn === all.turn && this.#turnWork >= USER_TURN_WORK))) {
-      all.wake();
-      return false;
-    }
-    const isSmall = (job.payload?.length ?? 0) <= SMALL_PAYLOAD_BYTES;
-    if (job.holds) {
-      // Running requests must not block the user's chat.
-      const heldBytes = isSmall && job.holds === 'message' ? this.#messageBytes : this.#heldBytes;
-      if (heldBytes >= this.limits.memoryBytesPerUserMax) return false;
-      if (job.holds === 'request' && this.#requests >= requestsMax) return false;
-      const totalBytes = all.heldBytes + Math.max(0, heldBytes - this.#chargedBytes);
-      if (totalBytes >= memoryBytesMax && !(isSmall && heldBytes < RESERVED_BYTES)) return false;
-    }
-    const isInDebt = (job.receivers || !isSmall) && this.#deliveries && this.#deliveries.available(clock.now()) <= 0;
-    if (!isInDebt && (job.take?.() ?? true)) return true;
-    all.retryLater();
+    const { slice, options } = this.all;
+    if (yields && (slice.isOver || (this.#turn === slice.number && this.#turnWork >= USER_TURN_WORK))) return false;
+    const isSmall = (job.reservedBytes ?? job.payload?.length ?? 0) <= SMALL_PAYLOAD_BYTES;
+    // Running requests must not block the user's chat.
+    const heldBytes = isSmall && job.holds === 'message' ? this.#messageBytes : this.#heldBytes;
+    if (job.holds && !this.#hasRoom(heldBytes, isSmall)) return false;
+    if (job.holds === 'request' && this.#requests >= options.requestsMax) return false;
+    const isInDebt = (job.receivers || !isSmall) && (this.#deliveries?.available(options.clock.now()) ?? 1) <= 0;
+    if (!isInDebt && !(yields && this.isResting) && (job.take?.() ?? true)) return true;
+    slice.wakeIn(RETRY_MS);
     return false;
   }
 
   start(job: Job): void {
-    const { all } = this;
-    const length = job.payload?.length ?? 0;
-    const isMeasured = length > SMALL_PAYLOAD_BYTES;
-    const decodedBytes = isMeasured ? all.measure(job.payload as Uint8Array) : length * EXPANSION;
-    // Building objects takes longer than copying bytes, so what a value grows by counts twice.
-    const decoding = isMeasured ? Math.max(length, 2 * decodedBytes - length) / DECODE_BYTES : 0;
-    this.#work(PACKET_WORK + decoding);
-    this.spend(decoding + deliveriesOf(job.receivers?.() ?? 0, job.bytes));
-    job.start(job.holds ? this.#hold(PACKET_BYTES + job.bytes + decodedBytes, job.holds) : ignore);
+    const { slice, options } = this.all;
+    const { bytes, payload, holds, reservedBytes = 0 } = job;
+    const length = payload?.length ?? 0;
+    const measured = length > SMALL_PAYLOAD_BYTES ? payload : undefined;
+    slice.begin();
+    this.timed(() => {
+      const decodedBytes = measured ? options.sizes.measure(measured) : length * EXPANSION;
+      // Building objects takes longer than copying bytes, so what a value grows by counts twice.
+      const decoding = measured ? (2 * decodedBytes - length) / DECODE_BYTES : 0;
+      this.#work(PACKET_WORK + decoding);
+      this.spend(decoding + deliveriesOf(job.receivers?.() ?? 0, bytes));
+      job.start(holds ? this.#hold(PACKET_BYTES + bytes + decodedBytes + reservedBytes, holds, measured) : () => {});
+      if (measured && !holds) options.sizes.forget(measured);
+    });
+  }
+
+  /** Runs work for the user, and counts the time for which it blocks the thread. */
+  timed<T>(run: () => T): T {
+    const sinceMs = this.all.options.clock.now();
+    try {
+      return run();
+    } finally {
+      this.blocked(sinceMs);
+    }
+  }
+
+  /** The user's work has blocked the thread since then. */
+  blocked(sinceMs: number): void {
+    const nowMs = this.all.options.clock.now();
+    const tookMs = nowMs - sinceMs;
+    if (tookMs >= 1) this.#work(tookMs * WORK_PER_MS);
+    if (tookMs >= BLOCK_MS) this.#restsUntilMs = nowMs + Math.min(tookMs, REST_MS_MAX);
   }
 
   /** Counts deliveries that a job has made at once, without yielding. */
@@ -268,21 +294,25 @@ export class Account {
     this.#deliveries.spend((1000 * deliveries) / this.limits.deliveriesPerS, this.all.options.clock.now());
   }
 
-  /**
-   * Counts a response that waits beside a full send queue, so that no more of the user's calls start.
-   * @returns a function that releases it; `undefined` if there is no room.
-   */
+  /** Counts a replay afterwards, since its size is not known before. */
+  replayed(bytes: number): void {
+    const nowMs = this.all.options.clock.now();
+    this.#replays ??= new TokenBucket(1000, REPLAY_BURST_MS);
+    const msMax = this.#replays.available(nowMs) + REPLAY_BURST_MS;
+    this.#replays.spend(Math.min((1000 * bytes) / this.limits.replayBytesPerS, msMax), nowMs);
+  }
+
+  /** Counts a response that waits for its reader. @returns a function that releases it; `undefined` if there is no room. */
   holdResponse(bytes: number): (() => void) | undefined {
-    return this.#heldBytes < RESPONSES_FACTOR * this.limits.memoryBytesPerUserMax ? this.#hold(bytes) : undefined;
+    const hasRoom = this.#heldBytes < RESPONSES_FACTOR * this.limits.memoryBytesPerUserMax;
+    return hasRoom ? this.#hold(bytes, 'response') : undefined;
   }
 
   /** Counts a send queue that has grown. If all of the user's queues hold too much, the longest one overflows. */
   queued(connection: UserConnection): void {
     const { memoryBytesPerUserMax, queueBytesMax } = this.limits;
-    const bytesMax = Math.max(
-      QUEUED_FACTOR * Math.max(memoryBytesPerUserMax, queueBytesMax),
-      this.connections.length * QUEUED_BYTES_EACH,
-    );
+    const sharedMax = QUEUED_FACTOR * Math.max(memoryBytesPerUserMax, queueBytesMax);
+    const bytesMax = Math.max(sharedMax, this.connections.length * QUEUED_BYTES_EACH);
     const fits = () => this.#queuedBytes + (this.#frames?.bytes ?? 0) <= bytesMax;
     this.#count(connection);
     if (fits()) return;
@@ -348,11 +378,17 @@ export class Account {
     }
   }
 
+  #hasRoom(heldBytes: number, isSmall: boolean): boolean {
+    if (heldBytes >= this.limits.memoryBytesPerUserMax) return false;
+    const totalBytes = this.all.heldBytes + Math.max(0, heldBytes - this.#chargedBytes);
+    return totalBytes < this.all.options.memoryBytesMax || (isSmall && heldBytes < RESERVED_BYTES);
+  }
+
   #work(work: number): void {
-    const { all } = this;
-    this.#turnWork = work + (this.#turn === all.turn ? this.#turnWork : 0);
-    this.#turn = all.turn;
-    all.turnWork += work;
+    const { number } = this.all.slice;
+    this.#turnWork = work + (this.#turn === number ? this.#turnWork : 0);
+    this.#turn = number;
+    this.all.slice.wake();
   }
 
   #count(connection: UserConnection): void {
@@ -361,7 +397,7 @@ export class Account {
     connection.countedBytes = queuedBytes;
   }
 
-  #hold(bytes: number, kind?: Job['holds']): () => void {
+  #hold(bytes: number, kind: Job['holds'], measured?: Uint8Array): () => void {
     const { all } = this;
     const count = (sign: number) => {
       all.heldBytes -= this.#chargedBytes;
@@ -377,7 +413,8 @@ export class Account {
       if (!isHeld) return;
       isHeld = false;
       count(-1);
-      if (all.waiting.size > 0) all.wake();
+      if (measured) all.options.sizes.forget(measured);
+      if (all.waiting.size > 0) all.slice.wake();
     };
   }
 }
@@ -387,14 +424,12 @@ export class Accounts {
   heldBytes = 0;
   /** The accounts that have jobs, in the order of their turns. */
   readonly waiting = new Set<Account>();
-  /** Counts the turns of the event loop. One is only awaited when a job has to wait. */
-  turn = 0;
-  turnWork = 0;
+  readonly slice: TimeSlice;
   readonly #byUser = new Map<unknown, Account>();
-  #isAwake = false;
-  #isRetrying = false;
 
-  constructor(readonly options: AccountsOptions) {}
+  constructor(readonly options: AccountsOptions) {
+    this.slice = new TimeSlice(options.clock, () => this.#run());
+  }
 
   /** Adds a connection to the account of its user. */
   open(user: string | undefined, limits: UserLimits, connection: UserConnection): Account {
@@ -417,45 +452,16 @@ export class Accounts {
     for (const account of this.#byUser.values()) this.forgetIfIdle(account);
   }
 
-  /** The memory of a payload once it is decoded. One that cannot be decoded may have taken as long as the largest. */
-  measure(payload: Uint8Array): number {
-    try {
-      return decodedSize(this.options.decode(payload));
-    } catch {
-      return payload.length * EXPANSION;
-    }
-  }
-
-  /** Starts the jobs that may, in the next turn. */
-  wake(): void {
-    if (this.#isAwake) return;
-    this.#isAwake = true;
-    isolate(() => afterTurn(this.options.clock, () => this.#run()));
-  }
-
-  retryLater(): void {
-    if (this.#isRetrying) return;
-    this.#isRetrying = true;
-    const retry = () => {
-      this.#isRetrying = false;
-      if (!this.#isAwake) this.#run();
-    };
-    isolate(() => this.options.clock.schedule(RETRY_MS, retry));
-  }
-
-  #run(): void {
-    this.#isAwake = false;
-    this.turn++;
-    this.turnWork = 0;
+  async #run(): Promise<void> {
     for (const account of this.waiting) {
-      if (this.turnWork >= TURN_WORK) {
-        this.wake();
-        return;
-      }
+      if (this.slice.isOver) return;
+      const sinceMs = this.options.clock.now();
       const hasStarted = account.next();
       if (hasStarted || !account.waiting?.size) this.waiting.delete(account);
       // At the end of the set, where this loop finds it again.
       if (account.waiting?.size) this.waiting.add(account);
+      // The handler of a request starts in a microtask, and its time must be known before the next job.
+      if (hasStarted) account.blocked(await sinceMs);
     }
   }
 }
@@ -468,5 +474,3 @@ function deliveriesOf(receivers: number, bytes: number): number {
 function readBytesPerS({ deliveriesPerS, bytesPerS, messagesPerS }: UserLimits): number {
   return Math.max(deliveriesPerS * DECODE_BYTES, 2 * (bytesPerS + messagesPerS * READ_BYTES));
 }
-
-function ignore(): void {}

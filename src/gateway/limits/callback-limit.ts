@@ -17,9 +17,9 @@ export interface LimitRules {
 
 /**
  * How a call has ended. `unused`: its result came after the caller had given up. `late`: its error did, or it took
- * longer than any caller waits.
+ * longer than any caller waits. `blocking`: the results before it have held up the event loop.
  */
-export type Outcome = 'result' | 'failed' | 'unused' | 'late' | 'abandoned';
+export type Outcome = 'result' | 'failed' | 'unused' | 'late' | 'blocking' | 'abandoned';
 
 /** Calls are stalled after this long per running call. So a database that is down gets fewer and fewer new ones. */
 const STALL_MS_PER_CALL = 15;
@@ -75,7 +75,8 @@ export class CallbackLimit {
     this.#fastestMs = Number.POSITIVE_INFINITY;
   }
 
-  ended(call: object, nowMs: number, tookMs: number, outcome: Outcome): void {
+  /** @returns whether the service has coped with the call. */
+  ended(call: object, nowMs: number, tookMs: number, outcome: Outcome): boolean {
     // With capacity to spare, a late call is slow for reasons of its own.
     const wasFull = this.running-- >= this.#base;
     this.#counted.delete(call);
@@ -92,8 +93,8 @@ export class CallbackLimit {
     // A fixed limit has no capacity above its base, and never changes.
     else if (outcome !== 'failed' && wasFull && base < max) this.#base = Math.max(base * BASE_MIN_PART, this.#base - 1);
     // An immediate result has not come from the database.
-    if (!isGood || tookMs < 1) return;
-    this.#resultsMs.push(nowMs);
-    if (this.#resultsMs.size > max) this.#resultsMs.shift();
+    if (isGood && tookMs >= 1) this.#resultsMs.push(nowMs);
+    while (this.#resultsMs.size > (outcome === 'blocking' ? 0 : max)) this.#resultsMs.shift();
+    return isGood;
   }
 }

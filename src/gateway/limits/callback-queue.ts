@@ -1,20 +1,26 @@
 /**
- * The queue in front of `authorize`, `authorizeChannel`, `onPublish` or `snapshot`. It limits the calls in flight, and serves
- * users in turn. The limits of a connection bound how many of its calls can wait.
+ * The queue in front of `authorize`, `authorizeChannel`, `onPublish` or `snapshot`. It limits the calls in flight and
+ * their share of the thread, and serves users in turn. The limits of a connection bound how many of its calls can wait.
  */
 
-import { bindContext, isolate } from '../../base/async-context.js';
+import { bindContext } from '../../base/async-context.js';
 import type { Clock } from '../../base/clock.js';
 import { GossipError } from '../../base/errors.js';
 import { settle } from '../../base/now-or-later.js';
+import { Account } from './accounts.js';
 import { CallbackLimit, type LimitRules, type Outcome } from './callback-limit.js';
+import { SlowService } from './slow-service.js';
+import { TimeSlice } from './time-slice.js';
 
 /** A browser that waits for a running call gets an error after this time. */
 export const CALLBACK_MS = 10_000;
 /** A call is aborted after this time, and no longer counts as running. Source: guess. */
-const ABANDON_MS = 30_000;
-/** While calls wait, the limits are checked this often for a stall. */
+export const ABANDON_MS = 30_000;
+/** While calls wait, the limits are checked this often. */
 const CHECK_MS = 50;
+/** Results block the event loop if they take this long in one turn, and this long each. Source: guess. */
+const BLOCKING_TURN_MS = 100;
+const BLOCKING_CALL_MS = 2;
 
 /** The default limit. One user gets half of each number. */
 const BASE = 32;
@@ -70,7 +76,8 @@ export interface QueuedCall<T> extends Call {
 
 /** The calls of one user. */
 interface Lane {
-  readonly user: unknown;
+  readonly key: unknown;
+  readonly account: Account | undefined;
   readonly limit: CallbackLimit;
   /** Oldest first. */
   readonly waiting: { readonly sinceMs: number; start(): void }[];
@@ -83,12 +90,15 @@ export class CallbackQueue {
   readonly #lanes = new Map<unknown, Lane>();
   /** The lanes with waiting calls, in the order of their turns. */
   readonly #turns: Lane[] = [];
+  readonly #slice: TimeSlice;
+  /** Only `authorize` has callers that give up while they wait. */
+  readonly #service: SlowService | undefined;
+  #endedMs = 0;
   #isStarting = false;
-  #stopTimer: (() => void) | undefined;
 
   /** @param max - a fixed limit, instead of one that adapts. */
   constructor(
-    private readonly clock: Pick<Clock, 'now' | 'schedule'>,
+    private readonly clock: Clock,
     private readonly name: keyof typeof TIMINGS,
     max: number | undefined,
   ) {
@@ -97,9 +107,14 @@ export class CallbackQueue {
     this.#limit = new CallbackLimit({ ...rules, isElastic: true });
     this.#laneRules = { base: rules.base / 2, max: rules.max / 2, windowMs: userWindowMs };
     this.#patienceMs = patienceMs;
+    this.#slice = new TimeSlice(clock, () => this.#startCalls());
+    this.#service = name === 'authorize' && max === undefined ? new SlowService() : undefined;
   }
 
-  /** Queues a call, which may start before this returns. Read `signal` only if needed: that creates it. */
+  /**
+   * Queues a call, which may start before this returns. Read `signal` only if needed: that creates it.
+   * @param user - the {@link Account} that pays for its time; before the admission, any key.
+   */
   add<T>(user: unknown, run: Run<T>): QueuedCall<T> {
     let call: Call | undefined;
     const result = new Promise<T>((resolve, reject) => {
@@ -110,11 +125,14 @@ export class CallbackQueue {
 
   /** As {@link add}, without a promise. It calls `resolve` or `reject` once, which may be before it returns. */
   call<T>(user: unknown, run: Run<T>, resolve: (value: T) => void, reject: (error: unknown) => void): Call {
-    const lane = this.#lanes.get(user) ?? { user, limit: new CallbackLimit(this.#laneRules), waiting: [] };
+    const account = user instanceof Account ? user : undefined;
+    const key = account?.key ?? user;
+    const lane = this.#lanes.get(key) ?? { key, account, limit: new CallbackLimit(this.#laneRules), waiting: [] };
     const controller = new AbortController();
     let state: 'waiting' | 'running' | 'aborted' | 'ended' = 'waiting';
+    let startMs = 0;
     const start = () => {
-      const startMs = this.clock.now();
+      startMs = this.clock.now();
       let stopTimer: (() => void) | undefined;
       const end = (outcome: Outcome, report: () => void) => {
         if (state === 'ended') return;
@@ -123,7 +141,13 @@ export class CallbackQueue {
         // A browser that leaves sooner has not given up on the database.
         const isLate = outcome !== 'abandoned' && tookMs > (state === 'aborted' ? WINDOW_MS : CALLBACK_MS);
         const late = outcome === 'result' && tookMs <= CALLBACK_MS ? 'unused' : 'late';
-        for (const limit of [this.#limit, lane.limit]) limit.ended(entry, nowMs, tookMs, isLate ? late : outcome);
+        const isBlocking = this.#slice.usedMs > BLOCKING_TURN_MS && nowMs - this.#endedMs >= BLOCKING_CALL_MS;
+        const rated = isLate ? late : isBlocking && stopTimer ? 'blocking' : outcome;
+        const isGood = this.#limit.ended(entry, nowMs, tookMs, rated);
+        lane.limit.ended(entry, nowMs, tookMs, rated);
+        this.#service?.ended(entry, tookMs, isGood);
+        this.#endedMs = nowMs;
+        this.#slice.begin();
         state = 'ended';
         stopTimer?.();
         this.#release(lane);
@@ -131,12 +155,15 @@ export class CallbackQueue {
         report();
       };
       state = 'running';
+      this.#slice.begin();
+      this.#service?.started(entry, this.#limit.running, startMs);
       for (const limit of [this.#limit, lane.limit]) limit.started(entry, startMs);
       const running = settle(
         () => run(controller),
         (value) => end('result', () => resolve(value)),
         (error) => end('failed', () => reject(error)),
       );
+      account?.blocked(startMs);
       if (!running) return;
       stopTimer = this.clock.schedule(ABANDON_MS, () => {
         const error = new GossipError('ERR_TIMEOUT', `${this.name} took longer than ${ABANDON_MS} ms`);
@@ -157,32 +184,35 @@ export class CallbackQueue {
     const abort = () => {
       if (state !== 'running') return drop();
       state = 'aborted';
+      if (this.clock.now() - startMs > WINDOW_MS) this.#service?.gaveUp();
       controller.abort(unwanted());
     };
     // It must not inherit the async context of the user whose call has just ended.
     const entry = { sinceMs: this.clock.now(), start: bindContext(start) };
-    this.#lanes.set(user, lane);
+    this.#lanes.set(key, lane);
     if (lane.waiting.push(entry) === 1) this.#turns.push(lane);
     this.#startCalls();
     return { drop, abort };
   }
 
   #release(lane: Lane): void {
-    if (lane.waiting.length === 0 && lane.limit.running === 0) this.#lanes.delete(lane.user);
+    if (lane.waiting.length === 0 && lane.limit.running === 0) this.#lanes.delete(lane.key);
   }
 
   #startCalls(): void {
     if (this.#isStarting) return;
     const turns = this.#turns;
     this.#isStarting = true;
-    while (turns.length > 0) {
+    while (turns.length > 0 && !this.#slice.isOver) {
       const nowMs = this.clock.now();
-      if (!this.#limit.allows(nowMs)) break;
+      const takesAll = this.#service?.takesAll(nowMs);
+      if (!takesAll && !this.#limit.allows(nowMs)) break;
+      const mayStart = ({ account, limit }: Lane) => !account?.isResting && (takesAll || limit.allows(nowMs));
       const oldestMs = nowMs + this.#limit.latestMs - this.#patienceMs;
       const isInTime = (call?: { sinceMs: number }) => call !== undefined && call.sinceMs >= oldestMs;
-      let at = turns.findIndex(({ limit, waiting }) => isInTime(waiting.at(-1)) && limit.allows(nowMs));
+      let at = turns.findIndex((lane) => isInTime(lane.waiting.at(-1)) && mayStart(lane));
       for (let newest = turns.length - 1; at < 0 && newest >= 0; newest--)
-        if (turns[newest]?.limit.allows(nowMs)) at = newest;
+        if (mayStart(turns[newest] as Lane)) at = newest;
       if (at < 0) break;
       const lane = turns.splice(at, 1)[0] as Lane;
       // The index -1 selects the newest.
@@ -191,14 +221,6 @@ export class CallbackQueue {
       call?.start();
     }
     this.#isStarting = false;
-    if (turns.length === 0) {
-      this.#stopTimer?.();
-      this.#stopTimer = undefined;
-    } else this.#stopTimer ??= isolate(() => this.clock.schedule(CHECK_MS, this.#check));
+    if (turns.length > 0) this.#slice.wakeIn(CHECK_MS);
   }
-
-  readonly #check = (): void => {
-    this.#stopTimer = undefined;
-    this.#startCalls();
-  };
 }
