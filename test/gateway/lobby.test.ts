@@ -82,3 +82,16 @@ test('decoded metadata counts against the budget of all', async () => {
   small.hello('ada');
   await admitted(small);
 });
+
+test('a connection that waits for authorize is not evicted', async () => {
+  const authorize = vi.fn(never);
+  const { gateway } = await gatewayWith({ leavesMax: 2, authorize });
+  const waiting = new Stranger(gateway);
+  waiting.hello();
+  await soon(() => expect(authorize).toHaveBeenCalled());
+  const idle = new Stranger(gateway);
+  const now = performance.now.bind(performance);
+  vi.spyOn(performance, 'now').mockImplementation(() => now() + 2000);
+  new Stranger(gateway);
+  await soon(() => expect([waiting.closed, idle.closed]).toEqual([undefined, 4013]));
+});
