@@ -2,9 +2,18 @@
  * Joins members by their addresses, and answers joiners. A joiner becomes a member only after it has answered at the address it names, so an
  * invented member costs one packet.
  */
+
 import { type GossipError, joinFailure } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
 import { codecMismatch } from '../../base/metadata.js';
+import { OTHER, type Reason, WRONG_CLOCK } from '../../base/reasons.js';
+import {
+  CLOCK_AHEAD_TEXT,
+  CLOCK_BEHIND_TEXT,
+  plainText,
+  reasonOfOldMember,
+  wordForOldPeers,
+} from '../../base/released-texts.js';
 import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
@@ -65,11 +74,6 @@ interface ContactContext extends Context {
 const JOIN_TRIES = 5;
 /** Callbacks per join that packets of other members may add. Source: guess; there is usually one. */
 const CALLERS_MAX = 16;
-
-/** Reasons that may end at any moment, when somebody sets a clock. A joiner may find them itself. Released members say `its clock`. */
-const CLOCK_AHEAD = "the joiner's clock is too far ahead";
-const CLOCK_BEHIND = "the joiner's clock is too far behind";
-const WRONG_CLOCK = /clock is too far/;
 
 export class Contacts {
   readonly #joins = new Map<string, Join>();
@@ -150,7 +154,7 @@ export class Contacts {
     }
   }
 
-  #finish(join: Join, error?: GossipError): void {
+  #finish(join: Join, error?: GossipError, code?: Reason): void {
     /** A member that refused us is asked again after this: its version may have changed. Source: guess; so rarely it costs nothing. */
     const REFUSED_MS = 300_000;
     const { address, accepted, callers } = join;
@@ -158,7 +162,8 @@ export class Contacts {
     this.#joins.delete(address);
     if (error) {
       const refused = error.code === 'ERR_JOIN_REJECTED';
-      const isForLong = refused && !WRONG_CLOCK.test(error.message);
+      // Somebody may set a clock at any moment.
+      const isForLong = refused && code !== WRONG_CLOCK;
       // The member there may go on to ping us, if it knew somebody at our address.
       if (isForLong && this.refusers.size < this.context.limits.pendingContactsMax) {
         this.refusers.add(address);
@@ -202,9 +207,9 @@ export class Contacts {
     // All others hold us dead: a joiner would find nobody through us.
     if (this.context.self.state === 'dead') return;
     const { from, record } = packet;
-    const reason = this.#refusal(from, record);
+    const [reason, code] = this.#refusal(from, record);
     const row = this.context.members.get(from);
-    if (reason !== undefined || !row) this.#answer(packet, reason);
+    if (reason !== undefined || !row) this.#answer(packet, reason, undefined, code);
     else {
       this.context.conflicts.look(row, record.address, (other) => {
         this.#answer(packet, other && idInUse(row), other);
@@ -213,7 +218,7 @@ export class Contacts {
   }
 
   /** Accepts a joiner, or refuses it for a reason. `idInUseAt`: the address of another living process with its id. */
-  #answer({ seq, from, record, extensions }: JoinPacket, reason = '', idInUseAt?: string): void {
+  #answer({ seq, from, record, extensions }: JoinPacket, reason = '', idInUseAt?: string, code = OTHER): void {
     if (reason) this.context.drop(isUnread(record) ? 'packetsNotDecoded' : 'joinsRejected', `${from}: ${reason}`);
     if (reason && !this.#hasExtraReply()) return;
     const verify = reason ? 0 : this.#verify(record);
@@ -226,12 +231,17 @@ export class Contacts {
         seq,
         from: this.context.self.id,
         accepted: !reason,
-        reason,
+        reason: wordForOldPeers(reason, code),
         verify,
         // A joiner with another codec could not decode the reply if it had metadata.
         record: toRecord(this.context.self, !isUnread(record)),
         ...(extensions && {
-          extensions: { time: hlc.physical(nowMs), ...this.#formats(), ...(idInUseAt !== undefined && { idInUseAt }) },
+          extensions: {
+            time: hlc.physical(nowMs),
+            ...this.#formats(),
+            ...(idInUseAt !== undefined && { idInUseAt }),
+            ...(reason && { reason: code }),
+          },
         }),
       },
       true,
@@ -308,24 +318,24 @@ export class Contacts {
     return `${record.address} runs an older version with the compressor "${forced}"; upgrade it, or set the same compressor option here`;
   }
 
-  #refusal(from: MemberId, record: MemberRecord): string | undefined {
+  #refusal(from: MemberId, record: MemberRecord): [reason: string | undefined, code?: Reason] {
     if (record.id !== from || record.dialect !== 'native' || record.via)
-      return "the join request does not contain the sender's own record";
+      return ["the join request does not contain the sender's own record"];
     const { protocolVersion } = this.context.self;
     if (record.protocolVersion !== protocolVersion) {
-      return `incompatible protocol version: ${record.protocolVersion} != ${protocolVersion}`;
+      return [`incompatible protocol version: ${record.protocolVersion} != ${protocolVersion}`];
     }
-    if (this.context.tooFarAhead(record.incarnation)) return CLOCK_AHEAD;
+    if (this.context.tooFarAhead(record.incarnation)) return [CLOCK_AHEAD_TEXT, WRONG_CLOCK];
     const other = otherCluster(this.context.self, record);
     if (other !== undefined) {
       // A member that we knew may have started again in another cluster.
       this.context.members.merge(record, from);
-      return other;
+      return [other];
     }
-    if (record.otherCodec) return codecMismatch(record.otherCodec, this.context.config.codec?.name ?? '');
-    if (isUnread(record)) return UNREADABLE_METADATA;
-    if (!this.context.members.hasRoom) return 'the cluster is full (limits.membersMax)';
-    return this.context.config.refuseVersion(record.applicationVersion);
+    if (record.otherCodec) return [codecMismatch(record.otherCodec, this.context.config.codec?.name ?? '')];
+    if (isUnread(record)) return [UNREADABLE_METADATA];
+    if (!this.context.members.hasRoom) return ['the cluster is full (limits.membersMax)'];
+    return [this.context.config.refuseVersion(record.applicationVersion)];
   }
 
   onJoinReply(packet: Extract<NativePacket, { type: 'join-reply' }>): void {
@@ -335,12 +345,13 @@ export class Contacts {
       return;
     }
     // Members of older versions know no cluster names, and accept everybody.
-    const refusal =
-      this.#otherFormat(packet) ??
-      (packet.accepted ? (otherCluster(this.context.self, packet.record) ?? this.#wrongClock(packet)) : packet.reason);
+    const mismatch =
+      this.#otherFormat(packet) ?? (packet.accepted ? otherCluster(this.context.self, packet.record) : undefined);
+    const refusal = mismatch ?? (packet.accepted ? this.#wrongClock(packet) : plainText(packet.reason));
     if (refusal !== undefined) {
-      const { idInUseAt } = packet.extensions ?? {};
-      this.#finish(join, joinFailure(refusal, true));
+      const { idInUseAt, reason } = packet.extensions ?? {};
+      const code = packet.accepted ? WRONG_CLOCK : (reason ?? reasonOfOldMember(refusal));
+      this.#finish(join, joinFailure(refusal, true), mismatch === undefined ? code : OTHER);
       if (idInUseAt === undefined) return;
       this.context.conflicts.found(idInUseAt);
       // Our join tells the other process about us.
@@ -357,9 +368,10 @@ export class Contacts {
     const { context } = this;
     const time = extensions?.time;
     // Members of older versions send no time. Their record shows when they last changed something.
-    if ([record.incarnation, record.version, time ?? 0n].some((one) => context.tooFarAhead(one))) return CLOCK_BEHIND;
+    if ([record.incarnation, record.version, time ?? 0n].some((one) => context.tooFarAhead(one)))
+      return CLOCK_BEHIND_TEXT;
     const isAhead = time !== undefined && context.aheadMs(time) < -context.apartMaxMs;
-    return isAhead ? CLOCK_AHEAD : undefined;
+    return isAhead ? CLOCK_AHEAD_TEXT : undefined;
   }
 
   /** The whole table of a member has arrived: joins that waited for it are done. @returns whether we knew nobody when we joined it. */
