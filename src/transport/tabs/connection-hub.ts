@@ -29,26 +29,32 @@ export interface ConnectionHub {
   close(): void;
 }
 
-/** What a connection can be shared for: the same URL, asked for in the same way. */
-export const targetOf = (url: string, protocols: string[]): string => JSON.stringify([url, protocols]);
+/**
+ * What a connection can be shared for: the same URL, asked for in the same way.
+ * @param afterMs - a Unix time. An older connection may have other cookies. A leader of 0.3.0 opens one for each value.
+ */
+export const targetOf = (url: string, protocols: string[], afterMs?: number): string =>
+  JSON.stringify(afterMs ? [url, protocols, afterMs] : [url, protocols]);
 
 /**
  * Opens the hub.
  * @param onIdle - called when the last channel has ended.
  */
 export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, onIdle: () => void): ConnectionHub {
-  const muxes = new Map<string, Mux>();
+  /** Oldest first. New channels use the latest connection of their target; the others end when they are empty. */
+  const muxes = new Map<Mux, { target: string; openedMs: number }>();
   let carried = 0;
 
-  const muxFor = (target: string): Mux => {
-    const known = muxes.get(target);
-    if (known) return known;
-    const [url, protocols] = JSON.parse(target) as [string, string[]];
-    const mux = createMux(new Real(url, [MUX_PROTOCOL, ...protocols]), {
+  const muxFor = (wanted: string): Mux => {
+    const [url, protocols, afterMs = 0] = JSON.parse(wanted) as [string, string[], number?];
+    const target = targetOf(url, protocols);
+    const [latest, about] = [...muxes].filter(([, one]) => one.target === target).at(-1) ?? [];
+    if (latest && about && about.openedMs > afterMs) return latest;
+    const mux: Mux = createMux(new Real(url, [MUX_PROTOCOL, ...protocols]), {
       ...options,
-      onEnd: () => muxes.delete(target),
+      onEnd: () => muxes.delete(mux),
     });
-    muxes.set(target, mux);
+    muxes.set(mux, { target, openedMs: Math.max(Date.now(), afterMs + 1) });
     return mux;
   };
 
@@ -95,7 +101,7 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
     },
 
     close() {
-      for (const mux of [...muxes.values()]) mux.close('the leading tab closed it');
+      for (const mux of [...muxes.keys()]) mux.close('the leading tab closed it');
     },
   };
 }

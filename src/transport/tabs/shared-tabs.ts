@@ -85,10 +85,16 @@ export function sharedTabs(given: SharedTabsOptions = {}): WebSocketConstructor 
   const tab = createTab(`isogossip 1 ${options.name ?? 'isogossip'}`, locks, Real, socketOptions);
   /** Targets that have accepted a shared connection. If one fails later, it is down. */
   const sharing = new Set<string>();
+  let renewedMs: number | undefined;
   return class extends FallbackSocket {
+    /** Called by `client.reconnect()`: later sockets need a connection that was opened with the current cookies. */
+    static renew(): void {
+      renewedMs = Date.now();
+    }
+
     constructor(url: string, protocols: string[] = []) {
       const target = targetOf(url, protocols);
-      const shared = tab.open(target);
+      const shared = tab.open(targetOf(url, protocols, renewedMs));
       super({ shared, plain: () => (sharing.has(target) ? undefined : new Real(url, protocols)) });
       shared.addEventListener('open', () => {
         if (sharing.size >= TARGETS_MAX) sharing.clear();
