@@ -27,6 +27,14 @@ export interface Endpoint {
   port: number;
 }
 
+/** What a transport does with a TLS name that has several hosts. */
+export interface TlsDialer {
+  /** Whether it can connect to an IP address, and verify the certificate for the name. */
+  readonly dialsIps: boolean;
+  /** Called once for each such name if it cannot. */
+  warn(message: string): void;
+}
+
 /** Looks addresses up, remembering answers for a moment. */
 export interface Lookup {
   /**
@@ -38,11 +46,11 @@ export interface Lookup {
   /**
    * Whom a name stands for: an address for each endpoint behind it, looked up anew. Other addresses are answered as they are.
    *
-   * By `https` and `wss` it is one for each port: their certificate is for the name. By `http` and `ws` the last one is the
-   * address itself, for a server that must be asked by its name.
+   * For a URL the last one is the address itself, for a server that must be asked by its name. The certificate of `https` and
+   * `wss` is for the name, so these keep it, and get `#ip=ADDRESS` if the name has several hosts and `tls` can dial each.
    * @throws {GossipError} `ERR_RESOLVE` when there is none right now.
    */
-  behind(key: string, address: Address): Promise<string[]>;
+  behind(key: string, address: Address, tls?: TlsDialer): Promise<string[]>;
   /** The usable SRV records of a name, in the order to try them. @throws {GossipError} `ERR_RESOLVE` */
   srv(name: string): Promise<SrvRecord[]>;
   /** Says that this endpoint answered, so that it is tried first next time. */
@@ -119,14 +127,28 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
       ? srvEndpoints(address.name)
       : (await lookupIps(address.host)).map((host) => ({ host, port: address.port ?? 0 }));
 
+  const warned = new Set<string>();
+  const behindTls = async (text: string, url: UrlAddress, tls?: TlsDialer): Promise<string[]> => {
+    const at = (port = 0, fragment = '') => formatAddress({ ...url, srv: false, port: port || undefined, fragment });
+    const byName = url.srv ? [...new Set((await srv(url.host)).map(({ port }) => at(port)))] : [text];
+    if (!tls) return byName;
+    const found = await (url.srv ? srvEndpoints(url.host) : load(url)).catch(() => []);
+    const ips = [...new Set(found.map(({ host }) => host))];
+    // One host may have an address of each family.
+    if (ips.length <= new Set(ips.map(isIpv6)).size) return byName;
+    if (tls.dialsIps) return [...found.map(({ host, port }) => at(port, `ip=${host}`)), ...(url.srv ? [] : byName)];
+    if (!warned.has(text) && warned.size < CACHE_ENTRIES_MAX) {
+      warned.add(text);
+      const problem = `${text} has several IP addresses, but with TLS this transport or runtime reaches only one of them`;
+      tls.warn(`${problem}, so members may not meet; unless it is a load balancer, list each member's own URL in join`);
+    }
+    return byName;
+  };
+
   const behindUrl = async (text: string, url: UrlAddress): Promise<string[]> => {
     const at = ({ host, port }: Endpoint) => formatAddress({ ...url, srv: false, host, port: port || undefined });
-    const isSecure = url.scheme === 'https' || url.scheme === 'wss';
-    if (url.srv) {
-      const ports = (await srv(url.host)).map(({ port }) => at({ host: url.host, port }));
-      return isSecure ? [...new Set(ports)] : (await srvEndpoints(url.host)).map(at);
-    }
-    if (isSecure || isIp(url.host)) return [text];
+    if (url.srv) return (await srvEndpoints(url.host)).map(at);
+    if (isIp(url.host)) return [text];
     // Who dials the name may know of it by other ways, as a proxy.
     const found = await load(url).catch(() => []);
     return [...found.map(at), text];
@@ -134,12 +156,13 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
 
   return {
     srv,
-    async behind(key, address) {
+    async behind(key, address, tls) {
       // With its port, so that it can be compared with the addresses of members.
       if (address.kind === 'ip') return [formatAddress(address)];
       endpointCache.delete(key);
       srvCache.delete(address.kind === 'srv' ? address.name : address.host);
-      if (address.kind === 'url') return behindUrl(key, address);
+      if (address.kind === 'url')
+        return /^(https|wss)$/.test(address.scheme) ? behindTls(key, address, tls) : behindUrl(key, address);
       return (await load(address)).map(({ host, port }) => formatHostPort(host, port));
     },
     async endpoints(key, address) {

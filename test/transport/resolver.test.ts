@@ -144,3 +144,20 @@ test('an answer of very many addresses is cut', async () => {
   const { resolver } = fakeResolver({ h: Array.from({ length: 500 }, (_, i) => `10.0.${i >> 8}.${i & 255}`) });
   assert.equal((await find(createLookup({ resolver }), 'h:5')).length, 32);
 });
+
+test('a TLS name with several hosts is expanded, or warned of once', async () => {
+  const ips = { all: ['10.0.0.1', '10.0.0.2'], one: ['10.0.0.1', 'fd00::1'] };
+  const lookup = createLookup(fakeResolver(ips));
+  const warnings: string[] = [];
+  const behind = (url: string, dialsIps: boolean) =>
+    lookup.behind(url, parseAddress(url), { dialsIps, warn: (message) => warnings.push(message) });
+  assert.deepEqual(await behind('wss://all/', true), [
+    'wss://all/#ip=10.0.0.1',
+    'wss://all/#ip=10.0.0.2',
+    'wss://all/',
+  ]);
+  assert.deepEqual(await behind('wss://one/', true), ['wss://one/']);
+  for (const url of ['https://one/', 'https://all/', 'https://all/']) assert.deepEqual(await behind(url, false), [url]);
+  assert.lengthOf(warnings, 1);
+  assert.match(warnings[0] as string, /^https:\/\/all\/ has several IP addresses/);
+});

@@ -44,8 +44,9 @@ async function loadWs(frameBytesMax: number): Promise<WebSocketConstructor> {
   const { default: Client } = await import('isomorphic-ws');
   if ((Client as unknown) === globalThis.WebSocket) return globalThis.WebSocket;
   return class extends PacedSocket {
-    constructor(url: string, protocols: string[] = []) {
+    constructor(url: string, protocols: string[] = [], more?: ClientOptions) {
       const options: ClientOptions = {
+        ...more,
         maxPayload: frameBytesMax,
         perMessageDeflate: false,
         finishRequest(request) {

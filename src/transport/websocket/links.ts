@@ -97,7 +97,7 @@ const SECOND = /#2$/;
 
 /** Tells from its form whether an address can be dialled by WebSocket. What is behind a gateway cannot. */
 export function canDial(address: string): boolean {
-  return /^wss?:\/\/[^#]+$/i.test(address.replace(SECOND, ''));
+  return /^wss?:\/\/[^#]+(#ip=.+)?$/i.test(address.replace(SECOND, ''));
 }
 
 /** Insists on a URL of a WebSocket. @throws {GossipError} `ERR_ADDRESS` */
