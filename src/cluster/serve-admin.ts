@@ -8,6 +8,16 @@ import type { Cluster } from './cluster.js';
 import { Journal } from './journal.js';
 import type { Link } from './link/link.js';
 
+async function loadAgent(cluster: Cluster) {
+  const { agentOf } = await import('../modules/admin/agent.js');
+  return agentOf(cluster);
+}
+
+/** Sends the simplest admin request to an address. @throws GossipError `ERR_KEY` if the keys differ. */
+export async function adminHello(cluster: Cluster, address: string, timeoutMs: number): Promise<unknown> {
+  return (await loadAgent(cluster)).caller.call(address, undefined, { op: 'hello', args: {} }, timeoutMs);
+}
+
 export function serveAdmin(cluster: Cluster): void {
   const { shell } = cluster;
   const core = shell.core as Core;
@@ -15,8 +25,7 @@ export function serveAdmin(cluster: Cluster): void {
   core.observer.changed(core.self, 'unknown');
   (shell.link as Link).admin = async (frame, source) => {
     try {
-      const { agentOf } = await import('../modules/admin/agent.js');
-      return await agentOf(cluster).receive(frame, source);
+      return await (await loadAgent(cluster)).receive(frame, source);
     } catch (error) {
       shell.drop('effectsFailed', `admin request: ${errorMessage(error)}`);
       source.unanswered?.();

@@ -21,8 +21,11 @@ import type { IdConflicts } from './id-conflicts.js';
 import type { Members } from './members.js';
 import { type MemberRow, otherCluster, toRecord } from './row.js';
 
-/** Called once. Without an error a member is at the address: `who`, which may be ourselves, or `undefined` for a Go peer. */
-export type Done = (error?: GossipError, who?: MemberId) => void;
+/**
+ * Called once. Without an error a member is at the address: `who`, which may be ourselves, or `undefined` for a Go peer.
+ * @param isStarting - the member that rejected the join is still starting itself.
+ */
+export type Done = (error?: GossipError, who?: MemberId, isStarting?: boolean) => void;
 
 type JoinPacket = Extract<NativePacket, { type: 'join' }>;
 
@@ -67,6 +70,7 @@ interface ContactContext extends Context {
   readonly conflicts: Pick<IdConflicts, 'found' | 'look' | 'unreachable'>;
   readonly pings: { expectAck(from: MemberId, timeoutMs: number, done: (alive: boolean) => void): number };
   readonly sync: { sendAll(row: MemberRow): void };
+  readonly seeds: { readonly isStarting: boolean };
   readonly goRules: { contact(address: string, done: (found: Found) => void): void } | undefined;
 }
 
@@ -74,6 +78,8 @@ interface ContactContext extends Context {
 const JOIN_TRIES = 5;
 /** Callbacks per join that packets of other members may add. Source: guess; there is usually one. */
 const CALLERS_MAX = 16;
+/** Replaces `OTHER` in the rejection of a member that is still starting itself. */
+const SENDER_STARTING: Reason = 8;
 
 export class Contacts {
   readonly #joins = new Map<string, Join>();
@@ -85,6 +91,7 @@ export class Contacts {
   readonly refusers = new Set<string>();
   /** The reason for which the latest join failed. */
   #told = '';
+  #hasSharedAddress = false;
 
   constructor(private readonly context: ContactContext) {}
 
@@ -174,7 +181,7 @@ export class Contacts {
       this.#told = error.message;
       this.context.emit({ type: 'log', level, message: `joining ${address} failed: ${error.message}` });
     }
-    for (const caller of callers) caller(error, accepted);
+    for (const caller of callers) caller(error, accepted, code === SENDER_STARTING);
   }
 
   #joinOf(packet: NativePacket): Join | undefined {
@@ -207,6 +214,7 @@ export class Contacts {
     // All others hold us dead: a joiner would find nobody through us.
     if (this.context.self.state === 'dead') return;
     const { from, record } = packet;
+    if (sharesPart(record.address, this.context.self.address)) this.#warnOfSharedAddress(from);
     const [reason, code] = this.#refusal(from, record);
     const row = this.context.members.get(from);
     if (reason !== undefined || !row) this.#answer(packet, reason, undefined, code);
@@ -215,6 +223,15 @@ export class Contacts {
         this.#answer(packet, other && idInUse(row), other);
       });
     }
+  }
+
+  /** Our reply to such a joiner comes back to us, or goes to whichever of us a load balancer chooses. */
+  #warnOfSharedAddress(id: MemberId): void {
+    if (this.#hasSharedAddress) return;
+    this.#hasSharedAddress = true;
+    const problem = `the member ${id} advertises the same address as this one, ${this.context.self.address}`;
+    const fix = 'set advertise (ISOGOSSIP_ADVERTISE) to an address of each member alone';
+    this.context.emit({ type: 'log', level: 'warn', message: `${problem}; ${fix}` });
   }
 
   /** Accepts a joiner, or refuses it for a reason. `idInUseAt`: the address of another living process with its id. */
@@ -240,7 +257,7 @@ export class Contacts {
             time: hlc.physical(nowMs),
             ...this.#formats(),
             ...(idInUseAt !== undefined && { idInUseAt }),
-            ...(reason && { reason: code }),
+            ...(reason && { reason: code === OTHER && this.context.seeds.isStarting ? SENDER_STARTING : code }),
           },
         }),
       },
@@ -351,7 +368,7 @@ export class Contacts {
     if (refusal !== undefined) {
       const { idInUseAt, reason } = packet.extensions ?? {};
       const code = packet.accepted ? WRONG_CLOCK : (reason ?? reasonOfOldMember(refusal));
-      this.#finish(join, joinFailure(refusal, true), mismatch === undefined ? code : OTHER);
+      this.#finish(join, joinFailure(refusal, true), mismatch === undefined || code === SENDER_STARTING ? code : OTHER);
       if (idInUseAt === undefined) return;
       this.context.conflicts.found(idInUseAt);
       // Our join tells the other process about us.

@@ -186,6 +186,7 @@ describe('contacts', () => {
       pings: { expectAck: (_from: string, _ms: number, done: (alive: boolean) => void) => verified.push(done) },
       sync: { sendAll: (row: MemberRow) => table.send(row, { type: 'state' } as NativePacket, true) },
       goRules: undefined,
+      seeds: { isStarting: false },
     });
     return { context, verified, contacts: new Contacts(context) };
   }
