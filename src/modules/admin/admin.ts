@@ -20,8 +20,6 @@ export const TIMEOUT_MS = 3000;
 const ENTRIES_MAX = 64;
 /** The pause before findings are checked again. Source: guess, enough for an election. */
 const RECHECK_MS = 2000;
-/** The characters `HTTP`, read as the length of a frame. */
-const HTTP_AS_LENGTH = 0x50545448;
 
 /** An {@link Admin} with its session, which the functions of `repairs.ts` take. */
 export interface Operator extends Admin {
@@ -98,7 +96,7 @@ async function explain(error: GossipError, address: string, options: AdminOption
   if (/ECONNREFUSED/.test(errorMessage(error))) {
     return new GossipError('ERR_UNREACHABLE', `nothing listens at ${address}: the connection was refused`);
   }
-  if (errorMessage(error).includes(`a frame of ${HTTP_AS_LENGTH} bytes`)) {
+  if (errorMessage(error).includes('the peer speaks HTTP')) {
     const fix = "pass the member's own port, or its full http:// or ws:// address";
     return new GossipError('ERR_UNREACHABLE', `${address} is an HTTP server; ${fix}`);
   }
@@ -150,7 +148,7 @@ function operate(session: Session, close: () => Promise<void>): Operator {
         findings = addReported(confirmed(found, diagnose(facts)), [earlier, facts], Date.now());
       }
       const { reports, unanswered } = facts;
-      const notes = refusals(facts);
+      const notes = refusals(facts, findings);
       return {
         findings,
         checked: reports.length,

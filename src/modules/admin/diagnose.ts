@@ -39,15 +39,16 @@ export type Names = (ids: readonly string[]) => string;
 export function namesOf(members: readonly MemberRef[]): Names {
   const addresses = new Map(members.map(({ id, address }) => [id, address]));
   return (ids) => {
-    const some = ids.slice(0, 5).map((id) => addresses.get(id) ?? id);
-    return some.join(', ') + (ids.length > some.length ? ` and ${ids.length - some.length} more` : '');
+    const all = [...new Set(ids.map((id) => addresses.get(id) ?? id))];
+    return all.slice(0, 5).join(', ') + (all.length > 5 ? ` and ${all.length - 5} more` : '');
   };
 }
 
 export function diagnose(facts: Examination): Finding[] {
   const names = namesOf([...facts.members, ...facts.reports]);
   const large = lostLargePackets(facts, names);
-  const unreachable = unreachableAddresses(facts);
+  const shared = sharedAddresses(facts);
+  const unreachable = [...shared, ...unreachableAddresses(facts, idsOf(shared))];
   const causes = [...unreachable, ...keys(facts, names)];
   const lonely = notJoined(facts, idsOf(causes));
   return [
@@ -58,7 +59,7 @@ export function diagnose(facts: Examination): Finding[] {
     ...clocks(facts),
     ...lonely,
     ...views(facts, idsOf([...causes, ...lonely]), names),
-    ...quorums(facts, names),
+    ...quorums(facts, names).filter(({ members }) => !members.some((id) => idsOf(shared).has(id))),
     ...absent(facts, idsOf(large)),
     ...versions(facts, names),
     ...gateways(facts, names),
@@ -81,7 +82,17 @@ function idsOf(findings: readonly Finding[]): Set<string> {
 const ids = (members: readonly { readonly id: string }[]): string[] => members.map(({ id }) => id);
 const works = ({ tcp, udp }: Path): boolean => tcp !== 'failed' || udp === 'ok';
 
-function unreachableAddresses({ reports, paths }: Examination): Finding[] {
+function sharedAddresses({ reports }: Examination): Finding[] {
+  const groups = groupBy(reports, ({ address }) => address).filter((group) => group.length > 1);
+  return groups.map((group) => ({
+    code: 'address-unreachable',
+    members: ids(group),
+    message: `${group.length} members advertise the same address, ${group[0].address}`,
+    fix: 'set advertise (ISOGOSSIP_ADVERTISE) to an address of each member alone, or leave it unset',
+  }));
+}
+
+function unreachableAddresses({ reports, paths }: Examination, explained: Set<string>): Finding[] {
   const others = paths.filter(({ from, to }) => from !== to);
   const tested = new Set(others.map(({ to }) => to));
   const reached = new Set(others.filter(works).map(({ to }) => to));
@@ -94,7 +105,8 @@ function unreachableAddresses({ reports, paths }: Examination): Finding[] {
       : missesItself.has(id) && health.status === 'connecting',
   );
   const joiners = reports.flatMap((one) => one.unreachableJoiners).filter(({ id }) => !reached.has(id));
-  return groupBy([...running, ...joiners], ({ address }) => address).map(([{ id, address }]) => ({
+  const all = [...running, ...joiners].filter(({ id }) => !explained.has(id));
+  return groupBy(all, ({ address }) => address).map(([{ id, address }]) => ({
     code: 'address-unreachable',
     members: [id],
     message: `member ${id} advertises ${address}, but other members cannot reach it there`,

@@ -21,8 +21,11 @@ const FIXES = {
   'health-warning': "fix the cause that it names, and see the member's log; a past warning expires after 10 minutes",
 } as const;
 
-/** A gateway that refuses a browser works as intended, and no browser should be able to fail a diagnosis. */
-const REFUSAL = /: dropped: (leaf|leavesRefused|leavesExpelled|foreignOrigins)/;
+/** Dropped input, and the callbacks that get a visitor's input. No visitor should be able to fail a diagnosis. */
+const REFUSAL = /^(dropped: |(authorize|authorizeChannel|policy|schema of .*) failed)/;
+/** The exceptions: what only members or a bug can cause, and what arrives at a port for UDP and TCP, which is private. */
+const INTERNAL_DROP = /^dropped: (broadcastGaps|effectsFailed|idConflicts|joinsRejected|packetsFailed|seedAddresses)/;
+const PORT_DROP = /^dropped: (transport\.|frames|packetsNotDecoded|v1FramesRefused)/;
 
 /** One thing that members know. */
 interface Note {
@@ -34,6 +37,8 @@ interface Note {
   /** Notes with the same topic share a finding. */
   readonly topic: string;
   readonly text: string;
+  /** A visitor may have caused it, so it can only support a finding. */
+  readonly isRefusal?: boolean;
 }
 
 /** Findings that explain whatever other members have noticed about their members. */
@@ -65,10 +70,7 @@ const KEYWORDS: { readonly [Code in Finding['code']]?: RegExp } = {
 export function addReported(found: readonly Finding[], examinations: Group<Examination>, nowMs: number): Finding[] {
   const members = examinations.flatMap((facts) => [...facts.members, ...facts.reports]);
   const names = namesOf(members);
-  const notes = [
-    ...journalNotes(examinations, nowMs, names),
-    ...healthNotes(examinations, names).filter(({ text }) => !REFUSAL.test(text)),
-  ];
+  const notes = [...journalNotes(examinations, nowMs, names), ...healthNotes(examinations, names)];
   const findings = [...found];
   const details = new Map<Finding, string[]>();
   for (const [code, fix] of Object.entries(FIXES) as [Note['code'], string][]) {
@@ -76,7 +78,7 @@ export function addReported(found: readonly Finding[], examinations: Group<Exami
     for (const note of notes.filter((one) => one.code === code)) {
       const cause = findings.find((finding) => explains(finding, note));
       if (cause) details.set(cause, [...(details.get(cause) ?? []), note.text]);
-      else unexplained.push(note);
+      else if (!note.isRefusal) unexplained.push(note);
     }
     for (const group of groupBy(unexplained, ({ topic }) => topic)) {
       const [message, ...others] = group.sort((a, b) => rank(b) - rank(a)).map(({ text }) => text) as Group<string>;
@@ -93,15 +95,22 @@ export function addReported(found: readonly Finding[], examinations: Group<Exami
   });
 }
 
-/** The warnings that {@link addReported} leaves out, because they are about browsers that a gateway has refused. */
-export function refusals(facts: Examination): string[] {
-  const notes = healthNotes([facts], namesOf(facts.reports));
-  return notes.map(({ text }) => text).filter((text) => REFUSAL.test(text));
+/** The warnings that {@link addReported} leaves out of its findings, because a visitor may have caused them. */
+export function refusals(facts: Examination, findings: readonly Finding[]): string[] {
+  const notes = healthNotes([facts], namesOf(facts.reports)).filter(({ isRefusal }) => isRefusal);
+  return notes.filter((note) => !findings.some((finding) => explains(finding, note))).map(({ text }) => text);
+}
+
+/** @param address - of the member that reports it. A URL may be on the application's public port. */
+function isRefusal(reason: string, address: string): boolean {
+  return REFUSAL.test(reason) && !INTERNAL_DROP.test(reason) && (address.includes('://') || !PORT_DROP.test(reason));
 }
 
 function explains({ code, members, from = [], message }: Finding, note: Note): boolean {
   if (note.code === 'health-warning') {
     if (KEYWORDS[code]?.test(note.text)) return true;
+    // Members that share an address cannot meet, which causes their other warnings.
+    if (code === 'address-unreachable' && members.length > 1) return note.members.every((id) => members.includes(id));
     // A quorum's findings and its warnings both quote its name.
     const name = code.startsWith('quorum-') && /"[^"]*"/.exec(message)?.[0];
     if (name) return note.text.includes(`${name}: `);
@@ -129,7 +138,7 @@ function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
     ({ id }) => id,
   );
   const all = reportsOfMembers.flatMap((reports) => {
-    const { id: by, health } = reports.at(-1) ?? reports[0];
+    const { id: by, address, health } = reports.at(-1) ?? reports[0];
     if (health.status === 'leaving' || health.status === 'closed') return [];
     const before = new Set(reports[0].health.reasons.map(kindOf));
     // The first reason restates the status, which the diagnosis has checked. A passing reason is no fault.
@@ -138,7 +147,7 @@ function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
       .filter((reason) => before.has(kindOf(reason)))
       .map((reason) => {
         const words = reason.split(/[\s(),;]+/).map((word) => word.replace(/[:.]$/, ''));
-        return { by, reason, about: words.map((word) => ids.get(word)).find(Boolean) };
+        return { by, address, reason, about: words.map((word) => ids.get(word)).find(Boolean) };
       });
   });
   return groupBy(all, ({ about, reason }) => `${about} ${kindOf(reason)}`).map((copies): Note => {
@@ -149,6 +158,7 @@ function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
       members: about ? [about] : sources,
       isOwn: !about || sources.includes(about),
       topic: about ?? kindOf(reason),
+      isRefusal: copies.every(({ address }) => isRefusal(reason, address)),
       text: `${names(sources)} ${sources.length > 1 ? 'report' : 'reports'}: ${reason}`,
     };
   });

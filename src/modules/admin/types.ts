@@ -135,7 +135,7 @@ export interface Diagnosis {
   readonly findings: readonly Finding[];
   /** The number of members that responded. */
   readonly checked: number;
-  /** Warnings that are no fault of the cluster: input from browsers that a gateway has refused. */
+  /** Warnings that a visitor may have caused: input that was dropped, or that made a gateway's callback throw. */
   readonly notes?: readonly string[];
   readonly unanswered: readonly Unanswered[];
 }

@@ -4,7 +4,7 @@ import type { JournalEntry } from '../../../src/cluster/journal.js';
 import type { QuorumReport } from '../../../src/modules/admin/calls.js';
 import { confirmed, diagnose, type Examination, type Path } from '../../../src/modules/admin/diagnose.js';
 import { chooseTargets } from '../../../src/modules/admin/examine.js';
-import { addReported } from '../../../src/modules/admin/reported.js';
+import { addReported, refusals } from '../../../src/modules/admin/reported.js';
 import type { MemberInfo, Unanswered } from '../../../src/modules/admin/types.js';
 
 type Report = Examination['reports'][number];
@@ -275,6 +275,32 @@ describe('what members already know', () => {
       ['event-loop-stalled a +0'],
     ],
   ])('%s', (_, faults, expected) => expect(brief(faults)).toEqual(expected));
+
+  test.each([
+    ['a:1', 'dropped: messagesInvalid (logged once, counted in stats): type chat from client 1'],
+    ['a:1', 'dropped: requestsInvalid'],
+    ['a:1', 'dropped: payloadsNotDecoded'],
+    ['a:1', 'dropped: incomingRequestsOverLimit'],
+    ['a:1', 'dropped: leaf.badHellos'],
+    ['a:1', 'authorize failed: jwt malformed'],
+    ['a:1', 'schema of chat failed: cannot read length of null'],
+    ['ws://a:1/', 'dropped: transport.badHellos'],
+    ['ws://a:1/', 'dropped: framesNotOpened'],
+  ])('only notes what a visitor causes at %s: %s', (address, reason) => {
+    const faults = { reports: { a: { ...warns(reason), address } } };
+    expect([brief(faults), refusals(facts(faults), [])]).toEqual([[], [`${address} reports: ${reason}`]]);
+  });
+
+  test.each(['framesNotOpened', 'joinsRejected', 'effectsFailed'])('reports %s at a private port', (name) => {
+    expect(brief({ reports: { a: warns(`dropped: ${name}`) } })).toEqual(['health-warning a +0']);
+  });
+
+  test('names an address that three members advertise', () => {
+    const twin = { ...election({ voters: [], problems: ['start more'] }), ...warns('it is alone'), address: 'lb:1' };
+    expect(doctor({ reports: { a: twin, b: twin, c: twin } })).toMatchObject([
+      { message: '3 members advertise the same address, lb:1', details: ['lb:1 report: it is alone'] },
+    ]);
+  });
 
   test("puts a member's own warning first", () => {
     const reports = { a: warns('refused c: in use'), c: warns('dropped: join of c', 'two have the id c') };
