@@ -1,6 +1,7 @@
 /** Finds settings that are valid, but probably leave a member alone or unencrypted by accident. */
+import process from 'node:process';
 import { readAddresses } from '../base/read-options.js';
-import { isLoopback, parseAddress } from '../transport/address.js';
+import { isLoopback, parseAddress, parseBind } from '../transport/address.js';
 import { type Environment, VARIABLES } from './environment.node.js';
 
 /** Returns a warning for each mistake. They never contain a variable's value, which may be a key. */
@@ -12,10 +13,27 @@ export function findMistakes(settings: { join?: unknown; bind?: unknown }, envir
   if (settings.bind === undefined && readAddresses(settings.join).some(isRemote)) {
     warnings.push(
       'this member listens only on loopback, so seeds on other hosts cannot reach it; ' +
-        `set ${VARIABLES.bind} to an address such as :8000`,
+        `set ${VARIABLES.bind} to an address such as :8000, or write ws:// before seeds that are HTTP ports`,
     );
   }
   return warnings;
+}
+
+/** The warning for a server that expects other replicas, and has no way to find them. */
+export function findReplicaMistake(replicas: number | undefined, seeds: readonly string[]): string | undefined {
+  if (seeds.length > 0 || (replicas ?? 1) === 1) return undefined;
+  return `${replicas} replicas are expected, but this one has no seeds and stays alone; set ${VARIABLES.join} or option join`;
+}
+
+/** The warning for a worker process that neither has seeds, nor a fixed port at which the others could join it. */
+export async function findWorkerMistake(seeds: readonly string[], bind: string): Promise<string | undefined> {
+  // Only a process with an IPC channel can be a worker, so others need not load the module.
+  if (seeds.length > 0 || parseBind(bind).port !== 0 || !process.send) return undefined;
+  if (!(await import('node:cluster')).default.isWorker) return undefined;
+  return (
+    'this is a worker of node:cluster or PM2 without seeds, so each worker is a cluster of its own, runs every job, ' +
+    `and reaches only its own browsers; run one worker, or separate processes with their own ports and ${VARIABLES.join}`
+  );
 }
 
 function unknownVariables(environment: Environment): string[] {

@@ -49,8 +49,9 @@ export interface Server extends AsyncDisposable {
   /** The gateway. A hot reload replaces it. */
   readonly gateway: Gateway;
   /**
-   * Serves browsers, other members and health probes on a server of `node:http` or `node:https`, which
-   * need not listen yet. All other requests reach its own listeners.
+   * Serves browsers, other members and health probes on a server of `node:http` or `node:https`, or of
+   * `node:http2` with `allowHTTP1`, which need not listen yet. Its own listeners never see these paths, and get
+   * all other requests as before. After `close()`, only the probes stay ours.
    */
   attach(httpServer: HttpServerLike): void;
   /**

@@ -47,6 +47,8 @@ const PORT_MAX = 65_535;
 const NAME = /^(?=.{1,254}$)[a-z0-9_]([a-z0-9_-]{0,62})(\.[a-z0-9_]([a-z0-9_-]{0,62}))*\.?$/i;
 const NUMERIC_NAME = /^[\d.]+$/;
 const IPV4 = /^(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}$/;
+/** `ws:/host`, `ws//host` and `ws:host:3000`, but not the host `ws` with a port. */
+const MISTYPED_URL = /^((?:srv\+)?(?:https?|wss?))(?::\/|\/\/?|:(?!\d*$))(.+)$/i;
 const URL_FORM = /^(srv\+)?(https?|wss?):\/\//i;
 
 /**
@@ -58,6 +60,8 @@ const URL_FORM = /^(srv\+)?(https?|wss?):\/\//i;
 export function parseAddress(text: string, options: ParseAddressOptions = {}): Address {
   checkFilled(text, options.stringBytesMax);
   if (URL_FORM.test(text)) return parseUrlAddress(text);
+  const [, scheme, rest] = MISTYPED_URL.exec(text) ?? [];
+  if (scheme) throw invalid(text, `a slash or colon is missing after its scheme; write ${scheme}://${rest}`);
   if (text.includes('://')) throw invalid(text, `its scheme is not one of http, https, ws, wss; ${FORMS}`);
   if (/^srv\+/i.test(text)) {
     const name = text.slice(4);

@@ -1,7 +1,10 @@
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server as HttpServer } from 'node:http';
 import { type AddressInfo, connect as connectTcp, createServer as createTcpServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { promisify } from 'node:util';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { connect as connectCli } from '../../src/cli/connect.js';
 import { connect } from '../../src/client/index.js';
@@ -187,6 +190,53 @@ describe('one port', () => {
     expect(await ownAddressProblem(at((balancer.address() as AddressInfo).port), own)).toMatch(/another replica/);
     expect(await ownAddressProblem(at(await freePort()), own)).toMatch(/does not respond/);
   });
+});
+
+describe('mistakes', () => {
+  const warningsOf = async (options: StartServerOptions) => {
+    const lines: string[] = [];
+    await start({ ...options, logger: { warn: (text, fields) => lines.push(`${text} ${fields?.detail}`) } });
+    return lines;
+  };
+
+  test.each([
+    [{ port: 3000 }, /opens no HTTP port; .*attach/],
+    [{ join: 'ws:/host:3000' }, /slash .* write ws:\/\/host:3000/],
+    [{ join: ['ws://host:3000', 'ws//other:3000'] }, /write ws:\/\/other:3000/],
+  ])('names the fix for %j', async (options, fix) => {
+    await expect(start(options as StartServerOptions)).rejects.toThrow(fix);
+  });
+
+  test('warns of several replicas without seeds', async () => {
+    expect(await warningsOf({ bind, replicas: 1 })).toEqual([]);
+    expect(await warningsOf({ bind, replicas: 2 })).toEqual([expect.stringContaining('ISOGOSSIP_JOIN')]);
+  });
+
+  test('says that a seed at an HTTP port needs ws://', async () => {
+    const lines = await warningsOf({ bind, join: await serve({ attach() {} }) });
+    await vi.waitFor(() => expect(lines.join()).toMatch(/speaks HTTP.*write ws:\/\//), WAIT);
+  });
+
+  test('says that attach was never called', async () => {
+    const host = await serve({ attach() {} });
+    const lines = await warningsOf({ key, join: `ws://${host}`, advertise: host });
+    await vi.waitFor(() => expect(lines).toEqual([expect.stringContaining('call server.attach')]), WAIT);
+  }, 20_000);
+
+  test('warns in a worker of node:cluster without seeds', async () => {
+    const program = `
+      const cluster = require('node:cluster');
+      import('${new URL('../../dist/server/server.node.js', import.meta.url)}').then(async ({ startServer }) => {
+        await (await startServer()).close();
+        if (cluster.isPrimary) cluster.fork();
+        else process.exit();
+      });`;
+    const folder = mkdtempSync(`${tmpdir()}/worker-`);
+    cleanups.push(() => rmSync(folder, { recursive: true }));
+    writeFileSync(`${folder}/main.cjs`, program);
+    const { stderr } = await promisify(execFile)(process.execPath, [`${folder}/main.cjs`], { env: {} });
+    expect(stderr.match(/worker of node:cluster/g)).toHaveLength(1);
+  }, 20_000);
 });
 
 describe('jobs', () => {
