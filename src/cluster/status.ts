@@ -32,6 +32,8 @@ export interface Health {
    * member stays ready, because the survivor of two members cannot tell whether the other member or
    * its own network has failed. A service that cannot work alone should check `status`. A restarted
    * voter of locks, elections or quorums becomes ready when it is safe to restart the next voter.
+   * A member that is starting (until 5 s after its join) also waits until its stores have their data,
+   * for at most 60 s. If three replicas run and one votes alone, it waits until three vote, for at most 20 s.
    */
   readonly ready: boolean;
   /** False when the member is closed, so that the process needs a restart. */
@@ -45,6 +47,8 @@ const WARNING_MS = 600_000;
 const WARNINGS_MAX = 10;
 
 export class Status {
+  /** When the first join ended, or when a member without seeds started. Infinite while it is connecting. */
+  joinedMs: number;
   /** Other full members that are alive or suspect. */
   readonly #others = new Set<MemberId>();
   /** The last one of them died, and had not said that it leaves. */
@@ -70,6 +74,7 @@ export class Status {
     private readonly tell: (status: ClusterStatus, previous: ClusterStatus) => void,
   ) {
     this.#last = this.now;
+    this.joinedMs = seeking ? Number.POSITIVE_INFINITY : core.nowMs;
   }
 
   get now(): ClusterStatus {
@@ -170,6 +175,8 @@ export class Status {
   #compare(): void {
     const previous = this.#last;
     this.#last = this.now;
+    if (this.#last !== 'connecting') this.joinedMs = Math.min(this.joinedMs, this.core.nowMs);
+    else if (!this.#hasMet) this.joinedMs = Number.POSITIVE_INFINITY;
     if (this.#last !== previous) this.tell(this.#last, previous);
   }
 }

@@ -1,0 +1,55 @@
+/** A member is *starting* until shortly after its join. Only then can a module make it wait before it is ready. */
+import type { Shell } from './shell.js';
+
+/** How long after its join a member is starting. Source: guess, above the time in which a program opens its modules. */
+export const STARTING_MS = 5000;
+
+/** Something that a starting member waits for. */
+interface StartCondition {
+  /** How long after the join the wait ends in any case. */
+  readonly timeoutMs: number;
+  /** Why the member is not ready, or `undefined`. */
+  reason(): string | undefined;
+  timedOut(reason: string): void;
+}
+
+function sinceJoinMs({ options, status }: Shell): number {
+  return options.clock.now() - status.joinedMs;
+}
+
+export function isStarting(shell: Shell): boolean {
+  return sinceJoinMs(shell) < STARTING_MS;
+}
+
+/**
+ * Keeps a starting member unready while a condition gives a reason. After the start, a wait can go on but not begin.
+ * @returns a function that ends the wait.
+ */
+export function waitAtStart(shell: Shell, condition: StartCondition): () => void {
+  if (!isStarting(shell)) return () => {};
+  let cancel = () => {};
+  const end = () => {
+    cancel();
+    remove();
+  };
+  const notReady = () => {
+    const reason = condition.reason();
+    if (reason === undefined && !isStarting(shell)) end();
+    return reason === undefined ? [] : [reason];
+  };
+  const remove = shell.extend({ notReady });
+  const schedule = (untilMs: number) => {
+    const delayMs = Math.ceil(Math.min(STARTING_MS, untilMs - sinceJoinMs(shell)));
+    cancel = shell.options.clock.schedule(delayMs, check);
+  };
+  const check = () => {
+    if (isStarting(shell)) return schedule(STARTING_MS);
+    const [reason] = notReady();
+    if (reason === undefined) return;
+    if (sinceJoinMs(shell) < condition.timeoutMs) return schedule(condition.timeoutMs);
+    end();
+    condition.timedOut(reason);
+  };
+  schedule(STARTING_MS);
+  return end;
+}

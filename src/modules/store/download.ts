@@ -1,0 +1,105 @@
+/**
+ * The first download of a store at a full member. It is complete after a sync with a replica that has finished its own.
+ * Replicas that start together have none to wait for, so a sync with each of the others is also enough.
+ */
+import type { ModuleHost } from '../../cluster/module-host.js';
+
+/** How long after the join a download may delay readiness. Source: guess, 64 MiB at 10 Mbit/s. */
+export const DOWNLOAD_MS = 60_000;
+/** How long the seeds may take to respond. Source: `joinTimeoutMs`. */
+export const SEEKING_MS = 5000;
+/** The pauses between checks of the seeds, and between attempts to sync. Source: guess. */
+const CHECK_MS = 100;
+const RETRY_MS = 1000;
+
+interface DownloadingStore {
+  /** The other full members that are alive and may keep the store. */
+  replicas(): string[];
+  /** Syncs with these members before any others. */
+  syncWith(members: readonly string[]): void;
+  /** No full member has anything more. @param hasSynced - at least one of them keeps the store. */
+  downloaded(hasSynced: boolean): void;
+}
+
+export class Download {
+  /** False also while a starting member has nothing to wait for, because it may still meet a replica with data. */
+  isComplete = false;
+  /** Members that were downloading themselves at their latest response. */
+  readonly #loading = new Set<string>();
+  /** Members that have nothing more to offer. `ignores`: it excludes this member, or still reads its disk. */
+  readonly #asked = new Map<string, 'synced' | 'without' | 'ignores'>();
+  #pending: string[] = [];
+  #hasSought = false;
+  readonly #seekUntilMs: number;
+  #cancelTimer = () => {};
+
+  constructor(
+    private readonly host: Pick<ModuleHost, 'clock' | 'cluster' | 'isStarting' | 'seeds' | 'onDetach'>,
+    private readonly store: DownloadingStore,
+  ) {
+    this.#seekUntilMs = host.clock.now() + SEEKING_MS;
+    host.onDetach(() => this.#complete());
+  }
+
+  /** What the download waits for, if anything. */
+  get reason(): string | undefined {
+    if (this.isComplete) return undefined;
+    const isLate = this.host.clock.now() >= this.#seekUntilMs;
+    const mayIgnore = isLate && this.#hasSynced;
+    const replicas = this.store.replicas();
+    // A replica that has gone may have passed its data to the others since they were asked.
+    if (this.#pending.some((id) => !replicas.includes(id))) this.#asked.clear();
+    this.#pending = replicas.filter((id) => !this.#asked.has(id) || (this.#asked.get(id) === 'ignores' && !mayIgnore));
+    const hint = isLate ? "; the link may be slow, or the replicas' limits, members option or clocks may differ" : '';
+    if (this.#pending.length > 0) return `downloading its data from ${this.#pending.slice(0, 3).join(', ')}${hint}`;
+    this.#hasSought ||= isLate || (this.host.cluster.status !== 'connecting' && !this.host.seeds?.isTrying);
+    return this.#hasSought ? undefined : 'waiting for seeds that may have its data';
+  }
+
+  get #hasSynced(): boolean {
+    return [...this.#asked.values()].includes('synced');
+  }
+
+  /** Takes a member's response to a comparison. */
+  responded(member: string, state: 'complete' | 'loading' | 'without' | 'ignores'): void {
+    if (this.isComplete) return;
+    if (state === 'loading') this.#loading.add(member);
+    else this.#loading.delete(member);
+    if (state === 'without' || state === 'ignores') this.#asked.set(member, state);
+    if (state === 'without') this.check();
+  }
+
+  /** A member has begun a comparison, so it has the store open now. */
+  requested(member: string): void {
+    if (this.#asked.get(member) !== 'synced' && this.#asked.delete(member)) this.check();
+  }
+
+  /** This replica has everything that a full member had. */
+  synced(member: string): void {
+    if (this.isComplete) return;
+    this.#asked.set(member, 'synced');
+    if (this.#loading.has(member)) this.check();
+    else {
+      this.#complete();
+      this.store.downloaded(true);
+    }
+  }
+
+  /** Takes the next step. Call it when the members have changed. */
+  check(): void {
+    if (this.isComplete) return;
+    this.#cancelTimer();
+    const isDone = this.reason === undefined;
+    const isSeeking = !isDone && this.#pending.length === 0;
+    this.#cancelTimer = this.host.clock.schedule(isSeeking ? CHECK_MS : RETRY_MS, () => this.check());
+    if (isDone) this.store.downloaded(this.#hasSynced);
+    if (isDone && !this.host.isStarting) this.#complete();
+    else this.store.syncWith(this.#pending.filter((id) => !this.#asked.has(id)));
+  }
+
+  #complete(): void {
+    this.isComplete = true;
+    this.#cancelTimer();
+    this.store.syncWith([]);
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Before a replica leaves, the remaining ones fetch what they lack. This needs only comparisons, so it works with every
+ * release: a replica that finds a difference syncs, and its version vector then shows that it has everything.
+ */
+import { sleep } from '../../base/deadline.js';
+import { LEAVE_MS, type ModuleHost, STARTING_MS } from '../../cluster/module-host.js';
+import { PULL_MS } from './anti-entropy.js';
+import { type PullAnswer, type PullMessage, QUESTIONS, record } from './messages.js';
+import type { Replica } from './replica.js';
+
+/** The pause between two comparisons with one member. Source: guess, below the delay before it syncs. */
+const POLL_MS = 200;
+/** How long a silent member is awaited if another one has the data. Source: guess, above a busy event loop. */
+const SILENT_MS = 2000;
+
+/** `leaves`: it does not remain. `without`: it has no such store open. `silent`: it has given no usable response. */
+type State = 'has' | 'lacks' | 'leaves' | 'without' | 'silent';
+
+export class Handover {
+  readonly #states = new Map<string, State>();
+  readonly #inFlight = new Set<string>();
+  readonly #sleepers = new Set<() => void>();
+  /** The members that have just joined, and until when they may open the store. */
+  readonly #starting = new Map<string, number>();
+  /** The members that have fetched only a part of what they requested. */
+  readonly #downloading = new Set<string>();
+  /** The store's time up to which the others must have everything. */
+  #through = 0;
+  #startMs = 0;
+  #running: Promise<void> | undefined;
+
+  /** @param replicas - the other full members that are alive and may keep the store. */
+  constructor(
+    private readonly host: Pick<ModuleHost, 'clock' | 'closed' | 'cluster' | 'firstJoin' | 'log' | 'onDetach'>,
+    private readonly replica: Replica,
+    private readonly replicas: () => string[],
+  ) {
+    const stop = host.cluster.on('joined', ({ member }) => {
+      const nowMs = host.clock.now();
+      for (const [id, untilMs] of this.#starting) if (untilMs <= nowMs) this.#starting.delete(id);
+      if (!member.via && !host.firstJoin?.isRunning) this.#starting.set(member.id, nowMs + STARTING_MS);
+    });
+    host.onDetach(
+      stop,
+      host.cluster.on('removed', ({ member }) => this.#downloading.delete(member.id)),
+    );
+  }
+
+  /** A member has fetched a page of cells. */
+  pulled(member: string, { p }: PullMessage, { d }: PullAnswer): void {
+    if (d < p.length) this.#downloading.add(member);
+    else this.#downloading.delete(member);
+  }
+
+  /** Hands over if the member leaves. A store that closes by itself does so only during another replica's download. */
+  beforeClose(): Promise<void> | undefined {
+    const { cluster } = this.host;
+    if (cluster.closed.aborted || cluster.status === 'leaving') return this.run();
+    const isSource = this.#downloading.size > 0 && this.replicas().some((id) => this.#downloading.has(id));
+    return isSource ? this.run(LEAVE_MS) : undefined;
+  }
+
+  /**
+   * Resolves when every remaining replica has all that this one has now, or when the member closes. Logs an error if
+   * it fails. @returns `undefined` if there is nothing to wait for.
+   */
+  run(timeoutMs = Number.POSITIVE_INFINITY): Promise<void> | undefined {
+    const { host, replica } = this;
+    if (host.closed.aborted || replica.table.size === 0) return this.#running;
+    if (this.#through <= replica.writtenThrough) {
+      this.#through = replica.mint();
+      this.#startMs = host.clock.now();
+      this.#states.clear();
+    }
+    if (this.#awaited().length > 0) this.#running ??= this.#wait(host.clock.now() + timeoutMs);
+    return this.#running;
+  }
+
+  async #wait(untilMs: number): Promise<void> {
+    const { clock, closed } = this.host;
+    for (let ids = this.#awaited(); ids.length > 0 && !closed.aborted && clock.now() < untilMs; ids = this.#awaited()) {
+      for (const id of ids) if (!this.#inFlight.has(id)) void this.#ask(id);
+      await sleep(clock, POLL_MS, { signals: [closed], sleepers: this.#sleepers });
+    }
+    this.#running = undefined;
+    this.#report();
+  }
+
+  get #isSafe(): boolean {
+    return [...this.#states.values()].includes('has');
+  }
+
+  /** Members that are silent, or may still open the store, matter only while no other has the data. */
+  #awaited(): string[] {
+    const nowMs = this.host.clock.now();
+    const isSafe = this.#isSafe;
+    return this.replicas().filter((id) => {
+      const state = this.#states.get(id) ?? 'silent';
+      if (state === 'silent') return !isSafe || nowMs < this.#startMs + SILENT_MS;
+      return state === 'without' ? !isSafe && nowMs < (this.#starting.get(id) ?? nowMs) : state === 'lacks';
+    });
+  }
+
+  async #ask(id: string): Promise<void> {
+    const through = this.#through;
+    this.#inFlight.add(id);
+    if (!this.#states.has(id)) this.#states.set(id, 'silent');
+    const state = await this.#compare(id).catch(({ code }) => (code === 'ERR_NO_HANDLER' ? 'without' : undefined));
+    this.#inFlight.delete(id);
+    if (state && through === this.#through) this.#states.set(id, state);
+    if (this.#awaited().length === 0) for (const wake of this.#sleepers) wake();
+  }
+
+  async #compare(id: string): Promise<State> {
+    const { host, replica } = this;
+    // On a slow link, the request waits behind a page of cells.
+    const how = { timeoutMs: PULL_MS };
+    const response = await host.cluster.request(id, QUESTIONS.compare, replica.antiEntropy.comparison(id), how);
+    if (response === null) return 'without';
+    const { has } = replica.readHas(response);
+    const { p, z } = record(response);
+    if (z !== undefined) return 'leaves';
+    return p === undefined || (has.get(replica.vectors.writer) ?? 0) >= this.#through ? 'has' : 'lacks';
+  }
+
+  #report(): void {
+    const { host } = this;
+    const late = this.#awaited();
+    // A member that was declared dead may only be cut off from this one.
+    const isLost = (id: string) => !this.#isSafe && host.cluster.member(id)?.state === 'dead';
+    const lacking = [...this.#states].flatMap(([id, state]) =>
+      (state === 'lacks' || state === 'silent') && (late.includes(id) || isLost(id)) ? id : [],
+    );
+    if (lacking.length === 0) return;
+    const risk = this.#isSafe ? 'another replica has it' : 'what only this replica had in memory is lost';
+    const fix = "check the network, the store's options there, and the timeout of leave()";
+    host.log('error', `could not hand over its data to ${lacking.slice(0, 3).join(', ')}; ${risk}; ${fix}`);
+  }
+}
