@@ -105,6 +105,17 @@ export class Pilot {
     return next.map(nameOf);
   }
 
+  /** How many voters decide, as far as this member knows. While they change, it is the smaller number. */
+  get seats(): number {
+    const { voters, next = voters } = this.#latestView()?.configuration ?? { voters: [] };
+    return Math.min(voters.length, next.length);
+  }
+
+  /** Whether a member has said that it leaves. */
+  isLeaving(name: string): boolean {
+    return this.#peers.isLeaving(name);
+  }
+
   /** Why nothing is granted, including the wait after a recovery. */
   reason(nowMs: number): string | undefined {
     const waits = this.origin && nowMs < this.#holdUntilMs;
