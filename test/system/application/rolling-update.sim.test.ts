@@ -1,0 +1,223 @@
+/** Rolling updates of replicas that keep a store in memory. Each replica stops as soon as its successor is ready. */
+import { expect, test } from 'vitest';
+import { createElection } from '../../../src/modules/election/index.js';
+import type { StoreOptions } from '../../../src/modules/store/store.js';
+import { createStore, type Store } from '../../../src/modules/store/store.js';
+import { RUN_SEED } from '../../support/effort.js';
+import { Application, PORT, Server, sleep, TAG } from './application.js';
+import { crash, leave, pause } from './conditions.js';
+import { run } from './simulate.js';
+
+const NOTES = 250;
+const NOTE = 'x'.repeat(2000);
+/** The download of all notes takes about a second. */
+const BYTES_PER_S = 500_000;
+
+class Replica extends Server {
+  store!: Store;
+  /** The number of notes when `whenReady()` resolved. */
+  notesWhenReady: number | undefined;
+
+  get notes(): number {
+    return this.inspect(() => this.store.keys({ prefix: 'note' }).length);
+  }
+
+  get isReady(): boolean {
+    return this.store !== undefined && this.inspect(() => this.cluster.health().ready);
+  }
+
+  get complaints(): string {
+    return this.warnings.filter((text) => text.includes('store "')).join();
+  }
+}
+
+interface Start {
+  readonly bytesPerS?: number;
+  readonly openAfterMs?: number;
+  readonly store?: StoreOptions;
+  readonly join?: (own: Replica) => readonly Replica[];
+}
+
+class Service {
+  readonly app = new Application(RUN_SEED, { workloads: [] });
+
+  start({ bytesPerS = BYTES_PER_S, openAfterMs = 0, store = {}, join }: Start = {}): Replica {
+    const replica = new Replica(this.app, 'replica');
+    this.app.servers.push(replica);
+    replica.throttle(bytesPerS);
+    replica.spawn(async () => {
+      const seeds = join && { join: join(replica).map(({ ip }) => `${ip}:${PORT}`) };
+      replica.cluster = await this.app.createMember(replica, { tags: [TAG], logger: replica.logger, ...seeds });
+      if (openAfterMs > 0) await sleep(openAfterMs);
+      replica.store = await createStore(replica.cluster, store);
+      await replica.store.whenReady();
+      replica.notesWhenReady = replica.notes;
+    });
+    return replica;
+  }
+
+  /** Starts replicas that have all notes, and are past their start. */
+  async established(count: number, notes = NOTES): Promise<[Replica, ...Replica[]]> {
+    const all = Array.from({ length: count }, () => this.start()) as [Replica, ...Replica[]];
+    expect(await this.msUntil(() => all.every(({ isReady }) => isReady))).toBeLessThan(1000);
+    await all[0].run(() => {
+      for (let n = 0; n < notes; n++) all[0].store.set(`note ${n}`, NOTE);
+    });
+    await this.app.sleep(7000);
+    return all;
+  }
+
+  async msUntil(isDone: () => unknown): Promise<number> {
+    const startMs = this.app.nowMs;
+    while (!isDone()) await this.app.sleep(10);
+    return this.app.nowMs - startMs;
+  }
+
+  /** @returns how long it took. */
+  stop(...replicas: Replica[]): Promise<number> {
+    for (const replica of replicas) void leave(this.app, replica);
+    return this.msUntil(() => replicas.every(({ isRunning }) => !isRunning));
+  }
+}
+
+function scenario(name: string, play: (service: Service, app: Application) => Promise<void>): void {
+  test(name, async () => {
+    const service = new Service();
+    await run(service.app, () => play(service, service.app));
+  });
+}
+
+for (const count of [1, 2, 3]) {
+  for (const awaitsReadiness of [true, false]) {
+    const how = awaitsReadiness ? 'with' : 'without';
+    scenario(`updating ${count} replicas ${how} probes loses no data`, async (service) => {
+      const old = await service.established(count);
+      const written: string[] = [];
+      const write = (replica: Replica) =>
+        replica.repeat('write', 250, async () => {
+          const key = `${replica.name} ${replica.nowMs}`;
+          const confirmed = replica.store.set(key, 1, { acks: 'majority' });
+          written.push(key);
+          await confirmed;
+        });
+      for (const replica of old) replica.spawn(() => write(replica));
+      const fresh: Replica[] = [];
+      for (const replica of old) {
+        const next = service.start();
+        fresh.push(next);
+        await service.msUntil(() => (awaitsReadiness ? next.isReady : next.cluster?.status === 'connected'));
+        expect(next.notes === NOTES).toBe(awaitsReadiness);
+        next.spawn(() => write(next));
+        await service.stop(replica);
+      }
+      service.app.isStopping = true;
+      await service.app.sleep(1000);
+      expect(written.length).toBeGreaterThan(2);
+      for (const replica of fresh) {
+        expect(replica.notes).toBe(NOTES);
+        expect(replica.inspect(() => written.filter((key) => !replica.store.get(key)))).toEqual([]);
+      }
+      expect([...old, ...fresh].map(({ complaints }) => complaints).join('')).toBe('');
+    });
+  }
+}
+
+scenario('new replicas do not take each other for the source', async (service, app) => {
+  const [old] = await service.established(1);
+  void pause(app, old, 1500);
+  const fresh: Replica[] = [0, 1, 2].map(() => service.start({ join: () => [...fresh, old] }));
+  for (const replica of fresh) {
+    await service.msUntil(() => replica.isReady);
+    expect(replica.notes).toBe(NOTES);
+  }
+  await app.sleep(100);
+  expect(fresh.map(({ notesWhenReady }) => notesWhenReady)).toEqual([NOTES, NOTES, NOTES]);
+});
+
+scenario('whenReady() waits when the own seed responds first', async (service) => {
+  const [old] = await service.established(1);
+  const fresh = service.start({ join: (own) => [own, old] });
+  await service.msUntil(() => fresh.notesWhenReady !== undefined);
+  expect(fresh.notesWhenReady).toBe(NOTES);
+});
+
+scenario('a store that opens after the start leaves the member ready', async (service) => {
+  await service.established(1);
+  const fresh = service.start({ openAfterMs: 6000 });
+  await service.msUntil(() => fresh.store);
+  expect([fresh.isReady, fresh.notes < NOTES]).toEqual([true, true]);
+});
+
+scenario('a download that cannot finish delays readiness by 60 s', async (service, app) => {
+  const [old] = await service.established(1, 20);
+  const fresh = service.start({ store: { limits: { cellsMax: 10 } } });
+  await app.sleep(59_000);
+  expect(fresh.inspect(() => fresh.cluster.health())).toMatchObject({
+    ready: false,
+    reasons: [expect.stringContaining(`downloading its data from ${old.cluster.id}`)],
+  });
+  await app.sleep(2000);
+  expect(fresh.isReady).toBe(true);
+  expect(fresh.complaints).toMatch(/downloading .*limits.* ready anyway/);
+  expect(await service.stop(old)).toBeLessThan(26_500);
+  expect(old.complaints).toContain(`could not hand over its data to ${fresh.cluster.id}`);
+});
+
+scenario('a download finishes at 128 kbit/s', async (service) => {
+  await service.established(1, 150);
+  const fresh = service.start({ bytesPerS: 16_000 });
+  await service.msUntil(() => fresh.isReady);
+  expect(fresh.notes).toBe(150);
+});
+
+scenario('replicas that all stop neither wait nor log', async (service) => {
+  const all = await service.established(3);
+  expect(await service.stop(...all)).toBeLessThan(1000);
+  expect(all.map(({ complaints }) => complaints).join('')).toBe('');
+});
+
+scenario('replicas that stop together wait for one that opens late', async (service) => {
+  const old = await service.established(2);
+  const fresh = service.start({ openAfterMs: 2000 });
+  await service.msUntil(() => fresh.cluster?.status === 'connected');
+  await service.stop(...old);
+  await service.msUntil(() => fresh.store);
+  expect(fresh.notes).toBe(NOTES);
+});
+
+scenario('store.close() lets a running download finish', async (service) => {
+  const [old] = await service.established(1);
+  const fresh = service.start();
+  await service.msUntil(() => fresh.store && fresh.notes > 0);
+  await old.run(() => old.store.close());
+  expect(fresh.notes).toBe(NOTES);
+});
+
+scenario('a replica that leaves while cut off logs an error', async (service, app) => {
+  const [one] = await service.established(2, 1);
+  app.world.partitions.add(new Set([one]));
+  await one.run(() => one.store.set('last', 1));
+  await service.stop(one);
+  expect(one.complaints).toMatch(/could not hand over .* is lost/);
+});
+
+scenario('three ready replicas survive the crash of the first', async (service, app) => {
+  const elect = async (replica: Replica) => {
+    let election!: Awaited<ReturnType<typeof createElection>>;
+    await service.msUntil(() => replica.store);
+    await replica.run(async () => {
+      election = await createElection(replica.cluster, { name: 'jobs', voters: { tag: TAG, expect: 1 } });
+    });
+    return () => replica.inspect(() => election.isLeader());
+  };
+  const [first] = await service.established(1, 0);
+  await elect(first);
+  await app.sleep(15_000);
+  const fresh = [service.start(), service.start()];
+  const leads = await Promise.all(fresh.map(elect));
+  await app.sleep(6000);
+  expect([first, ...fresh].map(({ isReady }) => isReady)).toEqual([true, false, false]);
+  expect(await service.msUntil(() => fresh.some(({ isReady }) => isReady))).toBeLessThan(8000);
+  crash(app, first);
+  expect(await service.msUntil(() => leads.some((isLeader) => isLeader()))).toBeLessThan(10_000);
+});
