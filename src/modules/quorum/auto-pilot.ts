@@ -28,6 +28,8 @@ const SETTLE = 2;
 const LEAVE_MAX = 5;
 /** In leases: how long an operator's confirmation holds. Source: guess, many attempts. */
 export const CONFIRMED = 5;
+/** In leases: a missing first quorum is logged after this long. Source: guess, above an ordinary start of all replicas. */
+const UNFOUNDED = 7;
 /** Source: the most grants that one command of the locks can cause. */
 const TOKENS_PER_ENTRY = 1000;
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -590,7 +592,7 @@ export class Pilot {
     if (!origin) {
       const why = isCandidate ? this.#rollCall.problem : `no member with the tag "${tag}" reports one`;
       this.problem = `no quorum has been founded yet: ${why}`;
-      if (waitedMs < LOST * leaseMs || nowMs < this.#warnAtMs) return;
+      if (waitedMs < UNFOUNDED * leaseMs || nowMs < this.#warnAtMs) return;
       this.#warnAtMs = nowMs + 150 * leaseMs;
       this.#log('warn', this.problem);
       return;
