@@ -3,11 +3,11 @@
  * network that loses, delays and cuts. Safety is checked after every input.
  */
 import { LockTable } from '../../../src/modules/lock/table.js';
-import type { Ask, PilotEffect, PilotInput } from '../../../src/modules/quorum/auto-effects.js';
-import { Pilot } from '../../../src/modules/quorum/auto-pilot.js';
-import { planRecovery } from '../../../src/modules/quorum/auto-recovery.js';
-import type { Listing } from '../../../src/modules/quorum/auto-roll-call.js';
-import type { Reply } from '../../../src/modules/quorum/auto-status.js';
+import type { Ask, PilotEffect, PilotInput } from '../../../src/modules/quorum/auto/effects.js';
+import { Pilot } from '../../../src/modules/quorum/auto/pilot.js';
+import { planRecovery } from '../../../src/modules/quorum/auto/recovery.js';
+import type { Listing } from '../../../src/modules/quorum/auto/roll-call.js';
+import type { Reply } from '../../../src/modules/quorum/auto/status.js';
 import type { ReplicaEffect, ReplicaInput } from '../../../src/modules/quorum/input.js';
 import { nameOf } from '../../../src/modules/quorum/log.js';
 import type { SavedState } from '../../../src/modules/quorum/messages.js';

@@ -1,8 +1,8 @@
 /** The pilot's diagnosis of a lost majority, at a replica that is catching up. */
 import { expect, test } from 'vitest';
-import type { Ask } from '../../../src/modules/quorum/auto-effects.js';
-import { Pilot } from '../../../src/modules/quorum/auto-pilot.js';
-import { Replica } from '../../../src/modules/quorum/replica.js';
+import type { Ask } from '../../../../src/modules/quorum/auto/effects.js';
+import { Pilot } from '../../../../src/modules/quorum/auto/pilot.js';
+import { Replica } from '../../../../src/modules/quorum/replica.js';
 
 const LEASE_MS = 1000;
 

@@ -2,9 +2,10 @@
  * What a member can prove about voters that are gone. Silence is never proof.
  * docs/internals/decisions/voters.md has the assumptions of each proof.
  */
-import type { Listing } from './auto-roll-call.js';
-import { bootOf, socketOf } from './auto-status.js';
-import { nameOf } from './log.js';
+
+import { nameOf } from '../log.js';
+import type { Listing } from './roll-call.js';
+import { bootOf, socketOf } from './status.js';
 
 /** How long a lookup of `join` may omit a new replica. Source: the default TTL of CoreDNS in Kubernetes. */
 export const DNS_LAG_MS = 30_000;

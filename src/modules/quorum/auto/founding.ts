@@ -1,5 +1,5 @@
 /** When a member may found the first quorum. */
-import type { Purpose } from './auto-roll-call.js';
+import type { Purpose } from './roll-call.js';
 
 export interface FoundingOptions {
   /** This member's id. */

@@ -5,7 +5,7 @@
  * lookup contains the other one, and the lower member id goes on. An attempt needs two passes with the
  * same processes: they then all ran at the second lookup, so no quorum moved to a process that was missed.
  */
-import type { Reply, Status } from './auto-status.js';
+import type { Reply, Status } from './status.js';
 
 /** The members behind `join`, and its addresses at which none has responded. */
 export interface Listing {

@@ -1,8 +1,8 @@
 /** Evidence that looks like proof of a stopped voter, and is not. */
 import { expect, test } from 'vitest';
-import { Proofs } from '../../../src/modules/quorum/auto-proofs.js';
-import { recovering } from '../../../src/modules/quorum/auto-recovery.js';
-import type { Status } from '../../../src/modules/quorum/auto-status.js';
+import { Proofs } from '../../../../src/modules/quorum/auto/proofs.js';
+import { recovering } from '../../../../src/modules/quorum/auto/recovery.js';
+import type { Status } from '../../../../src/modules/quorum/auto/status.js';
 
 const VOTER = 'a#second@socket.0';
 

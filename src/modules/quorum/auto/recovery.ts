@@ -1,9 +1,10 @@
 /** Pure decisions about a lost majority: where the quorum is recovered, and when that needs no operator. */
-import { type FoundingOptions, UNLISTED_FIX } from './auto-founding.js';
-import { DNS_LAG_MS, type Proofs } from './auto-proofs.js';
-import type { Purpose } from './auto-roll-call.js';
-import { bootOf, isLater, type Origin, outranks, replicaId, type Status, socketOf, type View } from './auto-status.js';
-import { isQuorum, nameOf } from './log.js';
+
+import { isQuorum, nameOf } from '../log.js';
+import { type FoundingOptions, UNLISTED_FIX } from './founding.js';
+import { DNS_LAG_MS, type Proofs } from './proofs.js';
+import type { Purpose } from './roll-call.js';
+import { bootOf, isLater, type Origin, outranks, replicaId, type Status, socketOf, type View } from './status.js';
 
 /** The order to replace a quorum that has lost its majority. */
 export interface Recovery {

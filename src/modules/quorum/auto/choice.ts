@@ -1,5 +1,5 @@
 /** Chooses the voters among the replicas. A new process may belong to a release that is about to crash. */
-import { nameOf } from './log.js';
+import { nameOf } from '../log.js';
 
 /** Source: Chubby, etcd and Consul advise five. */
 export const VOTERS_MAX = 5;

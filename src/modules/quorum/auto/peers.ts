@@ -1,8 +1,9 @@
 /** The latest statuses of the other members of a quorum with automatic voters, and the voters that follow from them. */
-import { type Candidate, chooseVoters, startUpMs } from './auto-choice.js';
-import { isLater, type Origin, replicaId, type Status, type View } from './auto-status.js';
-import { type Configuration, isQuorum, nameOf, votersOf } from './log.js';
-import type { Replica } from './replica.js';
+
+import { type Configuration, isQuorum, nameOf, votersOf } from '../log.js';
+import type { Replica } from '../replica.js';
+import { type Candidate, chooseVoters, startUpMs } from './choice.js';
+import { isLater, type Origin, replicaId, type Status, type View } from './status.js';
 
 /** In leases: a member that was not heard for this long is absent. Source: guess, above two polls. */
 const ABSENT = 2.5;

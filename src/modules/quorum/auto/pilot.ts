@@ -6,19 +6,20 @@
  * recovered. It then grows by joint consensus.
  * @source Consul's bootstrap_expect and autopilot; Akka Cluster Bootstrap
  */
-import { startUpMs, VOTERS_MAX } from './auto-choice.js';
-import type { Ask, PilotEffect, PilotInput, PilotOptions } from './auto-effects.js';
-import { type Found, founding } from './auto-founding.js';
-import { PeerStatuses } from './auto-peers.js';
-import { Proofs } from './auto-proofs.js';
-import { type Recover, type Recovery, recovering } from './auto-recovery.js';
-import { RollCall, type RollCallEffect, type Survey } from './auto-roll-call.js';
-import { isLater, type Origin, outranks, type Reply, replicaId, type Status, type View } from './auto-status.js';
-import { SKEW_MS, termAt } from './clock.js';
-import type { ReplicaInput } from './input.js';
-import { type Configuration, nameOf, votersOf } from './log.js';
-import type { SavedState } from './messages.js';
-import type { Replica } from './replica.js';
+
+import { SKEW_MS, termAt } from '../clock.js';
+import type { ReplicaInput } from '../input.js';
+import { type Configuration, nameOf, votersOf } from '../log.js';
+import type { SavedState } from '../messages.js';
+import type { Replica } from '../replica.js';
+import { startUpMs, VOTERS_MAX } from './choice.js';
+import type { Ask, PilotEffect, PilotInput, PilotOptions } from './effects.js';
+import { type Found, founding } from './founding.js';
+import { PeerStatuses } from './peers.js';
+import { Proofs } from './proofs.js';
+import { type Recover, type Recovery, recovering } from './recovery.js';
+import { RollCall, type RollCallEffect, type Survey } from './roll-call.js';
+import { isLater, type Origin, outranks, type Reply, replicaId, type Status, type View } from './status.js';
 
 /** In leases: a majority counts as lost after this long without a leader. Source: an election takes up to three. */
 const LOST = 3;

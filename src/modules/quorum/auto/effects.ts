@@ -1,11 +1,12 @@
 /** The options, inputs and effects of the pilot of automatic voters. */
-import type { FoundingOptions } from './auto-founding.js';
-import type { Recovery } from './auto-recovery.js';
-import type { Survey } from './auto-roll-call.js';
-import type { Reply, Status } from './auto-status.js';
-import type { ReplicaInput } from './input.js';
-import type { SavedState } from './messages.js';
-import type { Replica } from './replica.js';
+
+import type { ReplicaInput } from '../input.js';
+import type { SavedState } from '../messages.js';
+import type { Replica } from '../replica.js';
+import type { FoundingOptions } from './founding.js';
+import type { Recovery } from './recovery.js';
+import type { Survey } from './roll-call.js';
+import type { Reply, Status } from './status.js';
 
 export interface PilotOptions extends FoundingOptions {
   readonly boot: string;

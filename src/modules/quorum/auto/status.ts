@@ -1,6 +1,16 @@
 /** The status that members of a quorum with automatic voters exchange, and its check. */
-import type { Configuration } from './log.js';
-import { fits, isConfiguration, isCount, isFlag, isList, isOptional, isText, isTime, type Reader } from './messages.js';
+import type { Configuration } from '../log.js';
+import {
+  fits,
+  isConfiguration,
+  isCount,
+  isFlag,
+  isList,
+  isOptional,
+  isText,
+  isTime,
+  type Reader,
+} from '../messages.js';
 
 /** Identifies one quorum among all that were founded or recovered under a name. */
 export interface Origin {
