@@ -1,6 +1,7 @@
 /**
  * Automatic voters at one member, as a pure state machine beside its replica. It finds or founds the
- * quorum, tells a leading replica who should vote, and decides when a leaving member may exit.
+ * quorum, and follows its leader. `steering.ts` changes the voters, `rivals.ts` chooses between two quorums,
+ * `diagnosis.ts` finds a lost majority, and `leaving.ts` decides when a leaving member may exit.
  *
  * A quorum always starts with one voter and a snapshot, both when it is founded and when it is
  * recovered. It then grows by joint consensus.
@@ -13,110 +14,103 @@ import { type Configuration, nameOf, votersOf } from '../log.js';
 import type { SavedState } from '../messages.js';
 import type { Replica } from '../replica.js';
 import { startUpMs, VOTERS_MAX } from './choice.js';
+import { LOST, NEVER, SETTLE } from './context.js';
+import { Diagnosis } from './diagnosis.js';
 import type { Ask, PilotEffect, PilotInput, PilotOptions } from './effects.js';
 import { type Found, founding } from './founding.js';
+import { tryToLeave } from './leaving.js';
 import { PeerStatuses } from './peers.js';
 import { Proofs } from './proofs.js';
 import { type Recover, type Recovery, recovering } from './recovery.js';
+import { Rivals } from './rivals.js';
 import { RollCall, type RollCallEffect, type Survey } from './roll-call.js';
 import { isLater, type Origin, outranks, type Reply, replicaId, type Status, type View } from './status.js';
+import { Steering } from './steering.js';
 
-/** In leases: a majority counts as lost after this long without a leader. Source: an election takes up to three. */
-const LOST = 3;
-/** In leases: how long a founder waits for its first voters, and the last voter for a successor. Source: guess. */
-const SETTLE = 2;
-/** In leases: the longest leave. Platforms kill a process after 10 s or more, which is five default leases. */
-const LEAVE_MAX = 5;
 /** In leases: how long an operator's confirmation holds. Source: guess, many attempts. */
 export const CONFIRMED = 5;
-/** In leases: a missing first quorum is logged after this long. Source: guess, above an ordinary start of all replicas. */
-const UNFOUNDED = 7;
 /** Source: the most grants that one command of the locks can cause. */
 const TOKENS_PER_ENTRY = 1000;
-const NEVER = Number.NEGATIVE_INFINITY;
 
 export class Pilot {
   origin: Origin | undefined;
   /** The latest leader that is known, which may not be serving yet. */
   leader: string | undefined;
-  /** Why nothing is granted, and the way out. */
-  problem: string | undefined;
   wakeAtMs = NEVER;
-  readonly #rollCall: RollCall<Found | Recover>;
-  readonly #proofs = new Proofs();
+  readonly rollCall: RollCall<Found | Recover>;
+  readonly proofs = new Proofs();
   readonly #startMs: number;
   /** Changes when this member gives up a quorum. If it returns there, it has forgotten its votes. */
-  #boot: string;
+  boot: string;
   #switches = 0;
-  /** The ids of the voters that do not respond, while the majority is lost. */
-  #missing: readonly string[] | undefined;
   /** The longest lease of another member, and when it was last reported. */
   #longest = { ms: 0, atMs: NEVER };
-  #founders: readonly string[] = [];
-  /** When there were last three voters or more. */
-  #threeAtMs = NEVER;
   #lookUpAtMs = NEVER;
   #confirmedUntilMs = NEVER;
   #drains = false;
-  readonly #peers: PeerStatuses;
+  readonly peers: PeerStatuses;
   /** The members with a request in flight, except for a roll call. */
-  readonly #asking = new Set<string>();
-  /** The quorums whose meeting was logged. */
-  #rivals: string[] = [];
+  readonly asking = new Set<string>();
   #view: View | undefined;
   /** The leader, while it is in the member list. When it disappears, the next one is looked for at once. */
   #listedLeader: string | undefined;
   #term = 0;
   #floor = 0;
-  #ended: string | undefined;
+  ended: string | undefined;
   /** How often this member has told a founder that it knows no quorum. */
   #promises = 0;
   #holdUntilMs = NEVER;
-  #settleUntilMs = NEVER;
   /** When a leader was last heard, or else when this member began to wait for one. */
-  #ledAtMs: number;
+  ledAtMs: number;
   /** When another member last led. Replicas that only it knew need time to find its successor. */
-  #followedAtMs = NEVER;
-  #polledAtMs = NEVER;
+  followedAtMs = NEVER;
+  polledAtMs = NEVER;
   #polls: number;
-  #steered = { key: '', atMs: NEVER };
-  #askedAllAtMs = NEVER;
   #leavingAtMs: number | undefined;
-  #hasLeft = false;
-  #warnAtMs = NEVER;
+  hasLeft = false;
   /** The replica is being replaced by an effect of this input. */
   #isReplacing = false;
   /** A replica that has not started yet. The start is repeated if the application's `restore` throws. */
   #starting: { id: string; saved: SavedState | undefined; atMs: number } | undefined;
   #effects: PilotEffect[] = [];
+  readonly #diagnosis: Diagnosis = new Diagnosis(this);
+  readonly #rivals: Rivals = new Rivals(this);
+  readonly #steering: Steering = new Steering(this);
 
   constructor(
-    private readonly options: PilotOptions,
-    private nowMs: number,
+    readonly options: PilotOptions,
+    public nowMs: number,
   ) {
-    this.#rollCall = new RollCall(options.name, options.hasSeeds);
-    this.#boot = options.boot;
+    this.rollCall = new RollCall(options.name, options.hasSeeds);
+    this.boot = options.boot;
     this.#startMs = nowMs;
-    this.#peers = new PeerStatuses(options.leaseMs);
-    this.#ledAtMs = nowMs;
+    this.peers = new PeerStatuses(options.leaseMs);
+    this.ledAtMs = nowMs;
     this.#polls = Math.floor(options.random() * 2 ** 16);
+  }
+
+  get problem(): string | undefined {
+    return this.#diagnosis.problem;
+  }
+
+  get missing(): readonly string[] | undefined {
+    return this.#diagnosis.missing;
+  }
+
+  get isStartingReplica(): boolean {
+    return this.#starting !== undefined;
   }
 
   /** The names of the voters, as far as this member knows. */
   get voters(): readonly string[] {
-    const { voters, next = voters } = this.#latestView()?.configuration ?? { voters: [] };
+    const { voters, next = voters } = this.latestView()?.configuration ?? { voters: [] };
     return next.map(nameOf);
   }
 
   /** How many voters decide, as far as this member knows. While they change, it is the smaller number. */
   get seats(): number {
-    const { voters, next = voters } = this.#latestView()?.configuration ?? { voters: [] };
+    const { voters, next = voters } = this.latestView()?.configuration ?? { voters: [] };
     return Math.min(voters.length, next.length);
-  }
-
-  /** Whether a member has said that it leaves. */
-  isLeaving(name: string): boolean {
-    return this.#peers.isLeaving(name);
   }
 
   /** Why nothing is granted, including the wait after a recovery. */
@@ -140,7 +134,7 @@ export class Pilot {
     return log?.lastIndex ? { term: log.lastTerm, index: log.lastIndex, configuration: log.configuration } : undefined;
   }
 
-  #latestView(): View | undefined {
+  latestView(): View | undefined {
     const own = this.#ownView();
     return isLater(this.#view, own) ? this.#view : own;
   }
@@ -151,36 +145,36 @@ export class Pilot {
     const replica = this.options.replica();
     const leaves = this.#leavingAtMs !== undefined;
     const role = leaves || this.#drains ? 'leaving' : 'candidate';
-    const { gone } = this.#proofs;
+    const { gone } = this.proofs;
     return {
-      boot: this.#boot,
+      boot: this.boot,
       role: isCandidate ? role : 'client',
       eligible: replica?.eligible ?? true,
       origin: this.origin,
-      ended: this.#ended,
-      founding: this.#rollCall.excludes && (!ask || ask.pass !== undefined),
+      ended: this.ended,
+      founding: this.rollCall.excludes && (!ask || ask.pass !== undefined),
       holdMs: Math.max(0, this.#holdUntilMs - nowMs),
       longestMs: Math.max(longestMs(), this.#longest.ms),
       floor: this.#floor,
       term: replica?.term ?? 0,
       leader: replica?.leader ? name : replica?.following && nameOf(replica.following.id),
       own: this.#ownView(),
-      view: this.#latestView(),
+      view: this.latestView(),
       needs: replica?.leader?.needs,
       ageMs: Math.max(0, Math.floor(nowMs - this.#startMs)),
       grantsMs: longestMs(),
       ...(isCandidate && this.#drains && !leaves && { drains: true }),
-      ...(this.#missing && { lost: true }),
+      ...(this.missing && { lost: true }),
       ...(recovers && { recovers }),
       ...(gone.length > 0 && { gone }),
     };
   }
 
   handle(input: PilotInput, nowMs: number): PilotEffect[] {
-    if (this.#hasLeft) return [];
+    if (this.hasLeft) return [];
     this.nowMs = nowMs;
     // A process that was paused has heard nobody, which says nothing about the others.
-    if (nowMs > this.wakeAtMs + this.options.leaseMs && this.problem === undefined) this.#ledAtMs = nowMs;
+    if (nowMs > this.wakeAtMs + this.options.leaseMs && this.problem === undefined) this.ledAtMs = nowMs;
     this.#effects = [];
     this.#isReplacing = false;
     if (input.type === 'request') this.#requested(input.from, input.status);
@@ -188,40 +182,40 @@ export class Pilot {
     else if (input.type === 'surveyed') this.#surveyed(input.pass, input.survey);
     else if (input.type === 'recover') this.#recover(input.recovery, 'an operator has confirmed that they are stopped');
     else if (input.type === 'confirm') this.#confirmedUntilMs = nowMs + CONFIRMED * this.options.leaseMs;
-    else if (input.type === 'member-left') this.#proofs.left(input.name, this.#peers.bootOf(input.name), input.address);
+    else if (input.type === 'member-left') this.proofs.left(input.name, this.peers.bootOf(input.name), input.address);
     else if (input.type === 'drain') this.#beginDrain();
     else if (input.type === 'leave') this.#beginLeave();
-    if (!this.#isReplacing && !this.#hasLeft) this.#proceed();
+    if (!this.#isReplacing && !this.hasLeft) this.#proceed();
     if (this.#isReplacing) this.wakeAtMs = nowMs;
-    if (this.#hasLeft) this.wakeAtMs = Number.POSITIVE_INFINITY;
+    if (this.hasLeft) this.wakeAtMs = Number.POSITIVE_INFINITY;
     return this.#effects;
   }
 
-  #log(level: 'info' | 'warn' | 'error', text: string): void {
+  log(level: 'info' | 'warn' | 'error', text: string): void {
     this.#effects.push({ type: 'log', level, text });
   }
 
-  #input(input: ReplicaInput): void {
+  input(input: ReplicaInput): void {
     this.#effects.push({ type: 'input', input });
   }
 
-  #ask(to: string | undefined, pass?: number): void {
-    if (to === undefined || to === this.options.name || (pass === undefined && this.#asking.has(to))) return;
-    if (pass === undefined) this.#asking.add(to);
+  ask(to: string | undefined, pass?: number): void {
+    if (to === undefined || to === this.options.name || (pass === undefined && this.asking.has(to))) return;
+    if (pass === undefined) this.asking.add(to);
     const leaving = this.#leavingAtMs !== undefined;
     this.#effects.push({ type: 'ask', to, atMs: this.nowMs, pass, promises: this.#promises, leaving });
   }
 
   #run(effects: readonly RollCallEffect<Found | Recover>[]): void {
     for (const effect of effects) {
-      if (effect.type === 'ask') this.#ask(effect.to, effect.pass);
+      if (effect.type === 'ask') this.ask(effect.to, effect.pass);
       else if (effect.type === 'survey') this.#effects.push(effect);
       else if (effect.type === 'recover') this.#recover(effect.recovery, effect.because);
       else {
         this.#begin(undefined, termAt(this.options.wallMs()));
-        this.#founders = effect.founders;
-        this.#settleUntilMs = this.nowMs + SETTLE * this.options.leaseMs;
-        this.#log('info', 'this member has founded the quorum');
+        this.#steering.founders = effect.founders;
+        this.#steering.settleUntilMs = this.nowMs + SETTLE * this.options.leaseMs;
+        this.log('info', 'this member has founded the quorum');
       }
     }
   }
@@ -229,60 +223,47 @@ export class Pilot {
   #surveyed(pass: number | undefined, survey: Survey): void {
     const { name, tagged, leaseMs } = this.options;
     if (pass === undefined) this.#lookUpAtMs = this.nowMs + leaseMs;
-    if ('members' in survey) this.#proofs.lookedUp(survey, this.#isLed ? [name, ...tagged()] : [], this.nowMs);
-    this.#run(this.#rollCall.surveyed(pass, survey, this.nowMs));
+    if ('members' in survey) this.proofs.lookedUp(survey, this.#isLed ? [name, ...tagged()] : [], this.nowMs);
+    this.#run(this.rollCall.surveyed(pass, survey, this.nowMs));
   }
 
   get #isLed(): boolean {
-    return this.leader !== undefined && this.nowMs - this.#ledAtMs < LOST * this.options.leaseMs;
+    return this.leader !== undefined && this.nowMs - this.ledAtMs < LOST * this.options.leaseMs;
   }
 
   #requested(from: string, status: Status): void {
     this.#heard(from, status);
     if (status.founding) {
       if (!this.origin) this.#promises++;
-      this.#rollCall.challenged(from, this.nowMs);
+      this.rollCall.challenged(from, this.nowMs);
     }
     // A request may be old. Only a response shows that its quorum still exists, or that its process runs.
-    if (this.#follows(status, status.leader === from, false) || this.#proofs.sharingSocket(status.boot).length > 0)
-      this.#ask(from);
-    else if (this.#follows(status, true, false)) this.#ask(status.leader);
-  }
-
-  /**
-   * Whether this member should take the quorum of another member in place of its own.
-   * @param leads - the other member is the leader there. A follower may remember a leader that is gone.
-   */
-  #follows({ origin, role, leader }: Status, leads: boolean, isRollCall: boolean): boolean {
-    if (!origin || origin.id === this.#ended || origin.id === this.origin?.id) return false;
-    // A client may remember a quorum whose replicas are all gone. It counts only if `join` resolves to it.
-    if (role === 'client') return isRollCall && !this.origin;
-    if (!this.origin) return true;
-    const isLost = this.#missing !== undefined;
-    const ranksHigher = outranks(origin, this.origin);
-    if (!this.options.isCandidate)
-      return this.leader === undefined ? ranksHigher || leader !== undefined : ranksHigher && leads;
-    return leads ? ranksHigher || isLost : ranksHigher && isLost;
+    if (
+      this.#rivals.follows(status, status.leader === from, false) ||
+      this.proofs.sharingSocket(status.boot).length > 0
+    )
+      this.ask(from);
+    else if (this.#rivals.follows(status, true, false)) this.ask(status.leader);
   }
 
   #replied({ to, atMs, pass, promises, leaving }: Ask, reply: Reply): void {
     if (typeof reply !== 'string') {
       this.#heard(to, reply);
-      this.#proofs.ran(reply.boot, atMs);
+      this.proofs.ran(reply.boot, atMs);
     }
-    if (pass === undefined) this.#asking.delete(to);
-    else this.#run(this.#rollCall.answered(pass, to, reply, this.nowMs));
+    if (pass === undefined) this.asking.delete(to);
+    else this.#run(this.rollCall.answered(pass, to, reply, this.nowMs));
     if (typeof reply === 'string') {
-      if (!this.options.tagged().includes(to)) this.#peers.forget(to);
+      if (!this.options.tagged().includes(to)) this.peers.forget(to);
       if (to === this.leader) this.leader = undefined;
       return;
     }
-    if (reply.origin && this.#follows(reply, reply.leader === to, pass !== undefined)) {
+    if (reply.origin && this.#rivals.follows(reply, reply.leader === to, pass !== undefined)) {
       // The quorum of a leaving member may end. Only its leader would wait for this member.
-      if (!this.origin && reply.role === 'leaving' && reply.leader !== to) this.#ask(reply.leader);
+      if (!this.origin && reply.role === 'leaving' && reply.leader !== to) this.ask(reply.leader);
       // A founder may rely on what this member has told it since the request was sent.
       else if (this.origin || promises === this.#promises) this.#adopt(reply.origin, reply);
-    } else if (this.#follows(reply, true, false)) this.#ask(reply.leader);
+    } else if (this.#rivals.follows(reply, true, false)) this.ask(reply.leader);
     if (!this.origin || reply.origin?.id !== this.origin.id || reply.term < this.#term) {
       if (to === this.leader) this.leader = undefined;
       return;
@@ -290,23 +271,23 @@ export class Pilot {
     this.#term = reply.term;
     if (reply.leader === to) {
       this.leader = to;
-      this.#ledAtMs = this.nowMs;
+      this.ledAtMs = this.nowMs;
     } else {
       if (to === this.leader) this.leader = undefined;
-      if (reply.leader !== this.leader) this.#ask(reply.leader);
+      if (reply.leader !== this.leader) this.ask(reply.leader);
     }
     const replica = this.options.replica();
     if (!leaving || !replica || this.#isReplacing || reply.term < replica.term) return;
-    if (reply.needs && !reply.needs.includes(replica.id)) this.#exit([]);
+    if (reply.needs && !reply.needs.includes(replica.id)) this.exit([]);
   }
 
   /** Takes what counts equally from requests and responses. */
   #heard(from: string, status: Status): void {
     const { origin } = this;
     const isReplica = this.options.isCandidate && status.role !== 'client';
-    this.#peers.heard(from, status, this.nowMs);
+    this.peers.heard(from, status, this.nowMs);
     if (origin && status.ended === origin.id) {
-      this.#end();
+      this.end();
       // Locks of that quorum may still be held here.
       this.#holdUntilMs = this.nowMs + Math.max(this.options.longestMs(), this.#longest.ms);
     } else if (origin && status.origin?.id === origin.id) {
@@ -315,10 +296,10 @@ export class Pilot {
       this.#noteLongest(status);
       if (status.gone) {
         this.#trackVoters(origin);
-        this.#proofs.reported(status.gone);
+        this.proofs.reported(status.gone);
       }
-    } else if (origin && status.origin && status.origin.id !== this.#ended && isReplica)
-      this.#met(origin, status.origin, from, status);
+    } else if (origin && status.origin && status.origin.id !== this.ended && isReplica)
+      this.#rivals.met(origin, status.origin, from, status);
   }
 
   /** A recovery must also wait out the leases of voters with other options, which may all be gone by then. */
@@ -331,43 +312,25 @@ export class Pilot {
   }
 
   #trackVoters(origin: Origin): void {
-    const known = [this.#latestView()?.configuration, this.#isLed ? undefined : this.#electorate(origin)];
-    this.#proofs.track(
+    const known = [this.latestView()?.configuration, this.#isLed ? undefined : this.electorate(origin)];
+    this.proofs.track(
       known.flatMap((one) => (one ? votersOf(one) : [])),
       this.nowMs,
     );
-    this.#proofs.ran(this.#boot, this.nowMs);
-  }
-
-  /** Logs that two quorums have met, unless one is the recovery of the other, which has no leader. */
-  #met(ours: Origin, theirs: Origin, from: string, status: Status): void {
-    const isLost = this.#missing !== undefined;
-    const stops = isLost === (status.lost === true) ? outranks(theirs, ours) : isLost;
-    const isLed = stops ? this.options.replica()?.leader !== undefined : status.leader === from;
-    const isRecovery = ours.root === theirs.root && ours.generation !== theirs.generation;
-    if ((isRecovery && !isLed) || this.#rivals.includes(theirs.id)) return;
-    this.#rivals = [theirs.id, ...this.#rivals.slice(0, 15)];
-    const outcome = stops ? 'This one stops, discards its state and joins the other' : 'The other one stops';
-    const cause = isRecovery
-      ? 'it was recovered while the missing voters were running'
-      : 'check that join resolves to every running replica';
-    this.#log(
-      'error',
-      `member ${from} belongs to a second quorum of this name, so there may have been two leaders. ${outcome}. Cause: ${cause}`,
-    );
+    this.proofs.ran(this.boot, this.nowMs);
   }
 
   #enter(origin: Origin | undefined, saved?: SavedState): void {
     const { name, isCandidate } = this.options;
     this.origin = origin;
-    this.leader = this.#view = this.#missing = undefined;
-    this.#founders = [];
-    this.#proofs.track([], this.nowMs);
+    this.leader = this.#view = this.#diagnosis.missing = undefined;
+    this.#steering.founders = [];
+    this.proofs.track([], this.nowMs);
     this.#term = 0;
-    this.#ledAtMs = this.nowMs;
-    this.#polledAtMs = NEVER;
-    this.#rollCall.abort('the first attempt is in progress', this.nowMs);
-    this.#replace(origin && isCandidate ? replicaId(name, this.#boot, origin) : undefined, saved);
+    this.ledAtMs = this.nowMs;
+    this.polledAtMs = NEVER;
+    this.rollCall.abort('the first attempt is in progress', this.nowMs);
+    this.#replace(origin && isCandidate ? replicaId(name, this.boot, origin) : undefined, saved);
   }
 
   #replace(id: string | undefined, saved: SavedState | undefined): void {
@@ -376,21 +339,21 @@ export class Pilot {
     this.#effects.push({ type: 'replace', id, saved });
   }
 
-  #end(): void {
-    this.#ended = this.origin?.id;
+  end(): void {
+    this.ended = this.origin?.id;
     this.#enter(undefined);
   }
 
   #adopt(origin: Origin, { holdMs, floor, view, longestMs }: Status): void {
-    const { term = 0, index = 0 } = this.#latestView() ?? {};
+    const { term = 0, index = 0 } = this.latestView() ?? {};
     const highest = Math.max(this.#term, term) + TOKENS_PER_ENTRY * index;
-    const isBelow = this.#missing !== undefined && highest < origin.since;
+    const isBelow = this.missing !== undefined && highest < origin.since;
     const hadTokens = this.options.isCandidate && this.origin !== undefined && floor <= this.#term && !isBelow;
     const isRecovery = this.origin?.root === origin.root && this.origin.generation < origin.generation;
     // The tokens of the quorum that stops must not be above those that follow.
     const above = Math.max(this.#term + 1, termAt(this.options.wallMs() + SKEW_MS));
     this.#floor = hadTokens && !isRecovery ? above : floor;
-    if (this.origin) this.#boot = `${++this.#switches}-${this.options.boot}`;
+    if (this.origin) this.boot = `${++this.#switches}-${this.options.boot}`;
     this.#enter(origin);
     this.#view = view;
     if (longestMs > this.#longest.ms) this.#longest = { ms: longestMs, atMs: this.nowMs };
@@ -400,7 +363,7 @@ export class Pilot {
   /** Starts a quorum whose only voter is this member, with its log if it has one. */
   #begin(previous: Origin | undefined, term: number): void {
     const { name, snapshot: state } = this.options;
-    const boot = this.#boot;
+    const boot = this.boot;
     const generation = previous ? previous.generation + 1 : 0;
     const unique = `${name}#${boot}.${term.toString(36)}`;
     const origin = { id: unique, root: previous?.root ?? unique, generation, since: term };
@@ -413,7 +376,7 @@ export class Pilot {
       : { snapshot: { index: 1, term, configuration, state: state() }, entries: [] };
     this.#enter(origin, { id, term, ...start });
     // Each of them responds, and then asks for this member's status.
-    for (const other of this.options.tagged()) this.#ask(other);
+    for (const other of this.options.tagged()) this.ask(other);
   }
 
   #recover({ origin, term, longestMs }: Recovery, because: string): void {
@@ -421,29 +384,29 @@ export class Pilot {
     if (!isCandidate || this.#leavingAtMs !== undefined || (this.origin && outranks(this.origin, origin))) return;
     this.#begin(origin, Math.max(term + 1, termAt(wallMs() + SKEW_MS)));
     // New replicas may have caused the loss, so they do not outvote an established one again.
-    if (this.nowMs - this.#startMs >= startUpMs(leaseMs)) this.#threeAtMs = NEVER;
+    if (this.nowMs - this.#startMs >= startUpMs(leaseMs)) this.#steering.threeAtMs = NEVER;
     // A surviving leader may have renewed leases until now. The clock must also reach the new term.
     const holdMs = Math.max(longestMs, SKEW_MS) + 1.25 * leaseMs;
     this.#holdUntilMs = Math.max(this.#holdUntilMs, this.nowMs + holdMs);
     const text = `recovering with the state of this member; nothing is granted for ${Math.ceil(holdMs)} ms`;
-    this.#log('warn', `${text}. The missing voters are gone: ${because}`);
+    this.log('warn', `${text}. The missing voters are gone: ${because}`);
     this.#effects.push({ type: 'recovering', because });
   }
 
   #beginDrain(): void {
     this.#drains = true;
-    this.#polledAtMs = NEVER;
+    this.polledAtMs = NEVER;
   }
 
   #beginLeave(): void {
     this.#leavingAtMs ??= this.nowMs;
-    this.#polledAtMs = NEVER;
-    this.#rollCall.abort('this member is leaving', this.nowMs);
+    this.polledAtMs = NEVER;
+    this.rollCall.abort('this member is leaving', this.nowMs);
   }
 
-  #exit(tell: readonly string[]): void {
-    this.#hasLeft = true;
-    this.#proofs.reported([this.options.replica()?.id ?? '']);
+  exit(tell: readonly string[]): void {
+    this.hasLeft = true;
+    this.proofs.reported([this.options.replica()?.id ?? '']);
     // A replica that kept responding could still be made a voter.
     this.#effects.push({ type: 'replace' }, { type: 'left', tell });
   }
@@ -465,37 +428,37 @@ export class Pilot {
       if (nowMs >= atMs + leaseMs) this.#replace(id, saved);
     } else if (isCandidate && !leaves && nowMs >= this.#holdUntilMs) {
       const isConfirmed = () => this.nowMs < this.#confirmedUntilMs;
-      this.#run(this.#rollCall.tick(founding(this.options, isConfirmed), nowMs));
+      this.#run(this.rollCall.tick(founding(this.options, isConfirmed), nowMs));
     }
     if (this.#isReplacing) return;
-    this.#diagnose();
+    this.#diagnosis.update();
     if (origin && replica && !leaves && !this.#drains) this.#seekProof(origin);
     if (this.#isReplacing) return;
-    if (leaves) this.#leave(replica, nowMs - (this.#leavingAtMs ?? nowMs));
-    if (this.#hasLeft) return;
+    if (leaves) tryToLeave(this, replica, nowMs - (this.#leavingAtMs ?? nowMs));
+    if (this.hasLeft) return;
     const calmMs = isCandidate ? leaseMs : 2 * leaseMs;
     const everyMs = leaves ? leaseMs / 16 : this.leader === undefined || this.#drains ? leaseMs / 4 : calmMs;
-    if (nowMs >= this.#polledAtMs + everyMs) this.#poll();
-    const deadlines = [this.#holdUntilMs, this.#settleUntilMs].filter((atMs) => atMs > nowMs);
-    this.wakeAtMs = Math.min(this.#polledAtMs + everyMs, ...deadlines);
+    if (nowMs >= this.polledAtMs + everyMs) this.#poll();
+    const deadlines = [this.#holdUntilMs, this.#steering.settleUntilMs].filter((atMs) => atMs > nowMs);
+    this.wakeAtMs = Math.min(this.polledAtMs + everyMs, ...deadlines);
   }
 
   #seekProof(origin: Origin): void {
     const { options, nowMs } = this;
-    const proofs = this.#proofs;
+    const proofs = this.proofs;
     if (options.autoRecover && options.hasSeeds() && proofs.needsLookup && nowMs >= this.#lookUpAtMs) {
       this.#lookUpAtMs = Number.POSITIVE_INFINITY;
       this.#effects.push({ type: 'survey' });
     }
-    if (!this.#missing || !options.recovers) return;
+    if (!this.missing || !options.recovers) return;
     const now = () => this.nowMs;
-    const survivor = { origin, proofs, now, missing: () => this.#missing ?? [], status: () => this.status(now()) };
-    this.#run(this.#rollCall.tick(recovering(options, survivor), nowMs));
+    const survivor = { origin, proofs, now, missing: () => this.missing ?? [], status: () => this.status(now()) };
+    this.#run(this.rollCall.tick(recovering(options, survivor), nowMs));
   }
 
   /** The voters that the next leader needs: those in the latest log of a member that responds. */
-  #electorate(origin: Origin): Configuration {
-    const latest = this.#peers.latestLog(origin, this.#ownView(), this.nowMs) ?? this.#view;
+  electorate(origin: Origin): Configuration {
+    const latest = this.peers.latestLog(origin, this.#ownView(), this.nowMs) ?? this.#view;
     return latest?.configuration ?? { voters: [] };
   }
 
@@ -503,120 +466,41 @@ export class Pilot {
   #poll(): void {
     const turn = this.#polls++;
     const next = (names: readonly string[]) => names[turn % names.length];
-    this.#polledAtMs = this.nowMs;
-    if (this.leader !== undefined) this.#ask(this.leader);
+    this.polledAtMs = this.nowMs;
+    if (this.leader !== undefined) this.ask(this.leader);
     else if (this.origin) {
-      const voters = [...new Set([...this.voters, ...votersOf(this.#electorate(this.origin)).map(nameOf)])];
+      const voters = [...new Set([...this.voters, ...votersOf(this.electorate(this.origin)).map(nameOf)])];
       // All of them are asked before any is reported as missing.
-      const isLastCall = !this.problem && this.nowMs - this.#ledAtMs >= (LOST - 1) * this.options.leaseMs;
-      for (const name of isLastCall ? voters : [next(voters)]) this.#ask(name);
+      const isLastCall = !this.problem && this.nowMs - this.ledAtMs >= (LOST - 1) * this.options.leaseMs;
+      for (const name of isLastCall ? voters : [next(voters)]) this.ask(name);
     }
-    if (this.options.isCandidate || this.leader === undefined) this.#ask(next(this.options.tagged()));
+    if (this.options.isCandidate || this.leader === undefined) this.ask(next(this.options.tagged()));
   }
 
   /** Follows the replica, and steers it while it leads. */
   #watch(replica: Replica, origin: Origin): void {
     const { nowMs } = this;
-    const { name, leaseMs, expect, tagged } = this.options;
+    const { name, expect } = this.options;
     const { leader, following, term, log } = replica;
     const leading = leader ? name : following && nameOf(following.id);
     if (term > this.#term || (!leader && this.leader === name)) this.leader = undefined;
     if (leading !== undefined && (leader?.isReady || term > this.#term)) {
       this.leader = leading;
-      this.#ledAtMs = nowMs;
+      this.ledAtMs = nowMs;
       // A new leader knows nothing about this member yet.
-      this.#ask(leading);
+      this.ask(leading);
     }
     // Heartbeats show a leader even when status requests time out.
-    if (replica.leadershipAt(nowMs)) this.#ledAtMs = nowMs;
+    if (replica.leadershipAt(nowMs)) this.ledAtMs = nowMs;
     if (leading !== undefined) this.#term = Math.max(this.#term, term);
     const hasGrown = leader?.needs && !log.configuration.next && this.voters.length >= Math.min(expect, VOTERS_MAX);
-    if (replica.isPaused && nowMs >= this.#holdUntilMs && (hasGrown || nowMs >= this.#settleUntilMs))
-      this.#input({ type: 'resume' });
-    if (following) this.#followedAtMs = nowMs;
+    if (replica.isPaused && nowMs >= this.#holdUntilMs && (hasGrown || nowMs >= this.#steering.settleUntilMs))
+      this.input({ type: 'resume' });
+    if (following) this.followedAtMs = nowMs;
     // A replica that is cut off does not learn that the voters have become fewer.
-    if (this.voters.length >= 3) this.#threeAtMs = leader ? nowMs : this.#ledAtMs;
+    if (this.voters.length >= 3) this.#steering.threeAtMs = leader ? nowMs : this.ledAtMs;
     if (!leader) return;
-    if (term < this.#floor) this.#input({ type: 'raise', term: this.#floor });
-    const situation = {
-      own: this.status(nowMs),
-      tagged: tagged(),
-      founders: nowMs < this.#settleUntilMs ? this.#founders : [],
-      hadThree: nowMs - this.#threeAtMs < startUpMs(leaseMs),
-      isGone: (id: string) => this.#proofs.isGone(id),
-    };
-    const ids = this.#peers.wanted(replica, origin, situation, nowMs);
-    if (ids.length < Math.min(3, this.voters.length) && this.#awaitsSuccessors(origin)) return;
-    const key = `${term} ${log.configurationIndex} ${ids}`;
-    if (key === this.#steered.key && nowMs < this.#steered.atMs + leaseMs / 2) return;
-    this.#steered = { key, atMs: nowMs };
-    this.#input({ type: 'steer', ids });
-  }
-
-  /** A new leader may have no current status of a replica that could fill a seat, and asks before it gives the seat up. */
-  #awaitsSuccessors(origin: Origin): boolean {
-    const { leaseMs, tagged } = this.options;
-    const unknown = tagged().filter((name) => !this.#peers.belongs(name, origin, this.nowMs));
-    if (this.nowMs >= this.#askedAllAtMs + leaseMs) {
-      this.#askedAllAtMs = this.nowMs;
-      for (const name of unknown) this.#ask(name);
-    }
-    return this.nowMs < this.#askedAllAtMs + leaseMs / 4 && unknown.some((name) => this.#asking.has(name));
-  }
-
-  #leave(replica: Replica | undefined, forMs: number): void {
-    const { leaseMs, tagged } = this.options;
-    const peers = this.#peers;
-    // An empty replica has confirmed nothing, so no leader can have made it a voter.
-    if (!replica || replica.fresh) this.#exit(replica && this.leader ? [this.leader] : []);
-    else if (replica.leader?.needs?.length === 1) {
-      // The last voter ends the quorum only if nobody can succeed it.
-      const candidates = peers.candidates(this.nowMs);
-      const unknown = tagged().filter((name) => !peers.isLeaving(name));
-      if (this.nowMs >= this.#polledAtMs + leaseMs / 16)
-        for (const name of [...candidates, ...unknown]) this.#ask(name);
-      const knowsAll = unknown.length === 0 && this.nowMs >= this.#followedAtMs + leaseMs;
-      if (candidates.length === 0 && (knowsAll || forMs >= SETTLE * leaseMs)) {
-        this.#end();
-        this.#exit(peers.names);
-      }
-    }
-    if (this.#hasLeft || (forMs < LEAVE_MAX * leaseMs && this.problem === undefined)) return;
-    this.#log('warn', 'this member leaves although no leader has confirmed that the quorum can do without its vote');
-    this.#exit(this.voters);
-  }
-
-  #diagnose(): void {
-    const { nowMs, origin, problem: before } = this;
-    const { name, leaseMs, tag, isCandidate, recovers } = this.options;
-    const waitedMs = nowMs - this.#ledAtMs;
-    if (!origin) {
-      const why = isCandidate ? this.#rollCall.problem : `no member with the tag "${tag}" reports one`;
-      this.problem = `no quorum has been founded yet: ${why}`;
-      if (waitedMs < UNFOUNDED * leaseMs || nowMs < this.#warnAtMs) return;
-      this.#warnAtMs = nowMs + 150 * leaseMs;
-      this.#log('warn', this.problem);
-      return;
-    }
-    if (this.#starting && waitedMs >= leaseMs) {
-      this.problem = "this member's replica cannot start, because the state machine's restore throws; see the log";
-      return;
-    }
-    const ownId = replicaId(name, this.#boot, origin);
-    const missingOf = (voters?: Configuration) => voters && this.#peers.missing(voters, origin, ownId, nowMs);
-    const missing =
-      waitedMs >= LOST * leaseMs
-        ? // A replica that is catching up may have only former voters in its log.
-          (missingOf(this.#latestView()?.configuration) ?? missingOf(this.#electorate(origin)))
-        : undefined;
-    this.#missing = missing;
-    const waits =
-      isCandidate && recovers && before ? `It does not recover by itself yet: ${this.#rollCall.problem}. ` : '';
-    this.problem =
-      missing &&
-      `the majority of the voters is lost, so nothing is granted: no response from ${missing.map(nameOf).join(', ')}. ${waits}` +
-        'If they are only unreachable, restore the network. If they are stopped for good, run "isogossip recover NAME", or call ' +
-        'recover({ confirmStopped: true }) on one surviving member';
-    if (this.problem && !before) this.#log('error', this.problem);
+    if (term < this.#floor) this.input({ type: 'raise', term: this.#floor });
+    this.#steering.steer(replica, origin);
   }
 }

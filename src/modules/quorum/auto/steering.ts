@@ -1,0 +1,58 @@
+/** Tells a leading replica who should vote. */
+import type { ReplicaInput } from '../input.js';
+import type { Replica } from '../replica.js';
+import { startUpMs } from './choice.js';
+import { NEVER, type PilotContext } from './context.js';
+import type { Proofs } from './proofs.js';
+import type { Origin, Status } from './status.js';
+
+interface SteeringPilot extends PilotContext {
+  readonly proofs: Proofs;
+  readonly asking: ReadonlySet<string>;
+  status(nowMs: number): Status;
+  input(input: ReplicaInput): void;
+}
+
+export class Steering {
+  /** The members that took part in the founding. They vote at once, until `settleUntilMs`. */
+  founders: readonly string[] = [];
+  settleUntilMs = NEVER;
+  /** When there were last three voters or more. */
+  threeAtMs = NEVER;
+  #steered = { key: '', atMs: NEVER };
+  #askedAllAtMs = NEVER;
+
+  constructor(private readonly pilot: SteeringPilot) {}
+
+  steer(replica: Replica, origin: Origin): void {
+    const { pilot } = this;
+    const { nowMs } = pilot;
+    const { leaseMs, tagged } = pilot.options;
+    const { term, log } = replica;
+    const situation = {
+      own: pilot.status(nowMs),
+      tagged: tagged(),
+      founders: nowMs < this.settleUntilMs ? this.founders : [],
+      hadThree: nowMs - this.threeAtMs < startUpMs(leaseMs),
+      isGone: (id: string) => pilot.proofs.isGone(id),
+    };
+    const ids = pilot.peers.wanted(replica, origin, situation, nowMs);
+    if (ids.length < Math.min(3, pilot.voters.length) && this.#awaitsSuccessors(origin)) return;
+    const key = `${term} ${log.configurationIndex} ${ids}`;
+    if (key === this.#steered.key && nowMs < this.#steered.atMs + leaseMs / 2) return;
+    this.#steered = { key, atMs: nowMs };
+    pilot.input({ type: 'steer', ids });
+  }
+
+  /** A new leader may have no current status of a replica that could fill a seat, and asks before it gives the seat up. */
+  #awaitsSuccessors(origin: Origin): boolean {
+    const { pilot } = this;
+    const { leaseMs, tagged } = pilot.options;
+    const unknown = tagged().filter((name) => !pilot.peers.belongs(name, origin, pilot.nowMs));
+    if (pilot.nowMs >= this.#askedAllAtMs + leaseMs) {
+      this.#askedAllAtMs = pilot.nowMs;
+      for (const name of unknown) pilot.ask(name);
+    }
+    return pilot.nowMs < this.#askedAllAtMs + leaseMs / 4 && unknown.some((name) => pilot.asking.has(name));
+  }
+}
