@@ -55,6 +55,7 @@ test('fails earlier calls, and sends later ones as the new user', async () => {
 
 test('a later change of user fails the calls after an earlier reconnect', async () => {
   const { w, client, login, logIn } = await start('ada');
+  await w.wait(client.whenReady());
   await w.wait(logIn('ada'));
   login.user = 'ben';
   client.route.socket.terminate();
@@ -136,12 +137,14 @@ test('clients and leaves are back within a second of a disconnect', async () => 
   const { w, client, gateway } = await start('ada');
   const { channels } = await w.leaf('ada');
   const rooms = await w.wait(Promise.all([client, channels].map((one) => one.subscribe('room'))));
+  const statuses = new Set<string>();
+  client.on('status', ({ status }) => statuses.add(status));
   for (let round = 0; round < 3; round++) {
     await w.wait(gateway.disconnect({ user: 'ada' }));
     await w.h.clock.advance(1000);
     expect(rooms.map(({ receiving }) => receiving)).toEqual([true, true]);
   }
-  expect(client.route.connections).toBe(4);
+  expect([client.route.connections, [...statuses]]).toEqual([4, ['reconnecting', 'connected']]);
 });
 
 test('an HTTP origin is answered with a whole WebSocket URL', () => {
