@@ -1,6 +1,6 @@
 /**
- * The walls of the house. Reads every source file and fails on a broken rule of docs/internals/architecture.md: who may import
- * whom, no circles, no dead files, a pure core, documented exports, nothing left lying about.
+ * Reads every source file and checks the rules of docs/internals/architecture.md: the order of layers, no import
+ * cycles, no unused files, a pure core, documented exports, and no leftovers.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path/posix';
@@ -88,17 +88,65 @@ const IN_MODULE = /^src\/modules\/[^/]+\//;
 const ADMIN = 'src/modules/admin/';
 const V1 = /^src\/(v1\.ts|wire\/v1\/|protocol\/go\/)/;
 
-describe('who may import whom', () => {
+/** The folders in the order of the architecture page. Each imports only earlier lines. `.` is for the entries in src/. */
+const LAYERS = [
+  ['base'],
+  ['messages', 'codec', 'cipher', 'compressor', 'transport'],
+  ['wire'],
+  ['protocol', 'subscriptions'],
+  ['client', 'cluster'],
+  ['.'],
+  ['gateway'],
+  ['modules'],
+  ['server', 'adapters', 'dashboard', 'testing'],
+  ['cli'],
+];
+
+/** The imports against that order, by the start of both paths. */
+const EXCEPTIONS: [from: string, to: string, why: string][] = [
+  ['messages/request-error.ts', 'wire/env.ts', 'an error encodes its details'],
+  ['wire/', 'protocol/input.ts', 'a type for the source of a packet'],
+  ['cluster/metrics.ts', 'modules/metrics.ts', 'one table names all metrics'],
+  ['cluster/serve-admin.ts', 'modules/admin/agent.ts', 'loaded on the first admin request'],
+];
+
+describe('the layers', () => {
+  const folderOf = (path: string) => (dirname(path) === 'src' ? '.' : (path.split('/')[1] as string));
+  const layerOf = (path: string) => LAYERS.findIndex((folders) => folders.includes(folderOf(path)));
+  const against = [...house.values()].flatMap(({ path, imports }) =>
+    imports
+      .filter(({ own, target }) => own && folderOf(target) !== folderOf(path) && layerOf(target) >= layerOf(path))
+      .map(({ target }) => ({ path, target })),
+  );
+  const excuses = ([from, to]: (typeof EXCEPTIONS)[number], { path, target }: (typeof against)[number]) =>
+    path.startsWith(`src/${from}`) && target.startsWith(`src/${to}`);
+
+  test('each folder imports only the layers before it', () => {
+    expect(files.filter((path) => layerOf(path) < 0)).toEqual([]);
+    expect(against.filter((one) => !EXCEPTIONS.some((exception) => excuses(exception, one)))).toEqual([]);
+  });
+
+  test('each exception to their order is still needed', () => {
+    expect(EXCEPTIONS.filter((exception) => !against.some((one) => excuses(exception, one)))).toEqual([]);
+  });
+
+  test('the architecture page lists them in that order', () => {
+    const [, section = ''] =
+      /## The layers\n(.*?)\n## /s.exec(readFileSync('docs/internals/architecture.md', 'utf8')) ?? [];
+    const listed = [...section.matchAll(/^\| \d+ \| (.*?) \|/gm)].map(([, cell = '']) =>
+      [...cell.matchAll(/`(\w+)\/`/g)].map(([, folder]) => (folder === 'src' ? '.' : folder)),
+    );
+    expect(listed).toEqual(LAYERS);
+  });
+});
+
+describe('further rules for imports', () => {
   test('only entries and their shared export list are directly in src/', () => {
     expect(files.filter((path) => dirname(path) === 'src' && !sources.includes(path))).toEqual(['src/public-api.ts']);
   });
 
   test('every import of ours leads to a file', () => {
     expect(refused(/./, ({ own, target }) => !own || existsSync(target))).toEqual([]);
-  });
-
-  test('base/ imports only itself', () => {
-    expect(refused(/^src\/base\//, () => false)).toEqual([]);
   });
 
   test('protocol/ imports itself, base/, message types, and types of wire/', () => {
@@ -132,11 +180,6 @@ describe('who may import whom', () => {
   test('client/ imports nothing from protocol/ or cluster/, also indirectly', () => {
     const reached = reachedFrom(files.filter((path) => path.startsWith('src/client/')));
     expect([...reached].filter((path) => /^src\/(protocol|cluster)\//.test(path))).toEqual([]);
-  });
-
-  test('subscriptions/ imports none of the folders that share it', () => {
-    const allowed = ({ target }: Import) => /^src\/(subscriptions|messages|codec|wire)\//.test(target);
-    expect(refused(/^src\/subscriptions\//, allowed)).toEqual([]);
   });
 
   test('a plug-in imports its own folder, base/ and one library', () => {
@@ -227,28 +270,21 @@ describe('who may import whom', () => {
     expect(refused(/^src\/adapters\//, allowed)).toEqual([]);
   });
 
-  test("only modules, adapters, server/ and a module's front ends import a module", () => {
-    const usesAdmin = /^src\/(cli\/|dashboard\/|cluster\/serve-admin\.ts)/;
-    const allowed = ({ target }: Import, { path }: Source) =>
-      !IN_MODULE.test(target) || IN_MODULE.test(path) || (target.startsWith(ADMIN) && usesAdmin.test(path));
-    expect(refused(/^src\/(?!adapters\/|server\/)/, allowed)).toEqual([]);
-  });
-
   test('only modules/ imports the module host', () => {
     expect(refused(/^src\/(?!modules\/)/, ({ target }) => target !== 'src/cluster/module-host.ts')).toEqual([]);
   });
 
-  test('only the CLI imports the dashboard, and only the build reads its page', () => {
-    expect(refused(/^src\/(?!cli\/|dashboard\/)/, ({ target }) => !target.startsWith('src/dashboard/'))).toEqual([]);
+  test('base/ imports no library, and the dashboard only the admin module', () => {
+    expect(refused(/^src\/(base|subscriptions)\//, ({ own }) => own)).toEqual([]);
+    const allowed = ({ target }: Import) => !IN_MODULE.test(target) || target.startsWith(ADMIN);
+    expect(refused(/^src\/(dashboard|testing)\//, allowed)).toEqual([]);
+  });
+
+  test('only the build reads the page of the dashboard', () => {
     const PAGE = /^src\/dashboard\/page\//;
     expect(refused(/./, ({ target }, from) => PAGE.test(from.path) || !PAGE.test(target))).toEqual([]);
     const allowed = ({ target }: Import) => PAGE.test(target) || /^(d3-|src\/dashboard\/view\.ts$)/.test(target);
     expect(refused(PAGE, allowed)).toEqual([]);
-  });
-
-  test('testing/ and cli/ are imported by nobody', () => {
-    expect(refused(/^src\/(?!testing\/)/, ({ target }) => !target.startsWith('src/testing/'))).toEqual([]);
-    expect(refused(/^src\/(?!cli\/)/, ({ target }) => !target.startsWith('src/cli/'))).toEqual([]);
   });
 });
 
