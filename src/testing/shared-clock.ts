@@ -29,7 +29,7 @@ export function sharedClock(): Clock {
     },
     now,
     schedule(delayMs, run) {
-      const timer = { happen() {} };
+      const timer = { happen: ignore };
       queue.add(now() + Math.max(0, delayMs), timer);
       pending.add(timer);
       const cancel = platform.schedule(delayMs, () => pending.delete(timer) && run());
@@ -42,3 +42,6 @@ export function sharedClock(): Clock {
     hasMicrotaskTurns: true,
   };
 }
+
+/** Not a closure, which would retain the data of a cancelled timer for as long as it is queued. */
+function ignore(): void {}
