@@ -25,7 +25,7 @@ const USER_TURN_WORK = 2048;
 const WORK_PER_MS = 400;
 /** After blocking the thread for this long at once, a user rests as long. The others need several turns for a message. */
 const BLOCK_MS = 20;
-const REST_MS_MAX = 100;
+const REST_MS_MAX = 250;
 /** Deliveries count less against a turn, because those of one turn share their system calls. */
 const GATHERED_SHARE = 1 / 8;
 /** A payload up to this size is not measured. */
