@@ -368,7 +368,7 @@ export class Account {
     const waitMs = this.#reads?.waitMs(0, clock.now()) ?? 0;
     const again = () => this.#resume();
     if (!paused?.size) this.#paused = undefined;
-    else if (waitMs > 0) clock.schedule(Math.min(waitMs, READ_BURST_MS), again);
+    else if (waitMs > 0) clock.schedule(Math.min(Math.ceil(waitMs), READ_BURST_MS), again);
     else {
       for (const connection of [...paused].slice(0, RESUMED_MAX)) {
         paused.delete(connection);
