@@ -1,7 +1,15 @@
 /** Code that compiles against 0.2.0, and reads or wraps the types that functions accept. */
 import { type Cluster, type ClusterOptions, type createCluster, defineMessage, type Logger } from 'isogossip';
 import { type ClientOptions, connect } from 'isogossip/client';
-import { type Authorize, createGateway, type GatewayOptions, type LeafRequest, type Verdict } from 'isogossip/gateway';
+import {
+  type Authorize,
+  type AuthorizeChannel,
+  type ChannelUser,
+  createGateway,
+  type GatewayOptions,
+  type LeafRequest,
+  type Verdict,
+} from 'isogossip/gateway';
 import { type StartClusterOptions, startCluster } from 'isogossip/server';
 import { expectTypeOf, test } from 'vitest';
 
@@ -40,6 +48,13 @@ test('an Authorize can be called and wrapped', () => {
   });
   expectTypeOf<GatewayOptions['authorize']>().toEqualTypeOf<Authorize | undefined>();
   void createGateway(cluster, { authorize: ({ signal }) => (signal.aborted ? null : true) });
+});
+
+test('an AuthorizeChannel can be called without a signal, and can read one', () => {
+  const rule: AuthorizeChannel = ({ user, signal }, name) => name === user && !signal.aborted;
+  void rule({ id: 'x', user: 'ada', tags: [] }, 'ada');
+  void ((option: NonNullable<GatewayOptions['authorizeChannel']>, from: ChannelUser) => option(from, 'x'));
+  expectTypeOf<Parameters<AuthorizeChannel>[0]['signal']>().toEqualTypeOf<AbortSignal>();
 });
 
 test('Parameters finds the types of the options', () => {
