@@ -1,6 +1,6 @@
 /**
- * Asynchronous AES-GCM on WebCrypto, for every runtime. Node loads a synchronous version instead, which
- * is several times faster. Both use the Go library's format: `[nonce 12][ciphertext][tag 16]`.
+ * AES-GCM: synchronous on `node:crypto` in Node and Bun, and asynchronous on WebCrypto elsewhere. This is the WebCrypto
+ * version, which is several times slower. Both use the Go library's format: `[nonce 12][ciphertext][tag 16]`.
  */
 import { toGossipError } from '../base/errors.js';
 import type { KeyedCipher } from './cipher.js';

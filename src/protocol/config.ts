@@ -14,8 +14,9 @@ export interface MachineConfig {
   address: string;
   tags: readonly string[];
   applicationVersion: string;
-  /** Empty: none. */
+  /** The cluster's name. An empty string means none. */
   clusterName?: string;
+  /** Also accepts members without a `clusterName`. */
   acceptUnnamed?: boolean;
   /** Its name is announced to the other members. */
   compressor?: { readonly name: string } | undefined;

@@ -23,6 +23,7 @@ export interface SimulationOptions {
   timing?: Partial<Timing>;
   /** Overrides individual limits. */
   limits?: Partial<Limits>;
+  /** The delays, losses and bandwidth of the simulated network. */
   network?: NetworkOptions;
   /** The wall clock at the start, in Unix milliseconds. Default 2026-01-01. */
   epochMs?: number;
@@ -47,12 +48,15 @@ export interface SimulationOptions {
 
 /** Options for a simulated member. All are optional. */
 export interface SimulatedMemberOptions {
-  /** Default: derived from the seed. */
+  /** The member's id. Default: derived from the seed. */
   id?: MemberId;
-  /** Default `m<number>`. */
+  /** The member's address. Default `m<number>`. */
   address?: string;
+  /** The member's tags. */
   tags?: readonly string[];
+  /** The member's initial metadata. */
   metadata?: Metadata;
+  /** The version that other members pass to their `refuseVersion`. */
   applicationVersion?: string;
   /**
    * Returns a reason to reject an application version, or `undefined` to let it join. Default: all
@@ -88,11 +92,11 @@ export interface SimulatedLeafOptions extends Omit<SimulatedMemberOptions, 'addr
 
 /** Options for a simulated gateway. All are optional. */
 export interface SimulatedGatewayOptions {
-  /** Default 5,000, as in `createGateway`. */
+  /** The interval between pings, in ms. Default 5,000, as in `createGateway`. */
   pingIntervalMs?: number;
-  /** Default 100, as in `createGateway`. */
+  /** The interval at which membership updates are sent to leaves, in ms. Default 100, as in `createGateway`. */
   batchMs?: number;
-  /** Default 60,000, as in `createGateway`. */
+  /** A leaf that reconnects within this time, in ms, receives what it missed. Default 60,000, as in `createGateway`. */
   resumeMs?: number;
   /** Returns whether a leaf may see a member. Default: leaves see every member. */
   sees?: (leaf: number, member: number) => boolean;

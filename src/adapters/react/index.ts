@@ -33,6 +33,7 @@ export interface GossipProviderProps {
   cluster?: Cluster | undefined;
   /** The result of `createChannels(cluster)`, if the leaf uses channels. */
   channels?: Channels | undefined;
+  /** The components that may use the hooks. */
   children?: ReactNode;
 }
 

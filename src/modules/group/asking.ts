@@ -8,6 +8,7 @@ import { RequestError } from '../../messages/request-error.js';
 export interface AskOptions {
   /** Timeout for each member, in ms. Default: the cluster's `requestTimeoutMs`. */
   timeoutMs?: number;
+  /** Cancels the requests when aborted. */
   signal?: AbortSignal;
 }
 

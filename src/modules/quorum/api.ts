@@ -6,6 +6,7 @@ import type { RecoverOptions } from './options.js';
 export interface ProposeOptions {
   /** How long to wait for the result, in ms. Default 10,000. */
   timeoutMs?: number;
+  /** Cancels the wait when aborted. A command that was already sent may still be applied. */
   signal?: AbortSignal;
   /**
    * Set to true if the state machine ignores duplicates of this command. If the outcome of an

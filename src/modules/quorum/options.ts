@@ -18,7 +18,7 @@ export interface AcceptsEach<Command, Question> {
  * including this one and those that are not ready.
  */
 export interface AutomaticVoters {
-  /** The tag of the members that may vote. Members without it, and leaves, are clients. */
+  /** The tag of the members that may vote. Members without it, and leaves, are non-voters. */
   tag: string;
   /** How many members with the tag must be running to found the first quorum. Later it has no effect. */
   expect: number;
@@ -50,12 +50,13 @@ export interface QuorumOptions<Command, Result, Question = never, Answer = never
   /**
    * The initial voters: 1 to 9 addresses or member ids, whichever stay the same when a voter
    * restarts. Every member must use the same names, in any order. Members not in the list are
-   * clients of the quorum; `changeVoters` can make them voters. A voter that already knows a newer
+   * non-voters; `changeVoters` can make them voters. A voter that already knows a newer
    * set of voters uses that set instead.
    *
    * For replicas without stable names, pass {@link AutomaticVoters} instead.
    */
   voters: readonly string[] | AutomaticVoters;
+  /** The state machine that each voter applies the committed commands to. */
   machine: ReplicatedMachine<Command, Result, Question, Answer>;
   /**
    * Persists a voter's state. Use it on all voters or on none. Without it, a restarted voter joins
