@@ -1,5 +1,6 @@
 /** The generated reference refuses a default that the code does not have. `npm run docs` runs it on the real source. */
 import { expect, test } from 'vitest';
+import { undescribed } from '../../tools/reference/api.mjs';
 import { statedValue } from '../../tools/reference/defaults.mjs';
 import { optionsPage } from '../../tools/reference/options.mjs';
 import { ts } from '../support/typescript.js';
@@ -35,6 +36,11 @@ test.each(FORMS)('reports a default that differs from %s', (body) => {
 test('reports a default that it cannot check', () => {
   expect(pageOf('Default: 5 s.', '').problems).toEqual([expect.stringContaining('no default')]);
   expect(pageOf('The default is 5 s.', '').problems).toEqual([expect.stringContaining('write its default')]);
+});
+
+test('reports an option without a description', () => {
+  expect(undescribed(pageOf('Default: 5 s.', '').page)).toEqual(['`waitMs`']);
+  expect(undescribed(pageOf('How long to wait. Default: 5 s.', '').page)).toEqual([]);
 });
 
 test.each([

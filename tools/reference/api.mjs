@@ -63,6 +63,15 @@ export function deprecationOf(node) {
   return tag && (ts.getTextOfJSDocComment(tag.comment) ?? 'None.').replace(/\{@link (\S+?) ?\}/g, '`$1`');
 }
 
+/** The first cell of each row in a page that is empty in the column `description` or `provides`. */
+export function undescribed(page) {
+  return page.split('\n\n').flatMap((block) => {
+    const [head, , ...rows] = block.split('\n').map((line) => line.split(/(?<!\\)\|/).map((cell) => cell.trim()));
+    const column = head.findIndex((title) => title === 'description' || title === 'provides');
+    return column < 0 ? [] : rows.filter((cells) => !cells[column]).map((cells) => cells[1]);
+  });
+}
+
 /** A Markdown table. Line breaks in a cell become spaces, and list items keep a line of their own. */
 export function table(head, rows) {
   const cell = (text) =>

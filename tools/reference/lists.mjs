@@ -18,22 +18,30 @@ const commentIn = (text) =>
     .replace(/\{@link (\S+?)\}/g, '`$1`')
     .trim();
 
+/** The descriptions of entries that have no file of their own. */
+const ALIASES = {
+  'isogossip/full': 'The main entry with full members, even if your bundler uses the `browser` export condition.',
+};
+
 /** Describes each entry by the first sentence of its file. */
 export function importsPage({ entries }) {
   const rows = entries.map(({ path, file, exports, isomorphic }) => {
-    const [sentence] = commentIn(file.text)
-      .replace(/^`isogossip.*?`: /, '')
-      .split(/(?<=\.) /);
+    const [sentence] = (ALIASES[path] ?? commentIn(file.text)).replace(/^`isogossip.*?`: /, '').split(/(?<=\.) /);
     const values = exports
       .filter(({ symbol }) => symbol.flags & ts.SymbolFlags.Value && !deprecationOf(symbol.declarations[0]))
       .map(({ name }) => code(name));
-    return [code(path), sentence[0].toUpperCase() + sentence.slice(1), values.join(', '), isomorphic ? '' : 'yes'];
+    return [
+      code(path),
+      sentence.replace(/^./, (first) => first.toUpperCase()),
+      values.join(', '),
+      isomorphic ? '' : 'yes',
+    ];
   });
   return `# Import paths
 
 Each feature has its own import path, so a bundle contains only what you import. Paths work with \`import\` and with
-[\`require\`](../integrations/nestjs.md). In a browser bundle, \`isogossip\` creates only [leaves](../guide/leaves.md). \`isogossip/full\` is the server
-version, even if your bundler uses the \`browser\` export condition. The [support matrix](runtimes-matrix.md) shows what is tested in each runtime.
+[\`require\`](../integrations/nestjs.md). In a browser bundle, \`isogossip\` creates only [leaves](../guide/leaves.md).
+The [support matrix](runtimes-matrix.md) shows what is tested in each runtime.
 
 ${table(['import path', 'provides', 'exports besides types', 'needs `node:` modules'], rows)}`;
 }

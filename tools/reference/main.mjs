@@ -1,9 +1,10 @@
 /**
  * `npm run reference` writes the generated pages of docs/reference/ from the source. With `--check` it writes nothing,
- * and fails if a page is stale. Both fail if a docstring states a default that the code does not have.
+ * and fails if a page is stale. Both fail if a description is empty, or if a docstring states a default that the code
+ * does not have.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { loadApi, ROOT } from './api.mjs';
+import { loadApi, ROOT, undescribed } from './api.mjs';
 import { deprecatedPage, errorsPage, eventsPage, importsPage } from './lists.mjs';
 import { loadMetrics, metricsPage } from './metrics.mjs';
 import { optionsPage } from './options.mjs';
@@ -24,6 +25,7 @@ const problems = Object.values(pages).flatMap((result) => result.problems ?? [])
 for (const [name, { page }] of Object.entries(pages)) {
   const path = `docs/reference/${name}.md`;
   const text = `${page}\n\n${NOTICE}\n`;
+  problems.push(...undescribed(page).map((row) => `${path}: ${row} has no description; give it a docstring`));
   if (!process.argv.includes('--check')) writeFileSync(ROOT + path, text);
   else if (!existsSync(ROOT + path) || readFileSync(ROOT + path, 'utf8') !== text) {
     problems.push(`${path} is stale; run \`npm run reference\``);

@@ -9,10 +9,9 @@ const INTRO = `# Metrics
 A member drops invalid network input, has a separate counter for each kind of invalid input, and logs the first occurrence of each kind. Each
 \`transport.NAME\` counter has a \`leaf.NAME\` counterpart, which counts the same events on a gateway's connections to browser tabs and other leaves.
 
-Metrics that start with \`store.\`, \`quorum.\`, \`locks.\`, \`group.\` or \`goElection.\` are totals for the local member: for example, \`store.*\`
-adds up all of its open stores. The \`quorum.*\` metrics include the activity of elections and locks, because both are built on the quorum module. To
-get the metrics of a single store, quorum or other instance, call its own \`stats()\` method, which omits the prefix (such as \`store.\`) from the
-names.
+The metrics of modules start with \`channels.\`, \`goElection.\`, \`group.\`, \`locks.\`, \`quorum.\`, \`ring.\`, \`schedule.\` or \`store.\`. They
+are totals for the local member: \`store.*\` adds up all of its open stores, and \`quorum.*\` includes elections and locks. A store, group, ring,
+quorum or set of locks has its own numbers in its \`stats()\` method, without the prefix.
 
 \`isogossip/metrics\` exports the kind, unit and description of every metric. This example registers all metrics with \`prom-client\`:
 

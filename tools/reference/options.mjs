@@ -16,6 +16,9 @@ const NESTED = /^(Partial<)?\w*(Limits|Timing|Options|Policy)\b|^\{/;
 /** The named variants of an option that get a table of their own. */
 const KINDS = /^Exposed|^AutomaticVoters$/;
 
+/** Calls that share options are described under the first of them, so these come last, in this order. */
+const BORROWERS = [/^(DataGroup|Counter|Register|StoreMap|StoreSet)\.|^startCluster$/, /^startServer$|^Server\./];
+
 const code = (text) => `\`${text}\``;
 const format = (value) => (typeof value === 'number' ? value.toLocaleString('en-US') : code(value));
 const anchor = (title) =>
@@ -77,9 +80,11 @@ function sectionsOf(api) {
   const add = (path, name, fields, summary) => {
     const same = sections.find(
       (other) =>
-        other.fields.length === fields.length && other.fields.every(({ node }, index) => node === fields[index].node),
+        other.summary === summary &&
+        other.fields.length === fields.length &&
+        other.fields.every(({ node }, index) => node === fields[index].node),
     );
-    if (same && !summary) {
+    if (same) {
       if (same.title !== name) same.also.add(name);
       return same;
     }
@@ -108,9 +113,8 @@ function sectionsOf(api) {
     return section;
   };
   const calls = [...callsOf(api)];
-  // A server takes the options of other functions, and links to their sections.
-  const isLast = ({ name }) => Number(/^(startServer$|Server\.)/.test(name));
-  for (const { path, name, fields, summary } of calls.toSorted((a, b) => isLast(a) - isLast(b)))
+  const rank = ({ name }) => BORROWERS.findIndex((names) => names.test(name));
+  for (const { path, name, fields, summary } of calls.toSorted((a, b) => rank(a) - rank(b)))
     add(path, name, fields, summary);
   const place = (section) => calls.findIndex(({ path }) => path === section.path);
   return sections.sort((a, b) => place(a) - place(b));
