@@ -8,6 +8,8 @@ import type { ModuleHost } from '../../cluster/module-host.js';
 export const DOWNLOAD_MS = 60_000;
 /** How long the seeds may take to respond. Source: `joinTimeoutMs`. */
 export const SEEKING_MS = 5000;
+/** How long a source that was declared dead is awaited. Source: guess, above a pause of 10 s. */
+const LOST_MS = 15_000;
 /** The pauses between checks of the seeds, and between attempts to sync. Source: guess. */
 const CHECK_MS = 100;
 const RETRY_MS = 1000;
@@ -29,12 +31,14 @@ export class Download {
   /** Members that have nothing more to offer. `ignores`: it excludes this member, or still reads its disk. */
   readonly #asked = new Map<string, 'synced' | 'without' | 'ignores'>();
   #pending: string[] = [];
+  /** The latest member that has offered complete data. */
+  #source: { readonly id: string; lostUntilMs?: number } | undefined;
   #hasSought = false;
   readonly #seekUntilMs: number;
   #cancelTimer = () => {};
 
   constructor(
-    private readonly host: Pick<ModuleHost, 'clock' | 'cluster' | 'isStarting' | 'seeds' | 'onDetach'>,
+    private readonly host: Pick<ModuleHost, 'clock' | 'cluster' | 'isStarting' | 'log' | 'seeds' | 'onDetach'>,
     private readonly store: DownloadingStore,
   ) {
     this.#seekUntilMs = host.clock.now() + SEEKING_MS;
@@ -52,8 +56,21 @@ export class Download {
     this.#pending = replicas.filter((id) => !this.#asked.has(id) || (this.#asked.get(id) === 'ignores' && !mayIgnore));
     const hint = isLate ? "; the link may be slow, or the replicas' limits, members option or clocks may differ" : '';
     if (this.#pending.length > 0) return `downloading its data from ${this.#pending.slice(0, 3).join(', ')}${hint}`;
+    if (this.#awaitsSource()) return `downloading its data from ${this.#source?.id}, which no longer responds`;
     this.#hasSought ||= isLate || (this.host.cluster.status !== 'connecting' && !this.host.seeds?.isTrying);
     return this.#hasSought ? undefined : 'waiting for seeds that may have its data';
+  }
+
+  /** A source that was declared dead during the download may only be paused. */
+  #awaitsSource(): boolean {
+    const source = this.#source;
+    if (!source || this.host.cluster.member(source.id)?.state !== 'dead') return false;
+    const nowMs = this.host.clock.now();
+    source.lostUntilMs ??= nowMs + LOST_MS;
+    if (nowMs < source.lostUntilMs) return true;
+    this.#source = undefined;
+    this.host.log('warn', `${source.id} stopped responding during the download, so data may be missing`);
+    return false;
   }
 
   get #hasSynced(): boolean {
@@ -63,6 +80,7 @@ export class Download {
   /** Takes a member's response to a comparison. */
   responded(member: string, state: 'complete' | 'loading' | 'without' | 'ignores'): void {
     if (this.isComplete) return;
+    if (state === 'complete' && !this.host.cluster.member(member)?.via) this.#source = { id: member };
     if (state === 'loading') this.#loading.add(member);
     else this.#loading.delete(member);
     if (state === 'without' || state === 'ignores') this.#asked.set(member, state);

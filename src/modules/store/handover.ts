@@ -115,7 +115,8 @@ export class Handover {
     const { host, replica } = this;
     // On a slow link, the request waits behind a page of cells.
     const how = { timeoutMs: PULL_MS };
-    const response = await host.cluster.request(id, QUESTIONS.compare, replica.antiEntropy.comparison(id), how);
+    const message = { ...replica.antiEntropy.comparison(id), z: 1 };
+    const response = await host.cluster.request(id, QUESTIONS.compare, message, how);
     if (response === null) return 'without';
     const { has } = replica.readHas(response);
     const { p, z } = record(response);

@@ -552,3 +552,23 @@ test('retries a failed first comparison in the next round', () => {
   for (let atMs = START_MS; atMs < START_MS + 15_000; atMs += 100) respond(one.handle({ type: 'tick' }, atMs), atMs);
   expect(asked.filter((to) => to === 'silent')).toHaveLength(2);
 });
+
+test('a leaving replica interrupts a comparison with a leaf', () => {
+  const [one, other] = [replica('a'), replica('b')];
+  begin(one, START_MS, ['tab']);
+  const all = ['tab', 'leaver', 'visitor'];
+  one.handle({ type: 'members', alive: all, all, full: ['leaver'] }, START_MS);
+  write(other, 'key', START_MS);
+  const message = { ...other.antiEntropy.comparison('one'), z: 1 };
+  const askedAfter = (from: string) =>
+    asks(one.handle({ type: 'asked', from, what: 'compare', message, ref: 1 }, START_MS)).map(({ to }) => to);
+  expect(askedAfter('visitor')).toEqual([]);
+  expect(askedAfter('leaver')).toEqual(['leaver']);
+});
+
+test('a download does not fetch refused cells again at once', () => {
+  const [one, other] = [replica('a', { cellsMax: 1 }), replica('b')];
+  for (const key of ['x', 'y']) write(other, key, START_MS);
+  expect(synced(compare(one, other, START_MS))).toBe(false);
+  expect(asks(one.handle({ type: 'sync', members: ['other'] }, START_MS))).toEqual([]);
+});

@@ -1,11 +1,13 @@
 /** Rolling updates of replicas that keep a store in memory. Each replica stops as soon as its successor is ready. */
 import { expect, test } from 'vitest';
+import { createGateway } from '../../../src/gateway/gateway.js';
 import { createElection } from '../../../src/modules/election/index.js';
 import type { StoreOptions } from '../../../src/modules/store/store.js';
 import { createStore, type Store } from '../../../src/modules/store/store.js';
 import { RUN_SEED } from '../../support/effort.js';
 import { Application, PORT, Server, sleep, TAG } from './application.js';
 import { crash, leave, pause } from './conditions.js';
+import { listen } from './platform/websocket.js';
 import { run } from './simulate.js';
 
 const NOTES = 250;
@@ -65,6 +67,20 @@ class Service {
     });
     await this.app.sleep(7000);
     return all;
+  }
+
+  /** Connects tabs that keep the store to a replica. Their links become slow once they have the notes. */
+  async openTabs(replica: Replica, count: number): Promise<void> {
+    await replica.run(async () => {
+      const expose = [{ store: 'default', write: true }];
+      replica.gateway = await createGateway(replica.cluster, { url: 'wss://app.test/', authorize: () => true, expose });
+      listen(replica, replica.gateway);
+    });
+    replica.throttle(100 * BYTES_PER_S);
+    const tabs = Array.from({ length: count }, () => this.app.addLeaf());
+    await this.msUntil(() => tabs.every(({ cluster }) => cluster?.status === 'connected'));
+    await Promise.all(tabs.map((tab) => tab.run(async () => (await createStore(tab.cluster)).whenReady())));
+    for (const tab of tabs) tab.throttle(8000);
   }
 
   async msUntil(isDone: () => unknown): Promise<number> {
@@ -168,6 +184,34 @@ scenario('a download finishes at 128 kbit/s', async (service) => {
   const fresh = service.start({ bytesPerS: 16_000 });
   await service.msUntil(() => fresh.isReady);
   expect(fresh.notes).toBe(150);
+});
+
+scenario('tabs on slow links do not delay the download', async (service) => {
+  const [old] = await service.established(1, 60);
+  await service.openTabs(old, 5);
+  for (let n = 0; n < 3; n++) {
+    const fresh = service.start();
+    expect(await service.msUntil(() => fresh.isReady)).toBeLessThan(5000);
+    await service.stop(fresh);
+  }
+});
+
+scenario('a download waits for a source that is paused', async (service, app) => {
+  const [old] = await service.established(1);
+  const fresh = service.start();
+  await service.msUntil(() => fresh.store && fresh.notes > 0);
+  void pause(app, old, 10_000);
+  await service.msUntil(() => fresh.isReady);
+  expect([fresh.notes, fresh.complaints]).toEqual([NOTES, '']);
+});
+
+scenario('a source that crashes ends the download with a warning', async (service, app) => {
+  const [old] = await service.established(1);
+  const fresh = service.start();
+  await service.msUntil(() => fresh.store && fresh.notes > 0);
+  crash(app, old);
+  expect(await service.msUntil(() => fresh.isReady)).toBeLessThan(25_000);
+  expect(fresh.complaints).toContain('data may be missing');
 });
 
 scenario('replicas that all stop neither wait nor log', async (service) => {
