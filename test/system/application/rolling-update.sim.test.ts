@@ -237,6 +237,14 @@ scenario('store.close() lets a running download finish', async (service) => {
   expect(fresh.notes).toBe(NOTES);
 });
 
+scenario('a silent replica delays a safe handover only briefly', async (service, app) => {
+  const [one, silent] = await service.established(3, 1);
+  (silent as Replica).throttle(1);
+  await app.sleep(10);
+  expect(await service.stop(one)).toBeLessThan(3500);
+  expect(one.complaints).toBe('');
+});
+
 scenario('a replica that leaves while cut off logs an error', async (service, app) => {
   const [one] = await service.established(2, 1);
   app.world.partitions.add(new Set([one]));
@@ -259,6 +267,7 @@ scenario('three ready replicas survive the crash of the first', async (service, 
   await app.sleep(15_000);
   const fresh = [service.start(), service.start()];
   const leads = await Promise.all(fresh.map(elect));
+  expect(fresh.map(({ isReady }) => isReady)).toEqual([false, false]);
   await app.sleep(6000);
   expect([first, ...fresh].map(({ isReady }) => isReady)).toEqual([true, false, false]);
   expect(await service.msUntil(() => fresh.some(({ isReady }) => isReady))).toBeLessThan(8000);
