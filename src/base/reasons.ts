@@ -21,3 +21,5 @@ export const CHANNELS_FULL = 5;
 export const PRESENCE_FULL = 6;
 /** The clocks of two members are too far apart. */
 export const WRONG_CLOCK = 7;
+/** Replaces {@link OTHER} when the member that rejects a join is still starting itself. */
+export const SENDER_STARTING = 8;

@@ -6,7 +6,7 @@
 import { type GossipError, joinFailure } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
 import { codecMismatch } from '../../base/metadata.js';
-import { OTHER, type Reason, WRONG_CLOCK } from '../../base/reasons.js';
+import { OTHER, type Reason, SENDER_STARTING, WRONG_CLOCK } from '../../base/reasons.js';
 import {
   CLOCK_AHEAD_TEXT,
   CLOCK_BEHIND_TEXT,
@@ -78,8 +78,6 @@ interface ContactContext extends Context {
 const JOIN_TRIES = 5;
 /** Callbacks per join that packets of other members may add. Source: guess; there is usually one. */
 const CALLERS_MAX = 16;
-/** Replaces `OTHER` in the rejection of a member that is still starting itself. */
-const SENDER_STARTING: Reason = 8;
 
 export class Contacts {
   readonly #joins = new Map<string, Join>();
