@@ -49,6 +49,22 @@ test('a catch-all WebSocket server never sees the gateway’s path', async () =>
   expect([foreign.mock.calls, http.listenerCount('upgrade')]).toEqual([[], 1]);
 });
 
+test('an offer of HTTP/2 reaches the probes beside an upgrade listener', async () => {
+  const { server } = await start();
+  const http = createServer().on('upgrade', (_request, stream) => stream.destroy());
+  server.attach(http);
+  expect(await status(await listen(http), '/gossip/live', { connection: 'Upgrade', upgrade: 'h2c' })).toBe(200);
+});
+
+test('after close, only the probes stay ours', async () => {
+  const { server } = await start();
+  const http = createServer((_request, response) => response.end());
+  server.attach(http);
+  const port = await listen(http);
+  await server.close();
+  expect([await status(port, '/gossip'), await status(port, '/gossip/ready')]).toEqual([200, 503]);
+});
+
 test('upgrades that a second server forwards reach the gateway', async () => {
   const { server } = await start();
   const [main, second] = [createServer(), createServer()];

@@ -193,9 +193,13 @@ describe('one port', () => {
 });
 
 describe('mistakes', () => {
-  const warningsOf = async (options: StartServerOptions) => {
+  const warningsOf = async (options: StartServerOptions, http?: HttpServer) => {
     const lines: string[] = [];
-    await start({ ...options, logger: { warn: (text, fields) => lines.push(`${text} ${fields?.detail}`) } });
+    const server = await start({
+      ...options,
+      logger: { warn: (text, fields) => lines.push(`${text} ${fields?.detail}`) },
+    });
+    if (http) server.attach(http);
     return lines;
   };
 
@@ -217,10 +221,19 @@ describe('mistakes', () => {
     await vi.waitFor(() => expect(lines.join()).toMatch(/speaks HTTP.*write ws:\/\//), WAIT);
   });
 
-  test('says that attach was never called', async () => {
-    const host = await serve({ attach() {} });
-    const lines = await warningsOf({ key, join: `ws://${host}`, advertise: host });
-    await vi.waitFor(() => expect(lines).toEqual([expect.stringContaining('call server.attach')]), WAIT);
+  test('says that a seed at a port for UDP and TCP needs no ws://', async () => {
+    const address = `127.0.0.1:${await freePort()}`;
+    const lines = await warningsOf({ bind: address });
+    await start({ key, join: `ws://${address}`, advertise: `127.0.0.1:${await freePort()}` });
+    await vi.waitFor(() => expect(lines.join()).toContain('without ws://'), WAIT);
+  });
+
+  test('says that attach was never called, unless it was', async () => {
+    const at = (host: string) => ({ key, join: `ws://${host}`, advertise: host });
+    const never = await warningsOf(at(await serve({ attach() {} })));
+    const elsewhere = await warningsOf(at(await serve({ attach() {} })), createServer());
+    const expected = ['call server.attach', 'ISOGOSSIP_ADVERTISE'].map((fix) => [expect.stringContaining(fix)]);
+    await vi.waitFor(() => expect([never, elsewhere]).toEqual(expected), WAIT);
   }, 20_000);
 
   test('warns in a worker of node:cluster without seeds', async () => {
