@@ -123,6 +123,18 @@ function unlessClosed(add: () => (() => void) | undefined): () => void {
   }
 }
 
+/** Clients that `retry()` is connecting. To start again each time would keep a slow login from finishing. */
+const retrying = /* @__PURE__ */ new WeakSet<Client>();
+
+function connectNow(client: Client): void {
+  // A hand-written client may lack the method.
+  if (client.status === 'connected' || retrying.has(client) || !client.reconnect) return;
+  retrying.add(client);
+  // `useStatus` shows a failure.
+  const done = () => retrying.delete(client);
+  client.reconnect().then(done, done);
+}
+
 /** Keeps the value of the last committed render. */
 function useLatest<T>(value: T): { readonly current: T } {
   const latest = useRef(value);
@@ -222,8 +234,7 @@ export function useChannel(name: string | undefined): ChannelHandle {
         return published;
       },
       retry() {
-        // `useStatus` shows a failure. A hand-written client may lack the method.
-        if (client?.status !== 'connected') client?.reconnect?.().catch(nothing);
+        if (client) connectNow(client);
         shared?.find(name)?.retry();
       },
     }),

@@ -168,6 +168,20 @@ test('retry connects a refused client at once, as the next user', async () => {
   expect([client.user, rows.room?.gaps]).toEqual(['ben', 1]);
 });
 
+test('repeated retries let a slow login finish', async () => {
+  const w = await clientWorld(1, {
+    authorize: () => new Promise((resolve) => w.h.clock.schedule(3000, () => resolve({ user: 'ada' }))),
+  });
+  const client = w.client('ada');
+  const { rows, show } = createPage({ client });
+  show('room');
+  for (let second = 0; second < 6; second++) {
+    await w.h.clock.advance(1000);
+    rows.room?.retry();
+  }
+  expect([rows.room?.receiving, client.route.connections]).toEqual([true, 2]);
+});
+
 test("retry keeps a guest's connection, and a login opens the channel", async () => {
   const w = await clientWorld(1, {
     authorize: ({ ticket }) => !ticket || { user: ticket },
