@@ -1,5 +1,5 @@
 /** Logins and logouts without a new client. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect, defineMessage } from '../../src/client/index.js';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
 import { code } from '../support/cluster-harness.js';
@@ -145,6 +145,25 @@ test('clients and leaves are back within a second of a disconnect', async () => 
     expect(rooms.map(({ receiving }) => receiving)).toEqual([true, true]);
   }
   expect([client.route.connections, [...statuses]]).toEqual([4, ['reconnecting', 'connected']]);
+});
+
+test.each(['client', 'leaf'] as const)('a hidden %s pauses between repeated disconnects', async (kind) => {
+  const w = await clientWorld(1);
+  const { gateway } = w.servers[0];
+  vi.stubGlobal('document', Object.assign(new EventTarget(), { visibilityState: 'hidden' }));
+  vi.stubGlobal('addEventListener', () => {});
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const browser = await w[kind]('ada');
+  if ('whenReady' in browser) await w.wait(browser.whenReady());
+  const counts: number[] = [];
+  for (let round = 0; round < 50; round++) {
+    void gateway.disconnect({ user: 'ada' });
+    await w.h.clock.advance(10);
+    counts.push(browser.route.connections);
+  }
+  // The first attempt needs no timer, which may be a minute late.
+  expect(counts[0]).toBe(2);
+  expect(counts.at(-1)).toBeLessThan(15);
 });
 
 test('an HTTP origin is answered with a whole WebSocket URL', () => {
