@@ -146,7 +146,11 @@ export class Subscriptions {
     if (this.#line && this.#line.user !== line.user) {
       const error = new GossipError('ERR_REFUSED', 'the user changed before the call was confirmed');
       calls.fail(error, ({ kind, call }) => kind !== 'subscribe' && call < this.#nextUserCall);
-      for (const { state } of this.#entries.values()) if (state.position) state.changeUser();
+      for (const entry of this.#entries.values()) {
+        // It would attribute the next user's messages to this one.
+        entry.echo = undefined;
+        if (entry.state.position) entry.state.changeUser();
+      }
     }
     this.#line = line;
     this.#nextUserCall = Infinity;

@@ -53,6 +53,19 @@ test('fails earlier calls, and sends later ones as the new user', async () => {
   expect([results.slice(1, 4), heard]).toEqual([['ERR_UNREACHABLE', 'ERR_REFUSED', 'ben'], ['ben: late']]);
 });
 
+test('a response that waits for its schema rejects too', async () => {
+  const { w, client, logIn, cluster } = await start('ada');
+  cluster.handle(ask, ({ from }) => from.user);
+  const validate = (value: unknown) =>
+    new Promise<{ value: unknown }>((done) => w.h.clock.schedule(500, () => done({ value })));
+  const slow = { ...ask, answerSchema: { '~standard': { version: 1 as const, vendor: 'test', validate } } };
+  const [unsent] = await w.wait(Promise.all([client.request(slow, null), logIn('ada')]));
+  expect(unsent).toBe('ada');
+  const answered = client.request(slow, null).catch((error) => error.code);
+  await w.h.clock.advance(100);
+  expect((await w.wait(Promise.all([logIn('ben'), answered])))[1]).toBe('ERR_UNREACHABLE');
+});
+
 test('a later change of user fails the calls after an earlier reconnect', async () => {
   const { w, client, login, logIn } = await start('ada');
   await w.wait(client.whenReady());
@@ -108,6 +121,22 @@ test("the next user gets nothing that waited for the former's snapshot", async (
   client.route.socket.terminate();
   await w.h.clock.advance(2000);
   expect([new Set(seen), room.users().size]).toEqual([new Set(['ben', 'GAP']), 0]);
+});
+
+test("the next user's own message never names the former user", async () => {
+  const { w, client, logIn, channels } = await start('ada', { snapshot: ({ user }) => user });
+  const validate = (value: unknown) =>
+    new Promise<{ value: unknown }>((done) => w.h.clock.schedule(500, () => done({ value })));
+  const slow = defineMessage('chat', { '~standard': { version: 1, vendor: 'test', validate } });
+  const room = await w.wait(client.subscribe('room'));
+  const senders: unknown[] = [];
+  room.on(slow, ({ from }) => senders.push(from.user));
+  await w.wait(channels.publish('room', chat, 'delays the snapshot'));
+  room.on('snapshot', () => {});
+  await w.h.clock.advance(100);
+  await w.wait(Promise.all([logIn('ben'), room.publish(chat, 'from ben')]));
+  await w.h.clock.advance(3000);
+  expect(senders).not.toContain('ada');
 });
 
 test('a guest who logs in gets the inbox and denied channels', async () => {
