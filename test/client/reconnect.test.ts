@@ -66,6 +66,18 @@ test('a response that waits for its schema rejects too', async () => {
   expect((await w.wait(Promise.all([logIn('ben'), answered])))[1]).toBe('ERR_UNREACHABLE');
 });
 
+test('ends a connection that was kept for a response', async () => {
+  const { w, client, logIn, cluster } = await start('ada');
+  cluster.handle(ask, ({ from }) => new Promise((done) => w.h.clock.schedule(2000, () => done(from.user))));
+  await w.addServer();
+  const sent = client.request(ask, null).catch((error) => error.code);
+  await w.h.clock.advance(100);
+  void w.stop(w.servers[0]);
+  await w.h.until(() => client.route.connections === 2, 1000);
+  await w.wait(logIn('ben'));
+  expect(await w.wait(sent)).toBe('ERR_UNREACHABLE');
+});
+
 test('a later change of user fails the calls after an earlier reconnect', async () => {
   const { w, client, login, logIn } = await start('ada');
   await w.wait(client.whenReady());
