@@ -107,7 +107,7 @@ test('a refused client says why, and retries at the next call', async () => {
   const w = await clientWorld(1);
   let ticket = '';
   const ada = w.client('', 0, { ticket: () => ticket });
-  await expect(w.wait(ada.subscribe('room'))).rejects.toEqual(code('ERR_REFUSED', /pass connect\(\{ ticket/));
+  await expect(w.wait(ada.subscribe('room'))).rejects.toEqual(code('ERR_REFUSED', /pass the option ticket to connect/));
   expect(ada.status).toBe('refused');
   ticket = 'ada';
   await w.wait(ada.subscribe('room'), 200);
