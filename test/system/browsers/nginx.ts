@@ -1,8 +1,9 @@
-/** Debian's nginx as a round-robin load balancer on loopback. */
+/** Debian's nginx as a round-robin load balancer on loopback, with the configuration in the manual. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { vi } from 'vitest';
 import { install } from '../../../tools/runtimes/apt.mjs';
+import { blocksOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { Program } from '../../support/io/program.js';
 
@@ -17,6 +18,10 @@ export async function startNginx(folder: string, upstreams: readonly number[]): 
   process.env.PATH += ':/usr/sbin';
   if (!install({ nginx: 'nginx-light' })) throw new Error('nginx is not installed');
   const port = await freePort();
+  const site = (blocksOf('docs/operate/load-balancer.md').find(({ language }) => language === 'nginx')?.code ?? '')
+    .replace(/ *server \S+:3001.*\n/, '')
+    .replace(/server \S+:3000(.*)/, (_, rest) => upstreams.map((one) => `server 127.0.0.1:${one}${rest}`).join('\n'))
+    .replace('listen 80;', `listen 127.0.0.1:${port};`);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
   const config = `
     daemon off;
@@ -27,17 +32,7 @@ export async function startNginx(folder: string, upstreams: readonly number[]): 
       ${temporary.map((name) => `${name}_temp_path ${name};`).join(' ')}
       log_format status '$status';
       access_log access.log status;
-      upstream servers { ${upstreams.map((one) => `server 127.0.0.1:${one} max_fails=0;`).join(' ')} }
-      server {
-        listen 127.0.0.1:${port};
-        location / {
-          proxy_pass http://servers;
-          proxy_http_version 1.1;
-          proxy_set_header Host $http_host;
-          proxy_set_header Upgrade $http_upgrade;
-          proxy_set_header Connection $http_connection;
-        }
-      }
+      ${site}
     }`;
   writeFileSync(join(folder, 'nginx.conf'), config);
   const nginx = new Program('nginx', ['-p', folder, '-c', 'nginx.conf', '-e', 'stderr']);

@@ -35,6 +35,7 @@ describe('code', () => {
       text: 'compared below',
       toml: 'settings of the example at the edge, which the test of that example passes by hand',
       go: 'built and run by test/system/browsers/guide.browser.ts',
+      nginx: 'run by test/system/frameworks/nginx.framework.ts',
       html: 'opened by test/system/browsers/guide.browser.ts',
     };
     expect(blocks.filter(({ language }) => !(language in read))).toEqual([]);
