@@ -33,7 +33,8 @@ async function storm(users: number, callMs: (n: number, nowMs: number) => number
 
 test.each([
   ['3 s', 1500, () => 3000],
-  ['8 s', 300, () => 8000],
+  ['9 s', 300, () => 9000],
+  ['5 s after cached ones', 500, (n: number) => (n < 50 ? 2 : 5000)],
   ['1.5 to 4.5 s', 500, (n: number) => 1500 + ((n * 617) % 3000)],
   ['5 s or 2 ms', 500, (n: number) => (n % 2 ? 5000 : 2)],
 ])('logins of %s admit %i users at the first attempt', async (_name, users, callMs) => {
@@ -41,13 +42,13 @@ test.each([
 });
 
 test.each([
-  [1, 100, 1.3],
-  [10, 1500, 2.5],
-])('a storm against %i connections with queries of %i ms ends', async (connections, queryMs, factor) => {
+  [1, 100, 300, 1.3],
+  [10, 1500, 600, 2.5],
+])('a storm against %i connections with queries of %i ms ends', async (connections, queryMs, users, factor) => {
   const freeMs = Array(connections).fill(0);
-  const { tookMs } = await storm(300, (n, nowMs) => {
+  const { tookMs } = await storm(users, (n, nowMs) => {
     freeMs[n % connections] = Math.max(freeMs[n % connections], nowMs) + queryMs;
     return freeMs[n % connections] - nowMs;
   });
-  expect(tookMs).toBeLessThan((factor * 300 * queryMs) / connections + 15_000);
+  expect(tookMs).toBeLessThan((factor * users * queryMs) / connections + 15_000);
 });

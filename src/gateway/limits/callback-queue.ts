@@ -145,7 +145,7 @@ export class CallbackQueue {
         const rated = isLate ? late : isBlocking && stopTimer ? 'blocking' : outcome;
         const isGood = this.#limit.ended(entry, nowMs, tookMs, rated);
         lane.limit.ended(entry, nowMs, tookMs, rated);
-        this.#service?.ended(entry, tookMs, isGood);
+        this.#service?.ended(entry, tookMs, isGood, nowMs);
         this.#endedMs = nowMs;
         this.#slice.begin();
         state = 'ended';
@@ -205,7 +205,7 @@ export class CallbackQueue {
     this.#isStarting = true;
     while (turns.length > 0 && !this.#slice.isOver) {
       const nowMs = this.clock.now();
-      const takesAll = this.#service?.takesAll(nowMs);
+      const takesAll = this.#service?.takesAll(this.#limit.running, nowMs);
       if (!takesAll && !this.#limit.allows(nowMs)) break;
       const mayStart = ({ account, limit }: Lane) => !account?.isResting && (takesAll || limit.allows(nowMs));
       const oldestMs = nowMs + this.#limit.latestMs - this.#patienceMs;
