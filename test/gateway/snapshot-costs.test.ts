@@ -1,7 +1,7 @@
 /** Snapshots and responses count against the memory of their user and of the gateway. */
 import { expect, test, vi } from 'vitest';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
-import { clientWorld, range } from '../client/world.js';
+import { ask, chat, clientWorld, range } from '../client/world.js';
 
 /** The size of a snapshot is the first part of its channel's name. */
 async function world(options: GatewayInput, delayMs = 0) {
@@ -26,7 +26,7 @@ test.each([
   [300_000, 200],
   [100_000, 0],
 ])('snapshots of %i bytes after %i ms wait for memory', async (bytes, delayMs) => {
-  const w = await world({ memoryBytesMax: 8.5 * bytes }, delayMs);
+  const w = await world({ memoryBytesMax: (8.5 * bytes * 8) / 7 }, delayMs);
   const sockets = [];
   for (const n of range(12)) sockets.push(await w.open(`user-${n}`, [`${bytes}`]));
   await w.open('ada', ['100'], true);
@@ -56,4 +56,27 @@ test("one user's unsent snapshots leave memory to others", async () => {
   await w.h.clock.advance(100);
   await w.open('ada', ['300000'], true);
   await w.h.until(() => w.loaded.includes('ada'), 2000);
+});
+
+test('snapshots for slow readers leave memory to the calls of others', async () => {
+  const w = await world({ memoryBytesMax: 3_000_000, authorizeChannel: () => ({ read: true, write: true }) });
+  w.servers[0].cluster.handle(ask, () => 'done');
+  for (const n of range(15)) await w.open(`user-${n}`, ['300000']);
+  await w.h.clock.advance(100);
+  const ada = w.client('ada');
+  await w.wait(ada.publish('room', chat, 'x'.repeat(2000)), 1000);
+  expect(await w.wait(ada.request(ask, 'x'.repeat(2000)), 1000)).toBe('done');
+});
+
+test('responses for slow readers do not hold up messages', async () => {
+  const w = await world({ memoryBytesMax: 3_000_000, authorizeChannel: () => ({ read: true, write: true }) });
+  w.servers[0].cluster.handle(ask, () => new Uint8Array(300_000));
+  for (const n of range(15)) {
+    const client = w.client(`user-${n}`);
+    await w.wait(client.ready());
+    client.route.socket.hold();
+    client.request(ask, 0).catch(() => {});
+  }
+  await w.h.clock.advance(100);
+  await w.wait(w.client('ada').publish('room', chat, 'x'.repeat(2000)), 1000);
 });

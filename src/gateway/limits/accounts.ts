@@ -190,16 +190,19 @@ export class Account {
     return this.#frames;
   }
 
-  /** What the user counts against the gateway's limit. It always leaves a part to the others. */
-  get #chargedBytes(): number {
-    const { memoryBytesMax } = this.all.options;
-    const unchargedBytes = Math.max(0, this.#responseBytes - RESPONSES_SHARE * memoryBytesMax);
-    return Math.floor(Math.min(this.#heldBytes - unchargedBytes, USER_SHARE * memoryBytesMax));
+  get #chargedResponseBytes(): number {
+    return Math.min(this.#responseBytes, Math.floor(RESPONSES_SHARE * this.all.options.memoryBytesMax));
   }
 
-  /** Whether large work must wait for memory, of the user or of the gateway. */
+  /** What the user counts against the gateway's limit. It always leaves a part to the others. */
+  get #chargedBytes(): number {
+    const bytes = this.#heldBytes - this.#responseBytes + this.#chargedResponseBytes;
+    return Math.floor(Math.min(bytes, USER_SHARE * this.all.options.memoryBytesMax));
+  }
+
+  /** Whether a large snapshot must wait for memory, of the user or of the gateway. */
   get isFull(): boolean {
-    return !this.#hasRoom(this.#heldBytes, false);
+    return this.all.excessResponseBytes >= 0 || !this.#hasRoom(this.#heldBytes, false, 'response');
   }
 
   get mayReplay(): boolean {
@@ -226,7 +229,8 @@ export class Account {
     const isSmall = (job.reservedBytes ?? job.payload?.length ?? 0) <= SMALL_PAYLOAD_BYTES;
     // Running requests must not block the user's chat.
     const heldBytes = isSmall && job.holds === 'message' ? this.#messageBytes : this.#heldBytes;
-    if (job.holds && !this.#hasRoom(heldBytes, isSmall)) return false;
+    if (job.holds === 'response' ? this.isFull : job.holds && !this.#hasRoom(heldBytes, isSmall, job.holds))
+      return false;
     if (job.holds === 'request' && this.#requests >= options.requestsMax) return false;
     const isInDebt = (job.receivers || !isSmall) && (this.#deliveries?.available(options.clock.now()) ?? 1) <= 0;
     if (!isInDebt && !(yields && this.isResting) && (job.take?.() ?? true)) return true;
@@ -378,9 +382,11 @@ export class Account {
     }
   }
 
-  #hasRoom(heldBytes: number, isSmall: boolean): boolean {
+  #hasRoom(heldBytes: number, isSmall: boolean, kind: Job['holds']): boolean {
     if (heldBytes >= this.limits.memoryBytesPerUserMax) return false;
-    const totalBytes = this.all.heldBytes + Math.max(0, heldBytes - this.#chargedBytes);
+    // A message adds no response, so it does not wait for slow readers.
+    const ignoredBytes = kind === 'message' ? Math.max(0, this.all.excessResponseBytes) : 0;
+    const totalBytes = this.all.heldBytes - ignoredBytes + Math.max(0, heldBytes - this.#chargedBytes);
     return totalBytes < this.all.options.memoryBytesMax || (isSmall && heldBytes < RESERVED_BYTES);
   }
 
@@ -401,11 +407,13 @@ export class Account {
     const { all } = this;
     const count = (sign: number) => {
       all.heldBytes -= this.#chargedBytes;
+      all.responseBytes -= this.#chargedResponseBytes;
       this.#heldBytes += sign * bytes;
       if (kind === 'request') this.#requests += sign;
       else if (kind === 'message') this.#messageBytes += sign * bytes;
       else this.#responseBytes += sign * bytes;
       all.heldBytes += this.#chargedBytes;
+      all.responseBytes += this.#chargedResponseBytes;
     };
     let isHeld = true;
     count(1);
@@ -422,6 +430,7 @@ export class Account {
 /** The accounts of one gateway. */
 export class Accounts {
   heldBytes = 0;
+  responseBytes = 0;
   /** The accounts that have jobs, in the order of their turns. */
   readonly waiting = new Set<Account>();
   readonly slice: TimeSlice;
@@ -429,6 +438,11 @@ export class Accounts {
 
   constructor(readonly options: AccountsOptions) {
     this.slice = new TimeSlice(options.clock, () => this.#run());
+  }
+
+  /** Responses above their part of the memory, which leaves one user's share of them to calls. */
+  get excessResponseBytes(): number {
+    return this.responseBytes - (1 - RESPONSES_SHARE) * this.options.memoryBytesMax;
   }
 
   /** Adds a connection to the account of its user. */
