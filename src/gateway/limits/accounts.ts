@@ -407,13 +407,13 @@ export class Account {
     const { all } = this;
     const count = (sign: number) => {
       all.heldBytes -= this.#chargedBytes;
-      all.responseBytes -= this.#chargedResponseBytes;
+      all.excessResponseBytes -= this.#chargedResponseBytes;
       this.#heldBytes += sign * bytes;
       if (kind === 'request') this.#requests += sign;
       else if (kind === 'message') this.#messageBytes += sign * bytes;
       else this.#responseBytes += sign * bytes;
       all.heldBytes += this.#chargedBytes;
-      all.responseBytes += this.#chargedResponseBytes;
+      all.excessResponseBytes += this.#chargedResponseBytes;
     };
     let isHeld = true;
     count(1);
@@ -430,19 +430,16 @@ export class Account {
 /** The accounts of one gateway. */
 export class Accounts {
   heldBytes = 0;
-  responseBytes = 0;
+  /** Responses above their part of the memory, which leaves one user's share of them to calls. */
+  excessResponseBytes: number;
   /** The accounts that have jobs, in the order of their turns. */
   readonly waiting = new Set<Account>();
   readonly slice: TimeSlice;
   readonly #byUser = new Map<unknown, Account>();
 
   constructor(readonly options: AccountsOptions) {
+    this.excessResponseBytes = -Math.floor((1 - RESPONSES_SHARE) * options.memoryBytesMax);
     this.slice = new TimeSlice(options.clock, () => this.#run());
-  }
-
-  /** Responses above their part of the memory, which leaves one user's share of them to calls. */
-  get excessResponseBytes(): number {
-    return this.responseBytes - (1 - RESPONSES_SHARE) * this.options.memoryBytesMax;
   }
 
   /** Adds a connection to the account of its user. */
