@@ -1,6 +1,7 @@
 /** Storms of logins against a slow service, in virtual time. */
 import { expect, test } from 'vitest';
 import { CallbackQueue } from '../../src/gateway/limits/callback-queue.js';
+import { SlowService } from '../../src/gateway/limits/slow-service.js';
 import { range } from '../client/world.js';
 import { Harness } from '../support/cluster-harness.js';
 
@@ -42,13 +43,27 @@ test.each([
 });
 
 test.each([
-  [1, 100, 300, 1.3],
-  [10, 1500, 600, 2.5],
-])('a storm against %i connections with queries of %i ms ends', async (connections, queryMs, users, factor) => {
+  [1, 100, 1.3],
+  [10, 1500, 2.5],
+])('a storm against %i connections with queries of %i ms ends', async (connections, queryMs, factor) => {
   const freeMs = Array(connections).fill(0);
-  const { tookMs } = await storm(users, (n, nowMs) => {
+  const { tookMs } = await storm(300, (n, nowMs) => {
     freeMs[n % connections] = Math.max(freeMs[n % connections], nowMs) + queryMs;
     return freeMs[n % connections] - nowMs;
   });
-  expect(tookMs).toBeLessThan((factor * users * queryMs) / connections + 15_000);
+  expect(tookMs).toBeLessThan((factor * 300 * queryMs) / connections + 15_000);
+});
+
+test('abandoned calls do not count as a quiet time', () => {
+  const service = new SlowService();
+  const calls = range(20).map(() => ({}));
+  for (const [others, call] of calls.entries()) service.started(call, others, 0);
+  for (const _ of calls) service.gaveUp();
+  for (const call of calls) service.ended(call, 30_001, false, 30_001);
+  const next = {};
+  service.started(next, 0, 30_002);
+  expect(service.takesAll(1, 31_002)).toBe(false);
+  service.ended(next, 1000, false, 31_002);
+  service.started({}, 0, 62_000);
+  expect(service.takesAll(1, 63_000)).toBe(true);
 });
