@@ -15,9 +15,9 @@ import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 
 const hello = defineRequest<null, string>('hello');
 
-async function start() {
+async function start(options = {}) {
   const warn = vi.fn();
-  const server = await startServer({ env: {}, expose: [hello], logger: { warn } });
+  const server = await startServer({ env: {}, expose: [hello], logger: { warn }, ...options });
   onTestFinished(() => server.cluster.close());
   server.cluster.handle(hello, () => 'gateway');
   return { server, warnings: () => warn.mock.calls.map(([message]) => message) };
@@ -63,6 +63,20 @@ test('after close, only the probes stay ours', async () => {
   const port = await listen(http);
   await server.close();
   expect([await status(port, '/gossip'), await status(port, '/gossip/ready')]).toEqual([200, 503]);
+});
+
+test.each([
+  ['warns once', true, {}, 1],
+  ['is silent without a listener', false, {}, 0],
+  ['is silent with authorize', true, { authorize: () => true }, 0],
+])('a gateway that bypasses upgrade listeners %s', async (_name, hasListener, options, count) => {
+  const { server, warnings } = await start(options);
+  const http = createServer();
+  if (hasListener) http.on('upgrade', (_request, socket) => socket.destroy());
+  server.attach(http);
+  const port = await listen(http);
+  expect([await greet(port), await greet(port)]).toEqual(['gateway', 'gateway']);
+  expect(warnings()).toEqual(Array(count).fill(expect.stringContaining('option authorize')));
 });
 
 test('upgrades that a second server forwards reach the gateway', async () => {

@@ -60,7 +60,7 @@ export function addRoute(
     if (match) {
       // Wait for the other listeners: `ws` throws if a connection is upgraded twice.
       process.nextTick(() => (isHandled() ? upgrader.intercepted() : upgrader.accept(request, stream, head)));
-    } else if (server.listeners('upgrade').length === routes.length) {
+    } else if (!hasForeignListener(server)) {
       upgrader.notFound(request, stream, head);
     } else {
       const timer = setTimeout(() => isHandled() || upgrader.notFound(request, stream, head), FOREIGN_MS).unref();
@@ -72,6 +72,11 @@ export function addRoute(
   // route needs it only for events that bypass the hooks, as those of Fastify's second address do.
   server.prependListener('upgrade', Object.assign(listener, { [ROUTE]: route }));
   return () => server.removeListener('upgrade', listener);
+}
+
+/** Whether a server has an `upgrade` listener that is not ours. */
+export function hasForeignListener(server: Server): boolean {
+  return server.listeners('upgrade').length > routesOf(server).length;
 }
 
 function rulesOf(server: Server): UpgradeRules {
