@@ -99,10 +99,7 @@ function provide({ client, cluster, channels }: GossipProviderProps): Provided {
       if (source) return source.subscribe(name, options);
       throw new TypeError('a leaf needs <GossipProvider channels={createChannels(cluster)}>');
     },
-    onConnected(handler) {
-      const changed = ({ status }: { status: string }) => status === 'connected' && handler();
-      return client?.on('status', changed) ?? cluster?.on('status', changed) ?? nothing;
-    },
+    onStatus: (handler) => client?.on('status', handler) ?? cluster?.on('status', handler) ?? nothing,
   });
   return { client, cluster, shared };
 }

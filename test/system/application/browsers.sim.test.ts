@@ -142,7 +142,7 @@ each('navigation swaps 80 subscriptions, also in quick succession', 3, async (se
   const faults = async ({ app, server, browser }: Scene) => {
     const shared = new SharedChannels({
       subscribe: (name, options) => browser.client.subscribe(name, options),
-      onConnected: () => () => {},
+      onStatus: () => () => {},
     });
     const received: string[] = [];
     let rows: ReturnType<SharedChannels['hold']>[] = [];

@@ -214,3 +214,37 @@ test("useMessage without a channel gets the user's messages while mounted", asyn
   showInbox();
   expect(received).toEqual(['mounted']);
 });
+
+test('a guest who logs in becomes present', async () => {
+  const w = await clientWorld(1, {
+    authorize: ({ ticket }) => !ticket || { user: ticket },
+    authorizeChannel: ({ user }) => ({ read: true, presence: !!user }),
+  });
+  const other = await w.wait(w.client('ben').subscribe('room'));
+  let user = '';
+  const client = w.client('', 0, { ticket: () => user });
+  const { rows, show } = createPage({ client }, 'here');
+  show('room');
+  await w.h.until(() => !!rows.room?.error, 1000);
+  user = 'ada';
+  await w.wait(client.reconnect());
+  await w.h.clock.advance(1000);
+  expect([[...other.users()], rows.room?.error]).toEqual([[['ada', ['here']]], undefined]);
+});
+
+test('a channel shows the denial after a disconnect, until the next login', async () => {
+  const w = await clientWorld(1);
+  let user = 'ada';
+  const client = w.client('', 0, { ticket: () => user });
+  const { rows, show } = createPage({ client });
+  show('room');
+  await w.h.until(() => rows.room?.receiving === true, 1000);
+  user = '';
+  await w.wait(w.servers[0].gateway.disconnect({ user: 'ada' }));
+  await w.h.clock.advance(1000);
+  expect(rows.room).toMatchObject({ receiving: false, error: { code: 'ERR_REFUSED', temporary: false } });
+  user = 'ada';
+  await w.wait(client.reconnect());
+  await w.h.clock.advance(1000);
+  expect(rows.room).toMatchObject({ receiving: true, error: undefined });
+});
