@@ -4,7 +4,7 @@
  */
 
 /** Receives the events of a page. */
-interface PageListener {
+export interface PageListener {
   /** `look`: the connection may have broken unnoticed. `asleep`: the page enters the back-forward cache. */
   changed(state: { hidden: boolean; look: boolean; asleep: boolean }): unknown;
   /** Called every second. */

@@ -115,7 +115,7 @@ export class Calls {
     };
     if (signal?.aborted) abort();
     else if (this.#overflows(call)) {
-      call.settle(new GossipError('ERR_OVERLOADED', 'too many calls wait for the gateway; await them before more'));
+      call.settle(new GossipError('ERR_OVERLOADED', 'too many calls wait for the gateway; await them'));
     } else {
       this.#calls.set(packet.call, call);
       this.#windows[packet.kind].add(call);

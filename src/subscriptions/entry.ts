@@ -9,7 +9,7 @@ export interface Entry {
   readonly channel: string;
   readonly state: SubscriptionState;
   presence: Uint8Array | undefined;
-  /** Whether `authorizeChannel` has granted presence. */
+  /** Whether `authorizeChannel` has granted presence. It is assumed from `reconnect()` until the resume. */
   hasPresence: boolean;
   /** A gateway of 0.2.0 had no capacity for the presence, so it is not sent for a while. */
   isPresenceHeld?: boolean;

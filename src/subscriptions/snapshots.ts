@@ -23,7 +23,7 @@ export class Snapshots {
     }
     entry.echo = undefined;
     entry.state.release();
-    const error = new GossipError('ERR_NO_HANDLER', 'the gateway has no option snapshot, or runs version 0.2.0');
+    const error = new GossipError('ERR_NO_HANDLER', 'the gateway has no option snapshot, or runs 0.2.0');
     if (entry.reads) this.failed(error, 'loading a snapshot');
   }
 

@@ -167,7 +167,10 @@ export class Subscriptions {
   /** The application has given up the connection, and the next one may have another user. */
   discard(): void {
     this.#nextUserCall = this.calls.nextNumber;
-    for (const { state } of this.#entries.values()) state.discard();
+    for (const entry of this.#entries.values()) {
+      entry.hasPresence = true;
+      entry.state.discard();
+    }
   }
 
   /** The previous connection no longer delivers, and the next one is expected to soon. */
@@ -387,7 +390,7 @@ export class Subscriptions {
   #encodePresence(state: unknown): Uint8Array | undefined {
     const bytes = state === undefined ? undefined : this.encode(state);
     if (!bytes || bytes.length <= PRESENCE_BYTES_MAX) return bytes;
-    const message = `a presence state of ${bytes.length} bytes is above the limit of ${PRESENCE_BYTES_MAX}`;
+    const message = `a presence state of ${bytes.length} bytes exceeds the limit of ${PRESENCE_BYTES_MAX}`;
     throw new GossipError('ERR_TOO_LARGE', message);
   }
 

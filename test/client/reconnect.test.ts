@@ -212,3 +212,37 @@ test('an HTTP origin is answered with a whole WebSocket URL', () => {
   expect(() => connect('https://host/')).toThrow('wss://host/gossip');
   expect(() => connect('https://host/live')).toThrow('wss://host/live');
 });
+
+test('a guest who logs in may set presence at once', async () => {
+  const { w, client, logIn } = await start('', {
+    authorize: ({ ticket }) => !ticket || { user: ticket },
+    authorizeChannel: ({ user }) => ({ read: true, presence: !!user }),
+  });
+  const room = await w.wait(client.subscribe('room'));
+  await w.wait(logIn('ada').then(() => room.setPresence('here')));
+  await w.h.clock.advance(1000);
+  expect([...room.users()]).toEqual([['ada', ['here']]]);
+  await w.wait(logIn('').then(() => room.setPresence('still here')));
+  await w.h.clock.advance(1000);
+  expect([room.receiving, room.users().size]).toEqual([true, 0]);
+  expect(() => room.setPresence('again')).toThrow('has not granted presence');
+});
+
+test('a slow login has as long as the first connection', async () => {
+  const { w, client, logIn } = await start('ada', {
+    authorize: ({ ticket }) => new Promise((done) => w.h.clock.schedule(7000, () => done({ user: ticket }))),
+  });
+  await w.wait(client.whenReady(), 8000);
+  await w.wait(logIn('ben'), 8000);
+  expect(client.user).toBe('ben');
+});
+
+test('reconnecting at each refusal causes no loop', async () => {
+  const { w, client } = await start('', {
+    authorize: () => new Promise((done) => w.h.clock.schedule(20, () => done('please log in'))),
+  });
+  client.on('status', ({ status }) => status === 'refused' && client.reconnect().catch(() => {}));
+  client.whenReady().catch(() => {});
+  await w.h.clock.advance(5000);
+  expect([client.status, client.route.connections]).toEqual(['refused', 2]);
+});
