@@ -10,10 +10,12 @@ import type { Replica } from './replica.js';
 
 /** The pause between two comparisons with one member. Source: guess, below the delay before it syncs. */
 const POLL_MS = 200;
+/** The first comparisons follow without a pause, and so without a timer. Source: a small sync takes two round trips. */
+const QUICK_POLLS = 4;
 /** How long a silent member is awaited if another one has the data. Source: guess, above a busy event loop. */
 const SILENT_MS = 2000;
 
-/** `leaves`: it does not remain. `without`: it has no such store open. `silent`: it has given no usable response. */
+/** `leaves`: it does not remain. `without`: it shares no such store. `silent`: it has given no usable response. */
 type State = 'has' | 'lacks' | 'leaves' | 'without' | 'silent';
 
 export class Handover {
@@ -29,11 +31,15 @@ export class Handover {
   #startMs = 0;
   #running: Promise<void> | undefined;
 
-  /** @param replicas - the other full members that are alive and may keep the store. */
+  /**
+   * @param replicas - the other full members that are alive and may keep the store.
+   * @param isWithout - whether a response to a comparison shows that its sender shares no such store with this member.
+   */
   constructor(
     private readonly host: Pick<ModuleHost, 'clock' | 'closed' | 'cluster' | 'firstJoin' | 'log' | 'onDetach'>,
     private readonly replica: Replica,
     private readonly replicas: () => string[],
+    private readonly isWithout: (response: unknown) => boolean,
   ) {
     const stop = host.cluster.on('joined', ({ member }) => {
       const nowMs = host.clock.now();
@@ -101,13 +107,14 @@ export class Handover {
     });
   }
 
-  async #ask(id: string): Promise<void> {
+  async #ask(id: string, repeats = this.#states.has(id) ? 0 : QUICK_POLLS): Promise<void> {
     const through = this.#through;
     this.#inFlight.add(id);
     if (!this.#states.has(id)) this.#states.set(id, 'silent');
     const state = await this.#compare(id).catch(({ code }) => (code === 'ERR_NO_HANDLER' ? 'without' : undefined));
     this.#inFlight.delete(id);
     if (state && through === this.#through) this.#states.set(id, state);
+    if (state === 'lacks' && repeats > 0) return this.#ask(id, repeats - 1);
     if (this.#awaited().length === 0) for (const wake of this.#sleepers) wake();
   }
 
@@ -117,7 +124,7 @@ export class Handover {
     const how = { timeoutMs: PULL_MS };
     const message = { ...replica.antiEntropy.comparison(id), z: 1 };
     const response = await host.cluster.request(id, QUESTIONS.compare, message, how);
-    if (response === null) return 'without';
+    if (this.isWithout(response)) return 'without';
     const { has } = replica.readHas(response);
     const { p, z } = record(response);
     if (z !== undefined) return 'leaves';

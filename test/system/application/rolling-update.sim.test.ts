@@ -253,6 +253,34 @@ scenario('a replica that leaves while cut off logs an error', async (service, ap
   expect(one.complaints).toMatch(/could not hand over .* is lost/);
 });
 
+scenario('a member that the store excludes neither waits nor logs', async (service, app) => {
+  const store: StoreOptions = { members: ({ id }) => id === keeper.cluster.id };
+  const keeper = service.start({ store });
+  await app.sleep(6000);
+  const excluded = service.start({ store });
+  expect(await service.msUntil(() => excluded.isReady)).toBeLessThan(1000);
+  await excluded.run(() => excluded.store.set('own', 1));
+  expect(await service.stop(excluded)).toBeLessThan(1000);
+  expect(excluded.complaints).toBe('');
+});
+
+scenario('a third replica is unready until it knows who votes', async (service, app) => {
+  const options = { name: 'jobs', voters: { tag: TAG, expect: 1 } };
+  const [first] = await service.established(1, 0);
+  await first.run(() => createElection(first.cluster, options));
+  await app.sleep(15_000);
+  service.start();
+  const third = service.start();
+  await app.sleep(2000);
+  expect(third.isReady).toBe(true);
+  void pause(app, first, 500);
+  await third.run(() => createElection(third.cluster, options));
+  expect(third.inspect(() => third.cluster.health())).toMatchObject({
+    ready: false,
+    reasons: expect.arrayContaining([expect.stringContaining('asking the other replicas who votes')]),
+  });
+});
+
 scenario('three ready replicas survive the crash of the first', async (service, app) => {
   const elect = async (replica: Replica) => {
     let election!: Awaited<ReturnType<typeof createElection>>;
