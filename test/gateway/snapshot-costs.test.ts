@@ -80,3 +80,18 @@ test('responses for slow readers do not hold up messages', async () => {
   await w.h.clock.advance(100);
   await w.wait(w.client('ada').publish('room', chat, 'x'.repeat(2000)), 1000);
 });
+
+test('a hung snapshot frees its reservation with its subscription', async () => {
+  const w = await world({ memoryBytesMax: 1_000_000 });
+  const sockets = [];
+  for (const n of range(14)) sockets.push(await w.open(`user-${n}`, ['300000']));
+  await w.h.clock.advance(100);
+  for (const _ of range(7)) w.snapshot.mockImplementationOnce(() => new Promise(() => {}));
+  for (const socket of sockets) socket.release();
+  await w.h.clock.advance(100);
+  await w.open('ada', ['200000'], true);
+  await w.h.clock.advance(100);
+  expect(w.loaded).not.toContain('ada');
+  for (const socket of sockets) socket.terminate();
+  await w.h.until(() => w.loaded.includes('ada'), 2000);
+});

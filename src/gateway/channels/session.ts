@@ -276,8 +276,9 @@ export class ChannelSession implements SubscriberSession {
     };
     this.#stopFinishing = this.clients.clock.schedule(FINISH_MS, done);
     const start = () => void Promise.resolve(this.#publishes?.settled()).then(done);
+    const afterMessages = () => this.#intake.add({ bytes: 0, start });
     if (this.#phase === 'moving') start();
-    else this.#intake.add({ bytes: 0, start });
+    else (this.#requestIntake ?? this.#intake).add({ bytes: 0, start: afterMessages });
   }
 
   /** Starts a packet when the limits allow it. */

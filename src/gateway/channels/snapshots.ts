@@ -126,6 +126,7 @@ export class Snapshots {
     });
     request.cancel = () => {
       call.abort();
+      release?.();
       free();
     };
     try {

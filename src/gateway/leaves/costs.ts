@@ -47,10 +47,7 @@ export class LeafCosts {
 
   /** Calls `pass` when the user's limits allow it. */
   add(packet: NativePacket, bytes: number, pass: () => void, deferral?: Deferral): void {
-    if (!('payload' in packet)) {
-      pass();
-      return;
-    }
+    if (!('payload' in packet)) return void pass();
     // The requests of modules wait for locks and leaders, and have limits of their own.
     const holds = packet.type === 'request' && !isModuleType(packet.messageType);
     const job: Job = {

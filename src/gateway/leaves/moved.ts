@@ -54,20 +54,17 @@ export class MovedRequests {
     });
   }
 
-  disconnect(target: Target): void {
-    this.#drop(({ id, user }) => ('user' in target ? target.user === user : target.id === id));
-  }
-
   /** Fails all that still wait. */
   close(): void {
     this.#isClosed = true;
-    this.#drop(() => true);
+    this.drop();
   }
 
-  #drop(matches: (left: LeftBehind) => boolean): void {
+  /** Fails those of a banned target, or else all. */
+  drop(target?: Target): void {
     for (const all of this.#waiting.values()) {
       for (const left of all) {
-        if (!matches(left)) continue;
+        if (target && ('user' in target ? target.user !== left.user : target.id !== left.id)) continue;
         left.drop();
         this.delete(left);
       }

@@ -34,7 +34,11 @@ export class LeafOrder {
     const receipt = 'payload' in packet ? { number: Number.POSITIVE_INFINITY } : undefined;
     if (isEarly) this.#early.push(receipt);
     else if (receipt) this.#unconfirmed.push(receipt);
-    if (packet.type === 'request' && isLeaseType(packet.messageType)) this.#requested(packet.messageId);
+    if (packet.type === 'request' && isLeaseType(packet.messageType)) {
+      this.#requests ??= new Set();
+      const [oldest = packet.messageId] = this.#requests.add(packet.messageId);
+      if (this.#requests.size > REQUESTS_MAX) this.#requests.delete(oldest);
+    }
     return receipt;
   }
 
@@ -42,13 +46,6 @@ export class LeafOrder {
   passed(receipt: Receipt | undefined): void {
     this.#passed++;
     if (receipt) receipt.number = this.#passed;
-  }
-
-  #requested(messageId: bigint): void {
-    this.#requests ??= new Set();
-    if (this.#requests.add(messageId).size <= REQUESTS_MAX) return;
-    const [oldest] = this.#requests;
-    this.#requests.delete(oldest as bigint);
   }
 
   /** The packets have arrived that the oldest early packet overtook. */

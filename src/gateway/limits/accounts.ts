@@ -108,11 +108,13 @@ export class Intake {
   add(job: Job): void {
     const { account } = this;
     if (!this.jobs && job.divert?.()) return;
-    if (!this.jobs && account.mayStart(job, true)) return void account.start(job);
+    if (!this.jobs && account.startNow(job)) return;
     this.jobs ??= new Queue();
     this.jobs.push(job);
     account.waitingBytes += job.bytes + PACKET_BYTES;
-    account.wait(this);
+    account.waiting ??= new Set();
+    account.waiting.add(this);
+    account.all.waiting.add(account);
   }
 
   /** Starts the first job if it may. */
@@ -165,10 +167,11 @@ export class Account {
   #turn = -1;
   #turnWork = 0;
   #restsUntilMs = 0;
+  #isTimingHandlers = false;
 
   /** @param limits - those of the user's latest admission. */
   constructor(
-    private readonly all: Accounts,
+    readonly all: Accounts,
     readonly key: unknown,
     public limits: UserLimits,
   ) {}
@@ -236,6 +239,23 @@ export class Account {
     if (!isInDebt && !(yields && this.isResting) && (job.take?.() ?? true)) return true;
     slice.wakeIn(RETRY_MS);
     return false;
+  }
+
+  /** Starts a job that has just arrived, if it may. */
+  startNow(job: Job): boolean {
+    const isRequest = job.holds === 'request';
+    if ((isRequest && this.#isTimingHandlers) || !this.mayStart(job, true)) return false;
+    this.start(job);
+    if (isRequest) void this.#timeHandlers();
+    return true;
+  }
+
+  /** A handler starts in a microtask. The later requests of the same read wait until its time is known. */
+  async #timeHandlers(): Promise<void> {
+    this.#isTimingHandlers = true;
+    do this.blocked(await this.all.options.clock.now());
+    while (this.next());
+    this.#isTimingHandlers = false;
   }
 
   start(job: Job): void {
@@ -327,12 +347,6 @@ export class Account {
     }
     if (fits()) return;
     longest.overflow("the user's send queues exceed twice limits.memoryBytesPerUserMax");
-  }
-
-  wait(intake: Intake): void {
-    this.waiting ??= new Set();
-    this.waiting.add(intake);
-    this.all.waiting.add(this);
   }
 
   /** Starts one job, of the connection whose turn it is. */
