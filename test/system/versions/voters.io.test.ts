@@ -1,5 +1,5 @@
 /** Automatic voters, firings and lock queries beside voters of each release, over real sockets. */
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ClusterOptions } from '../../../src/index.js';
 import { BEFORE_0_2, bothWays, describeReleases, is02, SINCE_0_2, today, type Version } from './versions.js';
 
@@ -127,7 +127,7 @@ await describeReleases(
       const seed = all[0]?.cluster.address;
       while (all.length < 4) all.push(await replica(today, seed, 4));
       await settled(all);
-      const token = all[0]?.election.leader?.token as number;
+      const token = await vi.waitUntil(() => all[0]?.election.leader?.token, SOON);
       await Promise.all(all.splice(2).map(({ cluster }) => cluster.leave({ timeoutMs: 0 })));
       await expect.poll(() => all[0]?.election.leader?.token, SOON).toBeGreaterThan(token + 1000);
       // A replica of 0.2.0 never starts one.
