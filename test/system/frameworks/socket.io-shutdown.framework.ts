@@ -65,3 +65,16 @@ test('requests do not fail once the member has left', async () => {
   await goes.io.close();
   expect(await goes.io.fetchSockets()).toEqual([]);
 });
+
+test('requests stop waiting for a sender that has closed', async () => {
+  const { stays, goes } = await two();
+  const { adapter } = goes.io.of('/');
+  const { uid } = adapter as unknown as { uid: string };
+  // The last message of a closed adapter, which presence no longer lists.
+  Object.assign(adapter, { uid: 'closed' });
+  goes.io.serverSideEmit('last');
+  Object.assign(adapter, { uid });
+  await new Promise((resolve) => stays.io.on('last', resolve));
+  expect(await stays.io.fetchSockets()).toHaveLength(2);
+  expect(await stays.servers()).toBe(2);
+});
