@@ -246,3 +246,28 @@ test('reconnecting at each refusal causes no loop', async () => {
   await w.h.clock.advance(5000);
   expect([client.status, client.route.connections]).toEqual(['refused', 2]);
 });
+
+test("the former user's snapshot never reaches a handler late", async () => {
+  const { w, client, logIn, channels } = await start('ada', { snapshot: ({ user }) => user });
+  const validate = (value: unknown) =>
+    new Promise<{ value: unknown }>((done) => w.h.clock.schedule(500, () => done({ value })));
+  const room = await w.wait(client.subscribe('room'));
+  room.on(defineMessage('chat', { '~standard': { version: 1, vendor: 'test', validate } }), () => {});
+  await w.wait(channels.publish('room', chat, 'delays the snapshot'));
+  await w.h.clock.advance(100);
+  const seen = new Set<unknown>();
+  room.on('snapshot', (user) => seen.add(user));
+  await w.h.clock.advance(100);
+  await w.wait(logIn('ben'));
+  await w.h.clock.advance(3000);
+  expect([...seen]).toEqual(['ben']);
+});
+
+test('a login after a refusal tries every gateway again', async () => {
+  const verdicts = [false, false, false, { user: 'ada' }];
+  const w = await clientWorld(1, { authorize: () => verdicts.shift() ?? false });
+  const client = w.client('ada', 0, { gateways: ['wss://one/', 'wss://two/'], random: () => 0.99 });
+  await expect(w.wait(client.whenReady())).rejects.toEqual(code('ERR_REFUSED'));
+  await w.wait(client.reconnect());
+  expect(client.user).toBe('ada');
+});
