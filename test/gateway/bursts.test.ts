@@ -25,6 +25,24 @@ test.each(['client', 'leaf'])('a %s has each slow handler timed before the next'
   expect(await w.wait(Promise.all(calls))).toEqual(range(20).map((n) => n + 1));
 });
 
+test("a leaf's lock request overtakes its slow requests", async () => {
+  const w = await clientWorld(1, { expose: [ask, { locks: 'tabs' }] });
+  const [{ cluster }] = w.servers;
+  const { clock } = cluster.shell.options;
+  const now = clock.now.bind(clock);
+  let handled = 0;
+  vi.spyOn(clock, 'now').mockImplementation(() => now() + 30 * handled);
+  cluster.handle(ask, () => ++handled);
+  const quorum = { type: TYPES.quorumRequest.type, schema: undefined };
+  cluster.handle(quorum as typeof ask, () => handled);
+  const { leaf } = await w.leaf('ada');
+  const calls = range(20).map(() => leaf.request(cluster.id, ask, 0));
+  await w.h.clock.advance(5);
+  const renewal = leaf.request(cluster.id, quorum as typeof ask, { q: 'lock/tabs', m: { do: 'propose' } });
+  expect(await w.wait(renewal)).toBeLessThan(5);
+  await w.wait(Promise.all(calls));
+});
+
 test('requests just before a goodbye still run', async () => {
   const w = await clientWorld(1);
   const handler = vi.fn();

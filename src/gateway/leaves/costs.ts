@@ -1,8 +1,8 @@
 /**
- * Passes the packets of a leaf through the account of its user. They keep their order, except that a request
- * which exceeds a limit steps aside: the handlers that it waits for may need the leaf's later packets.
+ * Passes the packets of a leaf through the account of its user. They keep their order, except that lock requests go
+ * ahead, and a request over a limit steps aside: the handlers that it waits for may need the leaf's later packets.
  */
-import { isModuleType, readNamed } from '../../messages/message-types.js';
+import { isLeaseType, isModuleType, readNamed } from '../../messages/message-types.js';
 import type { NativePacket } from '../../wire/packet.js';
 import type { ConnectionHost } from '../connection.js';
 import { type Account, Intake, type Job } from '../limits/accounts.js';
@@ -27,6 +27,7 @@ interface Deferral {
 
 export class LeafCosts {
   readonly #intake: Intake;
+  readonly #leases: Intake;
   #deferred: { readonly intake: Intake; readonly requests: Set<Deferral> } | undefined;
   #isClosed = false;
   /** Present once the deferred requests have outlived the connection. */
@@ -38,6 +39,7 @@ export class LeafCosts {
     private readonly host: CostsHost,
   ) {
     this.#intake = new Intake(account);
+    this.#leases = new Intake(account);
   }
 
   /** Whether packets wait, other than requests that have stepped aside. */
@@ -64,7 +66,8 @@ export class LeafCosts {
         if (packet.type === 'broadcast') this.account.delivered(this.host.sentCount() - before, bytes);
       },
     };
-    this.#intake.add(holds && deferral ? { ...job, divert: () => this.#defer(job, deferral) } : job);
+    if (packet.type === 'request' && isLeaseType(packet.messageType)) this.#leases.add(job);
+    else this.#intake.add(holds && deferral ? { ...job, divert: () => this.#defer(job, deferral) } : job);
   }
 
   #defer(job: Job, deferral: Deferral): boolean {
@@ -96,8 +99,8 @@ export class LeafCosts {
   close(flushes: boolean, moves: boolean): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    while (flushes && this.#intake.next(false));
-    this.#report(this.#intake.clear());
+    while (flushes && (this.#intake.next(false) || this.#leases.next(false)));
+    this.#report(this.#intake.clear() + this.#leases.clear());
     if (moves && this.#deferred?.requests.size) {
       this.#left = { ...this.leaf, account: this.account, drop: () => this.#dropDeferred() };
       this.host.moved.add(this.#left);
