@@ -17,25 +17,29 @@ export function checkSeeds(shell: Shell, hello: (address: string, timeoutMs: num
   const { clock, timing } = shell.options;
   let cancel: (() => void) | undefined;
   let otherKey: { readonly reason: string; readonly untilMs: number } | undefined;
+  // A member is ready at once if no seed listens yet. It then stays ready, but still reports another key for a while.
+  const lastCheckMs = clock.now() + OTHER_KEY_MS;
+  const isChecking = () => !otherKey && (seeds.isStarting || (!seeds.hasMet && clock.now() < lastCheckMs));
 
   const check = async (address: string): Promise<void> => {
     const error = await hello(address, timing.joinTimeoutMs).then(
       () => undefined,
       (failure: GossipError) => failure,
     );
-    if (error?.code !== 'ERR_KEY' || otherKey || !seeds.isStarting || shell.closed.aborted) return;
+    if (error?.code !== 'ERR_KEY' || !isChecking() || shell.closed.aborted) return;
     const reason = `the seed ${address} has another key than this member; give all members the same key and cipher`;
-    otherKey = { reason, untilMs: clock.now() + OTHER_KEY_MS };
-    shell.logger.error(`${reason}; unless it meets another member, this one is not ready for ${OTHER_KEY_MS / 1000} s`);
+    otherKey = { reason, untilMs: seeds.isStarting ? clock.now() + OTHER_KEY_MS : 0 };
+    const wait = `; unless it meets another member, this one is not ready for ${OTHER_KEY_MS / 1000} s`;
+    shell.logger.error(seeds.isStarting ? reason + wait : reason);
   };
   shell.closed.addEventListener('abort', () => cancel?.());
 
   return {
     perform({ type }) {
-      if (type !== 'lookup' || otherKey || !seeds.isStarting) return;
+      if (type !== 'lookup' || !isChecking()) return;
       cancel ??= clock.schedule(timing.joinTimeoutMs * SILENT_SHARE, () => {
         cancel = undefined;
-        if (seeds.isStarting) for (const address of seeds.joining) void check(address);
+        if (isChecking()) for (const address of seeds.joining) void check(address);
       });
     },
     notReady() {

@@ -30,6 +30,21 @@ test.each([
   await h.until(() => wrong.health().ready, 5000);
 });
 
+test('a ready member reports a late seed with another key', async () => {
+  const h = new Harness();
+  const logger = recorder();
+  const early = await h.member({ cipher: key(2), join, logger });
+  await h.clock.advance(10_000);
+  await h.member({ cipher: key(1), join });
+  for (let ms = 0; ms < 30_000; ms += 500) {
+    expect(ready(early)).toEqual([true]);
+    await h.clock.advance(500);
+  }
+  expect(logger.lines.filter((line) => line.startsWith('error'))).toEqual([
+    expect.stringMatching(/m1 has another key.*cipher$/),
+  ]);
+});
+
 test('meeting a member ends the wait for another key', async () => {
   const h = new Harness();
   await h.member({ cipher: key(1) });
