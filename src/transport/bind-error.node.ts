@@ -15,7 +15,7 @@ export function bindError({ host, port }: BindAddress, carrier: 'TCP' | 'UDP', c
     return new GossipError('ERR_ADDRESS', `cannot bind ${address}: ${errorMessage(cause)}${hint}`, { cause });
   }
   const workers = nodeCluster.isWorker
-    ? '. Each node:cluster worker is a separate member and needs its own port: bind port 0, or a different port in each worker'
+    ? '. Workers of node:cluster or PM2 cannot share it, even during a reload: run separate processes (fork mode in PM2), each with its own port'
     : '';
   const message = `cannot bind ${address}: its ${carrier} port is in use${workers}`;
   return new GossipError('ERR_ADDRESS_IN_USE', message, { cause });

@@ -54,6 +54,6 @@ test.each(['socket', 'http', 'ws'])('a worker whose port another one has is told
   const options = ['--transport', transport, '--bind', `127.0.0.1:${await freePort()}`];
   expect((await start(...options))()).toContain('"started"');
   expect((await start(...options))()).toMatch(
-    /^isogossip: cannot bind 127\.0\.0\.1:\d+: its TCP port is in use\. Each node:cluster worker .* bind port 0, or a different port in each worker\n$/,
+    /^isogossip: cannot bind 127\.0\.0\.1:\d+: its TCP port is in use\. Workers of node:cluster .* run separate processes .* its own port\n$/,
   );
 });
