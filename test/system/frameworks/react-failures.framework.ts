@@ -248,3 +248,14 @@ test('a channel shows the denial after a disconnect, until the next login', asyn
   await w.h.clock.advance(1000);
   expect(rows.room).toMatchObject({ receiving: true, error: undefined });
 });
+
+test('a channel that may not read keeps its error after a reconnect', async () => {
+  const w = await clientWorld(1, { authorizeChannel: () => ({ write: true }) });
+  const client = w.client('ada');
+  const { rows, show } = createPage({ client });
+  show('room');
+  await w.h.until(() => !!rows.room?.error, 1000);
+  client.route.socket.terminate();
+  await w.h.clock.advance(2000);
+  expect([client.status, rows.room?.error]).toEqual(['connected', code('ERR_REFUSED')]);
+});
