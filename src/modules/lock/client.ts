@@ -1,34 +1,28 @@
 /**
- * A client of the lock table: one session with the voters, and the claims in it. It is a pure machine: inputs and times
- * in, effects out. It sends one call at a time, and repeats it until it is answered. A session's time counts from when
- * the call was first sent. So a client stops believing in its locks before the voters can grant them to another one.
+ * The lock client: a pure state machine for one session with the voters and its claims (lock acquisitions).
+ * It has one call in flight and retries it until a response arrives. The session's TTL counts from the first attempt,
+ * so the client considers its locks lost before the voters can grant them to another client.
  */
 import type { GossipErrorCode } from '../../base/errors.js';
 import { type Answer, type Call, LOCK_LIMITS, type Operation } from './commands.js';
 
 /**
- * The part of a session's time in which its client believes that it holds its locks. The voters count the whole time,
- * from a later moment. So clocks may differ in speed by 10 % each way before two clients believe in the same lock: 0.9
- * / 1.1 is above this. Source: as the leases of a quorum.
+ * The fraction of the TTL during which the client trusts its locks. The voters wait the full TTL and start later, so
+ * clock rates may be off by 10% each way without two holders: 0.9 / 1.1 > 0.8. Source: the same as quorum leases.
  */
 const BELIEVED = 0.8;
-/**
- * The client sends a sign of life after this part of the session's time. Source: a third, as the keep-alives of etcd's
- * leases.
- */
+/** The keep-alive interval, as a fraction of the TTL. Source: etcd's lease keep-alives also use a third. */
 const BEAT = 1 / 3;
-/**
- * How long one attempt of a call may take, and the pause before the next; parts of the session's time. Source: guess.
- */
+/** The timeout of one attempt and the delay before a retry, as fractions of the TTL. Source: guess. */
 const ATTEMPT = 1 / 4;
 const PAUSE = 1 / 20;
 /**
- * One clock may say that a session is over while the other one does not. The voters have this part of its time to
- * confirm the session. Source: guess, one attempt.
+ * If the session has expired by only one of the two clocks, the voters have this fraction of the TTL to confirm it.
+ * Source: guess, one attempt.
  */
 const DOUBTED = ATTEMPT;
 
-/** The inputs of a client. `claim` is a number of the caller's, higher each time. */
+/** The client's inputs. The caller numbers its claims in increasing order. */
 export type ClientInput =
   | {
       readonly type: 'acquire';
@@ -43,9 +37,9 @@ export type ClientInput =
   | { readonly type: 'extend'; readonly claim: number }
   /** `call`: the number from the effect that sent it. */
   | { readonly type: 'answer'; readonly call: number; readonly answer: Answer }
-  /** The voters have not answered. They may still carry out the call. */
+  /** The attempt got no response. The voters may still apply the call. */
   | { readonly type: 'failed'; readonly call: number }
-  /** A voter has told about a grant without being asked. */
+  /** A grant notification pushed by a voter. */
   | { readonly type: 'told'; readonly answer: Answer }
   | { readonly type: 'close' }
   | { readonly type: 'tick' };
@@ -58,7 +52,7 @@ export type ClientEffect =
   /** The client has lost a lock that it held. */
   | { readonly type: 'lost'; readonly claim: number }
   | { readonly type: 'extended'; readonly claim: number }
-  /** The voters have the lock back, or will have it when the session's time is over. */
+  /** The voters have released the lock, or will when the session expires. */
   | { readonly type: 'released'; readonly claim: number }
   | { readonly type: 'closed' };
 
@@ -72,7 +66,7 @@ interface Claim {
   state: 'asking' | 'waiting' | 'held';
 }
 
-/** A call that has not been answered. */
+/** A call in flight. */
 interface Flight {
   /** The number of its latest attempt. */
   call: number;
@@ -95,7 +89,7 @@ export interface ClientOptions {
 export class LockClient {
   readonly #options: ClientOptions;
   readonly #claims = new Map<number, Claim>();
-  /** No claim that waits has an earlier deadline. So the client need not look at all its claims for each answer. */
+  /** A lower bound on the deadlines of waiting claims, which avoids scanning all claims on every response. */
   #dueMs = Number.POSITIVE_INFINITY;
   #todo: Operation[] = [];
   #extending: number[] = [];
@@ -182,10 +176,10 @@ export class LockClient {
   }
 
   /**
-   * @param nowMs - a clock that may stand still while the machine sleeps.
-   * @param sleptMs - the longest time that the machine can have slept so far: another clock has run ahead by this much.
-   *   Perhaps somebody has only set that clock. When a session is over by one clock alone, its locks are neither held
-   *   nor lost until the voters decide.
+   * @param nowMs - a monotonic clock, which may pause while the host sleeps.
+   * @param sleptMs - an upper bound on the host's total sleep: how far the wall clock has run ahead. That clock may
+   *   also just have been set, so if a session has expired by one clock only, its locks are neither held nor lost until
+   *   the voters respond.
    */
   handle(input: ClientInput, nowMs: number, sleptMs = this.#sleptMs): ClientEffect[] {
     this.#effects = [];
@@ -194,7 +188,7 @@ export class LockClient {
       this.#sleptMs = sleptMs;
       this.#wokeMs = nowMs;
     }
-    // This comes first, so that a late answer is not believed.
+    // Check expiry first, so that a late response is not trusted.
     this.#lapse(nowMs);
     this.#route(input, nowMs);
     this.#lapse(nowMs);
@@ -237,7 +231,7 @@ export class LockClient {
       this.#effects.push({ type: 'refused', claim, code });
       return;
     }
-    // Earlier silence does not count against new claims.
+    // Earlier failed attempts do not count against new claims.
     if (this.#claims.size === 0 && !this.#flight) this.#silentMs = 0;
     const deadlineMs = nowMs + timeoutMs;
     this.#claims.set(claim, { name, isTry, deadlineMs, state: 'asking' });
@@ -277,7 +271,7 @@ export class LockClient {
       this.#seen = 0;
     } else if (answer.type === 'view' && flight.what.type === 'turn' && answer.turn === flight.what.turn) {
       this.#heard(flight);
-      // An answer that has taken too long confirms a time that is already over.
+      // A response that took too long renews a period that has already ended.
       if (nowMs < this.#lostAtMs) this.#settle(flight, flight.what.operations, answer);
       else this.#abandon(flight);
     } else if (answer.type === 'refused' && flight.what.type === 'open') {
@@ -347,7 +341,7 @@ export class LockClient {
 
   #failed(flight: Flight, nowMs: number): void {
     const { ttlMs } = this.#options;
-    // While the process stood still, it did not ask.
+    // Cap the attempt's duration: a process pause is not time spent waiting for the voters.
     this.#silentMs += Math.min(nowMs - flight.sentMs, ttlMs * ATTEMPT) + ttlMs * PAUSE;
     flight.retryAtMs = nowMs + ttlMs * PAUSE;
     if (this.#silentMs < ttlMs) return;
@@ -365,12 +359,12 @@ export class LockClient {
     }
   }
 
-  /** Gives up the session when its time is over by our clock. */
+  /** Abandons the session once it has expired by the local clock. */
   #lapse(nowMs: number): void {
     if (this.#session > 0 && nowMs >= this.#lostAtMs) this.#abandon(this.#flight);
   }
 
-  /** The session has ended. Its locks are lost, and waiting claims ask again in the next session. */
+  /** Ends the session. Held locks are lost, and waiting claims are requested again in the next session. */
   #abandon(flight: Flight | undefined): void {
     if (this.#session > 0) this.#previous = this.#session;
     this.#session = 0;

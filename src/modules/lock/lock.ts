@@ -1,4 +1,4 @@
-/** A lock, as its holder has it. */
+/** The holder's handle to a lock. */
 
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../index.js';

@@ -1,18 +1,17 @@
 /**
- * Session expiry: finds the sessions whose time is over, at the voter that leads. It changes nothing itself. Each
- * verdict becomes a command in the log, with the number of the session's last call. A later call makes the verdict
- * void. So a late verdict does no harm, nor does one from a voter that no longer leads.
+ * Finds expired sessions on the leader. It changes no state itself: each verdict is proposed as a log entry that
+ * carries the session's call count, and any later call invalidates it. This makes late verdicts harmless, including
+ * those from a former leader.
  */
 import type { Command } from './commands.js';
 import type { LockTable } from './table.js';
 
 /**
- * The session of a dead member ends after this part of its time without a call. A member that is still heard may be
- * alive, although the cluster believes that it is dead. Source: guess, above the third of a session's time after which
- * a client calls.
+ * A dead member's session ends after this fraction of its TTL without a call. The wait protects a member that was
+ * wrongly declared dead and is still calling. Source: guess, above the keep-alive interval of a third.
  */
 const DEAD = 1 / 2;
-/** A verdict without an effect is repeated after this part of the session's time. Source: guess. */
+/** A verdict that had no effect is retried after this fraction of the TTL. Source: guess. */
 const AGAIN = 1 / 4;
 
 interface Heard {
@@ -45,7 +44,7 @@ export class SessionExpiry {
   }
 
   /**
-   * Checks all sessions. When another voter has led meanwhile and has heard a session, its time starts again now.
+   * Checks all sessions. If a session made a call under another leader, its TTL restarts now.
    * @param isDead - whether a member is dead or has left.
    * @returns the verdicts to propose, and when to check again.
    */

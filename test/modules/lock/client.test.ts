@@ -1,4 +1,4 @@
-/** The client's half of a lock's session: what it believes, and until when. */
+/** The client side of a lock session: which locks it trusts, and until when. */
 import { expect, test, vi } from 'vitest';
 import { type ClientEffect, type ClientInput, LockClient } from '../../../src/modules/lock/client.js';
 import type { Answer, Call } from '../../../src/modules/lock/commands.js';
@@ -32,7 +32,7 @@ function setup() {
       input({ type: 'acquire', claim, name: 'a', isTry: false, timeoutMs: NEVER, ...more }, nowMs),
     answer: (answer: Answer, nowMs: number) => input({ type: 'answer', call: last().call, answer }, nowMs),
     fail: (nowMs: number) => input({ type: 'failed', call: last().call }, nowMs),
-    /** Lets it have lock `a` by claim 1 at 0. */
+    /** Grants the client lock `a` as claim 1 at time 0. */
     hold() {
       this.acquire(1, 0);
       this.answer({ type: 'opened', session: 7 }, 0);
@@ -42,7 +42,7 @@ function setup() {
   };
 }
 
-test('it opens a session when it wants something, and asks in it', () => {
+test('opens a session for its first claim', () => {
   const it = setup();
   expect(it.machine.wakeAtMs).toBe(NEVER);
   it.acquire(1, 0);
@@ -50,7 +50,7 @@ test('it opens a session when it wants something, and asks in it', () => {
   it.answer(it.view(1, ['waiting']), 10);
   it.input({ type: 'told', answer: it.view(1, ['waiting'], [[1, 99]]) }, 20);
   expect(it.heard()).toEqual([{ type: 'granted', claim: 1, token: 99 }]);
-  // The same told again changes nothing; the next turn says that it was seen.
+  // A duplicate notification changes nothing. The next turn acknowledges the grant.
   it.input({ type: 'told', answer: it.view(1, ['waiting'], [[1, 99]]) }, 30);
   it.input({ type: 'tick' }, 400);
   expect(it.heard()).toEqual([]);
@@ -61,7 +61,7 @@ test('it opens a session when it wants something, and asks in it', () => {
   ]);
 });
 
-test('its belief counts from when the call was first sent, however often it was repeated', () => {
+test('counts the TTL from a call’s first attempt', () => {
   const it = setup();
   it.hold();
   it.input({ type: 'tick' }, 340);
@@ -71,21 +71,21 @@ test('its belief counts from when the call was first sent, however often it was 
   expect(it.machine.untilMs).toBe(340 + 800);
 });
 
-test('it is over before the voters can give the lock away, and everything late is not believed', () => {
+test('expires before the voters do, ignoring late responses', () => {
   const it = setup();
   it.hold();
   it.acquire(2, 10);
   expect(it.machine.wakeAtMs).toBe(800);
   expect(it.machine.holds(1, 799)).toBe(true);
   expect(it.machine.holds(1, 800)).toBe(false);
-  // It stood still; the grant and the sign of life that waited for it are void.
+  // The process was paused, so the queued grant and keep-alive response are stale.
   it.input({ type: 'told', answer: it.view(2, ['waiting'], [[2, 60]]) }, 5000);
   expect(it.heard()).toEqual([{ type: 'lost', claim: 1 }]);
-  // Who waited asks anew, in a new session that gives up the former.
+  // Waiting claims are requested again in a new session that replaces the old one.
   expect(it.last().what).toEqual({ type: 'open', key: 'key1', ttlMs: TTL_MS, previous: 7 });
 });
 
-test('where clocks disagree it asks at once, and what was on its way confirms nothing', () => {
+test('needs a fresh response when its clocks disagree', () => {
   const it = setup();
   it.hold();
   it.acquire(2, 50);
@@ -108,7 +108,7 @@ test('where clocks disagree it asks at once, and what was on its way confirms no
   expect(it.machine.remainingMs(1, 130, 1200)).toBe(790 - 300);
 });
 
-test('a shorter sleep than the session has time leaves the rest of it, and is no reason to doubt', () => {
+test('a short sleep only shortens the remaining TTL', () => {
   const it = setup();
   it.hold();
   it.input({ type: 'tick' }, 100, 300);
@@ -117,7 +117,7 @@ test('a shorter sleep than the session has time leaves the rest of it, and is no
   expect([it.machine.holds(1, 499), it.machine.holds(1, 500)]).toEqual([true, false]);
 });
 
-test('what the voters do not confirm soon is lost: after a quarter of its time, or when it is over by both clocks', () => {
+test('loses locks that the voters do not confirm soon', () => {
   for (const [atMs, lostMs] of [
     [100, 350],
     [700, 800],
@@ -132,7 +132,7 @@ test('what the voters do not confirm soon is lost: after a quarter of its time, 
   }
 });
 
-test('an answer that took longer than the session has time confirms nothing', () => {
+test('ignores a response that took longer than the TTL', () => {
   const it = setup();
   it.acquire(1, 0);
   it.answer({ type: 'opened', session: 7 }, 10);
@@ -141,7 +141,7 @@ test('an answer that took longer than the session has time confirms nothing', ()
   expect(it.last().what).toMatchObject({ type: 'open', previous: 7 });
 });
 
-test('a session that is gone loses what it holds at once; who waits asks in the next', () => {
+test('an ended session loses its locks and retries waiters', () => {
   const it = setup();
   it.hold();
   it.acquire(2, 10);
@@ -154,7 +154,7 @@ test('a session that is gone loses what it holds at once; who waits asks in the 
   expect(it.last().what).toEqual({ type: 'turn', session: 8, turn: 1, seen: 0, operations: [acquire] });
 });
 
-test('signs of life are sent while there is something to keep, and only then', () => {
+test('sends keep-alives only while it has claims', () => {
   const it = setup();
   it.hold();
   expect(it.machine.wakeAtMs).toBeCloseTo(TTL_MS / 3);
@@ -168,7 +168,7 @@ test('signs of life are sent while there is something to keep, and only then', (
   expect(it.last().what).toMatchObject({ type: 'turn', session: 7 });
 });
 
-test('without an answer for as long as a session lasts there is no quorum', () => {
+test('reports no quorum after a TTL without responses', () => {
   const it = setup();
   it.acquire(1, 0);
   let nowMs = 0;
@@ -181,11 +181,11 @@ test('without an answer for as long as a session lasts there is no quorum', () =
   }
   expect(it.heard()).toMatchObject([{ type: 'refused', claim: 1, code: 'ERR_NO_QUORUM' }, { type: 'released' }]);
   expect(nowMs).toBeLessThanOrEqual(1.5 * TTL_MS);
-  // It does not go on asking for nobody.
+  // It stops retrying once no claim is waiting.
   expect(it.machine.wakeAtMs).toBe(NEVER);
 });
 
-test('who stood still has not been without a quorum for so long', () => {
+test('a process pause does not count as lost quorum', () => {
   const it = setup();
   it.acquire(1, 0);
   it.fail(60_000);
@@ -199,7 +199,7 @@ test('who stood still has not been without a quorum for so long', () => {
   expect(it.heard()).toEqual([{ type: 'granted', claim: 1, token: 50 }]);
 });
 
-test('a deadline says whether others had the lock or nobody answered, and gives back what may come', () => {
+test('a timeout names its cause and releases late grants', () => {
   const it = setup();
   it.acquire(1, 0, { timeoutMs: 200 });
   it.input({ type: 'tick' }, 200);
@@ -213,12 +213,12 @@ test('a deadline says whether others had the lock or nobody answered, and gives 
   it.input({ type: 'tick' }, 410);
   expect(it.heard()).toEqual([{ type: 'refused', claim: 2, code: 'ERR_TIMEOUT' }]);
   expect(it.last().what).toMatchObject({ operations: [{ type: 'release', claim: 2 }] });
-  // The grant was under way.
+  // The grant was in flight.
   it.answer(it.view(2, ['done'], [[2, 70]]), 420);
   expect(it.heard()).toEqual([{ type: 'released', claim: 2 }]);
 });
 
-test('a claim that is given up while its call is under way is given back by the next', () => {
+test('releases a cancelled in-flight claim in the next call', () => {
   const it = setup();
   it.acquire(1, 0);
   it.answer({ type: 'opened', session: 7 }, 5);
@@ -265,7 +265,7 @@ test('closing gives everything back and ends the session', () => {
   expect(it.heard()).toEqual([{ type: 'refused', claim: 3, code: 'ERR_CLOSED' }, { type: 'closed' }]);
 });
 
-test('that voters were silent for others long ago does not shorten how long one is waited for', () => {
+test('earlier failed attempts do not count against new claims', () => {
   const it = setup();
   it.hold();
   for (let nowMs = 400; nowMs < 800; nowMs += 100) {
@@ -284,7 +284,7 @@ test('that voters were silent for others long ago does not shorten how long one 
   expect(it.heard()).toMatchObject([{ code: 'ERR_NO_QUORUM' }, { type: 'released' }]);
 });
 
-test('with hundreds of claims it looks through them only when a deadline has come', () => {
+test('scans its claims only when a deadline is due', () => {
   const it = setup();
   it.acquire(1, 0, { timeoutMs: 700 });
   for (let claim = 2; claim <= 900; claim++) it.acquire(claim, 0);

@@ -9,8 +9,8 @@ import { Random } from '../../../src/protocol/random.js';
 import { Harness } from '../../support/cluster-harness.js';
 import { LEASE_MS, stage, TTL_MS, VOTERS, watch } from './members.js';
 
-describe('what everybody sees', () => {
-  test('one after the other has it, in the order in which they asked, each with a higher token', async () => {
+describe('normal operation', () => {
+  test('grants in request order with increasing tokens', async () => {
     const { harness, locks } = await stage(4);
     const [ada, ben, cyd, dan] = locks as [Locks, Locks, Locks, Locks];
     const first = await harness.within(dan.acquire('a'), 5000);
@@ -36,7 +36,7 @@ describe('what everybody sees', () => {
     expect(await harness.within(dan.tryAcquire('a'), 1000)).toMatchObject({ name: 'a' });
   });
 
-  test('a try is answered at once, and locks of other names and other kinds are others', async () => {
+  test('tryAcquire returns immediately, and different locks are independent', async () => {
     const { harness, clusters, locks, on } = await stage();
     const [ada, ben] = locks as [Locks, Locks];
     const lock = await harness.within(ada.acquire('a'), 5000);
@@ -48,7 +48,7 @@ describe('what everybody sees', () => {
     expect(lock.remainingMs).toBeGreaterThan(0);
   });
 
-  test('voters may be named by their ids: who waits is told by them as well', async () => {
+  test('voters named by id also notify waiters', async () => {
     const { harness, clusters, on } = await stage(4);
     const voters = clusters.slice(0, 3).map(({ id }) => id);
     const locks: Locks[] = [];
@@ -61,7 +61,7 @@ describe('what everybody sees', () => {
     await harness.until(() => next.done, 200);
   });
 
-  test('withLock gives back whatever comes, and passes the token and both signals', async () => {
+  test('withLock always releases, and passes token and signals', async () => {
     const { harness, locks } = await stage();
     const [ada] = locks as [Locks];
     const within = <T>(promise: Promise<T>) => harness.within(promise, 5000);
@@ -95,13 +95,13 @@ describe('what everybody sees', () => {
     const options = { signal: caller.signal };
     await harness.within(ada.withLock('a', work, options), 5000);
     await expect(harness.within(ada.withLock('a', work, options), 5000)).rejects.toThrow('mine');
-    // What goes on with a result of it is nobody's to stop.
+    // Work that continues with the result must not be cancelled.
     caller.abort();
     expect(signals.map(({ aborted }) => aborted)).toEqual([false, true]);
     expect(getEventListeners(caller.signal, 'abort')).toEqual([]);
   });
 
-  test('it is held as long as it is wanted, without anybody doing anything', async () => {
+  test('renews a held lock automatically', async () => {
     const { harness, locks } = await stage(4);
     const dan = locks[3] as Locks;
     const lock = await harness.within(dan.acquire('a'), 5000);
@@ -114,16 +114,16 @@ describe('what everybody sees', () => {
     await harness.within(lock.release(), 1000);
     expect(lock.remainingMs).toBe(0);
     await expect(lock.extend()).rejects.toMatchObject({ code: 'ERR_LOCK_LOST' });
-    // Who holds nothing sends nothing.
+    // A member without locks sends nothing.
     const { locksWaiting, sessions } = (locks[0] as Locks).stats();
     expect([locksWaiting, sessions]).toEqual([0, 1]);
-    // By the clock of the one that leads.
+    // Measured by the leader's clock.
     expect(locks.map((one) => one.stats().sessionsWatched).sort()).toEqual([0, 0, 0, 1]);
     await harness.clock.advance(2 * TTL_MS);
     expect((locks[0] as Locks).stats().sessions).toBe(0);
   });
 
-  test('who gives up waiting, by a deadline or a signal, is passed over', async () => {
+  test('skips waiters that timed out or aborted', async () => {
     const { harness, locks } = await stage();
     const [ada, ben, cyd] = locks as [Locks, Locks, Locks];
     const lock = await harness.within(ada.acquire('a'), 5000);
@@ -143,7 +143,7 @@ describe('what everybody sees', () => {
     await expect(ben.acquire('a', { signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'ERR_ABORTED' });
   });
 
-  test('what cannot be is refused by name', async () => {
+  test('rejects invalid arguments with a specific error', async () => {
     const { harness, clusters, locks } = await stage();
     const [ada] = locks as [Locks];
     await expect(ada.acquire('')).rejects.toMatchObject({ code: 'ERR_OPTION' });
@@ -161,7 +161,7 @@ describe('what everybody sees', () => {
 });
 
 describe('when something fails', () => {
-  test('the lock of a holder that has died passes on within its time, with a higher token', async () => {
+  test('a dead holder’s lock passes on within the TTL', async () => {
     const { harness, clusters, locks } = await stage(5);
     const [, ben, , dan, eve] = locks as [Locks, Locks, Locks, Locks, Locks];
     const lock = await harness.within(dan.acquire('a'), 5000);
@@ -177,7 +177,7 @@ describe('when something fails', () => {
     expect(waitingToo.value).toBeUndefined();
   });
 
-  test('a change of the leading voter is not noticed by who holds', async () => {
+  test('a leader change does not affect holders', async () => {
     const { harness, clusters, locks } = await stage(4);
     const dan = locks[3] as Locks;
     const lock = await harness.within(dan.acquire('a'), 5000);
@@ -193,7 +193,7 @@ describe('when something fails', () => {
     expect(waiting.value?.token).toBeGreaterThan(lock.token);
   });
 
-  test('without a majority the answer is no, and what is held is lost', async () => {
+  test('without a majority, acquiring fails and locks are lost', async () => {
     const { harness, clusters, locks } = await stage(4);
     const dan = locks[3] as Locks;
     const lock = await harness.within(dan.acquire('a'), 5000);
@@ -212,7 +212,7 @@ describe('when something fails', () => {
     expect([patient.error, tried.error]).toMatchObject([{ code: 'ERR_NO_QUORUM' }, { code: 'ERR_NO_QUORUM' }]);
   });
 
-  test('work whose lock was lost fails, however well it ended', async () => {
+  test('successful work fails if its lock was lost', async () => {
     const { harness, clusters, locks } = await stage(4);
     const dan = locks[3] as Locks;
     let lost = false;
@@ -230,7 +230,7 @@ describe('when something fails', () => {
     expect(work.error).toMatchObject({ code: 'ERR_LOCK_LOST' });
   });
 
-  test('who closes its locks, or leaves after that, gives everything back at once', async () => {
+  test('closing or leaving releases all locks immediately', async () => {
     const { harness, clusters, locks } = await stage(4);
     const [ada, , , dan] = locks as [Locks, Locks, Locks, Locks];
     const lock = await harness.within(dan.acquire('a'), 5000);
@@ -268,7 +268,7 @@ describe('when something fails', () => {
     },
   );
 
-  test('a holder ends with its cluster: it holds nothing any more, and nothing of it goes on', async () => {
+  test('closing the cluster ends its locks and background work', async () => {
     const harness = new Harness();
     const [voter, cluster] = await harness.pair();
     const { clock } = harness;
@@ -286,7 +286,7 @@ describe('when something fails', () => {
     expect(clock.pending).toBe(0);
   });
 
-  test('the signal given to it closes it', async () => {
+  test('closes when its signal aborts', async () => {
     const harness = new Harness();
     const [cluster] = (await harness.members(1)) as [Cluster];
     const stop = new AbortController();
@@ -305,7 +305,7 @@ describe('when something fails', () => {
     await expect(locks.acquire('a')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
   });
 
-  test('what is closed listens to its signal no more', async () => {
+  test('removes its abort listener on close', async () => {
     const { harness, clusters, on } = await stage();
     const { signal } = new AbortController();
     const locks = await on(clusters[0] as Cluster, { name: 'others', signal });
@@ -375,7 +375,7 @@ describe('when all voters start again', () => {
     return { harness, lock, again };
   }
 
-  test('with storage they know who holds', async () => {
+  test('with storage they remember the holders', async () => {
     const { harness, lock, again } = await restarted([disk(), disk(), disk()]);
     const ada = again[0] as Locks;
     expect(await harness.within(ada.tryAcquire('a'), 6000)).toBeUndefined();
@@ -385,7 +385,7 @@ describe('when all voters start again', () => {
     expect((await harness.within(ada.acquire('a'), 1000)).token).toBeGreaterThan(lock.token);
   });
 
-  test('without they have forgotten, and tokens grow all the same: the holder of before is kept out by its own', async () => {
+  test('without storage, higher tokens fence out the old holder', async () => {
     const { harness, lock, again } = await restarted([undefined, undefined, undefined]);
     const next = await harness.within((again[0] as Locks).acquire('a'), 10_000);
     expect(next.token).toBeGreaterThan(lock.token);
@@ -395,7 +395,7 @@ describe('when all voters start again', () => {
 });
 
 describe('when the clocks of a holder disagree', () => {
-  /** Dan, who holds a lock, and what his clocks do: the one of timers stands still while his machine sleeps, and the time of day may be set. */
+  /** Dan, a holder whose monotonic clock pauses during sleep and whose wall clock can be set. */
   async function disagreeing() {
     const { harness, clusters, locks, on } = await stage();
     const { clock } = harness;
@@ -428,7 +428,7 @@ describe('when the clocks of a holder disagree', () => {
     return { harness, clusters, ben: locks[1] as Locks, mine, lock, set, sleep };
   }
 
-  test('a time of day that was set costs no lock: it is not certain until the voters have confirmed it', async () => {
+  test('a wall clock change only requires the voters’ confirmation', async () => {
     const { harness, lock, set, ben } = await disagreeing();
     for (const setMs of [20_000, 86_400_000, TTL_MS]) {
       set(setMs);
@@ -447,7 +447,7 @@ describe('when the clocks of a holder disagree', () => {
     expect(await harness.within(ben.tryAcquire('a'), 1000)).toBeUndefined();
   });
 
-  test('work that ends when only the voters know whether the lock was held waits for their word', async () => {
+  test('withLock waits for the voters when ownership is uncertain', async () => {
     const { harness, mine, set, sleep } = await disagreeing();
     const work = (happens: () => void | Promise<void>) => watch(mine.withLock('b', async () => happens()));
     const kept = work(() => set(20_000));
@@ -458,7 +458,7 @@ describe('when the clocks of a holder disagree', () => {
     expect(lost.error).toMatchObject({ code: 'ERR_LOCK_LOST' });
   });
 
-  test('a holder whose machine has slept believes nothing, and hears from the voters that it has lost', async () => {
+  test('a holder learns of its loss after sleeping', async () => {
     const { harness, lock, sleep, ben } = await disagreeing();
     const next = watch(ben.acquire('a'));
     await sleep(2 * TTL_MS);
@@ -469,7 +469,7 @@ describe('when the clocks of a holder disagree', () => {
     await expect(lock.extend()).rejects.toMatchObject({ code: 'ERR_LOCK_LOST' });
   });
 
-  test('without an answer the lock is lost after a quarter of its time, by whichever clock', async () => {
+  test('an unconfirmed lock is lost after a quarter TTL', async () => {
     const { harness, clusters, lock, set } = await disagreeing();
     for (const voter of clusters.slice(0, 2)) await voter.close();
     set(20_000);
@@ -493,7 +493,7 @@ test('locks are granted though each voter takes a quarter of a lease to save som
   for (const one of locks) await harness.within(one.acquire(`${locks.indexOf(one)}`), 2500);
 });
 
-test('a member that holds and wants nothing says nothing', async () => {
+test('a member without claims sends nothing', async () => {
   const { harness, clusters, locks } = await stage(4);
   const dan = locks[3] as Locks;
   await harness.within(
@@ -506,7 +506,7 @@ test('a member that holds and wants nothing says nothing', async () => {
 });
 
 describe('leaves', () => {
-  test('a leaf holds and waits as any member; one that vanishes is waited for no longer than its time', async () => {
+  test('leaves hold and wait, and their locks expire', async () => {
     const { harness, clusters, locks, on } = await stage();
     const [ada] = locks as [Locks];
     const gateways = new Map<string, Gateway>();
@@ -524,7 +524,7 @@ describe('leaves', () => {
     await harness.within(first.release(), 1000);
     await harness.until(() => second.done, 200);
     await harness.within(second.value?.release() as Promise<void>, 1000);
-    // It is told, it need not ask.
+    // The grant is pushed, without polling.
     await harness.until(() => third.done, 200);
     expect(third.value?.token).toBeGreaterThan(second.value?.token as number);
     const next = watch(ada.acquire('a'));
@@ -534,7 +534,7 @@ describe('leaves', () => {
     expect(next.value?.token).toBeGreaterThan(third.value?.token as number);
   });
 
-  test('a voter that leads anew counts the time of those who fell silent before', async () => {
+  test('a new leader expires sessions that were already silent', async () => {
     const { harness, clusters, locks, on } = await stage();
     let isMute = false;
     const policy = { send: () => !isMute };
@@ -552,7 +552,7 @@ describe('leaves', () => {
     expect(next.value?.token).toBeGreaterThan(lock.token);
   });
 
-  test('its gateway says which leaf may use locks, by the types of messages that the guide names', async () => {
+  test('a gateway authorizes locks by the documented message types', async () => {
     const { harness, clusters, locks, on } = await stage();
     const [ada] = locks as [Locks];
     const gateway = await createGateway(clusters[1] as Cluster, {

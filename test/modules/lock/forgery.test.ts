@@ -1,4 +1,4 @@
-/** What a member or a leaf that is no voter may say to locks, and in whose name: everything else is refused, and counted. */
+/** Lock commands that a non-voter may not send, or sends in another member's name, are refused and counted. */
 import { describe, expect, test } from 'vitest';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
@@ -38,7 +38,7 @@ async function eve(kind: 'a member' | 'a leaf') {
 }
 
 describe.each(['a member', 'a leaf'] as const)('%s that is no voter', (kind) => {
-  test('judges nobody, and speaks for nobody else', async () => {
+  test('cannot end sessions or impersonate another member', async () => {
     const { harness, ada, ben, counted, id, lock, propose, session } = await eve(kind);
     const next = watch(ben.acquire('a'));
     await harness.clock.advance(200);
@@ -70,7 +70,7 @@ describe.each(['a member', 'a leaf'] as const)('%s that is no voter', (kind) => 
     expect(await harness.within(lock.extend(), 1000)).toBeGreaterThan(0);
   });
 
-  test('grants nothing: only voters tell who has a lock', async () => {
+  test('cannot send grant notifications', async () => {
     const { harness, ben, clusters, cluster, counted, lock, session } = await eve(kind);
     const next = watch(ben.acquire('a'));
     await harness.clock.advance(200);

@@ -9,9 +9,9 @@ import { RaftVoters } from './raft-voters.js';
 import { LockHistory, noFigures } from './world.js';
 
 /**
- * They broke a rule once: twice a voter that had led for a moment ended without handing over; then a lock was granted as its session ended;
- * a voter that was closed did not wait for the one before it, one that was elected while it closed did not hand over,
- * and one that handed over added an entry that no other voter had yet.
+ * Seeds that once failed: a short-lived leader stopped without handing over (twice), a lock was granted as its session
+ * ended, a closing voter did not wait for the previous one, a voter elected while closing did not hand over, and a
+ * voter that was handing over appended an entry that no other voter had yet.
  */
 const FAILED = [2_000_245, 3_001_155, 7_034_853, 9_000_577, 9_001_142, 9_301_550];
 
@@ -41,7 +41,7 @@ test.each([
     }
     if (process.env.SEEDS) console.log({ histories: seeds.length, ...sum });
     if (SEED) return;
-    // They have tried something; what only Raft has, and not in each history, is not asked for.
+    // Check that the histories exercised something. Rare events that occur only with Raft are not required.
     const { hurried, deployed, forgotten, ...usual } = sum;
     for (const [what, times] of Object.entries(usual)) expect(times, what).toBeGreaterThan(0);
   },

@@ -1,6 +1,6 @@
 /**
- * Voters whose agreement is a plain list, so that a history takes a moment: they apply it late, stand still, several of them believe to
- * lead, and one that has forgotten everything is given another's state.
+ * Fast mock voters whose log is a plain list. They apply it late and pause, several may think they lead, and one that
+ * loses its state gets a copy of another's.
  */
 import type { Answer, Command } from '../../../src/modules/lock/commands.js';
 import { SessionExpiry } from '../../../src/modules/lock/session-expiry.js';
@@ -49,7 +49,7 @@ export class PlainVoters implements Voters {
   }
 
   arrive(command: Command, answered: (answer: Answer) => void): void {
-    // Who stands still at the other end is another voter's matter; without a majority nothing is committed.
+    // Ignore whether the receiving voter is paused. Without a majority nothing is committed.
     if (this.#stage.nowMs >= this.#quorumFromMs) answered(this.#commit(command));
   }
 
@@ -129,7 +129,7 @@ export class PlainVoters implements Voters {
         voter.pausedUntilMs = untilMs;
         return;
       case 2:
-        // The one before may believe to lead for long.
+        // The previous leader may think that it leads for a long time.
         for (const other of this.#voters) {
           if (other !== voter && random.unit() < 0.7) other.leads = false;
         }
@@ -169,7 +169,7 @@ export class PlainVoters implements Voters {
   }
 }
 
-/** As texts are dear to make, lists are looked through. */
+/** Searches the lists, because building strings is slow. */
 function isSame(a: Answer, b: Answer): boolean {
   if (a.type !== 'view' || b.type !== 'view') return JSON.stringify(a) === JSON.stringify(b);
   return (

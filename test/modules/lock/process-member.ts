@@ -14,7 +14,7 @@ const locks = await createLocks(cluster, { voters: list, sessionTtlMs: Number(tt
 const lock = await locks.acquire('a');
 process.stdout.write(`got ${lock.token}\n`);
 lock.signal.addEventListener('abort', () => process.stdout.write('lost\n'));
-// It is as careless as can be: it looks at its signal alone.
+// Deliberately careless: it checks only the signal.
 setInterval(() => {
   if (!lock.signal.aborted) process.stdout.write(`write ${lock.token}\n`);
 }, 20);

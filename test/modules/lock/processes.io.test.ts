@@ -73,7 +73,7 @@ test('the lock of a killed voter passes to the next caller', { timeout: 60_000 }
   expect(lock.token).toBeGreaterThan(token);
 });
 
-test('one that was frozen goes on writing, is kept out by its token, and learns that it has lost', {
+test('a frozen holder is fenced and learns its loss', {
   timeout: 60_000,
 }, async () => {
   const { voters, locks } = await here(3, []);

@@ -1,6 +1,6 @@
 /**
- * Voters that agree by Raft: the replicas of a quorum and, on each, the voter's half of the locks as it is. They are cut off from each
- * other, stand still, die in the midst of what they do, start again with what they saved or without, and hand over.
+ * Voters that use real Raft replicas and the real `LockVoter`. They are partitioned, paused, killed mid-step, restarted
+ * with or without their saved state, and hand over leadership.
  */
 import type { Clock } from '../../../src/base/clock.js';
 import type { Answer, Command } from '../../../src/modules/lock/commands.js';
@@ -37,7 +37,7 @@ interface Process {
   disk: SavedState | undefined;
   replica: Replica;
   voter: LockVoter;
-  /** What the voter hears of its quorum. */
+  /** The events that the voter receives from its quorum. */
   handlers: Record<string, ((event: never) => unknown)[]>;
   running: boolean;
   isClosing: boolean;
@@ -246,7 +246,7 @@ export class RaftVoters implements Voters {
     this.#heard(process);
   }
 
-  /** Tells the voter's half when who leads has changed. */
+  /** Notifies the `LockVoter` of a leader change. */
   #heard(process: Process): void {
     const now = process.replica.leadershipAt(this.#local(process));
     const text = now ? `${now.leader} ${now.token}` : '';
@@ -412,12 +412,12 @@ export class RaftVoters implements Voters {
     for (const [ref, open] of this.#open) {
       if (open.process !== process) continue;
       this.#open.delete(ref);
-      // Who ends in peace says so.
+      // A graceful shutdown is announced.
       if (process.isClosing) open.settled('lost', undefined);
     }
   }
 
-  /** Whether those who remember are a quorum without this one: what is forgotten by a majority nobody can keep. */
+  /** Whether the voters that still have their state are a quorum without this one. If not, data would be lost. */
   #mayForget(process: Process): boolean {
     const others = this.#processes.filter(
       (other) => other !== process && (other.running || other.disk) && !other.replica.fresh,

@@ -1,10 +1,10 @@
-/** What the parts of a history share: chance, time, the story so far, and how bad the network is. */
+/** State shared by the parts of a history: randomness, time, the event log and network faults. */
 import { Random } from '../../../src/protocol/random.js';
 import { EventQueue } from '../../../src/testing/event-queue.js';
 import { settled } from '../quorum/closing.js';
 
 export const TTL_MS = 1000;
-/** What the docs promise to bear: rates of clocks between 1 - this and 1 + this. */
+/** The documented tolerance: clock rates are between 1 - this and 1 + this. */
 const RATE = 0.1;
 /** Faults last for so long. */
 const FAULTS_MS = 8 * TTL_MS;
@@ -23,13 +23,13 @@ export class LocalClock {
     this.#offsetMs = random.below(1_000_000);
   }
 
-  /** Begins anew, as a monotonic clock does with its process. */
+  /** Resets, as a monotonic clock does when its process restarts. */
   begin(realMs: number): void {
     this.#offsetMs = -realMs * this.rate;
     this.#sleepMs = [0, 0];
   }
 
-  /** Stands still for a while, from now on and after any sleep before. */
+  /** Pauses the clock, starting now or after the current sleep. */
   sleep(fromMs: number, untilMs: number): void {
     const [since, until] = this.#sleepMs;
     this.#offsetMs -= (until - since) * this.rate;
@@ -37,7 +37,7 @@ export class LocalClock {
     this.#sleepMs = [fromMs, untilMs];
   }
 
-  /** For how long it has stood still until then, as a clock that went on shows it. */
+  /** The total time paused up to then, as measured by a clock that kept running. */
   sleptMs(realMs: number): number {
     const [fromMs, untilMs] = this.#sleepMs;
     return this.#sleptMs + Math.max(0, Math.min(realMs, untilMs) - fromMs) * this.rate;
@@ -124,7 +124,7 @@ export class Stage {
     this.#agenda.add(Math.max(realMs, this.nowMs), { happen: run });
   }
 
-  /** Carries something: perhaps never, perhaps twice, after some time. */
+  /** Delivers a message after a delay. It may be lost or duplicated. */
   carry(run: () => void): void {
     const { random, isQuiet } = this;
     const copies = random.unit() < this.doubled ? 2 : 1;

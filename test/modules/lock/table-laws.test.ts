@@ -1,4 +1,4 @@
-/** The lock table against the plainest idea of it, and its laws: any commands, in any order, repeated, late, malformed. */
+/** Compares the lock table with a simple model, under reordered, repeated, late and malformed commands. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { GossipError } from '../../../src/index.js';
@@ -193,7 +193,7 @@ function play(script: readonly Step[], check: (table: LockTable, plain: PlainTab
   return commands;
 }
 
-test('it has the holders and the sessions that plain lists have, in turn', () => {
+test('has the same holders and sessions as the model', () => {
   fc.assert(
     fc.property(steps, (script) => {
       play(script, (table, plain) => {
@@ -233,7 +233,7 @@ test('tokens and sessions are numbered by one counter that only grows', () => {
   );
 });
 
-test('a table restored from a snapshot, at whatever moment, goes on as the one it was taken of', () => {
+test('a restored table behaves like the original', () => {
   fc.assert(
     fc.property(steps, fc.nat({ max: 60 }), (script, at) => {
       const commands = play(script, () => {});
@@ -254,7 +254,7 @@ test('a table restored from a snapshot, at whatever moment, goes on as the one i
   );
 });
 
-test('a command that comes twice counts once, an answer is not changed by what comes later', () => {
+test('commands are idempotent and responses are immutable', () => {
   fc.assert(
     fc.property(steps, (script) => {
       const table = new LockTable();
@@ -274,7 +274,7 @@ test('a command that comes twice counts once, an answer is not changed by what c
   );
 });
 
-test('what is no snapshot is refused and changes nothing', () => {
+test('rejects an invalid snapshot and changes nothing', () => {
   const table = new LockTable();
   const claim = fc.record({ session: fc.nat({ max: 3 }), claim: fc.nat({ max: 3 }) });
   const nearly = fc.record({

@@ -25,7 +25,7 @@ const acquire = (claim: number, name = 'a'): Operation => ({ type: 'acquire', cl
 const release = (claim: number): Operation => ({ type: 'release', claim });
 const gone = { type: 'gone' };
 
-test('numbers of sessions, and so tokens, are above the term: they grow even if all voters have forgotten', () => {
+test('session numbers and tokens are above the term', () => {
   const table = new LockTable();
   const command = { type: 'open', key: 'k', member: 'ada', ttlMs: 1000, previous: 0 };
   expect(table.apply(command, 5000).answer).toEqual({ type: 'opened', session: 5001 });
@@ -33,7 +33,7 @@ test('numbers of sessions, and so tokens, are above the term: they grow even if 
   expect(table.apply({ ...command, key: 'l' }, 9000).answer).toEqual({ type: 'opened', session: 9001 });
 });
 
-test('giving back a claim twice does not give back a later one of the same lock', () => {
+test('a repeated release does not affect a later claim', () => {
   const table = new LockTable();
   const ada = open(table, 'ada');
   turn(table, ada, acquire(1), release(1), acquire(2));
@@ -41,7 +41,7 @@ test('giving back a claim twice does not give back a later one of the same lock'
   expect(table.holder('a')).toMatchObject({ session: ada, claim: 2 });
 });
 
-test('a claim whose number was used is refused, so that nobody has two locks by one claim', () => {
+test('refuses a reused claim number', () => {
   const table = new LockTable();
   const ada = open(table, 'ada');
   expect(turn(table, ada, acquire(3, 'a'), acquire(3, 'b'), acquire(2, 'c'))).toMatchObject({
@@ -50,7 +50,7 @@ test('a claim whose number was used is refused, so that nobody has two locks by 
   expect(table.stats()).toEqual({ sessions: 1, locksHeld: 1, locksWaiting: 0 });
 });
 
-test('a dead member waits no longer, but what it holds is nobody else’s before its time is over', () => {
+test('a dead member stops waiting but keeps its locks', () => {
   const table = new LockTable();
   const [ada, ben, cyd] = [open(table, 'ada'), open(table, 'ben'), open(table, 'cyd')];
   turn(table, ada, acquire(1, 'a'));
@@ -66,7 +66,7 @@ test('a dead member waits no longer, but what it holds is nobody else’s before
   expect(table.holder('a')?.session).toBe(cyd);
 });
 
-test('a session that inherits from itself in the turn that closes it is no heir', () => {
+test('a closing session is not granted its own lock', () => {
   const table = new LockTable();
   const ada = open(table, 'ada');
   turn(table, ada, acquire(1, 'a'));
@@ -76,7 +76,7 @@ test('a session that inherits from itself in the turn that closes it is no heir'
   expect(table.stats()).toEqual({ sessions: 0, locksHeld: 0, locksWaiting: 0 });
 });
 
-test('a verdict on a session that was heard since is void', () => {
+test('a later call invalidates a verdict', () => {
   const table = new LockTable();
   const ada = open(table, 'ada');
   turn(table, ada, acquire(1));
@@ -87,7 +87,7 @@ test('a verdict on a session that was heard since is void', () => {
   expect(table.holder('a')).toMatchObject({ session: ada });
 });
 
-test('nobody speaks for another: not in its session, and its session is not given up by others', () => {
+test('a member cannot use or end another’s session', () => {
   const table = new LockTable();
   const ada = open(table, 'ada');
   turn(table, ada, acquire(1));
@@ -97,7 +97,7 @@ test('nobody speaks for another: not in its session, and its session is not give
   expect(table.holder('a')).toMatchObject({ session: ada });
 });
 
-test('a command has the fields of its type, all of them its own, and no others: else it is refused and changes nothing', () => {
+test('refuses commands with missing, extra or inherited fields', () => {
   const table = new LockTable();
   const ada = open(table, 'ada');
   turn(table, ada, acquire(1));
@@ -146,7 +146,7 @@ test('a command has the fields of its type, all of them its own, and no others: 
   for (const command of commands) expect(table.apply(command, 1).answer.type).not.toBe('refused');
 });
 
-test('who opens a session anew has given up the one before', () => {
+test('opening a session ends the client’s previous one', () => {
   const table = new LockTable();
   const ada = open(table, 'ada');
   turn(table, ada, acquire(1));
@@ -155,7 +155,7 @@ test('who opens a session anew has given up the one before', () => {
   expect(table.holder('a')).toBeUndefined();
 });
 
-test('every limit is kept, and what is above it refused by name', () => {
+test('enforces every limit with a specific refusal', () => {
   const { sessionsMax, claimsPerSessionMax, operationsMax, nameLengthMax, waitersMax } = LOCK_LIMITS;
   const nameOf = (i: number) => `${i}`.padEnd(nameLengthMax, '界');
   const table = new LockTable();
@@ -207,7 +207,7 @@ test('every limit is kept, and what is above it refused by name', () => {
   expect(table.apply({ ...long, operations: tooMany }, 1).answer).toEqual(malformed);
 });
 
-test('the fullest table fits a frame, with tokens and ids as long as they are in use', () => {
+test('a full table’s snapshot fits in one frame', () => {
   const { sessionsMax, claimsMax, nameLengthMax } = LOCK_LIMITS;
   const term = 4e15;
   const table = new LockTable();
@@ -226,7 +226,7 @@ test('the fullest table fits a frame, with tokens and ids as long as they are in
   }
 });
 
-test('the keeper judges a session when all of its time has passed since it was heard, and a dead member’s after half', () => {
+test('sessions end after the TTL, or half if dead', () => {
   const table = new LockTable();
   const keeper = new SessionExpiry(table);
   const [ada, ben] = [open(table, 'ada'), open(table, 'ben')];
@@ -234,7 +234,7 @@ test('the keeper judges a session when all of its time has passed since it was h
   expect(keeper.judge(0, isDead)).toEqual({ verdicts: [], wakeAtMs: 500 });
   const end = { type: 'end', session: ben, beats: 0 };
   expect(keeper.judge(500, isDead)).toEqual({ verdicts: [end], wakeAtMs: 750 });
-  // Not told again while it is on its way.
+  // Not proposed again while it is in flight.
   expect(keeper.judge(600, isDead).verdicts).toEqual([]);
   turn(table, ada);
   keeper.heard(ada, 900);
@@ -247,7 +247,7 @@ test('the keeper judges a session when all of its time has passed since it was h
   expect(keeper.judge(1900, isDead).verdicts).toEqual([{ type: 'expire', session: ada, beats: 1 }]);
 });
 
-test('a dead member that is still heard has been buried alive: its session goes on', () => {
+test('a member wrongly declared dead keeps its session', () => {
   const table = new LockTable();
   const keeper = new SessionExpiry(table);
   const ada = open(table, 'ada');
@@ -258,7 +258,7 @@ test('a dead member that is still heard has been buried alive: its session goes 
   }
 });
 
-test('who takes over gives those their whole time that others have heard: it cannot know what they have used up', () => {
+test('a new leader restarts the TTL of renewed sessions', () => {
   const table = new LockTable();
   const keeper = new SessionExpiry(table);
   const [ada, ben] = [open(table, 'ada'), open(table, 'ben')];
@@ -270,7 +270,7 @@ test('who takes over gives those their whole time that others have heard: it can
   expect(keeper.judge(1900, () => false)).toMatchObject({ verdicts });
 });
 
-test('the keeper remembers no session that is not there any longer, however it ended', () => {
+test('expiry forgets sessions however they ended', () => {
   const table = new LockTable();
   const keeper = new SessionExpiry(table);
   let previous = 0;

@@ -1,8 +1,7 @@
 /**
- * Histories of locks: clients and voters in virtual time, from a seed, with everything between them going wrong: what is sent is
- * lost, late, doubled and overtaken, clients and voters are cut off, stand still and die, their clocks differ and run at different
- * rates, and living members are taken for dead. What must hold is checked at every step. How the voters agree is another file's: by
- * a plain list, so that a history takes a moment, or by Raft.
+ * Seeded lock histories in virtual time. Messages are lost, delayed, duplicated and reordered. Clients and voters are
+ * partitioned, paused and killed, their clocks differ in offset and rate, and live members are declared dead.
+ * Invariants are checked at every step. Consensus is supplied by `plain-voters.ts` (fast) or `raft-voters.ts`.
  */
 import { type ClientEffect, type ClientInput, LockClient } from '../../../src/modules/lock/client.js';
 import {
@@ -41,7 +40,7 @@ export interface VotersOwner {
   readonly dead: ReadonlySet<string>;
   /** The next command of the log, once. */
   committed(command: Command, term: number): Applied;
-  /** Tells a client something that it did not ask for. */
+  /** Pushes a notification to a client. */
   tell(member: string, answer: Answer): void;
 }
 
@@ -333,7 +332,7 @@ export class LockHistory implements VotersOwner {
     this.#stage.in(heldMs, () => this.#release(client, claim));
   }
 
-  /** No two clients believe at the same moment that they have a lock: by their own clocks, also while they stand still. */
+  /** Checks that no two clients trust the same lock at once, by their own clocks and even while paused. */
   #believers(name: string): void {
     const believers = this.#clients.filter((client) =>
       [...client.held].some(
@@ -378,7 +377,7 @@ export class LockHistory implements VotersOwner {
     client.names.delete(claim);
   }
 
-  /** An application at work: asks for a lock now and then, and sometimes thinks better of it. */
+  /** Simulates an application that requests locks and sometimes cancels. */
   #act(client: Client): void {
     if (client.isDown || this.#stage.isQuiet) return;
     const random = this.#stage.random;
