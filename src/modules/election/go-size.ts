@@ -1,24 +1,24 @@
 /**
- * How many candidates a leader must see by the rules of the Go library since v0.21: more than half of those that are
- * remembered. So only one half of a divided cluster can have a leader.
+ * The Go library's rule since v0.21: a leader must see more than half of the remembered number of candidates, so only
+ * one side of a partition can have a leader.
  */
 
 /**
- * A higher number counts after it was stable for this long. Source: `StabilityPeriod` of the Go library, twice the 15 s
- * until it declares a death.
+ * A higher count is adopted once it has been stable for this long. Source: the Go library's `StabilityPeriod`, twice
+ * the 15 s it takes to declare a member dead.
  */
 const GROW_MS = 30_000;
 /**
- * A single missing candidate is forgotten after this time. When several are missing, they may be the other half of the
- * cluster. Source: its `ShrinkDwell`, four times as long.
+ * A single missing candidate is forgotten after this time. Several are not, as they may be on the other side of a
+ * partition. Source: the Go library's `ShrinkDwell`, four times those 15 s.
  */
 const SHRINK_MS = 60_000;
 
-/** How many farewells are remembered. Source: guess, far above the number of candidates that can repeat theirs. */
+/** How many departed candidates are remembered. Source: guess, far more than can repeat a leave message. */
 const LEFT_MAX = 1024;
 
 export class ElectorateSize {
-  /** The number of candidates; 0 before the first look. */
+  /** The number of candidates, or 0 before the first call of `look`. */
   remembered = 0;
   #seen = 0;
   #sinceMs = 0;
@@ -28,7 +28,7 @@ export class ElectorateSize {
   /** @param least - `MinClusterSize`. */
   constructor(private readonly least: number) {}
 
-  /** Takes the candidates that are alive. */
+  /** Updates the count from the candidates that are currently alive. */
   look(ids: readonly string[], nowMs: number): void {
     for (const id of ids) this.#left.delete(id);
     const seen = ids.length;
@@ -44,7 +44,7 @@ export class ElectorateSize {
     this.#sinceMs = nowMs;
   }
 
-  /** A candidate has left. It is not in another half of the cluster. */
+  /** Stops counting a candidate that left gracefully, since it cannot be on the other side of a partition. */
   farewell(id: string): void {
     if (this.#left.has(id)) return;
     if (this.#left.size >= LEFT_MAX) this.#left.delete(this.#left.values().next().value as string);

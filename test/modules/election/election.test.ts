@@ -57,7 +57,7 @@ async function electionOf(
   return [members, all];
 }
 
-test('one leads, all know whom, and each leadership begins, ends and changes hands with events', async () => {
+test('elects one leader and emits events for each change', async () => {
   const harness = new Harness();
   const [members, all] = await electionOf(harness);
   const first = leaderOf(all);
@@ -89,9 +89,9 @@ test('one leads, all know whom, and each leadership begins, ends and changes han
   expect(leaderOf(rest).election.token).toBeGreaterThan(second.leases[0]?.token as number);
 });
 
-test('a leader that stands still finds its lease gone before it acts, though nothing has told it', async () => {
+test('a paused leader finds its lease expired before acting', async () => {
   const harness = new Harness();
-  // Its clock goes on, its timers and what it is told do not: as when a process is stopped.
+  // Simulates a stopped process: the clock advances, but timers and messages wait.
   let asleep = false;
   const late: (() => unknown)[] = [];
   const wakeful = (run: () => unknown) => void (asleep ? late.push(run) : run());
@@ -118,7 +118,7 @@ test('a leader that stands still finds its lease gone before it acts, though not
   const before = [...sleeper.told];
   asleep = true;
   await harness.until(() => leaderOf(all.slice(1)) !== undefined, 5000);
-  // It has heard of nothing, and knows all the same.
+  // It knows without having received anything.
   expect([sleeper.election.isLeader(), lease.isValid(), lease.signal.aborted]).toEqual([false, false, false]);
   expect(sleeper.told).toEqual(before);
   asleep = false;
@@ -126,7 +126,7 @@ test('a leader that stands still finds its lease gone before it acts, though not
   await harness.until(() => sleeper.told.includes('lost true true'), 1000);
 });
 
-test('who may lead is said by tags and metadata; a leader that may not any more hands over', async () => {
+test('a leader that becomes ineligible hands over', async () => {
   const harness = new Harness();
   const strong = (self: Member) => self.tags.includes('strong') && eligible(self);
   const [members, all] = await electionOf(harness, () => ({ eligible: strong }));
@@ -142,7 +142,7 @@ test('who may lead is said by tags and metadata; a leader that may not any more 
   expect([all[0]?.leases, all[2]?.leases]).toEqual([[], []]);
 });
 
-test('two elections of one cluster know nothing of each other, and a name is taken once', async () => {
+test('elections in one cluster are independent and uniquely named', async () => {
   const harness = new Harness();
   const [members, all] = await electionOf(harness);
   const others: Told[] = [];
@@ -155,7 +155,7 @@ test('two elections of one cluster know nothing of each other, and a name is tak
   await take(harness, members[0] as Cluster);
 });
 
-test('who closes has told that it leads no more, and that nobody is known to, when it is done', async () => {
+test('emits the loss of leadership before close resolves', async () => {
   const harness = new Harness();
   const [, all] = await electionOf(harness);
   const first = leaderOf(all);
@@ -169,7 +169,7 @@ test('who closes has told that it leads no more, and that nobody is known to, wh
   expect(first.told).toContain('lost true true');
 });
 
-test('a leaf whose gateway refuses it the messages takes no part, and is not expelled for its asking', async () => {
+test('a leaf refused by its gateway is not expelled', async () => {
   const harness = new Harness();
   const [members, all] = await electionOf(harness);
   const send = (_: Member, { type }: LeafMessage) => type !== 96 && type !== 97;
@@ -194,7 +194,7 @@ test('a leaf whose gateway refuses it the messages takes no part, and is not exp
   expect(leafNotAllowed).toBeLessThan(9);
 });
 
-test('a leaf watches, and stands when it is made a voter', async () => {
+test('a leaf observes, and can lead as a voter', async () => {
   const harness = new Harness();
   const disks = new Map<string, unknown>();
   const storage = (name: string) => ({
@@ -230,7 +230,7 @@ test('a leaf watches, and stands when it is made a voter', async () => {
   await harness.until(() => leaderOf(all) !== undefined, 8000);
 });
 
-test('a sole voter leads before anybody can listen, and whoever listens then is told', async () => {
+test('notifies late handlers of a sole voter’s leadership', async () => {
   const harness = new Harness();
   const { election, told, leases } = await take(harness, await harness.member(), { voters: ['m0'] });
   await harness.until(() => told.length > 0, 1000);
@@ -244,7 +244,7 @@ test('a sole voter leads before anybody can listen, and whoever listens then is 
   expect(late).toEqual([]);
 });
 
-test('nobody has anything agreed upon in an election', async () => {
+test('an election accepts no commands', async () => {
   const harness = new Harness();
   const [members, all] = await electionOf(harness);
   const gateway = await createGateway(members[0] as Cluster, { url: 'wss://a/' });

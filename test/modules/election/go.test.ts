@@ -18,7 +18,7 @@ function take(harness: Harness, cluster: Cluster, options: GoElectionOptions = {
 /** Ids in the order of the addresses. */
 const byNumber = (i: number) => ({ id: `0000000${i}-0000-4000-8000-000000000000` });
 
-test('who only follows shows whom the heartbeats name, until they cease', async () => {
+test('a follower tracks the leader until heartbeats stop', async () => {
   const harness = new Harness();
   const [go, follower] = await harness.pair();
   const seen = take(harness, follower);
@@ -52,7 +52,7 @@ test('who only follows shows whom the heartbeats name, until they cease', async 
   expect(seen.told).toEqual(['m0', undefined, 'm0', undefined]);
 });
 
-test('of those who stand the lowest id that may lead leads, and the next one when it is gone', async () => {
+test('the lowest eligible id leads, then the next', async () => {
   const harness = new Harness();
   const members = await harness.members(3, byNumber);
   const all = members.map((member) =>
@@ -71,14 +71,14 @@ test('of those who stand the lowest id that may lead leads, and the next one whe
   expect(() => followGoLeader(members[0] as Cluster, { checkIntervalMs: 0 })).toThrow('checkIntervalMs');
 });
 
-test('by the rules since v0.21 nobody leads who sees too few of those there were', async () => {
+test('since v0.21 a leader must see enough candidates', async () => {
   const harness = new Harness();
   const members = await harness.members(5, byNumber);
   const all = members.map((member) => take(harness, member, { stand: true, minClusterSize: 2 }));
   const leads = () => all.map(({ leader }) => leader?.member.address);
   await harness.clock.advance(6000);
   expect(leads()).toEqual(Array(5).fill('m0'));
-  // Three vanish, which may go on elsewhere; then one that says farewell is counted no more.
+  // Three vanish and may be running elsewhere. Then one leaves gracefully and no longer counts.
   for (const i of [0, 1, 2]) await members[i]?.close();
   await harness.clock.advance(90_000);
   expect(leads().slice(3)).toEqual([undefined, undefined]);
@@ -90,7 +90,7 @@ test('by the rules since v0.21 nobody leads who sees too few of those there were
   expect(leads().slice(3)).toEqual(['m3', 'm3']);
 });
 
-test('a candidate that is missing alone, or has said farewell, is not waited for', () => {
+test('stops counting a departed or single missing candidate', () => {
   const size = new ElectorateSize(0);
   const ids = ['a', 'b', 'c', 'd'];
   size.look(ids.slice(0, 1), 0);
@@ -112,7 +112,7 @@ test('a candidate that is missing alone, or has said farewell, is not waited for
   expect([size.remembered, size.suffices(2)]).toEqual([2, true]);
 });
 
-test('the times of each codec of the Go library are read', async () => {
+test('reads timestamps from every Go codec', async () => {
   const harness = new Harness();
   const [go, follower] = await harness.pair();
   const seen = take(harness, follower);
@@ -131,7 +131,7 @@ test('the times of each codec of the Go library are read', async () => {
   expect(seen.leader?.member.id).toBe(go.id);
 });
 
-test('it ends with its cluster, and nothing of it goes on', async () => {
+test('stops when its cluster closes', async () => {
   const harness = new Harness();
   const cluster = await harness.member();
   const standing = take(harness, cluster, { stand: true });
