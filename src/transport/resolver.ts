@@ -28,7 +28,7 @@ export interface Endpoint {
 }
 
 /** What a transport does with a TLS name that has several hosts. */
-export interface TlsDialer {
+interface TlsDialer {
   /** Whether it can connect to an IP address, and verify the certificate for the name. */
   readonly dialsIps: boolean;
   /** Called once for each such name if it cannot. */
