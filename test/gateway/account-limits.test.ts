@@ -27,13 +27,17 @@ test("one user's responses are limited", () => {
   expect(account.holdResponse(1000)).toBeDefined();
 });
 
-test('a user who has blocked the thread rests', async () => {
+test.each([
+  ['rests after a large value', range(100_000).map(() => ({})), ['eve', 'ada', 'eve']],
+  ['does not rest after a slow handler', 'x'.repeat(2000), ['eve', 'eve', 'ada']],
+])('a user who has blocked the thread %s', async (_name, value, order) => {
   const w = world();
   const started: string[] = [];
+  const payload = msgpack().encode(value);
   const [eve, ada] = [new Intake(w.account('eve')), new Intake(w.account('ada'))];
-  for (const _ of range(2)) eve.add({ bytes: 0, start: () => started.push('eve') && w.work(80) });
+  for (const _ of range(2)) eve.add({ bytes: 0, payload, start: () => started.push('eve') && w.work(80) });
   await w.h.clock.advance(50);
   ada.add({ bytes: 0, start: () => started.push('ada') });
   await w.h.clock.advance(50);
-  expect(started).toEqual(['eve', 'ada', 'eve']);
+  expect(started).toEqual(order);
 });

@@ -23,7 +23,7 @@ const PACKET_WORK = 16;
 /** The work that one user may start in a turn of the event loop, and what a measured millisecond counts. */
 const USER_TURN_WORK = 2048;
 const WORK_PER_MS = 400;
-/** After blocking the thread for this long at once, a user rests as long. The others need several turns for a message. */
+/** After a value has blocked the thread this long, its user rests as long. Others need several turns for a message. */
 const BLOCK_MS = 20;
 const REST_MS_MAX = 250;
 /** Deliveries count less against a turn, because those of one turn share their system calls. */
@@ -167,6 +167,8 @@ export class Account {
   #turn = -1;
   #turnWork = 0;
   #restsUntilMs = 0;
+  /** The estimated time to decode the latest value. A slow handler alone causes no rest, which would halve its rate. */
+  #restMsMax = 0;
   #isTimingHandlers = false;
 
   /** @param limits - those of the user's latest admission. */
@@ -268,6 +270,7 @@ export class Account {
       const decodedBytes = measured ? options.sizes.measure(measured) : length * EXPANSION;
       // Building objects takes longer than copying bytes, so what a value grows by counts twice.
       const decoding = measured ? (2 * decodedBytes - length) / DECODE_BYTES : 0;
+      this.#restMsMax = Math.min(decoding / WORK_PER_MS, REST_MS_MAX);
       this.#work(PACKET_WORK + decoding);
       this.spend(decoding + deliveriesOf(job.receivers?.() ?? 0, bytes));
       job.start(holds ? this.#hold(PACKET_BYTES + bytes + decodedBytes + reservedBytes, holds, measured) : () => {});
@@ -290,7 +293,8 @@ export class Account {
     const nowMs = this.all.options.clock.now();
     const tookMs = nowMs - sinceMs;
     if (tookMs >= 1) this.#work(tookMs * WORK_PER_MS);
-    if (tookMs >= BLOCK_MS) this.#restsUntilMs = nowMs + Math.min(tookMs, REST_MS_MAX);
+    const restMs = Math.min(tookMs, this.#restMsMax);
+    if (restMs >= BLOCK_MS) this.#restsUntilMs = nowMs + restMs;
   }
 
   /** Counts deliveries that a job has made at once, without yielding. */
