@@ -1,21 +1,21 @@
 /**
- * Holds messages of members that are not known yet. A member that has just joined may speak before the news of it has reached everyone.
- * Its messages wait a moment, and are taken when the news shows that it is a member. Source: simulation, 15 members; when a joiner speaks at
- * once, 38 % of its broadcasts and 81 % of its messages are lost without this, and none with it.
+ * Buffers messages from senders that are not in the table yet. A new member's first messages can overtake the gossip about its join, so they wait
+ * briefly and are delivered once the sender is known. Source: simulation, 15 members; a joiner that sends at once loses 38 % of its broadcasts and 81
+ * % of its messages without this, and none with it.
  */
 
 import type { MemberId } from '../base/member-id.js';
 import type { Context } from './context.js';
 
-/** How long a message waits. Source: guess; news reaches everyone within a second or two. */
+/** How long a message waits. Source: guess; a membership update reaches everyone within a second or two. */
 const WAIT_MS = 5000;
-/** Messages that wait, and bytes of one, at most. Source: guess; enough for the first messages of a joiner. */
+/** The most messages to buffer, and the largest size of one. Source: guess; enough for a joiner's first messages. */
 const WAITING_MAX = 128;
 const BYTES_MAX = 64 * 1024;
 
 export class UnknownSenders {
   readonly #waiting = new Map<string, { from: MemberId; retry: () => void; timer: object }>();
-  /** When each sender's latest message came, also one that did not fit. The oldest is first. */
+  /** When each sender's latest message arrived, even if it was dropped. Oldest first. */
   readonly #heardMs = new Map<MemberId, number>();
 
   constructor(private readonly context: Context) {}
@@ -24,7 +24,7 @@ export class UnknownSenders {
     return this.#waiting.size;
   }
 
-  /** Holds a message until its sender is a member, and then calls `retry`. Drops it when that takes too long, or too many wait. */
+  /** Holds a message until its sender is a member, then calls `retry`. Drops it on timeout, or if it is a duplicate or over a limit. */
   hold(from: MemberId, messageId: bigint, bytes: number, retry: () => void): void {
     const key = `${from}${messageId}`;
     this.#heardMs.delete(from);
@@ -41,12 +41,12 @@ export class UnknownSenders {
     this.#waiting.set(key, { from, retry, timer });
   }
 
-  /** Whether a message of this unknown sender has just come. */
+  /** Whether this unknown sender has sent a message within the last `WAIT_MS`. */
   hasHeard(id: MemberId): boolean {
     return this.context.nowMs - (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) < WAIT_MS;
   }
 
-  /** A sender has become a member: its messages are taken as soon as the table has it. */
+  /** Schedules the buffered messages of a sender that has just become a member. */
   met(id: MemberId): void {
     this.#heardMs.delete(id);
     for (const [key, waiting] of this.#waiting) {

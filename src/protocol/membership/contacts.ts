@@ -1,6 +1,6 @@
 /**
- * Joins members by their addresses, and answers joiners. A joiner becomes a member only after it has answered at the address it names, so an
- * invented member costs one packet.
+ * Both sides of the join handshake. The joiner sends `join` with its record. The receiver sends `join-reply` to the advertised address, and only when
+ * the joiner acks that does it add the joiner and send the whole table. So a forged join costs one packet.
  */
 
 import { type GossipError, joinFailure } from '../../base/errors.js';
@@ -22,14 +22,14 @@ import type { Members } from './members.js';
 import { type MemberRow, otherCluster, toRecord } from './row.js';
 
 /**
- * Called once. Without an error a member is at the address: `who`, which may be ourselves, or `undefined` for a Go peer.
+ * Called once. On success, `who` is the member at the address (possibly this one), or `undefined` for a Go peer.
  * @param isStarting - the member that rejected the join is still starting itself.
  */
 export type Done = (error?: GossipError, who?: MemberId, isStarting?: boolean) => void;
 
 type JoinPacket = Extract<NativePacket, { type: 'join' }>;
 
-/** A join of ours without an answer yet. */
+/** An outgoing join that is in flight. */
 interface Join {
   readonly address: string;
   readonly seq: number;
@@ -40,11 +40,11 @@ interface Join {
   accepted?: MemberId;
 }
 
-/** What the rules toward Go peers have found at an address. */
+/** The kind of peer that the Go rules found at an address. */
 type Found = 'native' | 'go' | GossipError;
 
 interface Joiner {
-  /** The latest that it sent. */
+  /** The record from its latest join packet. */
   record: MemberRecord;
   /** The sequence number that it must acknowledge. */
   verify: number;
@@ -53,9 +53,9 @@ interface Joiner {
 
 /** What a joiner must have in common with us. */
 export interface JoinConfig {
-  /** Tells why an application version may not join, or `undefined` when it may. Pure. */
+  /** Returns why an application version may not join, or `undefined` if it may. Must be pure. */
   refuseVersion: (applicationVersion: string) => string | undefined;
-  /** The codec and the compressor: we tell joiners their names. */
+  /** The codec and the compressor, whose names go into the join reply. */
   codec?: { readonly name: string };
   compressor?: { readonly name: string } | undefined;
 }
@@ -81,11 +81,11 @@ const CALLERS_MAX = 16;
 
 export class Contacts {
   readonly #joins = new Map<string, Join>();
-  /** Joiners that have not answered at their address yet, by id and address. */
+  /** Joiners that have not yet acked our reply, by id and address. */
   readonly #unverified = new Map<string, Joiner>();
-  /** Refusals and repeated replies sent lately. They are limited, since they go to whatever address a stranger names. */
+  /** Recent rejections and repeated replies. They are limited, because an unauthenticated peer chooses the address that they go to. */
   #extraReplies = 0;
-  /** Addresses at which we were refused lately. */
+  /** Addresses that recently rejected this member. */
   readonly refusers = new Set<string>();
   /** The reason for which the latest join failed. */
   #told = '';
@@ -102,7 +102,7 @@ export class Contacts {
     return this.#joins.has(address);
   }
 
-  /** Joins the process at an address. Limits against floods of strangers do not apply to `ours`, which the application or a seed named. */
+  /** Joins the process at an address. `ours`: the application or a seed supplied the address, so the flood limits do not apply. */
   contact(address: string, done: Done = () => {}, ours = false): void {
     const { goRules, limits, random, self } = this.context;
     const waiting = this.#joins.get(address);
@@ -139,7 +139,7 @@ export class Contacts {
       return;
     }
     const why = `${join.address} did not respond; check that it can reach this member at ${context.self.address}, and that both use the same encryption key and codec`;
-    // Once accepted we are a member, though the table is still on its way.
+    // Once accepted we are a member, even if the table has not arrived yet.
     this.#finish(join, join.accepted ? undefined : joinFailure(why));
   }
 
@@ -151,7 +151,7 @@ export class Contacts {
     context.schedule(context.random.jitter(context.timing.joinTimeoutMs / JOIN_TRIES, 0.5), () => this.#ask(join));
   }
 
-  /** An address cannot be reached: joins that wait for an answer from there have failed. */
+  /** Fails the joins that are waiting for a reply from an unreachable address. */
   unreachable(address: string, why: string): void {
     this.context.conflicts.unreachable(address);
     for (const join of this.#joins.values()) {
@@ -160,16 +160,16 @@ export class Contacts {
   }
 
   #finish(join: Join, error?: GossipError, code?: Reason): void {
-    /** A member that refused us is asked again after this: its version may have changed. Source: guess; so rarely it costs nothing. */
+    /** How long to avoid a member that rejected us. Its version may change. Source: guess; retries this rare cost nothing. */
     const REFUSED_MS = 300_000;
     const { address, accepted, callers } = join;
     if (this.#joins.get(address) !== join) return;
     this.#joins.delete(address);
     if (error) {
       const refused = error.code === 'ERR_JOIN_REJECTED';
-      // Somebody may set a clock at any moment.
+      // A wrong clock may be corrected at any moment.
       const isForLong = refused && code !== WRONG_CLOCK;
-      // The member there may go on to ping us, if it knew somebody at our address.
+      // That member may keep pinging us if it knew an earlier process at our address. Its pings must not each start a join.
       if (isForLong && this.refusers.size < this.context.limits.pendingContactsMax) {
         this.refusers.add(address);
         this.context.schedule(REFUSED_MS, () => this.refusers.delete(address));
@@ -187,7 +187,7 @@ export class Contacts {
     return undefined;
   }
 
-  /** Takes a packet with our own id: our join went to an address of our own, or another process has the id. @returns whether it was either. */
+  /** Handles a packet with our own id: our join looped back, or another process has the id. @returns whether it was one of these cases. */
   cameBack(packet: NativePacket): boolean {
     const join = this.#joinOf(packet);
     if (packet.type === 'join-reply' && join) {
@@ -201,7 +201,7 @@ export class Contacts {
       return true;
     }
     const { conflicts, self } = this.context;
-    // The packet may be a late one of the process that was here before us.
+    // It may be a delayed packet from the previous process at our address.
     if (sharesPart(packet.record.address, self.address)) return false;
     conflicts.found(packet.record.address);
     this.#answer(packet, idInUse(self), self.address);
@@ -209,7 +209,7 @@ export class Contacts {
   }
 
   onJoin(packet: JoinPacket): void {
-    // All others hold us dead: a joiner would find nobody through us.
+    // The others consider us dead, so a joiner would find nobody through us.
     if (this.context.self.state === 'dead') return;
     const { from, record } = packet;
     if (sharesPart(record.address, this.context.self.address)) this.#warnOfSharedAddress(from);
@@ -232,7 +232,7 @@ export class Contacts {
     this.context.emit({ type: 'log', level: 'warn', message: `${problem}; ${fix}` });
   }
 
-  /** Accepts a joiner, or refuses it for a reason. `idInUseAt`: the address of another living process with its id. */
+  /** Accepts a joiner, or rejects it if there is a `reason`. `idInUseAt` is the address of another live process with its id. */
   #answer({ seq, from, record, extensions }: JoinPacket, reason = '', idInUseAt?: string, code = OTHER): void {
     if (reason) this.context.drop(isUnread(record) ? 'packetsNotDecoded' : 'joinsRejected', `${from}: ${reason}`);
     if (reason && !this.#hasExtraReply()) return;
@@ -263,7 +263,7 @@ export class Contacts {
     );
   }
 
-  /** Whether one more reply may go to a stranger's address. It counts for as long as a join may take. */
+  /** Reserves one more reply to an unverified address, if the limit allows. The reservation lasts `joinTimeoutMs`. */
   #hasExtraReply(): boolean {
     if (this.#extraReplies >= this.context.limits.pendingContactsMax) return false;
     this.#extraReplies++;
@@ -272,9 +272,9 @@ export class Contacts {
   }
 
   /**
-   * Waits until a joiner acknowledges our reply, which goes to the address that it names. Without this one small packet would have the whole table
-   * sent to any address: 43 kB of 1,000 members, by simulation.
-   * @returns the sequence number to acknowledge; `undefined` when we have just sent it one, or too many joiners wait.
+   * Waits for a joiner to ack our reply, which goes to the address that it advertises. This prevents amplification: otherwise one small packet could
+   * direct the whole table to any address (43 kB for 1,000 members, by simulation).
+   * @returns the sequence number to ack; `undefined` if we have just replied, or too many joiners are waiting.
    */
   #verify(record: MemberRecord): number | undefined {
     const { nowMs, timing } = this.context;
@@ -283,8 +283,8 @@ export class Contacts {
     if (waiting) {
       this.context.count('joinsRepeated');
       waiting.record = record;
-      // Our reply went to a machine that is gone, and the joiner has its name. Source: live, pods of 16 are back at other addresses 0.2 s after
-      // they vanished; without this 5 of 12 joins fail. No joiner asks again sooner.
+      // Our reply may have gone to a vanished machine whose name the joiner now has, so redial. Joiners never retry sooner than this. Source: live;
+      // 16 pods return at other addresses 0.2 s after they vanished, and 5 of 12 joins fail without this.
       if (nowMs - waiting.repliedMs < timing.joinTimeoutMs / JOIN_TRIES / 2 || !this.#hasExtraReply()) return undefined;
       waiting.repliedMs = nowMs;
       this.context.emit({ type: 'renew', address: record.address });
@@ -308,7 +308,7 @@ export class Contacts {
     return verify;
   }
 
-  /** A member has answered at its address. An earlier process with its id, whose clock was ahead, may have named another one. */
+  /** Adds a member whose address is verified. That address overrides one from an earlier process with the same id and a faster clock. */
   #met(record: MemberRecord): MemberRow | undefined {
     const row = this.context.members.merge(record, record.id);
     if (row) this.context.members.setAddress(row, record.address);
@@ -320,7 +320,7 @@ export class Contacts {
     return codec ? { codec: codec.name, compressor: compressor?.name ?? '', codecFormat: true } : {};
   }
 
-  /** Returns why we could not read the data of the member that has answered our join, if so. */
+  /** Returns why we could not decode the data of the member that replied to our join, or `undefined`. */
   #otherFormat({ record, extensions = {} }: Extract<NativePacket, { type: 'join-reply' }>): string | undefined {
     const { codec, compressor } = this.context.config;
     if (!codec) return undefined;
@@ -359,7 +359,7 @@ export class Contacts {
       this.context.drop('repliesNobodyAskedFor', packet.from);
       return;
     }
-    // Members of older versions know no cluster names, and accept everybody.
+    // Older versions have no cluster names and accept everybody, so the joiner checks too.
     const mismatch =
       this.#otherFormat(packet) ?? (packet.accepted ? otherCluster(this.context.self, packet.record) : undefined);
     const refusal = mismatch ?? (packet.accepted ? this.#wrongClock(packet) : plainText(packet.reason));
@@ -369,7 +369,7 @@ export class Contacts {
       this.#finish(join, joinFailure(refusal, true), mismatch === undefined || code === SENDER_STARTING ? code : OTHER);
       if (idInUseAt === undefined) return;
       this.context.conflicts.found(idInUseAt);
-      // Our join tells the other process about us.
+      // Joining the other process notifies it of the conflict.
       if (packet.from !== this.context.self.id) this.contact(idInUseAt);
       return;
     }
@@ -378,7 +378,7 @@ export class Contacts {
     if (row) this.context.send(row, { type: 'ack', seq: packet.verify, from: this.context.self.id, news: [] }, true);
   }
 
-  /** Compares our clock with that of the member that accepts us. If they are too far apart, one would refuse what the other sends. */
+  /** Compares our clock with that of the member that accepts us. If they are too far apart, one would reject the other's updates. */
   #wrongClock({ record, extensions }: Extract<NativePacket, { type: 'join-reply' }>): string | undefined {
     const { context } = this;
     const time = extensions?.time;
@@ -389,7 +389,7 @@ export class Contacts {
     return isAhead ? CLOCK_AHEAD_TEXT : undefined;
   }
 
-  /** The whole table of a member has arrived: joins that waited for it are done. @returns whether we knew nobody when we joined it. */
+  /** Completes the joins that were waiting for this member's table. @returns whether we were alone when one of them began. */
   viewArrived(from: MemberId): boolean {
     const ended = [...this.#joins.values()].filter(({ accepted }) => accepted === from);
     for (const join of ended) this.#finish(join);
@@ -401,7 +401,7 @@ export class Contacts {
   }
 }
 
-/** The joiner has metadata, and we cannot read them. */
+/** The reason to reject a peer whose metadata we cannot decode. */
 const UNREADABLE_METADATA = 'metadata cannot be decoded; set the same codec option on all members';
 
 function isUnread({ metadata, metadataBytes }: MemberRecord): boolean {

@@ -1,13 +1,13 @@
 /**
- * Finds two living processes with one id, as after a machine's image was copied with the id in it, and tells both. A process that started
- * again, or moved to another address, is no conflict.
+ * Detects two live processes with the same id, as after a machine image was cloned, and notifies both. A restart or a move to another address is not
+ * a conflict.
  *
- * - A joiner's id may be alive at another address: then we ask there, and refuse the joiner if a process answers with the id. Without this all
- *   such joiners are accepted, and the quarrel about the address triples the packets.
- * - A member that hears of its own id at another address joins the process there. That process refuses it, and both know.
- * - A member that hears of another member's new address tells it to the process at the old one.
+ * - If a joiner's id is active at another address, we query that address, and reject the joiner if a process responds with the id. Otherwise all such
+ *   joiners are accepted, and their competing refutations triple the traffic.
+ * - A member that sees its own id at another address joins the process there. That process rejects it, so both learn of the conflict.
+ * - A member that learns another member's new address forwards the record to the old address.
  *
- * Source: simulation; two clusters of 9 meet, each with a process of the same id. Both are told after 5 ms, without the second rule after 53 s,
+ * Source: simulation; two clusters of 9 merge, each with a process of the same id. Both are notified after 5 ms; without the second rule after 53 s,
  * without the third after 35 s.
  */
 
@@ -24,7 +24,7 @@ interface ConflictContext extends Context {
 }
 
 interface Look {
-  /** The address that the joiner names, and the one that we know. */
+  /** The address that the joiner advertises, and the one in our table. */
   joiner: string;
   known: string;
   /** @param other - the other address at which the id is alive, if any. */
@@ -32,16 +32,16 @@ interface Look {
 }
 
 export class IdConflicts {
-  /** Joiners that wait until we know whether their id is alive at another address too. */
+  /** Joins that are on hold while we check whether their id is alive at another address. */
   readonly #looks = new Map<MemberId, Look>();
-  /** The latest conflict, and until when we do not report it again. */
+  /** The latest reported conflict, and until when repeats are suppressed. */
   #told = { address: '', untilMs: 0 };
 
   constructor(private readonly context: ConflictContext) {}
 
   /**
-   * Finds out whether the process that we know under a joiner's id is still alive.
-   * @param then - called with its address, or without one when it is gone. Not called while an earlier join of the same id waits.
+   * Checks whether the process that our table lists under a joiner's id is still alive.
+   * @param then - gets its address, or nothing if it is gone. Never called if an earlier check of the same id is still in flight.
    */
   look(row: MemberRow, joiner: string, then: (other?: string) => void): void {
     const { context } = this;
@@ -60,7 +60,7 @@ export class IdConflicts {
       },
     };
     this.#looks.set(row.id, look);
-    // The old address may lead to the joiner itself, which answers any ping, but no pull of a member that it does not know yet.
+    // A pull, not a ping: the old address may lead to the joiner itself, which acks any ping but ignores pulls from unknown members.
     context.send(row, { type: 'pull', from: context.self.id, ids: [row.id] }, true);
     context.schedule(context.timing.probeTimeoutMs, () => look.done());
   }
@@ -69,15 +69,15 @@ export class IdConflicts {
     for (const look of this.#looks.values()) if (sharesPart(look.known, address)) look.done();
   }
 
-  /** A member has told us its own record. */
+  /** Called when a member sends its own record. An address other than the joiner's proves a conflict. */
   isAt({ id, address }: MemberRecord): void {
     const look = this.#looks.get(id);
     if (look && !sharesPart(address, look.joiner)) look.done(address);
   }
 
   /**
-   * A member has said something about our own id.
-   * @returns whether it describes the other process of a known conflict: to refute it would begin an endless quarrel, and a quarter more packets.
+   * Handles a claim about our own id, and contacts the other address if it names one.
+   * @returns whether it describes the other process of a known conflict. The two would refute each other forever, adding a quarter more packets.
    */
   heard(said: Pick<MemberRecord, 'state'> & { readonly address?: string }): boolean {
     const { contacts, nowMs, self } = this.context;
@@ -88,7 +88,7 @@ export class IdConflicts {
   }
 
   moved(row: MemberRow, from: string): void {
-    /** So many members, on average, tell the process at the old address. Source: guess; one in 150 moves is not told. */
+    /** How many members, on average, notify the old address. Source: guess; one move in 150 goes unreported. */
     const TELLERS = 5;
     const { context } = this;
     if (!isActive(row) || row.via || row.dialect !== 'native' || sharesPart(row.address, from)) return;
@@ -97,7 +97,7 @@ export class IdConflicts {
     context.send(from, { type: 'news', from: context.self.id, news }, false);
   }
 
-  /** Another living process has our id. */
+  /** Reports that another live process has our id, at most once a minute for the same address. */
   found(address: string): void {
     /** Source: guess; nothing changes until an operator acts. */
     const TOLD_AGAIN_MS = 60_000;

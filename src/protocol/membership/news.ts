@@ -1,6 +1,6 @@
 /**
- * Spreads membership news. Each piece travels a bounded number of times, on pings and acks, and in packets of its own while any news waits.
- *
+ * Gossips membership updates ("news"): a member's record, its state, or a metadata delta. Updates are piggybacked on pings and acks, and sent to a
+ * few random members every gossip interval. Each is sent O(log n) times, and a receiver that learns something from it queues it in turn.
  * @source SWIM §4.1 (piggyback, λ log n), §4.1 last paragraph (least sent first); memberlist's gossip interval.
  */
 
@@ -12,14 +12,14 @@ import { log } from '../log.js';
 import { fitting, NEWS_METADATA_BYTES_MAX, newsBytes, recordBytes, STATE_BYTES } from '../packet-bytes.js';
 import { type MemberRow, stateNews, toRecord } from './row.js';
 
-/** A larger change of metadata travels by pull. Source: what a datagram holds. */
+/** A larger metadata delta is not gossiped; receivers pull the record. Source: what fits in a datagram. */
 const CHANGE_BYTES_MAX = 1000;
 /**
- * When more pieces wait, as after a gateway died with all its leaves, each packet of news carries far more, over a connection. Otherwise
- * suspicions would end before their refutations arrive. Source: simulation; 200 leaves of a dead gateway are suspected 748 times, not 1,225.
+ * With more updates queued, as after a gateway died with all its leaves, gossip uses much larger packets over a connection. Otherwise suspicions
+ * would expire before their refutations arrive. Source: simulation; 200 leaves of a dead gateway are suspected 748 times, not 1,225.
  */
 const STORM = 64;
-/** Replaced pieces are removed after this many additions, at least. Source: guess, about a megabyte. */
+/** The fewest additions between two compactions. Source: guess, about a megabyte. */
 const COMPACT_AFTER = 1024;
 
 interface NewsContext extends Context {
@@ -28,21 +28,21 @@ interface NewsContext extends Context {
 }
 
 interface Waiting {
-  /** The kind and the member: a newer piece replaces an older one. */
+  /** The kind of update and the member's id. A newer update replaces an older one with the same key. */
   readonly key: string;
   readonly news: News;
   readonly bytes: number;
-  /** The number of pieces that were added before. */
+  /** The position in insertion order: higher is newer. */
   readonly age: number;
   sent: number;
 }
 
 export class NewsQueue {
   readonly #waiting = new Map<string, Waiting>();
-  /** The same pieces by how often they were sent, the newest last, and pieces that were replaced since. */
+  /** The same updates, grouped by transmit count, newest last. Replaced ones stay until they are reached or compacted. */
   #bySent: Waiting[][] = [];
   #added = 0;
-  /** The value of `#added` at which replaced pieces are next removed. */
+  /** The value of `#added` that triggers the next compaction. */
   #compactAt = COMPACT_AFTER;
   #armed = false;
   #gossipedMs = Number.NEGATIVE_INFINITY;
@@ -59,12 +59,12 @@ export class NewsQueue {
     this.#add('r', row.id, { kind: 'record', record: toRecord(row, row.metadataBytes <= NEWS_METADATA_BYTES_MAX) });
   }
 
-  /** Sends changed metadata alone, if that is less. Source: simulation; one key of 30 KB costs each of 20 members 0.1 KB, in place of 31. */
+  /** Queues only the changed keys, if that is smaller. Source: simulation; one key of 30 KB of metadata costs each of 20 members 0.1 KB, not 31. */
   addChange(row: MemberRow, change: MetadataChange): void {
     const waits = this.#waiting.get(`c${row.id}`)?.news;
     let { from, set, deleted } = change;
     if (waits?.kind === 'change' && waits.version === from) {
-      // A member that has the earlier change can apply both together too.
+      // Combine the two deltas. A member that already has the first can still apply the result.
       from = waits.from;
       deleted = [...new Set([...waits.deleted.filter((key) => !Object.hasOwn(set, key)), ...deleted])];
       set = Object.fromEntries(Object.entries({ ...waits.set, ...set }).filter(([key]) => !deleted.includes(key)));
@@ -80,12 +80,12 @@ export class NewsQueue {
     else this.#add('c', row.id, news);
   }
 
-  /** A member's state changed, or another member confirmed a suspicion. */
+  /** Queues a member's state after it changed, or after another member confirmed a suspicion. */
   addState(row: MemberRow, by: MemberId): void {
     this.#add('s', row.id, stateNews(row, by));
   }
 
-  /** Stops spreading our accusations: our link may be at fault. Source: simulation; by them 233 of 1,000 members took a healthy one for dead. */
+  /** Drops our queued accusations, as our own link may be at fault. Source: simulation; they made 233 of 1,000 declare a healthy member dead. */
   retract(): void {
     const { members, self } = this.context;
     for (const [key, { news }] of this.#waiting) {
@@ -95,7 +95,7 @@ export class NewsQueue {
     }
   }
 
-  /** The others know all that waits. */
+  /** Drops all updates, when the other members already have them or there is nobody to send to. */
   clear(): void {
     this.#waiting.clear();
     this.#bySent = [];
@@ -110,12 +110,12 @@ export class NewsQueue {
   }
 
   /**
-   * Removes replaced pieces, which `take` never reaches while newer ones fill each packet. When members
-   * come and go faster than news is sent, it also removes the pieces about forgotten members.
+   * Removes replaced updates, which `take` never reaches while newer ones fill each packet. When members come and go faster than updates are sent, it
+   * also removes those about forgotten members.
    */
   #compact(): void {
     const { limits, members } = this.context;
-    // A member has up to three pieces: record, state and change.
+    // A member has up to three updates: record, state and change.
     if (this.size > 3 * limits.membersMax) {
       for (const key of this.#waiting.keys()) if (!members.get(key.slice(1))) this.#waiting.delete(key);
     }
@@ -132,16 +132,16 @@ export class NewsQueue {
   }
 
   /**
-   * Takes news for one packet: the least sent first, the newest first among equals. A receiver that is suspect or dead hears that before
-   * everything else (Lifeguard's buddy system).
-   * @param large - one piece that no datagram holds may travel alone, over a connection.
+   * Picks the updates for one packet: least sent first, then newest first. A receiver that is not alive gets its own state before anything else, so
+   * that it can refute it (Lifeguard's buddy system).
+   * @param large - the packet may exceed a datagram and go over a connection: for one oversized update, or during a storm.
    */
   take(receiver?: MemberRow, large = false): News[] {
-    /** Room for news in one datagram, beside the rest of the packet, the cipher and the headers of IP and UDP. */
+    /** The space for updates in one datagram, after the rest of the packet, the cipher and the IP and UDP headers. */
     const NEWS_BYTES_MAX = 1100;
     const STORM_BYTES_MAX = 32 * 1024;
     const PIECES_MAX = 256;
-    /** The packet counts as full when so many pieces were too large for the rest of it. Source: guess. */
+    /** The packet counts as full after this many updates were skipped. Source: guess. */
     const PASSED_MAX = 16;
     const out: News[] = [];
     let room = large && this.size > STORM ? fitting(STORM_BYTES_MAX, this.context.limits) : NEWS_BYTES_MAX;
@@ -158,12 +158,12 @@ export class NewsQueue {
       const kept: Waiting[] = [];
       while (pieces.length > 0 && out.length < PIECES_MAX && passed < PASSED_MAX && room >= STATE_BYTES) {
         const item = pieces.pop() as Waiting;
-        // Newer news has taken its place.
+        // A newer update has replaced it.
         if (this.#waiting.get(item.key) !== item) continue;
         const { news } = item;
         const itself = (news.kind === 'record' ? news.record.id : news.id) === receiver?.id;
-        // A member is not told of itself: where few are alive the others would miss the news. When there is no other member the piece counts as
-        // sent, as it would wait for ever.
+        // Skip updates about the receiver: with few members alive, they would use up transmits that the others need. If the receiver is the only
+        // peer, count the update as sent, or it would stay queued forever.
         if (itself ? !onlyReceiver : item.bytes > room && !(large && out.length === 0)) {
           kept.push(item);
           passed++;
@@ -181,16 +181,16 @@ export class NewsQueue {
       if (item.sent < limit) this.#put(item);
       else this.#waiting.delete(item.key);
     }
-    // Lists keep the room that they have had.
+    // Empty arrays keep their capacity, so release them.
     if (this.size === 0) this.#bySent = [];
     return out;
   }
 
-  /** Sends news every gossip interval, and after a quiet time sooner. Source: simulation; 20 members hear of a death 0.5 s earlier by that. */
+  /** Schedules the next gossip round, early after an idle period. Source: simulation; 20 members learn of a death 0.5 s sooner. */
   #arm(): void {
-    /** Long enough for news that belongs together. Source: guess, far below what a person notices. */
+    /** Long enough to batch related updates. Source: guess, far below what a person notices. */
     const FIRST_PAUSE_MS = 5;
-    /** Each pause is so many times longer than the one before, up to the interval. Source: simulation, 30 members know in 0.1 s. */
+    /** The delay grows by this factor each round, up to the gossip interval. Source: simulation; 30 members are updated in 0.1 s. */
     const LONGER = 4;
     if (this.#armed) return;
     this.#armed = true;
@@ -202,7 +202,7 @@ export class NewsQueue {
       this.#gossipedMs = this.context.nowMs;
       this.#gossip();
       if (this.size > 0) this.#arm();
-      // Gossip misses more members when there is much news. Source: simulation; 2,000 that start at once know each other after 2 s, not 8.
+      // Gossip misses more members when the queue is long. Source: simulation; 2,000 that start at once converge after 2 s, not 8.
       if (this.size === 0 || this.size > STORM) this.context.sync.afterNews();
     });
   }
@@ -216,9 +216,9 @@ export class NewsQueue {
     }
   }
 
-  /** Tells others at once that we leave: there will be no next interval. */
+  /** Sends our leave message immediately, because there will be no next gossip round. */
   announceLeave(): void {
-    /** Beside our neighbours we tell so many by datagram. Source: simulation; 14 of 29 whose connections to us close probe us, without it 23. */
+    /** Members notified by datagram, besides our neighbours. Source: simulation; 14 of 29 probe us when our connections close, not 23. */
     const LEAVE_TOLD = 24;
     const { members, neighbours, random, self } = this.context;
     const packet = { type: 'news', from: self.id, news: [stateNews(self, self.id)] } as const;

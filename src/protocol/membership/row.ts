@@ -1,23 +1,23 @@
-/** What we hold about one member: small, since there may be tens of thousands, and shared between members that are alike. */
+/** One row of the member table. There may be tens of thousands, so rows are small and share their common fields. */
 
 import { fnv1a } from '../../base/hash.js';
 import type { MemberId } from '../../base/member-id.js';
 import { type Metadata, NO_METADATA } from '../../base/metadata.js';
 import type { ClusterName, Dialect, MemberRecord, MemberState, News } from '../../wire/packet.js';
 
-/** A member as any machine knows it, a leaf's too. */
+/** A read-only view of a member, used by the state machines of both full members and leaves. */
 export type KnownMember = Readonly<MemberRecord>;
 
 const RANK: Record<MemberState, number> = { alive: 0, suspect: 1, leaving: 2, dead: 3 };
 
-/** Tells whether opinion A about a member's state outranks opinion B. @source SWIM §4.2, with `left` beside `dead`. */
+/** Whether claim A about a member's state overrides claim B. @source SWIM §4.2, with `leaving` added before `dead`. */
 export function outranks(aIncarnation: bigint, a: MemberState, bIncarnation: bigint, b: MemberState): boolean {
   return aIncarnation > bIncarnation || (aIncarnation === bIncarnation && RANK[a] > RANK[b]);
 }
 
 /**
- * Tells why two members may not be in one cluster, if so. Both come to the same result. Every cluster takes Go peers, which have no cluster name.
- * @param ours - the member that refuses: its name comes first in the text.
+ * Returns why two members cannot share a cluster, or `undefined`. The check is symmetric. Go peers have no cluster name and are always accepted.
+ * @param ours - the member that rejects the other. Its name comes first in the text.
  */
 export function otherCluster(ours: Pick<MemberRecord, 'cluster' | 'dialect'>, theirs: typeof ours): string | undefined {
   const [a, b] = [ours.cluster, theirs.cluster];
@@ -27,7 +27,7 @@ export function otherCluster(ours: Pick<MemberRecord, 'cluster' | 'dialect'>, th
   return named.acceptUnnamed ? undefined : `cluster "${named.name}" does not accept members without a clusterName`;
 }
 
-/** What many members have in common. Members that are alike share one object. */
+/** The fields that many members have in common. Rows with equal traits share one object. */
 export type MemberTraits = Readonly<
   Pick<
     MemberRecord,
@@ -66,21 +66,21 @@ function traitsOf(record: Readonly<MemberRecord>): MemberTraits {
 /** One member. All fields are set from the start: V8 needs three times the memory for an object that gets more later. */
 export class MemberRow {
   readonly id: MemberId;
-  // What the member says about itself, under one version.
+  // The member's own description, covered by `version`.
   version: bigint;
   address: string;
   traits: MemberTraits;
   /** `undefined`: left out for its size. */
   metadata: Metadata | undefined;
   metadataBytes: number;
-  // What others and we find out about it.
+  // What failure detection has found out about it, here or on other members.
   incarnation: bigint;
   state: MemberState;
-  /** Monotonic time, in whole milliseconds, of the latest packet from the member that cannot be a repeated old one. */
+  /** Monotonic time, in whole milliseconds, of the latest packet from the member that cannot be a replay. */
   heardMs: number;
-  /** Monotonic time of the latest change of `state`. No two changes have the same. */
+  /** Monotonic time of the latest change of `state`. It increases with every change. */
   stateMs: number;
-  /** Monotonic time at which we first heard of the member. */
+  /** Monotonic time at which the member entered our table. */
   readonly sinceMs: number;
 
   constructor(record: Readonly<MemberRecord>, nowMs: number, traits: MemberTraits = traitsOf(record)) {
@@ -91,7 +91,7 @@ export class MemberRow {
     this.traits = traits;
     this.metadata = metadataBytes > 0 ? metadata : NO_METADATA;
     this.metadataBytes = metadataBytes;
-    // V8 keeps each 64-bit number in memory of its own. Most often these two are equal, and share it.
+    // V8 allocates each bigint separately. These two are usually equal, so they can share one.
     this.incarnation = incarnation === version ? version : incarnation;
     this.state = state;
     this.heardMs = this.stateMs = this.sinceMs = Math.ceil(nowMs);
@@ -172,15 +172,15 @@ export function toRecord(row: MemberRow, withMetadata: boolean): MemberRecord {
   };
 }
 
-/** Builds the news of a member's state. @param by - the member that found it out. */
+/** Builds a state update for a member. @param by - the member that made the claim. */
 export function stateNews(row: MemberRow, by: MemberId): Extract<News, { kind: 'state' }> {
   return { kind: 'state', id: row.id, incarnation: row.incarnation, state: row.state, by };
 }
 
-/** Parts of the table that can be compared separately. */
+/** The number of buckets in the table. Each has its own fingerprint, so that it can be compared separately. */
 export const CELLS = 256;
 
-/** The part of the table that a member belongs to: the last byte of its id. */
+/** A member's bucket: the last byte of its id. */
 export function cellOf(id: MemberId): number {
   return Number.parseInt(id.slice(-2), 16);
 }

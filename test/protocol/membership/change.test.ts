@@ -1,6 +1,6 @@
 /**
- * Changes of metadata by their keys: whoever takes them, in whatever order and with whatever lost, holds one of the versions
- * there were, whole, and asks for the newest when it cannot make it.
+ * Metadata deltas. Despite loss and reordering, a receiver always holds a complete version that once existed, and pulls the newest one if it cannot
+ * apply a delta.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -32,7 +32,7 @@ function hear(core: Core, change: MetadataChange): boolean {
 const key = fc.constantFrom('a', 'b', 'c', 'd');
 const edits = fc.array(fc.dictionary(key, fc.option(fc.nat(9)), { minKeys: 1 }), { minLength: 1, maxLength: 6 });
 
-test('what is read is a version there was, and the newest heard of or asked for', () => {
+test('readers hold a real version and pull missing ones', () => {
   fc.assert(
     fc.property(edits, fc.array(fc.nat(5), { maxLength: 12 }), fc.nat(3), (all, order, joined) => {
       const first: Metadata = { a: 1, b: 2, c: 3 };
@@ -58,7 +58,7 @@ test('what is read is a version there was, and the newest heard of or asked for'
         expect(row?.metadata).toEqual(is?.metadata);
         expect((row?.version ?? 0n) >= newest || asked >= newest).toBe(true);
       }
-      // What the reader passes on makes the same of any version that its change is from.
+      // A delta that the reader forwards gives the same result from every version that it applies to.
       const waits = core.news.take().find((piece) => piece.kind === 'change');
       if (waits?.kind !== 'change') return;
       const fits = versions.filter(({ version }) => version >= waits.from && version < waits.version);
@@ -73,7 +73,7 @@ test('what is read is a version there was, and the newest heard of or asked for'
   );
 });
 
-test('changes that would make more than metadataBytesMax are not taken, but asked for', () => {
+test('pulls the record when a delta exceeds metadataBytesMax', () => {
   const core = reader({ a: 'x'.repeat(60_000) });
   const set = { b: 'y'.repeat(10_000) };
   const change = { kind: 'change', id: WRITER, from: hlcAt(-9), version: hlcAt(-8), set, deleted: [] } as const;

@@ -1,7 +1,4 @@
-/**
- * Comparing tables: whatever two members know, a few exchanges make them know the same, by packets of bounded size, and
- * nothing that one of them knows already travels.
- */
+/** Anti-entropy: any two tables converge in a few exchanges of bounded packets, and records that both sides have are not sent. */
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -40,7 +37,7 @@ function pair(ours: readonly MemberRecord[], theirs: readonly MemberRecord[]): [
   return cores;
 }
 
-/** One compares; what the two send each other until `untilMs` arrives, and is returned with its size. */
+/** Starts a comparison, delivers all packets until `untilMs`, and returns them with their sizes. */
 function run([a, b]: [Core, Core], untilMs: number): { packet: NativePacket; bytes: number }[] {
   const sent: { packet: NativePacket; bytes: number }[] = [];
   const other = (core: Core) => (core === a ? b : a);
@@ -74,7 +71,7 @@ const known = fc
   )
   .map((rows) => rows.map(({ n, incarnation, version }) => record(n, incarnation, version)));
 
-test('whatever two members know of others, comparing makes them know the same', () => {
+test('any two tables converge after a comparison', () => {
   fc.assert(
     fc.property(known, known, (ours, theirs) => {
       const cores = pair(ours, theirs);
@@ -96,7 +93,7 @@ test('one difference among thousands costs a few small packets', () => {
   expect(sent.reduce((sum, { bytes }) => sum + bytes, 0)).toBeLessThan(5000);
 });
 
-test('a thousand members that one of them lacks come in packets of bounded size', () => {
+test('sends a thousand missing members in bounded packets', () => {
   const all = Array.from({ length: 1500 }, (_, n) => record(n + 3, 9, 9, { text: 'x'.repeat(100) }));
   const cores = pair(all, all.slice(0, 300));
   const sent = run(cores, 4000);
@@ -105,7 +102,7 @@ test('a thousand members that one of them lacks come in packets of bounded size'
   expect(Math.max(...sent.map(({ bytes }) => bytes))).toBeLessThan(70_000);
 });
 
-test('a table that cannot take what it lacks is not compared for ever', () => {
+test('stops comparing when a table cannot accept more', () => {
   const all = Array.from({ length: 1500 }, (_, n) => record(n + 3, 9, 9));
   const cores = pair(all, all.slice(0, 100));
   (cores[1].config.limits as { membersMax: number }) = { ...DEFAULT_LIMITS, membersMax: 102 };

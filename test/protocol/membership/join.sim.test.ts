@@ -1,4 +1,4 @@
-/** Meeting: joins in every order, through seeds that are up, down or late, and rejoining. */
+/** Joins in every order, through seeds that are up, down or late, and rejoins. */
 import { expect } from 'vitest';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { allSee, joined, until } from '../../support/sim/cluster.js';
@@ -6,7 +6,7 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-test('a chain whose links all join at once ends in one view', 5, (seed) => {
+test('a chain of simultaneous joins converges', 5, (seed) => {
   const sim = createSimulation({ seed, members: 8 });
   for (let i = 1; i < 8; i++) sim.join(i, i - 1);
   until(sim, () => sim.converged(), 5000);
@@ -20,7 +20,7 @@ test('joins get through loss, duplicates, reordering and flipped bits', 3, (seed
   expect(sim.traffic().corrupted).toBeGreaterThan(0);
 });
 
-test('two members that join each other at the same moment meet once', 5, (seed) => {
+test('two members joining each other simultaneously meet once', 5, (seed) => {
   const sim = createSimulation({ seed, members: 2 });
   const outcomes = [sim.join(0, 1), sim.join(1, 0)];
   until(sim, () => sim.converged() && outcomes.every(({ settled }) => settled), 1000);
@@ -29,14 +29,14 @@ test('two members that join each other at the same moment meet once', 5, (seed) 
   expect(met.map(({ at }) => at).sort()).toEqual([0, 1]);
 });
 
-test('the same join asked for twice settles twice', 1, (seed) => {
+test('both calls of a duplicate join settle', 1, (seed) => {
   const sim = createSimulation({ seed, members: 2 });
   const outcomes = [sim.join(1, 0), sim.join(1, 0)];
   until(sim, () => outcomes.every(({ settled }) => settled), 1000);
   expect(outcomes).toMatchObject([{ value: 1 }, { value: 1 }]);
 });
 
-test('a join where nobody listens fails at once, and is tried again until somebody does', 3, (seed) => {
+test('a refused join fails fast and is retried', 3, (seed) => {
   for (const [how, failsMs, laterMs, foundMs] of [
     ['killed', 100, 2 * 3_600_000, 10_000],
     ['silent', 5100, 0, 15_000],
@@ -53,7 +53,7 @@ test('a join where nobody listens fails at once, and is tried again until somebo
   }
 });
 
-test('with company, a seed that never answered is tried on, less often', 2, (seed) => {
+test('retries a silent seed less often once joined', 2, (seed) => {
   const sim = createSimulation({ seed, members: 3 });
   sim.crash(2);
   sim.join(0, 1, 2);
@@ -62,7 +62,7 @@ test('with company, a seed that never answered is tried on, less often', 2, (see
   until(sim, () => sim.converged(), 60_000);
 });
 
-test('who left comes back when it joins again', 2, (seed) => {
+test('a member that left can rejoin', 2, (seed) => {
   const sim = joined(seed, 5);
   sim.leave(2);
   sim.run(3000);
@@ -71,7 +71,7 @@ test('who left comes back when it joins again', 2, (seed) => {
   until(sim, () => sim.converged(), 5000);
 });
 
-test('whoever begins anew where a dead member was is found by those who knew that one', 3, (seed) => {
+test("finds a new process at a dead member's address", 3, (seed) => {
   for (const again of ['the same id', 'a new id']) {
     const sim = joined(seed, 3);
     sim.crash(0);
@@ -83,7 +83,7 @@ test('whoever begins anew where a dead member was is found by those who knew tha
   }
 });
 
-test('a restart whose clock was set back still replaces its former self', 3, (seed) => {
+test('a restart with an earlier clock replaces its predecessor', 3, (seed) => {
   const sim = createSimulation({ seed });
   sim.addMember();
   sim.addMember({ clockAheadMs: 30_000, tags: ['old'] });
@@ -98,7 +98,7 @@ test('a restart whose clock was set back still replaces its former self', 3, (se
   until(sim, () => seen()?.state === 'alive', 10_000);
 });
 
-/** Its process goes on. */
+/** The member's process keeps running. */
 function move(sim: Simulation, member: number, address: string): void {
   const one = sim.at(member);
   sim.carrier.unbind(one.address);
@@ -107,7 +107,7 @@ function move(sim: Simulation, member: number, address: string): void {
   one.input({ type: 'moved', address });
 }
 
-test('a member whose machine gets another address goes on under it', 5, (seed) => {
+test("a member continues under its machine's new address", 5, (seed) => {
   const sim = createSimulation({ seed, members: 6, network: { delayMs: 1, loss: 0.05 } });
   sim.joinAll();
   sim.run(5000);
@@ -123,7 +123,7 @@ test('a member whose machine gets another address goes on under it', 5, (seed) =
     expect(answer.value).toBe('there?');
   }
   expect(sim.events.filter(({ state }) => state === 'dead')).toEqual([]);
-  // Out of every network for so long that all take it for dead.
+  // Disconnected for so long that all others declare it dead.
   sim.partition([[0, 1, 2, 4, 5], [3]]);
   sim.run(120_000);
   sim.heal();
@@ -131,7 +131,7 @@ test('a member whose machine gets another address goes on under it', 5, (seed) =
   until(sim, () => sim.converged(), 60_000);
 });
 
-test('the dead and the departed keep nobody out of a full table, and who left goes first', 5, (seed) => {
+test('a full table evicts departed, then dead members', 5, (seed) => {
   const sim = createSimulation({ seed, members: 3, preset: 'local', limits: { membersMax: 8 } });
   sim.joinAll();
   sim.run(2000);
@@ -140,7 +140,7 @@ test('the dead and the departed keep nobody out of a full table, and who left go
   sim.run(1000);
   for (const one of crashed) sim.crash(one);
   until(sim, () => crashed.every((one) => sim.state(0, one) === 'dead'), 60_000);
-  // Processes that come once and never again.
+  // Short-lived processes that never return.
   for (let i = 0; i < 12; i++) {
     const job = sim.addMember();
     const joins = sim.join(job, i % 3);
@@ -152,7 +152,7 @@ test('the dead and the departed keep nobody out of a full table, and who left go
   }
   expect(crashed.map((one) => sim.state(0, one))).toEqual(['dead', 'dead']);
   for (const one of [0, 1, 2]) expect(sim.stats(one)).toMatchObject({ members: 8, membersAlive: 3 });
-  // Those that live do keep others out.
+  // Live members are not evicted.
   const servers = Array.from({ length: 5 }, () => sim.addMember());
   for (const one of servers) sim.join(one, 0);
   until(sim, () => sim.converged([0, 1, 2, ...servers]), 60_000);

@@ -1,4 +1,4 @@
-/** What a known member costs: heap in use after a collection, of rows that came as bytes. */
+/** The heap cost of a member after garbage collection, for rows decoded from packets. */
 import { assert, beforeAll, test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import type { Metadata } from '../../../src/base/metadata.js';
@@ -15,7 +15,7 @@ const codec = msgpack();
 const MEMBERS = 20_000;
 const IN_A_PACKET = 500;
 
-/** Passes on what news there is; everybody who is asked answers. */
+/** Gossips the queued updates, and acks every probe. */
 function passOn(core: Core): void {
   const ids = new Map(Array.from(core.members.all(), ({ id, address }) => [address, id]));
   for (let nowMs = core.nowMs; core.news.size > 0; nowMs = core.wakeAtMs) {
@@ -33,8 +33,8 @@ function passOn(core: Core): void {
 }
 
 /**
- * Bytes for each of so many members.
- * @param isNews - of each the others are told.
+ * Measures the bytes per member.
+ * @param isNews - each member is also gossiped to the others.
  */
 function bytesPerMember(metadataOf: (n: number) => Metadata, isNews = false): number {
   const wire = new Wire({ codec, compressBytesMin: 256, limits: DEFAULT_LIMITS, packets: MEMBER_PACKETS }, undefined);
@@ -72,25 +72,25 @@ function bytesPerMember(metadataOf: (n: number) => Metadata, isNews = false): nu
   return bytes;
 }
 
-// Code that is compiled takes room as well, once.
+// Compiled code also takes heap, once.
 beforeAll(() => {
   bytesPerMember(() => ({}), true);
 });
 
-test('a member that is known takes at most 300 bytes of heap', () => {
+test('a member takes at most 300 bytes of heap', () => {
   assert.isAtMost(
     bytesPerMember(() => ({})),
     300,
   );
 });
 
-test('nor more when others have been told of it', () => {
+test('a member takes no more heap after being gossiped', () => {
   const measure = () => bytesPerMember(() => ({}), true);
   // Code that V8 compiles meanwhile only adds to one of them.
   assert.isAtMost(Math.min(measure(), measure()), 300);
 });
 
-test('its metadata takes the room of its values, and no hidden class of its own', () => {
+test('metadata costs its values and no hidden class', () => {
   const metadataOf = (n: number) => ({ name: `m${n}`, load: n + 0.5 });
   const kept = [];
   const before = heapBytes();

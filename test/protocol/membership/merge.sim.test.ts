@@ -1,7 +1,4 @@
-/**
- * The merge laws: whatever the order, the repetition and the grouping in which members hear of each other, they end with
- * one table.
- */
+/** The merge laws: members end with the same table, regardless of the order, duplication and grouping of updates. */
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -32,7 +29,7 @@ test('(incarnation, state) merges commutatively, associatively and idempotently'
       expect(merge(a, b)).toEqual(merge(b, a));
       expect(merge(merge(a, b), c)).toEqual(merge(a, merge(b, c)));
       expect(merge(a, a)).toEqual(a);
-      // Any two are in order, one way only.
+      // The order is total and antisymmetric.
       const equal = a.incarnation === b.incarnation && a.state === b.state;
       const [over, under] = [merge(a, b) === a && !equal, merge(b, a) === b && !equal];
       expect([over, under].filter(Boolean).length).toBe(equal ? 0 : 1);
@@ -41,7 +38,7 @@ test('(incarnation, state) merges commutatively, associatively and idempotently'
   );
 });
 
-/** What a member says of itself is decided by its version: two records of one version are the same. */
+/** The version determines a member's description: two records of one version are equal. */
 function record(
   member: number,
   version: number,
@@ -64,7 +61,7 @@ function record(
 }
 
 const MEMBERS = [2, 3, 4];
-/** Of the accusers only one is told, and about it nobody says anything: whoever is not alive is not believed about others. */
+/** There is only one accuser, and no update is about it, because accusations by a member that is not alive are ignored. */
 const ACCUSER = 1;
 const news: fc.Arbitrary<Exclude<News, { kind: 'change' }>> = fc
   .record({
@@ -82,13 +79,13 @@ const news: fc.Arbitrary<Exclude<News, { kind: 'change' }>> = fc
       : { kind, id: idOf(member), incarnation: hlcAt(incarnation), state, by: idOf(own ? member : ACCUSER) },
   );
 
-/** Gives a packet to a core by way of the wire. */
+/** Encodes and decodes a packet, then gives it to a core. */
 function give(core: Core, packet: NativePacket): void {
   const decoded = wire.decode(wire.encode(packet, false) as Uint8Array, false) as NativePacket;
   core.handle({ type: 'packet', packet: decoded, source: { reliable: false } }, 10);
 }
 
-/** A core that knows everyone in their first versions, and hears this in this order. */
+/** A core that knows everyone's first version, and then receives these updates in order. */
 function hear(pieces: readonly News[]): Core {
   const core = oneCore();
   const first = [1, ...MEMBERS].map((member) => record(member, 0, 0, 'alive', true));
@@ -105,7 +102,7 @@ function table(core: Core): unknown {
   });
 }
 
-test('real packets in any order, repeated and split in any way, end in the same table', () => {
+test('reordered, repeated and split packets give the same table', () => {
   fc.assert(
     fc.property(fc.array(news, { maxLength: 20, size: 'max' }), fc.infiniteStream(fc.nat()), (pieces, order) => {
       const core = hear(pieces);
@@ -115,7 +112,7 @@ test('real packets in any order, repeated and split in any way, end in the same 
         .map(({ piece }) => piece);
       const other = hear(shuffled);
       expect(table(other)).toEqual(table(core));
-      // Equal tables are known by their fingerprints, so that no difference stays unnoticed and no equality is compared.
+      // Fingerprints must match exactly when the tables do, or sync would miss differences or do needless work.
       expect(other.members.fingerprint).toBe(core.members.fingerprint);
       const all = hear([]);
       give(all, { type: 'news', from: idOf(1), news: pieces });
@@ -125,7 +122,7 @@ test('real packets in any order, repeated and split in any way, end in the same 
   );
 });
 
-test('the table is the largest of everything heard', () => {
+test('the table is the maximum of all updates', () => {
   fc.assert(
     fc.property(fc.array(news, { maxLength: 20, size: 'max' }), (pieces) => {
       const core = hear(pieces);
@@ -154,7 +151,7 @@ test('the table is the largest of everything heard', () => {
   );
 });
 
-test('two cores that tell each other everything end equal, whatever each had heard', () => {
+test('two cores converge after exchanging their tables', () => {
   fc.assert(
     fc.property(fc.array(news, { maxLength: 10 }), fc.array(news, { maxLength: 10 }), (ours, theirs) => {
       const [a, b] = [hear(ours), hear(theirs)];
@@ -172,7 +169,7 @@ test('two cores that tell each other everything end equal, whatever each had hea
   );
 });
 
-test('whatever is said about a member, the member itself outranks it', () => {
+test('a member outranks every claim about itself', () => {
   fc.assert(
     fc.property(fc.nat(1000), fc.constantFrom(...STATES), (incarnation, state) => {
       const core = oneCore();

@@ -1,4 +1,4 @@
-/** News waits by how often it was sent: what is taken is the same as if all of it were sorted for each packet. */
+/** The gossip queue groups updates by transmit count. It must pick the same ones as a full sort for each packet would. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Core } from '../../../src/protocol/member.js';
@@ -21,7 +21,7 @@ function coreWith(members: number): Core {
 
 const key = (news: News) => (news.kind === 'record' ? `r${news.record.id}` : `s${news.id}`);
 
-test('least sent first, newest first among equals, each so many times and no more', () => {
+test('picks least sent, then newest, up to the limit', () => {
   const step = fc.oneof(
     { weight: 3, arbitrary: fc.record({ add: fc.constantFrom('r', 's'), n: fc.integer({ min: 1, max: MEMBERS }) }) },
     { weight: 1, arbitrary: fc.constant('take' as const) },
@@ -37,7 +37,7 @@ test('least sent first, newest first among equals, each so many times and no mor
         if (one === 'take') {
           const taken = core.news.take().map(key);
           const inOrder = [...waiting].sort((a, b) => a.sent - b.sent || b.age - a.age).map((item) => item.key);
-          // A large piece may make room for smaller ones behind it, never for others of its kind: they are of one size.
+          // A large update may be skipped for smaller ones, but never for one of its own kind: those have the same size.
           for (const kind of ['r', 's']) {
             const ofKind = (keys: string[]) => keys.filter((name) => name[0] === kind);
             expect(ofKind(taken)).toEqual(ofKind(inOrder).slice(0, ofKind(taken).length));
@@ -59,8 +59,8 @@ test('least sent first, newest first among equals, each so many times and no mor
   );
 });
 
-test('while a storm of news waits tables are compared as well; after a little news only when all of it is out', () => {
-  /** How much news waited when digests were sent. */
+test('compares tables during a storm, otherwise after gossip drains', () => {
+  /** The length of the gossip queue each time a digest was sent. */
   const waitingAtDigests = (pieces: number) => {
     const core = coreWith(pieces);
     for (const row of core.members.natives()) core.news.addRecord(row);

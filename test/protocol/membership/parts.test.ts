@@ -1,4 +1,4 @@
-/** The parts of membership, each made alone with a fake context: no cluster, and no other part than it needs. */
+/** Unit tests of the membership components, each with a fake context and no cluster. */
 import { describe, expect, test, vi } from 'vitest';
 import { type GossipError, joinFailure } from '../../../src/base/errors.js';
 import { Contacts, type Done } from '../../../src/protocol/membership/contacts.js';
@@ -14,7 +14,7 @@ import { hlcAt, idOf } from '../../support/one-core.js';
 
 const brief = (sent: readonly Sent[]) => sent.map(({ to, packet }) => `${packet.type} ${to}`);
 
-/** A context of member `self` with a real table; `known` are in it. Its other parts are silent. */
+/** A context for member `self`, with a real table that contains `known`. Its other components are stubs. */
 function withTable(self: number, known: readonly number[], limits: { membersMax?: number } = {}) {
   const silent = {
     hlc: { observe() {} },
@@ -41,7 +41,7 @@ function withTable(self: number, known: readonly number[], limits: { membersMax?
 }
 
 describe('table', () => {
-  test('two opinions become one, in whatever order they come: the newer incarnation, then the later state', () => {
+  test('merges by incarnation, then state, in any order', () => {
     const states: MemberState[] = ['alive', 'suspect', 'leaving', 'dead'];
     const opinions = [0, 1].flatMap((ms) => states.map((state) => ({ incarnation: hlcAt(ms), state })));
     for (const [i, first] of opinions.entries()) {
@@ -54,7 +54,7 @@ describe('table', () => {
     }
   });
 
-  test('what a member says about itself is replaced as a whole; a record without its metadata waits for them', () => {
+  test('replaces a description whole, once its metadata arrives', () => {
     const { members } = withTable(0, [1]);
     const moved = recordOf(1, { version: hlcAt(5), address: 'new', tags: ['a'], metadata: { b: 1 }, metadataBytes: 4 });
     members.merge({ ...moved, metadata: undefined }, idOf(2));
@@ -64,7 +64,7 @@ describe('table', () => {
     expect(members.get(idOf(1))).toMatchObject({ address: 'new', tags: ['a'], metadata: { b: 1 } });
   });
 
-  test('in a full table a newcomer takes the place of a member that has left, then of a dead one, never of a living one', () => {
+  test('evicts departed, then dead, but never live members', () => {
     const { members, counted } = withTable(0, [1, 2, 3], { membersMax: 4 });
     members.mergeState(members.get(idOf(1)) as MemberRow, hlcAt(0), 'dead', idOf(3));
     members.mergeState(members.get(idOf(2)) as MemberRow, hlcAt(0), 'leaving', idOf(2));
@@ -76,7 +76,7 @@ describe('table', () => {
     expect(counted).toEqual(['membersOverLimit']);
   });
 
-  test('those that left or died are found without a look at the others, until they are back', () => {
+  test('indexes departed and dead members until they return', () => {
     const { members } = withTable(0, [1, 2, 3, 4]);
     const say = (n: number, state: MemberState, ms = 0) =>
       members.mergeState(members.get(idOf(n)) as MemberRow, hlcAt(ms), state, idOf(n));
@@ -103,7 +103,7 @@ describe('news', () => {
     return { context, news, told };
   }
 
-  test('the newest news leave first, and each as often as it takes to reach all', () => {
+  test('sends newest updates first, up to the transmit limit', () => {
     const { context, news, told } = queue(1, 2, 3, 4, 5, 6, 7, 8, 9);
     for (const n of [1, 2]) news.addState(context.row(n), idOf(0));
     expect(told()).toEqual([idOf(2), idOf(1)]);
@@ -111,12 +111,12 @@ describe('news', () => {
     expect(told()[0]).toBe(idOf(3));
     let packets = 2;
     while (told().length > 0) packets++;
-    // retransmitMult × ⌈log10 11⌉, and one more for the piece that came later.
+    // retransmitMult × ⌈log10 11⌉, and one more for the update that came later.
     expect(packets).toBe(context.timing.retransmitMult * 2 + 1);
     expect(news.size).toBe(0);
   });
 
-  test('a suspect hears of the suspicion before anything else', () => {
+  test('a suspect receives its suspicion before other updates', () => {
     const { context, news, told } = queue(1, 2, 3);
     context.row(1).state = 'suspect';
     news.addState(context.row(2), idOf(0));
@@ -134,7 +134,7 @@ describe('id conflicts', () => {
     return { context, contacted, effects, conflicts: new IdConflicts(Object.assign(context, { members, emit })) };
   }
 
-  test('a joiner waits until the process that we know under its id has answered, or has not', () => {
+  test("holds a join while checking the id's old address", () => {
     const answers = [
       ['m1', (one: IdConflicts) => one.isAt(recordOf(1))],
       [undefined, (one: IdConflicts) => one.unreachable('m1')],
@@ -152,7 +152,7 @@ describe('id conflicts', () => {
     }
   });
 
-  test('a record of our own id at another address makes us join that process; what it proves is told once a minute', () => {
+  test("contacts our id's other address, reporting once a minute", () => {
     const { context, contacted, effects, conflicts: one } = conflicts();
     const twin = recordOf(0, { address: 'twin' });
     expect(one.heard(twin)).toBe(false);
@@ -192,7 +192,7 @@ describe('contacts', () => {
   }
   const joinOf = (record = recordOf(1)) => ({ type: 'join', seq: 7, from: idOf(1), record }) as const;
 
-  test('a joiner is a member once it has answered at its address, and gets the whole table', () => {
+  test('admits a verified joiner and sends the whole table', () => {
     const { context, verified, contacts: one } = contacts();
     one.onJoin(joinOf());
     expect(context.pass(0)).toMatchObject([{ to: ['m1'], packet: { type: 'join-reply', accepted: true } }]);
@@ -205,7 +205,7 @@ describe('contacts', () => {
     expect(brief(context.pass(0))).toEqual(['state m1']);
   });
 
-  test('a joiner that asks again is answered again, but not whenever it likes; each address must answer for itself', () => {
+  test('rate-limits repeated joins and verifies each address', () => {
     const { context, verified, contacts: one } = contacts();
     const replies = (afterMs: number, address = 'm1') => {
       context.pass(afterMs);
@@ -218,7 +218,7 @@ describe('contacts', () => {
     expect(context.members.get(idOf(1))?.address).toBe('m1');
   });
 
-  test('a refused joiner hears why', () => {
+  test('a rejected joiner receives the reason', () => {
     const { context, contacts: one } = contacts();
     for (const [change, reason] of [
       [{ applicationVersion: 'old' }, 'too old'],
@@ -231,7 +231,7 @@ describe('contacts', () => {
     }
   });
 
-  test('a join of ours ends with the whole table; with an error when it is refused, or nobody answers', () => {
+  test('a join ends with the table, rejection or timeout', () => {
     const outcome = (answer: (one: Contacts, seq: number) => void) => {
       const { context, contacts: one } = contacts();
       const ended: (string | undefined)[] = [];
@@ -256,7 +256,7 @@ describe('contacts', () => {
 });
 
 describe('seeds', () => {
-  /** `answer` says which member answers at an address, or why none does. */
+  /** `answer` returns the member that responds at an address, or why none does. */
   function seeds(known: readonly number[], answer: (address: string) => string | GossipError) {
     const asked: string[] = [];
     const effects: { type: string; address?: string }[] = [];
@@ -274,7 +274,7 @@ describe('seeds', () => {
   }
   const nobody = joinFailure('nobody');
 
-  test('every address behind a name is joined, and the URL itself when none of them answers; one member is enough', () => {
+  test('joins all resolved addresses, falling back to the URL', () => {
     for (const there of ['b', 'url', 'none']) {
       const { asked, effects, seeds: one } = seeds([], (address) => (address === there ? idOf(1) : nobody));
       one.join(['url'], 5);
@@ -287,7 +287,7 @@ describe('seeds', () => {
     }
   });
 
-  test('an address behind which a member has another one may be a balancer: it is tried again, by a new connection', () => {
+  test('redials a possible load balancer on a new connection', () => {
     const { context, asked, contacts, effects, seeds: one } = seeds([1], () => idOf(1));
     const renewed: string[] = [];
     const pass = (ms: number) => {
@@ -336,7 +336,7 @@ describe('seeds', () => {
 });
 
 describe('sync', () => {
-  /** Two members that compare tables until nothing is left to say. @returns the packets. */
+  /** Lets two members compare tables until neither sends any more. @returns the packets. */
   function compare(a: ReturnType<typeof withTable>, b: ReturnType<typeof withTable>) {
     const sides = [a, b].map((context) => ({ context, sync: new Sync(context) }));
     const packets: string[] = [];
@@ -360,7 +360,7 @@ describe('sync', () => {
     return packets;
   }
 
-  test('tables that differ become equal, and only what one of them lacks travels', () => {
+  test('tables converge by sending only the missing records', () => {
     const shared = Array.from({ length: 40 }, (_, i) => i + 2);
     const [a, b] = [withTable(0, [1, ...shared, 50]), withTable(1, [0, ...shared, 60, 61])];
     expect(compare(a, b).sort()).toEqual(['digest', 'digest', 'pull', 'state', 'state', 'summary']);
@@ -369,7 +369,7 @@ describe('sync', () => {
     expect(compare(a, b)).toEqual(['digest']);
   });
 
-  test('each interval a member compares its table with another one, though it has no news', () => {
+  test('compares tables every interval, even without updates', () => {
     const context = withTable(0, [1, 2]);
     new Sync(context).start();
     const { syncIntervalMs } = context.timing;

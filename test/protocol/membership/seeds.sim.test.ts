@@ -1,4 +1,4 @@
-/** Seeds that are names: a cluster forms, stays one and finds its members again, whatever a name server answers. */
+/** Seeds that are DNS names: a cluster forms, stays whole and finds its members again, whatever the name server returns. */
 import { expect } from 'vitest';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { until } from '../../support/sim/cluster.js';
@@ -6,10 +6,10 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-/** A name server that answers one name with at most so many of its addresses, in any order. */
+/** A name server that resolves one name to a limited number of its addresses, in any order. */
 class Names {
   addresses: string[] = [];
-  /** What it answers instead: an old list, or nothing. */
+  /** Overrides the response with a stale or empty list. */
   stale: string[] | undefined;
   asked = 0;
   #chance = 1;
@@ -35,7 +35,7 @@ function pods(seed: number, count: number, names: Names): Simulation {
   return sim;
 }
 
-test('members that join the name of all of them at once are one cluster', 5, (seed) => {
+test('members joining one shared name form one cluster', 5, (seed) => {
   for (const count of [2, 4, 8, 30]) {
     const names = new Names(8);
     const sim = pods(seed, count, names);
@@ -45,7 +45,7 @@ test('members that join the name of all of them at once are one cluster', 5, (se
   }
 });
 
-test('a name that leads to nobody but the joiner is no failure, and others are found there later', 3, (seed) => {
+test('a name resolving only to the joiner succeeds, and finds others later', 3, (seed) => {
   const names = new Names();
   const sim = pods(seed, 2, names);
   names.addresses = [sim.address(0)];
@@ -56,7 +56,7 @@ test('a name that leads to nobody but the joiner is no failure, and others are f
   until(sim, () => sim.converged(), 10_000);
 });
 
-test('halves that formed apart behind one name become one within seconds', 5, (seed) => {
+test('separate halves behind one name merge within seconds', 5, (seed) => {
   for (const count of [4, 12]) {
     const names = new Names();
     const sim = pods(seed, count, names);
@@ -74,25 +74,21 @@ test('halves that formed apart behind one name become one within seconds', 5, (s
   }
 });
 
-test(
-  'members that start again at once, and first meet in pairs, find the others by the addresses that they remember',
-  3,
-  (seed) => {
-    const sim = createSimulation({ seed, members: 4 });
-    const addresses = sim.running().map((i) => sim.address(i));
-    sim.partition([
-      [0, 1],
-      [2, 3],
-    ]);
-    for (const i of sim.running()) sim.at(i).input({ type: 'remember', addresses });
-    sim.run(20_000);
-    expect(sim.running().map((i) => sim.view(i).length)).toEqual([2, 2, 2, 2]);
-    sim.heal();
-    until(sim, () => sim.converged(), 120_000);
-  },
-);
+test('restarted pairs find each other through remembered addresses', 3, (seed) => {
+  const sim = createSimulation({ seed, members: 4 });
+  const addresses = sim.running().map((i) => sim.address(i));
+  sim.partition([
+    [0, 1],
+    [2, 3],
+  ]);
+  for (const i of sim.running()) sim.at(i).input({ type: 'remember', addresses });
+  sim.run(20_000);
+  expect(sim.running().map((i) => sim.view(i).length)).toEqual([2, 2, 2, 2]);
+  sim.heal();
+  until(sim, () => sim.converged(), 120_000);
+});
 
-test('those who stayed find the seeds that replaced the dead ones under their name', 3, (seed) => {
+test('survivors find replacement seeds under the same name', 3, (seed) => {
   const names = new Names();
   const sim = pods(seed, 4, names);
   names.addresses = [sim.address(0), sim.address(1)];
@@ -101,7 +97,7 @@ test('those who stayed find the seeds that replaced the dead ones under their na
   sim.run(600_000);
   sim.crash(0);
   sim.crash(1, 'silent');
-  // The name server takes its time.
+  // The name server lags behind.
   names.stale = names.addresses;
   const fresh = [sim.addMember(), sim.addMember()];
   names.addresses = fresh.map((i) => sim.address(i));
@@ -112,7 +108,7 @@ test('those who stayed find the seeds that replaced the dead ones under their na
   until(sim, together, 60_000);
 });
 
-test('a name is looked up for ever, rarely, and costs an idle member nothing else', 2, (seed) => {
+test('an idle member only resolves its seeds, and rarely', 2, (seed) => {
   const names = new Names();
   const sim = pods(seed, 5, names);
   for (const i of sim.running()) sim.join(i, 'peers');
@@ -120,13 +116,13 @@ test('a name is looked up for ever, rarely, and costs an idle member nothing els
   names.asked = 0;
   const before = sim.running().map((i) => sim.stats(i).seedRetries ?? 0);
   sim.run(3_600_000);
-  // Of five members each looks once in a minute at most.
+  // Each of the five members resolves the name at most once a minute.
   expect(names.asked).toBeGreaterThan(60);
   expect(names.asked).toBeLessThan(400);
   expect(sim.running().map((i) => sim.stats(i).seedRetries ?? 0)).toEqual(before);
 });
 
-test('what a lookup brought is forgotten when nobody answers there, what the application named never', 2, (seed) => {
+test('forgets silent resolved addresses, but never named seeds', 2, (seed) => {
   const names = new Names();
   const sim = pods(seed, 1, names);
   names.addresses = ['gone1', 'gone2', 'gone3'];
@@ -140,7 +136,7 @@ test('what a lookup brought is forgotten when nobody answers there, what the app
   until(sim, () => sim.state(0, late) === 'alive', 10_000);
 });
 
-test('a name with thousands of addresses is held within its limit', 1, (seed) => {
+test('limits the addresses kept for one name', 1, (seed) => {
   const names = new Names();
   const sim = createSimulation({ seed, members: 1, lookUp: names.lookUp, limits: { seedAddressesMax: 16 } });
   names.addresses = Array.from({ length: 3000 }, (_, i) => `gone${i}`);

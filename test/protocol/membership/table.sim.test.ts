@@ -1,4 +1,4 @@
-/** How fast what changes is known, what it costs, and what joining and comparing cost as clusters grow. */
+/** How fast changes spread, and what gossip, joins and comparisons cost as a cluster grows. */
 import { expect } from 'vitest';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { some } from '../../support/effort.js';
@@ -7,7 +7,7 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-/** Members that have known each other for long, with nothing to tell. */
+/** A converged cluster with empty gossip queues. */
 const quiet = (seed: number, members: number) => connected(seed, members, { network: { delayMs: 1 } }, 5000);
 
 /** The virtual time until all know, in steps of 5 ms. */
@@ -21,24 +21,20 @@ function knows(sim: Simulation, member: number, about: number, value: unknown): 
   return sim.record(member, about).metadata?.value === value;
 }
 
-test(
-  'what is new after a quiet time is known to 30 members within a tenth of a second, and sent no oftener',
-  5,
-  (seed) => {
-    const sim = quiet(seed, 30);
-    const others = sim.running().filter((member) => member !== 0);
-    sim.setMetadata(0, { value: seed });
-    const half = untilMs(sim, () => others.filter((member) => knows(sim, member, 0, seed)).length >= 27, 1000);
-    expect(half).toBeLessThanOrEqual(100);
-    const all = half + untilMs(sim, () => others.every((member) => knows(sim, member, 0, seed)), 1000);
-    expect(all).toBeLessThanOrEqual(300);
-    sim.run(2000);
-    // Each member sends a piece of news at most 4 × ⌈log10 31⌉ times.
-    for (const member of sim.running()) expect(sim.stats(member).newsWaiting).toBe(0);
-  },
-);
+test('an update reaches 30 idle members in 100 ms, within the transmit limit', 5, (seed) => {
+  const sim = quiet(seed, 30);
+  const others = sim.running().filter((member) => member !== 0);
+  sim.setMetadata(0, { value: seed });
+  const half = untilMs(sim, () => others.filter((member) => knows(sim, member, 0, seed)).length >= 27, 1000);
+  expect(half).toBeLessThanOrEqual(100);
+  const all = half + untilMs(sim, () => others.every((member) => knows(sim, member, 0, seed)), 1000);
+  expect(all).toBeLessThanOrEqual(300);
+  sim.run(2000);
+  // Each member sends an update at most 4 × ⌈log10 31⌉ times.
+  for (const member of sim.running()) expect(sim.stats(member).newsWaiting).toBe(0);
+});
 
-test('who joins is told of all, and tells nobody of them', 2, (seed) => {
+test('a joiner receives the table without gossiping it', 2, (seed) => {
   const sim = quiet(seed, 200);
   const joiner = sim.addMember();
   const before = sim.traffic().datagramBytes;
@@ -47,11 +43,11 @@ test('who joins is told of all, and tells nobody of them', 2, (seed) => {
   expect(sim.stats(joiner).newsWaiting).toBeLessThanOrEqual(1);
   until(sim, () => allSee(sim, joiner, 'alive'), 2000);
   sim.run(3000);
-  // One piece of news: each of 201 members sends it 12 times at most, beside two pings a second.
+  // One update: each of 201 members sends it at most 12 times, besides two pings a second.
   expect(sim.traffic().datagramBytes - before).toBeLessThan(201 * (12 * 250 + 5 * 2 * 60));
 });
 
-test('two clusters that meet by one join are one within seconds', 3, (seed) => {
+test('one join merges two clusters within seconds', 3, (seed) => {
   const sim = createSimulation({ seed, members: 40, network: { delayMs: 1 } });
   const halves = [sim.running().slice(0, 20), sim.running().slice(20)];
   for (const half of halves) sim.connectAll(half);
@@ -60,7 +56,7 @@ test('two clusters that meet by one join are one within seconds', 3, (seed) => {
   until(sim, () => sim.converged(), 5000);
 });
 
-test('what one member has missed is found by comparing, for a few small packets', 3, (seed) => {
+test('a few small packets repair a missed update', 3, (seed) => {
   const sim = quiet(seed, 300);
   const late = 7;
   for (const member of sim.running()) if (member !== late) sim.cut(member, late);
@@ -75,7 +71,7 @@ test('what one member has missed is found by comparing, for a few small packets'
   expect(sim.traffic().reliableBytes - before.reliableBytes).toBeLessThan(100_000);
 });
 
-test('a joiner at 500 members knows all of them within a tenth of a second, in packets of 64 KiB', 1, (seed) => {
+test('a joiner learns 500 members in 100 ms, in 64 KiB packets', 1, (seed) => {
   const sim = createSimulation({ seed, members: 500, network: { delayMs: 1 } });
   sim.connectAll();
   const joiner = sim.addMember();
@@ -83,7 +79,7 @@ test('a joiner at 500 members knows all of them within a tenth of a second, in p
   expect(untilMs(sim, () => sim.stats(joiner).membersAlive === 501, 3000)).toBeLessThanOrEqual(100);
 });
 
-test('one key of large metadata travels as that key, also where much is lost', 2, (seed) => {
+test('sends only the changed metadata key, despite loss', 2, (seed) => {
   const sim = createSimulation({ seed, network: { delayMs: 1 } });
   const text = 'x'.repeat(30_000);
   for (let i = 0; i < 20; i++) sim.addMember({ metadata: { text, load: 0 } });
@@ -116,7 +112,7 @@ test('one key of large metadata travels as that key, also where much is lost', 2
   for (const member of sim.running()) expect(sim.record(member, 0).metadata).toEqual(sim.record(0, 0).metadata);
 });
 
-test('20 kB of metadata are pulled by everyone within seconds, also at 10 % loss', 3, (seed) => {
+test('everyone pulls 20 kB of metadata despite 10 % loss', 3, (seed) => {
   for (const loss of [0, 0.1]) {
     const sim = joined(seed, 20, { loss });
     sim.run(5000);
@@ -129,7 +125,7 @@ test('20 kB of metadata are pulled by everyone within seconds, also at 10 % loss
   }
 });
 
-test('nothing is sent about the membership while nothing changes', 2, (seed) => {
+test('an idle cluster sends no membership updates', 2, (seed) => {
   for (const members of seed === 1 ? some([3, 20, 50], 2) : [3, 20]) {
     const sim = joined(seed, members);
     for (const i of sim.running()) sim.setMetadata(i, { name: `member ${i}`, text: 'x'.repeat(100) });
