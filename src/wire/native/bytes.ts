@@ -6,22 +6,22 @@ import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../base/me
 const UTF8 = new TextEncoder();
 /** Without `fatal`, which common polyfills for React Native reject. */
 const FROM_UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
-/** Here 64 bits become two numbers and two numbers 64 bits: a view of each packet would take longer to make than the packet to read. */
+/** Converts between a 64-bit value and two 32-bit halves. Creating a DataView for each packet would take longer than reading it. */
 const LONG = new DataView(new ArrayBuffer(8));
 
-/** Short packets share memory of this size: one of its own for each takes longer than to write it. Source: Node's Buffer.poolSize. */
+/** Short packets share a buffer of this size, because allocating one each costs more than writing them. Source: Node's Buffer.poolSize. */
 const SHARED_BYTES = 8192;
 
 /** `TextEncoder` takes longer for an ASCII string up to this length than a loop does. */
 const SHORT_LENGTH = 64;
 
-/** Appends fields to memory that is never written again; `finish` returns what was written, and begins anew behind it. */
+/** Appends fields to memory that is never overwritten. `finish` returns what was written, and starts the next packet after it. */
 export class Writer {
   #bytes = new Uint8Array();
-  /** Where what is being written begins, and where it goes on. */
+  /** The start of the current packet, and the write position. */
   #start = 0;
   #at = 0;
-  /** The id written last, and its bytes: most packets name one member twice, and the next packet the same one. */
+  /** Caches the bytes of the last id written: most packets name one member twice, and the next packet names it again. */
   #id = '';
   #idBytes: Uint8Array = this.#bytes;
 
@@ -90,7 +90,7 @@ export class Writer {
     return written;
   }
 
-  /** Forgets what was written. @param room - bytes to leave free in front. */
+  /** Discards the unfinished packet. @param room - bytes to reserve in front. */
   begin(room = 0): void {
     this.#at = this.#start;
     for (let left = room; left > 0; left--) this.u8(0);
@@ -101,7 +101,7 @@ export class Writer {
     if (at + bytes > this.#bytes.length) {
       const written = this.finish();
       at = written.length;
-      // A long payload fills its memory, so that nothing short keeps that later.
+      // A long payload gets a buffer of exactly its size, so that no later short packet shares and retains it.
       this.#bytes = new Uint8Array(Math.max(SHARED_BYTES, at * 2, at + bytes));
       this.#bytes.set(written);
       this.#start = 0;
@@ -111,9 +111,9 @@ export class Writer {
   }
 }
 
-/** Takes fields off the front of a buffer; every shortage is an `ERR_PACKET`. */
+/** Reads fields from the front of a buffer. Reading past the end throws `ERR_PACKET`. */
 export class Reader {
-  /** The record of a handshake has shown that its sender reads extensions: they may follow the last field. */
+  /** Set when a handshake's record shows that its sender supports extensions, which may then follow the last field. */
   extensible = false;
   #at: number;
 
@@ -157,7 +157,7 @@ export class Reader {
     return this.readId(this.source, this.#take(16));
   }
 
-  /** A view into the source; `slice`: a copy. */
+  /** Returns a view into the source, or with `slice` a copy. */
   bytes(max: number, how: 'subarray' | 'slice' = 'subarray'): Uint8Array {
     const length = this.varint();
     if (length > max) throw new GossipError('ERR_PACKET', `field length ${length} exceeds the limit of ${max} bytes`);
@@ -182,7 +182,7 @@ export class Reader {
     return text;
   }
 
-  /** A count of items that take at least `bytesEach`; refused when the rest of the packet cannot hold them. */
+  /** Reads a count of items of at least `bytesEach` bytes. Throws if it exceeds `max`, or the rest of the packet cannot hold them. */
   count(max: number, bytesEach: number): number {
     const count = this.varint();
     if (count > max || count * bytesEach > this.left)

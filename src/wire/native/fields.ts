@@ -1,7 +1,4 @@
-/**
- * The kinds of fields that native packets are made of, each of which knows how it is written and read: primitives, lists,
- * objects, and objects of several kinds.
- */
+/** The building blocks of native packets, each with a writer and a reader: primitives, lists, structs and tagged unions. */
 import { GossipError } from '../../base/errors.js';
 import type { Limits } from '../../base/limits.js';
 import { ownBytesMax, type WireEnv } from '../env.js';
@@ -14,7 +11,7 @@ export interface Field<T> {
   read(r: Reader, env: WireEnv): T;
 }
 
-/** A field that reader and writer know by themselves. */
+/** A field that `Reader` and `Writer` have a method for. */
 function primitive<K extends 'u8' | 'u32' | 'u64' | 'varint' | 'id'>(kind: K): Field<ReturnType<Reader[K]>> {
   return {
     write: (w, value) => w[kind](value as never),
@@ -29,26 +26,26 @@ export const varint = primitive('varint');
 export const hlc = primitive('u64');
 export const id = primitive('id');
 export const bool: Field<boolean> = { write: (w, value) => w.u8(value ? 1 : 0), read: (r) => r.u8() === 1 };
-/** UTF-8, at most `limits.stringBytesMax` of it. */
+/** A UTF-8 string of at most `limits.stringBytesMax` bytes. */
 export const string: Field<string> = {
   write: (w, value) => w.string(value),
   read: (r, { limits }) => r.string(limits.stringBytesMax),
 };
-/** Everything that is left: only as the last field. */
+/** The rest of the packet. Valid only as the last field. */
 export const payload: Field<Uint8Array> = { write: (w, value) => w.raw(value), read: (r) => r.rest() };
 /** The type of an application's message. */
 export const messageType: Field<number> = { write: varint.write, read: (r) => checkType(r.varint()) };
 
-/** @returns the type, if it is one. */
+/** Returns a valid message type, and throws for any other number. */
 export function checkType(type: number): number {
-  /** The smallest message type of an application or library; below are the protocol's own. */
+  /** The smallest message type for applications and libraries. Lower ones are reserved for the protocol. */
   const MESSAGE_TYPE_MIN = 64;
   const MESSAGE_TYPE_MAX = 0xffff;
   if (type >= MESSAGE_TYPE_MIN && type <= MESSAGE_TYPE_MAX) return type;
   throw new GossipError('ERR_PACKET', `invalid message type ${type}`);
 }
 
-/** One of a few words, as its place in the list. */
+/** An enum, encoded as its index in `words`. */
 export function oneOf<T extends string>(words: readonly T[]): Field<T> {
   return {
     write: (w, value) => w.u8(words.indexOf(value)),
@@ -60,7 +57,7 @@ export function oneOf<T extends string>(words: readonly T[]): Field<T> {
   };
 }
 
-/** A count and that many items of at least `bytesEach`; refused before anything is read when they cannot be there. */
+/** A count, then items of at least `bytesEach` bytes. An impossible count is rejected before any item is read. */
 export function list<T>(item: Field<T>, max: number | keyof Limits, bytesEach: number): Field<readonly T[]> {
   return {
     write(w, values, env) {
@@ -82,10 +79,10 @@ export function list<T>(item: Field<T>, max: number | keyof Limits, bytesEach: n
 /** A field for each property. */
 export type Fields<P> = { readonly [K in keyof P]: Field<P[K]> };
 
-/** The fields of an object, in their order. @param rest - what every such object has besides. */
+/** An object's fields, in order. @param rest - constant properties that every decoded object also gets. */
 export function struct<P extends object>(fields: Fields<P>, rest: object = {}): Field<P> {
   const entries = Object.entries(fields) as [keyof P, Field<P[keyof P]>][];
-  // A copy of one that has all properties is made faster than one that gets them one by one.
+  // Copying a template with all properties is faster than adding them one by one.
   const empty = { ...rest, ...Object.fromEntries(entries.map(([name]) => [name, undefined])) } as P;
   return {
     write(w, value, env) {
@@ -99,14 +96,14 @@ export function struct<P extends object>(fields: Fields<P>, rest: object = {}): 
   };
 }
 
-/** For each kind of an object, named by its property `K`, the fields it has beside that. */
+/** The fields of each variant of a union, except its discriminant `K`. */
 export type Table<K extends string, P extends Readonly<Record<K, string>>> = {
   readonly [T in P[K]]: Fields<Omit<Extract<P, Readonly<Record<K, T>>>, K>>;
 };
 
 /**
- * Objects of several kinds, told apart by one of their properties: a byte for the kind, then its fields. A kind's byte is its
- * place in its table, and 16 more for each table before. Never reorder, append; who does not need a table leaves it empty.
+ * A tagged union: one byte for the variant, then its fields. The byte is the variant's index in its table, plus 16 for each earlier table. So only
+ * append, and never reorder. Pass an empty table in place of one that is not needed.
  */
 export function union<K extends string, P extends Readonly<Record<K, string>>>(
   key: K,

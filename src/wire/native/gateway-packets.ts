@@ -1,4 +1,4 @@
-/** Every packet there is: a gateway speaks to leaves and to members. */
+/** All packet types, because a gateway communicates with both leaves and full members. */
 import type { NativePacket } from '../packet.js';
 import { union } from './fields.js';
 import { WITH_LEAVES } from './leaf-packets.js';

@@ -1,6 +1,6 @@
 /**
- * Native frames in the open: `[version u8][0 u8][packet]`. So gateways and their leaves speak, whose connections are
- * protected by TLS. What members compress and seal is in `frame.ts`.
+ * Native frames without encryption or compression: `[version u8][0 u8][packet]`. Gateways and leaves use these, and rely on TLS to protect the
+ * connection. `frame.ts` has the compressed and encrypted frames of full members.
  */
 import { checkBytes, GossipError } from '../../base/errors.js';
 import type { NativeEnv, WireEnv } from '../env.js';
@@ -10,10 +10,10 @@ import { decodePacket, encodePacket } from './packet-codec.js';
 
 export const HEAD_BYTES = 2;
 
-/** All that a leaf needs of a wire. */
+/** The frame encoder and decoder of a leaf. */
 export const openWire = (env: NativeEnv): FrameMaker => ({
   env,
-  // Only the plug-in for the Go library makes others.
+  // Only the plug-in for the Go library creates non-native packets.
   encode: (packet) => encodeOpenFrame(packet as NativePacket, env),
   decode: (frame) => decodeOpenFrame(frame, env),
 });
@@ -35,7 +35,7 @@ export function decodeOpenFrame(frame: Uint8Array, env: NativeEnv): NativePacket
   return decodePacket(frame, env, HEAD_BYTES);
 }
 
-/** A frame that may become smaller before it is sent. @throws GossipError `ERR_TOO_LARGE`: no peer would take it back. */
+/** Encodes a frame before compression. @throws GossipError `ERR_TOO_LARGE`: no peer would decompress that much. */
 export function plainFrame(packet: NativePacket, env: NativeEnv): Uint8Array {
   const plain = encodePacket(packet, env, HEAD_BYTES);
   checkBytes('a packet', plain.length - HEAD_BYTES, env.limits.decompressedBytesMax, 'decompressedBytesMax');
@@ -43,7 +43,7 @@ export function plainFrame(packet: NativePacket, env: NativeEnv): Uint8Array {
   return plain;
 }
 
-/** @returns its flags, which are among those known. @throws GossipError `ERR_TOO_LARGE`, `ERR_FRAME` */
+/** Checks a frame's size and header. @returns its flags, a subset of `known`. @throws GossipError `ERR_TOO_LARGE`, `ERR_FRAME` */
 export function readHead(frame: Uint8Array, env: WireEnv, known: number): number {
   checkFrame(frame, env);
   const version = frame[0];

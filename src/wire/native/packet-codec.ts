@@ -1,7 +1,7 @@
 /**
- * Native packets as bytes: `[type u8][fields]`. The tables here, in `member-packets.ts` and in `leaf-packets.ts` are the
- * wire, field by field in their order; `docs/internals/protocol/packets.md` shows them to people. Payloads and metadata are in the cluster's
- * codec, everything else is fixed.
+ * Encodes native packets as `[type u8][fields]`. The tables here, in `member-packets.ts` and in `leaf-packets.ts` define the wire format, field by
+ * field and in order; `docs/internals/protocol/packets.md` documents it. Payloads and metadata use the cluster's codec, and everything else has a
+ * fixed encoding.
  */
 
 import { GossipError } from '../../base/errors.js';
@@ -56,7 +56,7 @@ type RecordBody = Pick<
   MemberRecord,
   'id' | 'incarnation' | 'version' | 'address' | 'protocolVersion' | 'applicationVersion' | 'tags'
 >;
-/** All that a record has, so that each is made in one piece. */
+/** Defaults for the remaining properties, so that each record is created with all of them at once. */
 const blank: Omit<MemberRecord, keyof RecordBody> = {
   state: 'alive',
   dialect: 'native',
@@ -132,7 +132,7 @@ export function readRecord(
   return value;
 }
 
-/** Everything members tell each other about one of them. */
+/** A member's record, as in updates and state packets. */
 const record: Field<MemberRecord> = {
   write: (w, value, env) => writeRecord(w, value, env),
   read: (r, env) => readRecord(r, env),
@@ -147,8 +147,8 @@ export const ownRecord: Field<MemberRecord> = {
 type Known = [keyof Extensions, Field<unknown>][];
 
 /**
- * Values under their names; none take no byte, so that members of before there were extensions read the packet: only as the last field.
- * What is not known is skipped, and so is what a later version has put behind a value that is.
+ * Named values, valid only as the last field. An empty set takes no bytes, so versions that predate extensions can read the packet. The reader skips
+ * unknown names, and any bytes that a later version has appended to a known value.
  */
 export function extensionsOf(fields: Partial<Fields<Required<Extensions>>>): Field<Extensions | undefined> {
   const known = new Map(Object.entries(fields) as Known);
@@ -190,7 +190,7 @@ const addressed = { from: id, to: id, messageId: hlc, messageType, payload };
 /** Ids of members. */
 export const ids = list(id, IDS_MAX, 16);
 
-/** The packets that everybody speaks. @param change - the kind of news that leaves never get. */
+/** The packets that all members and leaves use. @param change - the layout of metadata deltas, which leaves never receive. */
 export function sharedPackets(change: Partial<Table<'kind', News>> = {}): Table<'type', SharedPacket> {
   const one = union<'kind', News>('kind', {
     state: { id, incarnation: hlc, state, by: id },
@@ -198,7 +198,7 @@ export function sharedPackets(change: Partial<Table<'kind', News>> = {}): Table<
     ...change,
   });
   const some = list(one, NEWS_MAX, NEWS_BYTES_MIN);
-  /** No news is the common case and takes no byte: only as the last field. */
+  /** An empty list is the common case and takes no bytes, so this is valid only as the last field. */
   const news: Field<readonly News[]> = {
     write(w, value, env) {
       if (value.length > 0) some.write(w, value, env);
@@ -219,8 +219,8 @@ export function sharedPackets(change: Partial<Table<'kind', News>> = {}): Table<
 
 /**
  * Encodes one packet.
- * @param room - bytes to leave free in front of it.
- * @throws GossipError `ERR_CODEC`: metadata that the codec cannot carry.
+ * @param room - bytes to reserve in front of it.
+ * @throws GossipError `ERR_CODEC`: the codec cannot encode the metadata.
  */
 export function encodePacket(packet: NativePacket, env: NativeEnv, room = 0): Uint8Array {
   env.writer ??= new Writer();

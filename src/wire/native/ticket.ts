@@ -2,7 +2,7 @@
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import type { Field } from './fields.js';
 
-/** Room for a signed token. Cookies have 4 KiB. */
+/** Enough for a signed token. Cookies are limited to 4 KiB. */
 export const TICKET_BYTES_MAX = 8192;
 
 export const ticket: Field<string> = { write: (w, value) => w.string(value), read: (r) => r.string(TICKET_BYTES_MAX) };

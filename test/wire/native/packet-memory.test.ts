@@ -1,4 +1,4 @@
-/** Packets share memory, which must not be seen: what was handed over never changes, and nothing short keeps something long. */
+/** Packets share buffers, invisibly: returned bytes never change, and a short packet never retains a long buffer. */
 import assert from 'node:assert/strict';
 import { test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
@@ -26,7 +26,7 @@ const payloadOf = (frame: Uint8Array, env: NativeEnv) => {
   return packet.messages[0]?.payload as Uint8Array;
 };
 
-test('frames and payloads stay as they were, whatever is encoded and decoded after them', () => {
+test('later packets never change earlier frames and payloads', () => {
   const env = newEnv();
   const kept: { is: Uint8Array; was: Uint8Array }[] = [];
   const keep = (is: Uint8Array) => kept.push({ is, was: is.slice() });
@@ -35,13 +35,13 @@ test('frames and payloads stay as they were, whatever is encoded and decoded aft
     keep(frame as Uint8Array);
     const copy = (frame as Uint8Array).slice();
     keep(payloadOf(copy, env));
-    // A carrier may use its memory again.
+    // A transport may reuse its buffer.
     copy.fill(0xff);
   }
   for (const { is, was } of kept) assert.deepEqual(is, was);
 });
 
-test('nothing short keeps the memory of something long', () => {
+test('a short packet never retains a long buffer', () => {
   const env = newEnv();
   const long = encodeNativeFrame(gossip(new Uint8Array(1_000_000)), env) as Uint8Array;
   const short = encodeNativeFrame(gossip(new Uint8Array(10)), env) as Uint8Array;

@@ -1,4 +1,4 @@
-/** Native packets: whatever a core can say arrives as it was said, and no bytes do more than be refused. */
+/** Native packets: everything that a core can send survives a round trip, and invalid bytes are only ever rejected. */
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -25,7 +25,7 @@ const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => member
 const u32 = fc.integer({ min: 0, max: 0xffffffff });
 const time = fc.bigInt({ min: 0n, max: (1n << 64n) - 1n });
 const text = fc.string({ unit: 'grapheme', maxLength: 40 });
-/** No codec carries `__proto__`; `test/support/contract/codec.ts` has that. */
+/** No codec preserves `__proto__`; `test/support/contract/codec.ts` tests that. */
 const key = text.filter((name) => name !== '__proto__');
 const payload = fc.uint8Array({ maxLength: 600 });
 const messageType = fc.integer({ min: 64, max: 0xffff });
@@ -85,7 +85,7 @@ const extensions = fc.record({ idInUseAt: text }, { requiredKeys: [] });
 const terms = fc.record({ messages: u32, bytes: u32, payloadBytesMax: u32, metadataBytesMax: u32 });
 const leafExtensions = fc.record({ terms }, { requiredKeys: [] });
 const type = <T extends NativePacket['type']>(name: T) => fc.constant(name);
-// Few origins, so that several messages in a row are of one.
+// Few origins, so that consecutive messages often share one.
 const name = { origin: fc.oneof(id, fc.constantFrom(...fc.sample(id, 2))), messageId: time };
 const hops = fc.nat(255);
 const broadcast = { ...name, messageType, hops, reliable: fc.boolean(), tag: text, payload };
@@ -221,7 +221,7 @@ function decode(bytes: Uint8Array): NativePacket | undefined {
   }
 }
 
-test('every packet is the same after the way through bytes, compressed or not', () => {
+test('every packet survives a round trip, compressed or not', () => {
   fc.assert(
     fc.property(packet, (one) => {
       for (const wire of wires) {
@@ -233,7 +233,7 @@ test('every packet is the same after the way through bytes, compressed or not', 
   );
 });
 
-test('no packet can be cut short or made longer unnoticed, but for payloads that reach to the end', () => {
+test('detects truncation and padding, except in trailing payloads', () => {
   fc.assert(
     fc.property(packet, fc.double({ min: 0, max: 0.999, noNaN: true }), (one, part) => {
       const bytes = encodePacket(one, env);
@@ -245,7 +245,7 @@ test('no packet can be cut short or made longer unnoticed, but for payloads that
       longer.set(bytes);
       if (!('payload' in one)) {
         const read = decode(longer);
-        // A ping without news may be followed by a count of none.
+        // A ping without updates may be followed by a count of zero.
         if (read) expect(read).toEqual(one);
       }
     }),
@@ -253,7 +253,7 @@ test('no packet can be cut short or made longer unnoticed, but for payloads that
   );
 });
 
-test('arbitrary bytes are a packet or refused, whatever their type', () => {
+test('arbitrary bytes of any type decode or are rejected', () => {
   fc.assert(
     fc.property(fc.nat(25), fc.uint8Array({ maxLength: 300, size: 'max' }), (first, rest) => {
       decode(Uint8Array.of(first, ...rest));
@@ -262,14 +262,14 @@ test('arbitrary bytes are a packet or refused, whatever their type', () => {
   );
 });
 
-test('packets with a byte changed are a packet or refused, and what is read can be written again', () => {
+test('a corrupted packet is rejected or can be re-encoded', () => {
   fc.assert(
     fc.property(packet, fc.nat(), fc.nat(255), (one, at, byte) => {
       const bytes = encodePacket(one, env);
       bytes[at % bytes.length] = byte;
       const read = decode(bytes);
       if (!read) return;
-      // Metadata may come in longer forms than ours; once written by us it stays as it is.
+      // Metadata may arrive in a longer encoding than ours. Once we have re-encoded it, it is stable.
       const ours = decode(encodePacket(read, env));
       expect(ours?.type).toBe(read.type);
       if (ours) expect(decode(encodePacket(ours, env))).toEqual(ours);
@@ -278,7 +278,7 @@ test('packets with a byte changed are a packet or refused, and what is read can 
   );
 });
 
-test('who is no gateway refuses what only leaves say, and a leaf what only full members do', () => {
+test("members and leaves reject each other's own packet types", () => {
   const bye: NativePacket = { type: 'bye', from: memberIdFromBytes(new Uint8Array(16)), why: 'moved', reason: '' };
   expect(decodePacket(encodePacket(bye, env), env)).toEqual(bye);
   expect(() => decodePacket(encodePacket(bye, env), full)).toThrow('type 34');
@@ -287,7 +287,7 @@ test('who is no gateway refuses what only leaves say, and a leaf what only full 
   expect(() => decodePacket(encodePacket(prune, env), { ...full, packets: LEAF_PACKETS })).toThrow('type 26');
 });
 
-test('an extension that nobody knows is skipped, and so is what follows a known value', () => {
+test('skips unknown extensions and bytes after known values', () => {
   const from = memberIdFromBytes(new Uint8Array(16));
   const told = { incarnation: 1n, version: 1n, address: 'm', tags: [], protocolVersion: 1, applicationVersion: '' };
   const own = { id: from, state: 'alive', dialect: 'native', bilingual: false, via: undefined, ...told } as const;
@@ -306,13 +306,13 @@ test('an extension that nobody knows is skipped, and so is what follows a known 
     3,
   ];
   expect(decodePacket(Uint8Array.of(...bytes, ...later), env)).toEqual({ ...join, extensions: { idInUseAt: 'm2' } });
-  // Whoever does not show that it reads them says none.
+  // A sender that does not announce support for extensions may not send any.
   bytes[bytes.indexOf(0b0100_1000)] = 0b0000_1000;
   expect(decodePacket(bytes, env)).toEqual({ ...join, extensions: undefined });
   expect(() => decodePacket(Uint8Array.of(...bytes, ...later), env)).toThrow('after a join');
 });
 
-test('a count above what the packet can hold is refused before anything is made of it', () => {
+test('rejects an impossible count before allocating anything', () => {
   const most = [0xff, 0xff, 0xff, 0xff, 0x0f];
   const from = new Uint8Array(16);
   for (const [name, type, head] of [
