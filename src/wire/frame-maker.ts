@@ -1,22 +1,22 @@
-/** What a member's link needs to turn packets into frames and back: a full member's is `wire.ts`, a leaf's `native/open-frame.ts`. */
+/** The interface between a member's link and the wire format. `wire.ts` implements it for full members, `native/open-frame.ts` for leaves. */
 
 import type { MaybePromise } from '../base/now-or-later.js';
 import type { Compressor } from '../compressor/compressor.js';
 import type { Packet } from '../protocol/input.js';
 import type { WireEnv } from './env.js';
 
-/** Turns packets into frames and frames into packets. A leaf's does so in the open, and knows one dialect. */
+/** Converts between packets and frames. A leaf's does not encrypt, and supports only the native format. */
 export interface FrameMaker {
   readonly env: WireEnv;
   /**
-   * @param plain - by this carrier v1 frames are not sealed, and ours not compressed (HTTP). Native frames are sealed everywhere.
+   * @param plain - on this transport (HTTP), v1 frames are not encrypted and native ones not compressed. Native frames still use the cipher.
    * @throws GossipError `ERR_CODEC`, `ERR_TOO_LARGE`: nothing was sent.
    */
   encode(packet: Packet, plain: boolean): MaybePromise<Uint8Array>;
   /**
-   * @param replyTo - type of the v1 request this frame must answer.
+   * @param replyTo - the type of the v1 request that this frame must be the response to.
    * @param compressor - used instead of the member's own.
-   * @throws GossipError, at once or later: the frame is refused and nothing was changed.
+   * @throws GossipError, synchronously or as a rejection: the frame is invalid and nothing was changed.
    */
   decode(frame: Uint8Array, plain: boolean, replyTo?: number, compressor?: Compressor): MaybePromise<Packet>;
 }

@@ -1,9 +1,8 @@
 /**
- * A million mutated frames in CI, fewer elsewhere: the Go library's golden frames and our own packets of every type, bent. Nothing may throw
- * anything but a GossipError, hang, or grow.
+ * Mutates the Go library's golden frames and native packets of every type: a million frames in CI, fewer elsewhere. Nothing may hang, leak memory, or
+ * throw anything but a GossipError.
  *
- * Each frame has a seed of its own; a failure prints it, and `SEED=<it> npx vitest run test/wire/fuzz.sim.test.ts` runs
- * that frame alone.
+ * Each frame has its own seed. A failure prints it, and `SEED=<it> npx vitest run test/wire/fuzz.sim.test.ts` runs that frame alone.
  */
 
 import { readFileSync } from 'node:fs';
@@ -32,12 +31,12 @@ import { MEMBERS, packetsOfEveryType } from './packets.js';
 
 const FRAMES = tries(1_000_000, 20_000);
 const FRAMES_THROUGH_CORE = tries(60_000);
-/** Mutations of one frame: wild ones for the decoders; gentle ones, most of which decode, for the core. */
+/** Mutations per frame: many for the decoders, and few for the core, so that most of its frames still decode. */
 const WILD = 4;
 const GENTLE = 1;
-/** Longest time of the processor for one frame. On an idle machine the slowest takes a few milliseconds. */
+/** The CPU time limit for one frame. On an idle machine the slowest takes a few milliseconds. */
 const FRAME_MS_MAX = 2_000;
-/** Bytes the heap may have grown when all is done and collected. */
+/** The allowed heap growth at the end, after garbage collection. */
 const GROWTH_BYTES_MAX = 32 * 1024 * 1024;
 
 const only = process.env.SEED === undefined ? undefined : Number(process.env.SEED);
@@ -50,7 +49,7 @@ interface Vector {
   frameHex: string;
 }
 
-/** Frames that one member could meet: its plug-ins, and what it takes for granted about the carrier. */
+/** The frames that one member could receive, with its plug-ins and its assumptions about the transport. */
 interface Corpus {
   name: string;
   wire: Wire;
@@ -86,7 +85,7 @@ function corpora(): Corpus[] {
     const squeezed = wireOf({ ...base, compressor: snappy() });
     const deflated = wireOf({ ...base, compressor: deflate() });
     const sealed = wireOf({ ...base, compressor: snappy(), cipher: aesGcm(keys) });
-    // Most go where a mutation reaches the fields; a seal hides all but itself, and deflate costs the most.
+    // Favour plain frames, where mutations reach the fields. Encryption rejects them all early, and deflate is the slowest.
     for (let i = 0; i < 8; i++)
       all.push({ name: `${name}, plain`, wire: plain, frames: [...golden(false), ...own(plain)] });
     all.push({ name: `${name}, snappy`, wire: squeezed, frames: own(squeezed) });
@@ -96,10 +95,10 @@ function corpora(): Corpus[] {
   return all;
 }
 
-/** Types of requests whose answer a frame is read as, now and then. */
+/** Request types. Some frames are decoded as the response to one of these. */
 const REPLY_TO = [1, 3, 5, 128];
 
-/** Decodes the mutant of a seed. @returns the packet, or `undefined` when it was refused as it should be. */
+/** Decodes the mutated frame of a seed. @returns the packet, or `undefined` if it was properly rejected. */
 function tryDecode(seed: number, all: readonly Corpus[], steps: number): Packet | undefined {
   const { name, wire, frames } = all[seed % all.length] as Corpus;
   const frame = mutate(seed, frames, steps);
@@ -114,7 +113,7 @@ function tryDecode(seed: number, all: readonly Corpus[], steps: number): Packet 
     if (!(error instanceof GossipError)) throw failure(seed, name, frame, error);
   }
   if (performance.now() - startMs > FRAME_MS_MAX) {
-    // Perhaps it only waited for the processor; a slow frame uses it again.
+    // The process may only have been descheduled. A frame that is really slow uses CPU time again.
     const cpu = process.cpuUsage();
     try {
       wire.decode(frame, turn % 7 === 0, replyTo);
@@ -141,7 +140,7 @@ function heapBytes(): number {
 describe('mutated frames', () => {
   const traces = Error.stackTraceLimit;
   beforeAll(() => {
-    // Nobody reads the traces of a million refusals; a frame that runs alone has them.
+    // Skip the stack traces of a million rejections, unless one frame runs alone.
     if (only === undefined) Error.stackTraceLimit = 0;
   });
   afterAll(() => {
@@ -161,12 +160,12 @@ describe('mutated frames', () => {
     let decoded = 0;
     for (let i = 0; i < FRAMES; i++) if (tryDecode(RUN_SEED - 1 + i, all, WILD)) decoded++;
     assert.isBelow(heapBytes() - before, GROWTH_BYTES_MAX);
-    // Otherwise the mutants would be too wild to reach anything.
+    // Otherwise the mutations would be too destructive to test anything.
     assert.isAbove(decoded, FRAMES / 20);
     assert.isBelow(decoded, FRAMES);
   });
 
-  test('those that decode go through a whole member, and its tables stay within their limits', {
+  test("decodable frames keep a member's tables within their limits", {
     timeout: 400_000,
   }, () => {
     const all = corpora();
@@ -189,7 +188,7 @@ describe('mutated frames', () => {
   });
 });
 
-/** A core with tight limits that knows the senders of the corpus, and a shell that answers everything it asks. */
+/** A core with tight limits that knows the senders of the corpus, and a shell that responds to all its effects. */
 function createMember() {
   const limits = {
     ...DEFAULT_LIMITS,
@@ -222,7 +221,7 @@ function createMember() {
     core,
     bounds: {
       members: limits.membersMax,
-      // A contact that the application asks for is not held back by strangers.
+      // A join that the application requests is exempt from the limit on unauthenticated peers.
       contactsPending: limits.pendingContactsMax + 1,
       requestsPending: limits.pendingRequestsMax,
       requestsIncoming: limits.incomingRequestsMax,
@@ -231,7 +230,7 @@ function createMember() {
       probesOpen: 1100,
       suspicionsRunning: limits.membersMax,
     },
-    /** Gives it a packet, and carries out what it asks for: what it sends must encode, what it waits for comes to an end. */
+    /** Gives the core a packet and runs its effects. Whatever it sends must encode, and whatever it waits for must end. */
     take(seed: number, packet: Packet | undefined, wire: Wire): void {
       nowMs += seed % 64 === 0 ? 40 : 0;
       const source = {

@@ -1,4 +1,4 @@
-/** Native packets of every type, from members that are known and strangers, as seeds for mutation. */
+/** Native packets of every type, from known and unknown senders, as seeds for mutation. */
 import { pack } from '../../src/protocol/broadcast/bundle.js';
 import type { MemberRecord, NativePacket, News } from '../../src/wire/packet.js';
 
@@ -41,7 +41,7 @@ const known = [
   record(GO_PEER, '127.0.0.1:8001', { dialect: 'v1' }),
 ];
 
-/** Who is who in the corpus. */
+/** The members in the corpus. */
 export const MEMBERS = { self: SELF, known, epochMs: EPOCH_MS };
 
 /** At least one packet of each type. */
