@@ -1,6 +1,6 @@
 /**
- * Tells the leaves of a gateway what changes in the membership. Changes that come close together make one packet, which is encoded once
- * for all leaves that see the same. A slow leaf is told the latest state of each changed member, once, when it has caught up.
+ * Sends membership updates to a gateway's leaves. Changes are batched, and each packet is encoded once for all leaves
+ * with the same view. A slow leaf receives only the latest state of each changed member, when it has caught up.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -10,18 +10,18 @@ import { fitting, newsBytes, statePackets } from '../packet-bytes.js';
 import type { GatewayContext, Leaf } from './gateway-context.js';
 import type { Changes, Update, Views } from './views.js';
 
-/** Bytes and pieces of news in one packet to leaves. Source: guess, as state packets. */
+/** The most bytes and updates in one packet to leaves. Source: guess, the same as for state packets. */
 const BATCH_BYTES_MAX = 64 * 1024;
 const BATCH_MAX = 256;
-/** Of a member's id, rounded up. */
+/** The encoded size of a member id, rounded up. */
 const ID_BYTES = 17;
-/** Above so many leaves, news is sent less often in proportion. Source: measured, 20 µs a leaf. */
+/** Above this many leaves, the batch interval grows in proportion. Source: measured, 20 µs per leaf. */
 const CROWD = 1000;
 
 export class LeafNews {
-  /** Changes that leaves have not been told yet. */
+  /** Changes that have not been sent yet. */
   #changed: Changes = new Map();
-  /** When leaves were last told, and whether the timer for the next time runs. */
+  /** When the last batch was sent, and whether the next is scheduled. */
   #toldMs = Number.NEGATIVE_INFINITY;
   #armed = false;
 
@@ -30,7 +30,7 @@ export class LeafNews {
   /** If the details of servers are hidden: what leaves were last sent about each. */
   readonly #shown = new Map<MemberId, string>();
 
-  /** @param tooMuch - called with a slow leaf for which more changes wait than there can be members. */
+  /** @param tooMuch - called with a slow leaf whose backlog of changes exceeds `limits.membersMax`. */
   constructor(
     private readonly core: GatewayContext,
     private readonly config: { readonly batchMs: number; readonly hidesMetadata?: boolean },
@@ -59,7 +59,7 @@ export class LeafNews {
     this.arm();
   }
 
-  /** Tells leaves at once after a quiet time, else once in a batch time, so that many changes or new leaves share one encoded packet. */
+  /** Schedules a batch: at once after a quiet period, otherwise once per interval, so that changes and new leaves share one encoded packet. */
   arm(): void {
     if (this.#armed) return;
     this.#armed = true;
@@ -67,7 +67,7 @@ export class LeafNews {
     this.core.schedule(this.#toldMs + pauseMs - this.core.nowMs, () => this.#tell());
   }
 
-  /** Tells a leaf of a member before the leaf gets a message from it. Without this 2 % of what newcomers say first is lost (simulation). */
+  /** Sends a leaf a member's record ahead of that member's message. Without this, 2 % of new members' first messages are lost (simulation). */
   introduce(id: MemberId, leaf: Leaf): void {
     if (leaf.fresh || this.#changed.has(id)) this.#tell();
     // A policy that depends on the application's state may show a member that has not changed.
@@ -77,14 +77,14 @@ export class LeafNews {
     this.#tellOne(leaf, new Map([[id, whole]]));
   }
 
-  /** A leaf does not take what it is sent, or has caught up. */
+  /** Pauses updates to a leaf that reads too slowly, or sends the backlog once it has caught up. */
   slow(leaf: Leaf, slow: boolean): void {
     const { behind } = leaf;
     leaf.behind = slow ? (behind ?? new Map()) : undefined;
     if (behind && !slow) this.#tellOne(leaf, behind);
   }
 
-  /** Shows a leaf a member again that its application has forgotten: the member may be alive. */
+  /** Resends a member that the leaf's application has forgotten, because it may still be alive. */
   again(leaf: Leaf, id: MemberId | undefined): void {
     const row = id === undefined ? undefined : this.core.members.get(id);
     if (!row || leaf.session === undefined) return;
@@ -154,7 +154,7 @@ export class LeafNews {
     for (const { update, sessions } of groups.values()) this.#send(update, sessions);
   }
 
-  /** Sends the table to new leaves. A leaf whose fingerprint is right gets an empty one: of 200 members, 0.5 KB in place of 9. */
+  /** Sends new leaves the member list. A leaf whose fingerprint matches gets an empty one: 0.5 KB instead of 9 KB with 200 members. */
   #show(fresh: readonly Leaf[]): void {
     const { members } = this.core;
     const current: number[] = [];
@@ -170,7 +170,7 @@ export class LeafNews {
     this.#showRows(members.all(), true, all);
   }
 
-  /** Whether a leaf knew all others as they are now. */
+  /** Whether the member list that a leaf attached with is still current. */
   #knowsAll({ id, fresh }: Leaf): boolean {
     const { members } = this.core;
     const row = members.get(id);

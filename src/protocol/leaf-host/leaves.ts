@@ -1,6 +1,6 @@
 /**
- * Leaves, as every full member sees them. A packet for a leaf goes to its gateway, which alone watches it. When a gateway dies, each member
- * suspects the gateway's leaves by itself, and later declares those dead that have not attached elsewhere.
+ * How every full member treats leaves. Packets for a leaf go to its gateway, the only member that probes it. When a gateway
+ * dies, each member independently suspects its leaves, and later declares dead those that have not attached elsewhere.
  */
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -22,7 +22,7 @@ export class Leaves {
 
   constructor(private readonly context: LeafContext) {}
 
-  /** @returns to whom a packet for a member is sent: to itself, or to the leaf's gateway. A leaf of this gateway gets the packet here. */
+  /** @returns the next hop for a packet: the member itself, or a leaf's gateway. Empty if the packet was delivered here or has no route. */
   way(row: KnownMember, packet: object, ref?: number): readonly KnownMember[] {
     if (!row.via) return [row];
     const gateway = this.context.members.get(row.via);
@@ -34,19 +34,19 @@ export class Leaves {
     return [];
   }
 
-  /** Hands a packet to a leaf of ours. @returns why not, if so. */
+  /** Delivers a packet to a leaf of this gateway. @returns the reason if that failed. */
   handOver(packet: AddressedPacket): NotHandedOver | undefined {
     return this.host ? this.host.send(packet) : 'unreachable';
   }
 
-  /** Takes a packet for another member: a leaf of this gateway, or one that has moved. */
+  /** Handles a packet addressed to another member: a leaf of this gateway, or one that has moved. */
   deliver(packet: AddressedPacket): void {
     const { context } = this;
     const failed = this.handOver(packet);
     const row = context.members.get(packet.to);
     if (failed && failed !== 'unreachable') this.#bounce(packet, failed);
     else if (failed) {
-      // The sender had not heard yet that the leaf has moved.
+      // The sender does not know yet that the leaf has moved.
       if (row?.via && row.via !== context.self.id && isActive(row)) context.send(row, packet, true);
       else {
         context.drop('packetsForOthers', packet.to);
@@ -55,7 +55,7 @@ export class Leaves {
     }
   }
 
-  /** Answers a request that cannot reach its leaf, so that its sender need not wait. */
+  /** Fails a request that cannot reach its leaf, so that its sender need not wait for the timeout. */
   #bounce({ type, from, to, messageId }: AddressedPacket, status: NotHandedOver): void {
     const row = this.context.members.get(from);
     if (type !== 'request' || row?.dialect !== 'native') return;
@@ -64,9 +64,9 @@ export class Leaves {
     else this.context.send(row, reply, true);
   }
 
-  /** A row appeared or changed. The leaves of a gateway that is gone are suspect. */
+  /** Called when a row was added or changed. Suspects the leaves of a gateway that is gone. */
   changed(row: MemberRow): void {
-    /** So long a leaf is believed whose gateway is not known yet. Source: as `unknown-senders.ts`; with 0, a seventh more false suspicions. */
+    /** A leaf whose gateway is unknown is suspected after this. Source: as `unknown-senders.ts`; with 0, a seventh more false suspicions. */
     const GATEWAY_UNKNOWN_MS = 5000;
     if (!row.via) {
       if (isActive(row)) return;
@@ -86,8 +86,8 @@ export class Leaves {
   }
 
   /**
-   * All members conclude this by themselves, so it is not gossiped: a member that stood still may be wrong. Source: simulation; gossip makes others
-   * suspect a healthy leaf in 1 of 30 runs. Only of its own leaves a gateway must tell the others.
+   * Every member reaches this conclusion itself, so it is not gossiped: a member that was paused may be wrong. Source:
+   * simulation; gossip made others suspect a healthy leaf in 1 of 30 runs. Only the leaf's own gateway spreads it.
    */
   #suspect(row: MemberRow): void {
     const { members, self } = this.context;

@@ -1,9 +1,9 @@
-/** Decides the state of a leaf by how long its gateway has not heard from it. */
+/** Derives the state of a leaf from how long it has been silent. */
 
-/** A leaf is suspect after so many ping intervals of silence, and dead after so many: then all members know within two intervals. */
+/** The ping intervals of silence until a leaf is suspect, and until it is dead. All members then know within two intervals. */
 const SUSPECT_INTERVALS = 1.4;
 const DEAD_INTERVALS = 1.7;
-/** The page of a leaf may be hidden, and run once a minute only. Source: Chromium's intensive throttling, and some seconds. */
+/** A hidden page may run only once a minute. Source: Chromium's intensive throttling, plus a margin. */
 const HIDDEN_MS = 75_000;
 
 export function judge(

@@ -1,6 +1,6 @@
 /**
- * The member lists of leaves that may not see everybody. `leaf.sees` decides what is visible. This
- * file finds the few pairs worth asking about, and turns changed answers into updates.
+ * The member lists of leaves that may not see everybody. `leaf.sees` decides what is visible. This file finds the few
+ * pairs worth checking, and turns changed results into updates.
  */
 import type { MemberId } from '../../base/member-id.js';
 import { isActive, type MemberRow } from '../membership/row.js';
@@ -127,7 +127,7 @@ export class Views {
       } else if (whole !== undefined) update.changes.set(id, whole);
     };
     for (const [id, whole] of changes) review(id, unseen?.has(id) ? undefined : whole);
-    // With its own metadata, the policy's answer about any other member may have changed.
+    // When the leaf's own metadata changes, the policy may decide differently about any other member.
     if (changes.get(leaf.id) && this.core.members.get(leaf.id)) {
       const others = this.#candidates(leaf);
       for (const id of this.#known.of(leaf)) others.add(id);

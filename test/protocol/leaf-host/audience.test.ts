@@ -1,4 +1,4 @@
-/** Which leaves of a gateway hear a message: decided without a gateway. */
+/** Which leaves of a gateway receive a message, tested without a gateway. */
 import { expect, test } from 'vitest';
 import { isFor, type Listener } from '../../../src/protocol/leaf-host/audience.js';
 import { fakeContext } from '../../support/fake-context.js';
@@ -12,7 +12,7 @@ const leaf = (change: Partial<Listener> = {}): Listener => ({
   ...change,
 });
 
-test('a leaf hears what others say, by type, tag and whom it may see', () => {
+test('filters messages by type, tag and visible sender', () => {
   const core = fakeContext([1, 2], {});
   const message = { origin: idOf(1), tag: '', messageType: 200, payload: new Uint8Array() };
   expect(isFor(core, message)(leaf())).toBe(true);

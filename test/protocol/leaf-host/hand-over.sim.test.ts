@@ -1,4 +1,4 @@
-/** A gateway that is about to leave hands its leaves to others: they miss nothing, and nothing arrives twice. */
+/** A closing gateway hands its leaves over to others, with no message lost or duplicated. */
 import { expect } from 'vitest';
 import type { Outcome } from '../../../src/testing/index.js';
 import { seen, until, world } from '../../support/sim/cluster.js';
@@ -6,7 +6,7 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-test('while leaves move, broadcasts and requests in both directions arrive, once', 10, (seed) => {
+test('delivers broadcasts and requests once during a handover', 10, (seed) => {
   const { sim, leaves } = world(seed, { members: 4, gateways: 3, leaves: 6 });
   sim.network.change({ delayMs: (random) => 1 + random.unit() * 60 });
   const here = () => leaves.filter((leaf) => sim.gatewayOf(leaf) === 0);
@@ -16,7 +16,7 @@ test('while leaves move, broadcasts and requests in both directions arrive, once
   let sent = 0;
   let goneMs = 0;
   for (let round = 0; round < 160; round++) {
-    // The gateway itself speaks as long as it is there.
+    // The closing gateway broadcasts too, until it has left.
     for (const from of sim.running()) sim.broadcast(from, `${from}/${sent++}`);
     for (const leaf of leaves) {
       asked.push([sent, sim.request(leaf, 3, sent++)], [sent, sim.request(2, leaf, sent++)]);
@@ -52,7 +52,7 @@ test('while leaves move, broadcasts and requests in both directions arrive, once
   }
 });
 
-test('a leaf whose only gateway leaves lets it go', 3, (seed) => {
+test('leaves disconnect when their only gateway is closing', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 3, gateways: 1, leaves: 2 });
   sim.handOver(0);
   until(sim, () => sim.connections(0) === 0, 3000);

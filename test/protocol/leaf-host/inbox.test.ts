@@ -1,4 +1,4 @@
-/** What waits for leaves at a gateway is bounded, for each of them and for all. */
+/** The limits of leaves' inboxes, for each leaf and for the whole gateway. */
 import { expect, test } from 'vitest';
 import { LeafInbox } from '../../../src/protocol/leaf-host/inbox.js';
 import { idOf, oneCore } from '../../support/one-core.js';
@@ -24,7 +24,7 @@ function setUp() {
   return { core, all, add, inboxes };
 }
 
-test('one leaf has room for 1,024 messages and 1 MiB; the oldest go, and that is known', () => {
+test('drops the oldest beyond 1,024 messages or 1 MiB', () => {
   const { core, add, inboxes } = setUp();
   const [small, large] = inboxes(2) as [LeafInbox, LeafInbox];
   for (let i = 0; i < 1030; i++) add(small, 0);
@@ -34,7 +34,7 @@ test('one leaf has room for 1,024 messages and 1 MiB; the oldest go, and that is
   expect(small.lostMs).toBe(core.nowMs);
 });
 
-test('all leaves together have room for 64 MiB, which is free again when they have got it or it is too old', () => {
+test('all inboxes share 64 MiB, freed by confirmation or expiry', () => {
   const { all, add, inboxes } = setUp();
   const full = inboxes(130);
   for (const inbox of full) add(inbox, MIB / 2);
@@ -48,7 +48,7 @@ test('all leaves together have room for 64 MiB, which is free again when they ha
   expect(all.bytes).toBe(0);
 });
 
-test('while older messages are on their way newer ones wait, as long as there is room, and come in their order', () => {
+test('holds newer messages during a transfer unless the inbox overflows', () => {
   const { core, add, inboxes } = setUp();
   const [inbox] = inboxes(1) as [LeafInbox];
   inbox.transfer = { comeMs: core.nowMs, heardMs: 0, bornId: undefined, holds: true };
@@ -56,7 +56,7 @@ test('while older messages are on their way newer ones wait, as long as there is
   expect(add(inbox, MIB).map(({ messageId }) => messageId)).toEqual([1n, 2n, 3n]);
 });
 
-test('a new leaf gets nothing that was sent to a former life under its id', () => {
+test('recognizes messages for an earlier leaf with the same id', () => {
   const { core, add, inboxes } = setUp();
   const [inbox] = inboxes(1) as [LeafInbox];
   const packets = [...add(inbox, 0), ...add(inbox, 0)];

@@ -1,4 +1,4 @@
-/** A leaf is a member like others: it is seen, sees everybody, changes, goes and is missed; its gateway alone watches it. */
+/** A leaf joins, changes, leaves and fails like any other member, although only its gateway probes it. */
 import { expect } from 'vitest';
 import { createSimulation } from '../../../src/testing/index.js';
 import { activeView, PING_MS, seen, until, world } from '../../support/sim/cluster.js';
@@ -6,7 +6,7 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-test('a leaf and every member see each other, with tags and metadata', 3, (seed) => {
+test('leaves and members see each other with tags and metadata', 3, (seed) => {
   const { sim } = world(seed, { leaves: 0 });
   const leaf = sim.addLeaf({ gateways: [0], tags: ['page'], metadata: { name: 'Ada' } });
   until(sim, () => sim.converged(), 3000);
@@ -24,7 +24,7 @@ test('a leaf and every member see each other, with tags and metadata', 3, (seed)
   expect(sim.stats(leaf).attached).toBe(1);
 });
 
-test('views of leaves and gateways are equal after changes of all kinds', 3, (seed) => {
+test('member lists of leaves and servers converge after changes', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 6, gateways: 2, leaves: 3 });
   const [a = 0, b = 0] = leaves;
   sim.setMetadata(a, { load: 1 });
@@ -40,7 +40,7 @@ test('views of leaves and gateways are equal after changes of all kinds', 3, (se
   expect(activeView(sim, a)).toHaveLength(8);
 });
 
-test('a leaf that came while a member was dead sees it when it is back', 3, (seed) => {
+test('a leaf sees a member that returns from the dead', 3, (seed) => {
   const { sim } = world(seed, { leaves: 0 });
   sim.partition([[0, 1, 2], [3]]);
   until(sim, () => sim.state(0, 3) === 'dead', 60_000);
@@ -52,7 +52,7 @@ test('a leaf that came while a member was dead sees it when it is back', 3, (see
   until(sim, () => sim.converged(), 60_000);
 });
 
-test('metadata that a leaf sets while it is on its way arrives', 3, (seed) => {
+test('publishes metadata that a leaf sets while it attaches', 3, (seed) => {
   const { sim } = world(seed, { leaves: 0 });
   const leaf = sim.addLeaf({ gateways: [0], metadata: { n: 0 } });
   sim.run(1);
@@ -61,7 +61,7 @@ test('metadata that a leaf sets while it is on its way arrives', 3, (seed) => {
   until(sim, () => sim.view(3).find(({ index }) => index === leaf)?.metadata?.n === 1, 3000);
 });
 
-test('a leaf that leaves is leaving, never suspect', 3, (seed) => {
+test('a leaf that leaves gracefully is never suspected', 3, (seed) => {
   const { sim, leaves } = world(seed);
   const leaf = leaves[0] as number;
   const leftMs = sim.nowMs;
@@ -71,7 +71,7 @@ test('a leaf that leaves is leaving, never suspect', 3, (seed) => {
   expect(new Set(seen(sim, leaf, leftMs).map((what) => what.split(' ')[1]))).toEqual(new Set(['leaving', 'dead']));
 });
 
-test('the death of a leaf is told everywhere within two ping intervals', 5, (seed) => {
+test('all members detect a dead leaf within two ping intervals', 5, (seed) => {
   for (const how of ['killed', 'silent'] as const) {
     const { sim, leaves } = world(seed, { members: 8, leaves: 2 });
     const leaf = leaves[0] as number;
@@ -81,7 +81,7 @@ test('the death of a leaf is told everywhere within two ping intervals', 5, (see
   }
 });
 
-test('dead leaves are forgotten within minutes, and do not come back', 2, (seed) => {
+test('dead leaves are forgotten within minutes and stay forgotten', 2, (seed) => {
   const { sim, leaves } = world(seed, { leaves: 3 });
   for (const leaf of leaves) sim.crash(leaf);
   sim.run(400_000);
@@ -90,7 +90,7 @@ test('dead leaves are forgotten within minutes, and do not come back', 2, (seed)
   for (const member of sim.running()) expect(sim.stats(member).members).toBe(4);
 });
 
-test('a leaf is told why its version is not welcome, and is nobody', 2, (seed) => {
+test('refuses a leaf with the wrong version, giving the reason', 2, (seed) => {
   const sim = createSimulation({ seed });
   sim.addMember({ refuseVersion: (version) => (version === '2' ? undefined : `not ${version}`) });
   sim.gateway(0);
@@ -104,7 +104,7 @@ test('a leaf is told why its version is not welcome, and is nobody', 2, (seed) =
   expect(sim.state(0, old)).toBe('unknown');
   expect(sim.state(0, good)).toBe('alive');
   sim.run(600_000);
-  // It asks again now and then: the gateway may be a newer one by then.
+  // It retries now and then, because the gateway may have been upgraded.
   expect(sim.stats(old).attachAttempts).toBeLessThan(60);
 });
 
@@ -117,7 +117,7 @@ test('join waits until the members are known', 3, (seed) => {
   expect(sim.view(leaf)).toHaveLength(5);
 });
 
-test('a leaf that one member forgets comes back there', 3, (seed) => {
+test('a leaf reappears at a member that forgot it', 3, (seed) => {
   const { sim, leaves } = world(seed, { leaves: 2 });
   const leaf = leaves[0] as number;
   for (const member of [0, 3, leaves[1] as number]) {
@@ -131,7 +131,7 @@ test('a leaf that one member forgets comes back there', 3, (seed) => {
   expect(seen(sim, leaf).filter((what) => what.endsWith('dead'))).toEqual([]);
 });
 
-test('a leaf that its gateway forgets misses nothing, and is heard', 2, (seed) => {
+test('a leaf that its gateway forgets loses no messages', 2, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 1 });
   const [leaf = 0] = leaves;
   sim.network.change({ delayMs: 50 });
@@ -149,7 +149,7 @@ test('a leaf that its gateway forgets misses nothing, and is heard', 2, (seed) =
   expect(heard.filter(({ to }) => to === 3)).toHaveLength(50);
 });
 
-test('whom a gateway forgets its leaves forget', 2, (seed) => {
+test('leaves forget a member when their gateway does', 2, (seed) => {
   const { sim, leaves } = world(seed);
   const leaf = leaves[0] as number;
   sim.crash(3);
@@ -158,7 +158,7 @@ test('whom a gateway forgets its leaves forget', 2, (seed) => {
   until(sim, () => sim.state(leaf, 3) === 'unknown', 1000);
 });
 
-test('no leaf is given the id of a member that can be dialled, alive or dead', 2, (seed) => {
+test('refuses the id of a live or dead full member', 2, (seed) => {
   const { sim } = world(seed, { leaves: 0 });
   const thief = sim.addLeaf({ gateways: [0, 1], id: sim.id(3) });
   sim.run(20_000);
@@ -170,14 +170,14 @@ test('no leaf is given the id of a member that can be dialled, alive or dead', 2
   expect(sim.stats(0).leavesRefused).toBeGreaterThan(1);
 });
 
-test('a joiner that hears of a leaf before its gateway does not take it for lost', 3, (seed) => {
+test('a joiner does not suspect a leaf listed before its gateway', 3, (seed) => {
   const sim = createSimulation({ seed, members: 2 });
   sim.gateway(0);
   sim.joinAll();
   const gateway = 3;
   const leaf = sim.addLeaf({ gateways: [0, gateway] });
   until(sim, () => sim.converged(), 5000);
-  // Its new gateway is behind it in every table.
+  // The new gateway comes after the leaf in every member table.
   expect(sim.addMember()).toBe(gateway);
   sim.gateway(gateway);
   sim.join(gateway, 1);

@@ -1,4 +1,4 @@
-/** Messages of leaves and for them: by their gateways, to everybody and from everybody, once. */
+/** Gateways deliver messages between leaves and all other members exactly once. */
 import { expect } from 'vitest';
 import type { Simulation } from '../../../src/testing/index.js';
 import { seen, until, world } from '../../support/sim/cluster.js';
@@ -6,7 +6,7 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-/** Who got a message since, each as often as it came. */
+/** The members that received a message, once for each delivery. */
 function heard(sim: Simulation, data: unknown): number[] {
   return sim.deliveries.filter((one) => one.data === data).map(({ to }) => to);
 }
@@ -26,7 +26,7 @@ test('broadcasts of leaves and members reach everybody else once', 4, (seed) => 
   }
 });
 
-test('broadcasts that travel as one reach leaves one by one, once and in their order', 2, (seed) => {
+test('batched broadcasts reach leaves singly, once and in order', 2, (seed) => {
   const { sim, leaves } = world(seed, { members: 4, gateways: 2, leaves: 4 });
   const all = Array.from({ length: 30 }, (_, i) => i);
   for (const i of all) sim.broadcast(3, i);
@@ -37,7 +37,7 @@ test('broadcasts that travel as one reach leaves one by one, once and in their o
   }
 });
 
-test('a tagged broadcast reaches leaves with the tag, also where neither gateway nor relay has it', 4, (seed) => {
+test('tagged broadcasts reach leaves through gateways without the tag', 4, (seed) => {
   const { sim } = world(seed, { members: 9, gateways: 3, leaves: 0 });
   const tagged = [0, 1, 2].map((gateway) => sim.addLeaf({ gateways: [gateway], tags: ['page'] }));
   const others = [0, 1, 2].map((gateway) => sim.addLeaf({ gateways: [gateway], tags: ['other'] }));
@@ -50,28 +50,24 @@ test('a tagged broadcast reaches leaves with the tag, also where neither gateway
   }
 });
 
-test(
-  'direct messages and requests go both ways: member, gateway, leaf of the same and of another gateway',
-  4,
-  (seed) => {
-    const { sim, leaves } = world(seed, { members: 5, gateways: 2, leaves: 4 });
-    const all = sim.running();
-    for (const from of all) {
-      for (const to of all) {
-        if (from === to || (!leaves.includes(from) && !leaves.includes(to))) continue;
-        const asked = sim.request(from, to, `${from}?`);
-        const sent = sim.send(from, to, `${from} to ${to}`);
-        sim.run(200);
-        expect(asked).toMatchObject({ settled: true, value: `${from}?` });
-        expect(sent).toMatchObject({ settled: true });
-        expect(sent.error).toBeUndefined();
-        expect(heard(sim, `${from} to ${to}`)).toEqual([to]);
-      }
+test('messages and requests flow between leaves and all members', 4, (seed) => {
+  const { sim, leaves } = world(seed, { members: 5, gateways: 2, leaves: 4 });
+  const all = sim.running();
+  for (const from of all) {
+    for (const to of all) {
+      if (from === to || (!leaves.includes(from) && !leaves.includes(to))) continue;
+      const asked = sim.request(from, to, `${from}?`);
+      const sent = sim.send(from, to, `${from} to ${to}`);
+      sim.run(200);
+      expect(asked).toMatchObject({ settled: true, value: `${from}?` });
+      expect(sent).toMatchObject({ settled: true });
+      expect(sent.error).toBeUndefined();
+      expect(heard(sim, `${from} to ${to}`)).toEqual([to]);
     }
-  },
-);
+  }
+});
 
-test('who asks a leaf that is gone is told soon, not at its deadline', 3, (seed) => {
+test('a request to a crashed leaf fails before its deadline', 3, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 2, leaves: 2 });
   const [a = 0, b = 0] = leaves;
   sim.crash(a);
@@ -79,7 +75,7 @@ test('who asks a leaf that is gone is told soon, not at its deadline', 3, (seed)
   const asked = [3, 0, b].map((from) => sim.request(from, a, 'anybody?', { timeoutMs: 60_000 }));
   sim.run(500);
   for (const { error } of asked) expect(error?.code).toBe('ERR_UNREACHABLE');
-  // Nor does it wait when the leaf dies with the question.
+  // The same holds when the leaf crashes after it has received the request.
   const c = sim.addLeaf({ gateways: [0], answer: () => undefined });
   until(sim, () => [3, b].every((at) => sim.state(at, c) === 'alive'), 3000);
   const more = [3, b].map((from) => sim.request(from, c, 'anybody?', { timeoutMs: 60_000 }));
@@ -89,7 +85,7 @@ test('who asks a leaf that is gone is told soon, not at its deadline', 3, (seed)
   for (const { error } of more) expect(error?.code).toBe('ERR_UNREACHABLE');
 });
 
-test('what a leaf says while it is on its way to another gateway arrives, and is answered', 4, (seed) => {
+test('delivers what a leaf sends while it changes gateways', 4, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 2, leaves: 2 });
   const leaf = leaves[0] as number;
   sim.setMetadata(leaf, { name: 'Ada' });
@@ -112,7 +108,7 @@ test('what a leaf says while it is on its way to another gateway arrives, and is
   expect(sim.stats(leaf)).toMatchObject({ waiting: 0, requestsPending: 0, requestsSent: 1 });
 });
 
-test('too much is not kept for a gateway that does not come', 1, (seed) => {
+test('a leaf without a gateway queues at most 256 calls', 1, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 1 });
   const leaf = leaves[0] as number;
   sim.crash(0);
@@ -122,11 +118,11 @@ test('too much is not kept for a gateway that does not come', 1, (seed) => {
   expect(sim.stats(leaf)).toMatchObject({ waiting: 256, waitingOverLimit: 44 });
 });
 
-test('a leaf whose clock is an hour off is a member like others from its first word', 3, (seed) => {
+test('a leaf works at once with its clock an hour off', 3, (seed) => {
   for (const clockAheadMs of [3_600_000, -3_600_000]) {
     const { sim } = world(seed, { leaves: 0 });
     const leaf = sim.addLeaf({ gateways: [0, 1], clockAheadMs });
-    // Said before any gateway has shown the time.
+    // Sent before the leaf has the gateway's time.
     sim.broadcast(leaf, 'first');
     until(sim, () => sim.converged(), 3000);
     sim.run(500);
@@ -144,7 +140,7 @@ test('a leaf whose clock is an hour off is a member like others from its first w
   }
 });
 
-test('nothing of a gateway, a leaf or a member grows in a long run of all that can happen', 1, (seed) => {
+test('state does not grow while leaves come and go', 1, (seed) => {
   const { sim, leaves } = world(seed, { members: 4, gateways: 2, leaves: 3 });
   const round = () => {
     for (let i = 0; i < 30; i++) {
@@ -157,7 +153,7 @@ test('nothing of a gateway, a leaf or a member grows in a long run of all that c
       sim.disconnect(leaves[i % 3] as number);
       sim.setMetadata(leaves[0] as number, { i });
     }
-    // Longer than anything of it is remembered.
+    // Longer than any state is kept.
     sim.run(1_000_000);
     return [0, 1, 2, 3, ...leaves].map((at) => {
       const { members, historySize, requestsPending, requestsIncoming, newsWaiting, suspicionsRunning } = sim.stats(at);

@@ -1,4 +1,4 @@
-/** What is said to a leaf that is away: it hears it when it is back, once and in order, or is told of a gap. */
+/** A leaf that reconnects receives the messages that it missed, once and in order, or reports a gap. */
 import { expect } from 'vitest';
 import { Random } from '../../../src/protocol/random.js';
 import type { Outcome, Simulation } from '../../../src/testing/index.js';
@@ -7,23 +7,23 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-/** What a member got, in its order: numbers were said to all, texts to it alone. */
+/** What a member received, in order. Broadcasts are numbers, and direct messages are strings. */
 function heard(sim: Simulation, to: number, type: 'number' | 'string'): unknown[] {
   return sim.deliveries.filter((one) => one.to === to && typeof one.data === type).map(({ data }) => Number(data));
 }
 
-/** What a leaf was told each time that it was back. */
+/** The `resumed` events of a leaf. */
 function resumed(sim: Simulation, leaf: number): { atMs: number; awayMs: number; missedMs: number }[] {
   const told = sim.at(leaf).log.filter(({ message }) => message === 'resumed');
   return told.map(({ fields }) => fields as { atMs: number; awayMs: number; missedMs: number });
 }
 
-/** The gaps that it was told of, 0 for none. */
+/** The `missedMs` of each `resumed` event; 0 means no gap. */
 function gaps(sim: Simulation, leaf: number): number[] {
   return resumed(sim, leaf).map(({ missedMs }) => missedMs);
 }
 
-/** Says numbers to all and to the leaf alone, one of each every 50 ms. */
+/** Sends each number as a broadcast and as a direct message to the leaf, 50 ms apart. */
 function say(sim: Simulation, from: number, leaf: number, numbers: readonly number[]): void {
   for (const i of numbers) {
     sim.broadcast(from, i);
@@ -32,10 +32,10 @@ function say(sim: Simulation, from: number, leaf: number, numbers: readonly numb
   }
 }
 
-/** Says numbers as {@link say} does. @returns a function that finds those that a leaf has neither heard nor was told of as a gap. */
+/** `talk` sends like {@link say}. `unexplained` lists the messages that the leaf neither received nor reported as a gap. */
 function talker(sim: Simulation, from: number, leaf: number) {
   const said: { atMs: number; sent: Outcome }[] = [];
-  /** What is under way when a connection breaks was said before. */
+  /** A message in flight when the connection breaks was sent up to this much earlier. */
   const UNDER_WAY_MS = 500;
   return {
     talk(ms: number) {
@@ -59,7 +59,7 @@ function talker(sim: Simulation, from: number, leaf: number) {
   };
 }
 
-test('over many cuts, with other gateways, a leaf hears everything once and in order', 3, (seed) => {
+test('delivers everything once and in order across many reconnects', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 3 });
   const [leaf = 0] = leaves;
   for (const cut of upTo(10)) {
@@ -73,7 +73,7 @@ test('over many cuts, with other gateways, a leaf hears everything once and in o
   expect(gaps(sim, leaf)).toEqual(Array(10).fill(0));
 });
 
-test('what waited at a gateway that died is a gap, what was said to all is not lost', 3, (seed) => {
+test('replays broadcasts but reports the inbox of a dead gateway lost', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 2 });
   const [leaf = 0] = leaves;
   sim.crash(0);
@@ -86,7 +86,7 @@ test('what waited at a gateway that died is a gap, what was said to all is not l
   expect(later).toBeGreaterThan(0);
 });
 
-test('a gateway that was alone does not know what others had said, and says so', 2, (seed) => {
+test('a gateway reports a gap for broadcasts before it joined', 2, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 1 });
   const [leaf = 0] = leaves;
   const other = sim.addMember();
@@ -102,7 +102,7 @@ test('a gateway that was alone does not know what others had said, and says so',
   expect(gaps(sim, leaf)[0]).toBeGreaterThan(1000);
 });
 
-test('a leaf that was away for longer than resumeMs is told how much is missing', 2, (seed) => {
+test('reports the gap after an absence longer than resumeMs', 2, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 1 }, { resumeMs: 5000 });
   const [leaf = 0] = leaves;
   sim.page(leaf, 'asleep');
@@ -113,7 +113,7 @@ test('a leaf that was away for longer than resumeMs is told how much is missing'
   expect(Math.abs(gapMs - 3000)).toBeLessThan(500);
   for (const type of ['number', 'string'] as const) {
     const [first = 0, ...others] = heard(sim, leaf, type) as number[];
-    // All that was said after the gap.
+    // Everything sent after the gap arrives.
     expect(first * 50).toBeLessThanOrEqual(gapMs + 50);
     expect(others).toEqual(upTo(160, first + 1));
   }
@@ -121,7 +121,7 @@ test('a leaf that was away for longer than resumeMs is told how much is missing'
   expect(all).toEqual([...all].sort((a, b) => a - b));
 });
 
-test('more than may wait for one leaf is a gap, also when it comes back elsewhere', 2, (seed) => {
+test('reports an inbox overflow as a gap at any gateway', 2, (seed) => {
   for (const elsewhere of [false, true]) {
     const { sim, leaves } = world(seed, { members: 4, gateways: elsewhere ? 2 : 1 });
     const [leaf = 0] = leaves;
@@ -136,7 +136,7 @@ test('more than may wait for one leaf is a gap, also when it comes back elsewher
   }
 });
 
-test('who speaks and goes while a leaf is away is heard, and is gone', 2, (seed) => {
+test('replays broadcasts of a sender that has since left', 2, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 1 });
   const [leaf = 0] = leaves;
   sim.page(leaf, 'asleep');
@@ -155,7 +155,7 @@ test('who speaks and goes while a leaf is away is heard, and is gone', 2, (seed)
   ]);
 });
 
-test('what a gateway sends into a connection that holds everything back is heard by way of the next one', 3, (seed) => {
+test('the next gateway replays what a stalled connection swallowed', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 4, gateways: 2 });
   const [leaf = 0] = leaves;
   say(sim, 3, leaf, upTo(10));
@@ -167,7 +167,7 @@ test('what a gateway sends into a connection that holds everything back is heard
   expect(gaps(sim, leaf)).toEqual([0]);
 });
 
-test('what was said before a leaf first came it does not hear when it is back', 2, (seed) => {
+test('does not replay messages from before a leaf joined', 2, (seed) => {
   const { sim } = world(seed, { gateways: 2 });
   say(sim, 3, 2, upTo(20));
   sim.run(1000);
@@ -181,7 +181,7 @@ test('what was said before a leaf first came it does not hear when it is back', 
   expect(gaps(sim, leaf)).toEqual([0]);
 });
 
-test('a page that is back under its id as a new one hears nothing of before, there or elsewhere', 2, (seed) => {
+test('a restarted page gets no messages for its predecessor', 2, (seed) => {
   for (const [ended, gateways, backAt] of [
     ['left', 1, 0],
     ['left', 2, 1],
@@ -198,7 +198,7 @@ test('a page that is back under its id as a new one hears nothing of before, the
     until(sim, () => sim.gatewayOf(leaf) === backAt, 20_000);
     sim.run(2000);
     if (ended === 'left') expect(heard(sim, leaf, 'number')).toEqual([]);
-    // It is none of what waits for its next return.
+    // Nor are the old messages replayed after its next reconnect.
     sim.heal();
     sim.disconnect(leaf);
     say(sim, 3, leaf, upTo(40, 20));
@@ -209,62 +209,54 @@ test('a page that is back under its id as a new one hears nothing of before, the
   }
 });
 
-test(
-  'a leaf that is cut off again before its former gateway has answered is told of the gap from before',
-  2,
-  (seed) => {
-    const { sim, leaves } = world(seed, { members: 5, gateways: 3 });
-    const [leaf = 0] = leaves;
-    const { talk, unexplained } = talker(sim, 4, leaf);
-    sim.run(10_000);
-    sim.page(leaf, 'asleep');
-    talk(2000);
-    sim.crash(0, 'silent');
-    sim.page(leaf, 'visible');
-    until(sim, () => gaps(sim, leaf).length > 0, 20_000);
-    sim.disconnect(leaf);
-    talk(2000);
-    sim.run(20_000);
-    expect(heard(sim, leaf, 'string').length).toBeLessThan(heard(sim, leaf, 'number').length);
-    expect(unexplained()).toEqual([]);
-  },
-);
+test('still reports a gap after a second reconnect mid-transfer', 2, (seed) => {
+  const { sim, leaves } = world(seed, { members: 5, gateways: 3 });
+  const [leaf = 0] = leaves;
+  const { talk, unexplained } = talker(sim, 4, leaf);
+  sim.run(10_000);
+  sim.page(leaf, 'asleep');
+  talk(2000);
+  sim.crash(0, 'silent');
+  sim.page(leaf, 'visible');
+  until(sim, () => gaps(sim, leaf).length > 0, 20_000);
+  sim.disconnect(leaf);
+  talk(2000);
+  sim.run(20_000);
+  expect(heard(sim, leaf, 'string').length).toBeLessThan(heard(sim, leaf, 'number').length);
+  expect(unexplained()).toEqual([]);
+});
 
-test(
-  'whatever happens to it and its gateways, a leaf hears things once, and is told when it may have missed one',
-  3,
-  (seed) => {
-    const { sim, leaves } = world(seed, { members: 5, gateways: 3, leaves: 2 });
-    const [leaf = 0] = leaves;
-    const random = new Random(seed);
-    const { talk, unexplained } = talker(sim, 4, leaf);
-    for (let round = 0; round < 8; round++) {
-      const gateway = random.below(3);
-      const fault = random.below(6);
-      if (fault === 0) sim.crash(gateway, random.below(2) ? 'silent' : 'killed');
-      if (fault === 1) sim.closeGateway(gateway);
-      if (fault === 2) sim.cut(gateway, leaf);
-      if (fault === 3) sim.suspend(gateway, random.below(5000));
-      if (fault === 4) sim.page(leaf, 'asleep');
-      for (let cuts = random.below(4); cuts > 0; cuts--) {
-        sim.disconnect(leaf);
-        talk(random.below(1500));
-      }
-      talk(random.below(6000));
-      if (fault === 0) {
-        sim.restart(gateway);
-        sim.join(gateway, 4);
-      }
-      if (fault === 1) sim.gateway(gateway);
-      if (fault === 4) sim.page(leaf, 'visible');
-      sim.heal();
-      talk(random.below(8000));
+test('under random faults, delivers once or reports a gap', 3, (seed) => {
+  const { sim, leaves } = world(seed, { members: 5, gateways: 3, leaves: 2 });
+  const [leaf = 0] = leaves;
+  const random = new Random(seed);
+  const { talk, unexplained } = talker(sim, 4, leaf);
+  for (let round = 0; round < 8; round++) {
+    const gateway = random.below(3);
+    const fault = random.below(6);
+    if (fault === 0) sim.crash(gateway, random.below(2) ? 'silent' : 'killed');
+    if (fault === 1) sim.closeGateway(gateway);
+    if (fault === 2) sim.cut(gateway, leaf);
+    if (fault === 3) sim.suspend(gateway, random.below(5000));
+    if (fault === 4) sim.page(leaf, 'asleep');
+    for (let cuts = random.below(4); cuts > 0; cuts--) {
+      sim.disconnect(leaf);
+      talk(random.below(1500));
     }
-    sim.run(20_000);
-    expect(unexplained()).toEqual([]);
-    for (const type of ['number', 'string'] as const) {
-      const all = heard(sim, leaf, type);
-      expect(all).toEqual([...new Set(all)]);
+    talk(random.below(6000));
+    if (fault === 0) {
+      sim.restart(gateway);
+      sim.join(gateway, 4);
     }
-  },
-);
+    if (fault === 1) sim.gateway(gateway);
+    if (fault === 4) sim.page(leaf, 'visible');
+    sim.heal();
+    talk(random.below(8000));
+  }
+  sim.run(20_000);
+  expect(unexplained()).toEqual([]);
+  for (const type of ['number', 'string'] as const) {
+    const all = heard(sim, leaf, type);
+    expect(all).toEqual([...new Set(all)]);
+  }
+});
