@@ -1,9 +1,9 @@
 /** Measures for how long a leaf may have missed messages. All times are monotonic milliseconds. */
 import type { Hlc } from '../../base/hlc.js';
 
-/** After so long at a gateway the leaf has everything that waited at the former one. Source: `gateway-rules.ts` waits for 5 s. */
+/** After this long at a gateway, the leaf has its inbox from the former one. Source: `inbox-transfer.ts` waits for 5 s. */
 const COMPLETE_MS = 6000;
-/** A ping that seems to be later than this comes from a gateway whose clock was set back. Source: gateways repeat nothing older. */
+/** A ping that seems later than this comes from a gateway whose clock was set back. Source: gateways replay nothing older. */
 const LATE_MAX_MS = 60_000;
 
 /** A transfer has ended when it has made no progress for this long. Source: above the deadline of a ping. */
@@ -13,16 +13,16 @@ export class Absence {
   /** When the latest run of long transfers began, and when it last advanced. */
   #transferMs = 0;
   #progressMs = Number.NEGATIVE_INFINITY;
-  /** Until this time the leaf has every message, or the application was told of the gap. */
+  /** The leaf has every message up to this time, or has reported the gap to the application. */
   #completeMs = 0;
-  /** When the present gateway admitted the leaf, and how long that took. */
+  /** When the current gateway admitted the leaf, and how long that took. */
   #attachedMs = 0;
   #tookMs = 0;
-  /** When the latest packet came that cannot have waited while the leaf stood still. */
+  /** When the latest packet arrived that cannot have been buffered during a pause. */
   #heardMs = 0;
-  /** When the gateway sent its latest ping. What it sent later may still wait in front of a slow link. */
+  /** When the gateway sent its latest ping. Later packets may still be queued on a slow link. */
   #pingedMs = 0;
-  /** The part of the absence whose messages may be lost, as the gateway's welcome says. */
+  /** The part of the absence whose messages may be lost, from the gateway's welcome. */
   gapMs = 0;
 
   constructor(private readonly hlc: Pick<Hlc, 'epochMs' | 'set'>) {}
@@ -41,12 +41,12 @@ export class Absence {
     return nowMs - this.#progressMs > TRANSFER_ENDS_MS ? 0 : nowMs - Math.max(this.#transferMs, this.#pingedMs);
   }
 
-  /** For how long the leaf may have missed messages, as the next gateway is told. Never 0. */
+  /** For how long the leaf may have missed messages, for the attach request. Never 0, which would mean a new leaf. */
   awayMs(nowMs: number): number {
     return Math.ceil(nowMs - this.#completeMs + 1);
   }
 
-  /** A gateway has admitted the leaf. @param isNew - the first one. */
+  /** Records that a gateway has admitted the leaf. @param isNew - it is the leaf's first gateway. */
   attached(nowMs: number, tookMs: number, isNew: boolean): void {
     this.#attachedMs = this.#pingedMs = nowMs;
     this.#tookMs = tookMs;
@@ -54,8 +54,8 @@ export class Absence {
   }
 
   /**
-   * The gateway has pinged the leaf. The leaf's clock follows the fastest pings: a ping that shows an earlier time has waited.
-   * @param shownMs - the gateway's time, in milliseconds modulo 2^32; 0 when it does not show it.
+   * Records a ping from the gateway. The leaf's clock follows the fastest pings, so a ping with an earlier time was delayed.
+   * @param shownMs - the gateway's time, in milliseconds modulo 2^32, or 0 if the ping carries none.
    */
   pinged(nowMs: number, shownMs: number): void {
     const { hlc } = this;
@@ -65,20 +65,20 @@ export class Absence {
     if (!isLate) hlc.set(hlc.epochMs - lateMs, nowMs);
   }
 
-  /** The leaf loses or leaves its gateway. All that it has heard was sent before the gateway's next ping. */
+  /** Starts an absence. Everything that the leaf has received was sent before the gateway's next ping. */
   begin(pingIntervalMs: number): void {
     if (this.#heardMs - this.#attachedMs > COMPLETE_MS) {
       this.#completeMs = Math.min(this.#heardMs, this.#pingedMs + pingIntervalMs);
     }
   }
 
-  /** What the application is told when the leaf is back. */
+  /** The fields of the `resumed` event. */
   told(nowMs: number): { awayMs: number; missedMs: number } {
     const awayMs = nowMs - this.#completeMs;
     return { awayMs, missedMs: Math.min(awayMs, this.gapMs && this.gapMs + this.#tookMs) };
   }
 
-  /** The monotonic clock may stand still while the machine sleeps: everything before was longer ago. */
+  /** Moves the recorded times back after the machine has slept, because the monotonic clock may stop during sleep. */
   slept(ms: number): void {
     this.#attachedMs -= ms;
     this.#completeMs -= ms;

@@ -1,4 +1,4 @@
-/** A leaf's table of members. The gateway tells the leaf about all others. */
+/** A leaf's member table, which mirrors what its gateway sends. */
 
 import type { MemberId } from '../../base/member-id.js';
 import type { MemberRecord, MemberState, NativePacket, News } from '../../wire/packet.js';
@@ -14,7 +14,7 @@ interface TableContext extends Pick<Context, 'drop'> {
 
 export class LeafTable {
   readonly #rows = new Map<MemberId, MemberRecord>();
-  /** The members in the view that the gateway is sending. */
+  /** The ids received so far of the member list that the gateway is sending. */
   readonly view = new Set<MemberId>();
 
   constructor(
@@ -38,13 +38,13 @@ export class LeafTable {
 
   heard(): void {}
 
-  /** The fingerprint and the number of all others, as a full member's table makes them: the gateway compares the two. */
+  /** The fingerprint and count of the other members, computed as a full member does, so that the gateway can compare them. */
   digest(): { fingerprint: number; members: number } {
     const others = [...this.#rows.values()].filter((row) => row !== this.self && isActive(row));
     return { fingerprint: others.reduce((all, row) => all ^ hash(row), 0) >>> 0, members: others.length };
   }
 
-  /** Takes what the gateway says about a member. Of itself the leaf knows everything but the incarnation. */
+  /** Applies a record from the gateway. From its own record the leaf takes only the incarnation. */
   take(record: MemberRecord): void {
     const { core, self } = this;
     const known = this.#rows.get(record.id);
@@ -65,7 +65,7 @@ export class LeafTable {
     if (hasChanged) core.emit({ type: 'change', change: { kind: 'metadata', row } });
   }
 
-  /** Takes a part of the view of all members. A whole view has everybody who is still a member. */
+  /** Applies one packet of the member list. At the end of a `whole` list, members that were not in it are removed. */
   takeView({ records, last, whole }: Extract<NativePacket, { type: 'state' }>): void {
     for (const record of records) {
       this.take(record);
@@ -76,7 +76,7 @@ export class LeafTable {
     this.view.clear();
   }
 
-  /** Takes a piece of news. Gateways send no partial changes. */
+  /** Applies a membership update. Gateways send no partial changes. */
   hear(news: News): void {
     if (news.kind === 'record') this.take(news.record);
     if (news.kind !== 'state') return;
@@ -92,7 +92,7 @@ export class LeafTable {
     this.core.requests.changed(row);
   }
 
-  /** The gateway has given the leaf another id. A member that had it before was the leaf itself. */
+  /** Adopts the id that the gateway has assigned. An existing row with that id describes this same leaf, and is removed. */
   rename(id: MemberId): void {
     this.remove(id);
     this.#rows.delete(this.self.id);

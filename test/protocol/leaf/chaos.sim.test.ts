@@ -1,6 +1,6 @@
 /**
- * Whatever happens to gateways and to leaves' connections, at random: a leaf that is up and can reach a gateway that is up
- * is never dead in anybody's view, everybody has one row for it, and in the end all see the same.
+ * Random faults of gateways and leaf connections. No member ever declares a running leaf dead while it can reach a
+ * running gateway, every member has one row for it, and all member lists converge.
  */
 import { expect } from 'vitest';
 import { Random } from '../../../src/protocol/random.js';
@@ -14,7 +14,7 @@ const GATEWAYS = 3;
 const MEMBERS = 6;
 const LEAVES = 6;
 
-/** Something bad that ends by itself, and what ends it. */
+/** Starts a temporary fault, and returns the function that ends it. */
 type Fault = (sim: Simulation, random: Random, leaves: readonly number[]) => () => void;
 
 const nothing = () => {};
@@ -24,14 +24,14 @@ const rejoin = (sim: Simulation, gateway: number) => {
   sim.join(gateway, MEMBERS - 1);
 };
 
-/** Stands still for a while. What it knew of its leaves it knows when it goes on. */
+/** Pauses a gateway. It resumes with stale state about its leaves. */
 const pause: Fault = (sim, random) => {
   const gateway = random.below(GATEWAYS);
   sim.suspend(gateway, 500 + random.below(10_000));
   return nothing;
 };
 
-/** One at a time: some gateway is always well. */
+/** Applied one at a time, so that some gateway is always healthy. */
 const GATEWAY_FAULTS: readonly Fault[] = [
   (sim, random) => {
     const gateway = random.below(GATEWAYS);
@@ -60,7 +60,7 @@ const GATEWAY_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** As many as there are. */
+/** Several of these may overlap. */
 const LEAF_FAULTS: readonly Fault[] = [
   (sim, random, leaves) => {
     sim.disconnect(oneOf(random, leaves));
@@ -86,14 +86,14 @@ const LEAF_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** Others take a page that sleeps for dead when its gateway goes, as it shows up nowhere else. So it sleeps only while none goes. */
+/** A sleeping page cannot move, so it is declared dead if its gateway goes. This fault is only combined with `pause`. */
 const sleep: Fault = (sim, random, leaves) => {
   const leaf = oneOf(random, leaves);
   sim.page(leaf, 'asleep');
   return () => sim.page(leaf, 'visible');
 };
 
-test('leaves and gateways in trouble', 8, (seed) => {
+test('no leaf is declared dead under random faults', 8, (seed) => {
   const { sim, leaves } = world(seed, { members: MEMBERS, gateways: GATEWAYS, leaves: LEAVES });
   const random = new Random(seed);
   sim.network.change({ jitterMs: 20, loss: 0.02 });

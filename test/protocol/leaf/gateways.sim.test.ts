@@ -1,4 +1,4 @@
-/** Gateways come and go; a leaf finds another, and nobody ever takes it for dead. */
+/** When its gateway fails or closes, a leaf moves to another one and is never declared dead. */
 import { expect } from 'vitest';
 import { createSimulation } from '../../../src/testing/index.js';
 import { activeView, far, seen, until, world } from '../../support/sim/cluster.js';
@@ -6,7 +6,7 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-test('when its gateway dies a leaf goes to another; nobody sees it dead, and nobody sees it twice', 5, (seed) => {
+test('a leaf survives the death of its gateway without duplicates', 5, (seed) => {
   for (const how of ['killed', 'silent'] as const) {
     const { sim, leaves } = world(seed, { members: 6, gateways: 3, leaves: 6 });
     sim.run(5000 + seed * 333);
@@ -23,16 +23,16 @@ test('when its gateway dies a leaf goes to another; nobody sees it dead, and nob
   }
 });
 
-test('a leaf whose gateway died and that does not come back is dead everywhere, in time', 3, (seed) => {
+test('leaves of a dead gateway are declared dead unless they reattach', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 6, gateways: 1, leaves: 2 });
   sim.crash(0, 'silent');
-  // A gateway's death is concluded first, then that of its leaves.
+  // The gateway is declared dead first, then its leaves.
   until(sim, () => sim.running().every((i) => i >= 6 || leaves.every((leaf) => sim.state(i, leaf) === 'dead')), 60_000);
   sim.run(60_000);
   for (const member of [1, 2, 3, 4, 5]) expect(activeView(sim, member)).toEqual(activeView(sim, 1));
 });
 
-test('a gateway that stood still when a leaf tried it does not take it from the next one', 3, (seed) => {
+test('a paused gateway does not reclaim a leaf that tried it', 3, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 3 });
   const [leaf = 0] = leaves;
   sim.run(70_000);
@@ -41,12 +41,12 @@ test('a gateway that stood still when a leaf tried it does not take it from the 
   until(sim, () => sim.gatewayOf(leaf) === 2, 5000);
   const sinceMs = sim.nowMs + 500;
   sim.run(20_000);
-  // It hears late itself where the leaf has gone.
+  // The paused gateway itself learns late where the leaf has gone.
   expect(seen(sim, leaf, sinceMs).filter((what) => !what.startsWith('1 '))).toEqual([]);
   expect([sim.gatewayOf(leaf), sim.stats(leaf).attached]).toEqual([2, 2]);
 });
 
-test('a gateway that leaves sends its leaves elsewhere at once', 5, (seed) => {
+test('leaves move at once when their gateway leaves the cluster', 5, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 2, leaves: 4 });
   const leftMs = sim.nowMs;
   sim.leave(0);
@@ -58,7 +58,7 @@ test('a gateway that leaves sends its leaves elsewhere at once', 5, (seed) => {
   }
 });
 
-test('a gateway that is closed sends its leaves elsewhere; the member goes on', 3, (seed) => {
+test('closing a gateway moves its leaves and keeps its member', 3, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 2, leaves: 3 });
   const gone = sim.addLeaf({ gateways: [0] });
   until(sim, () => sim.converged(), 3000);
@@ -67,39 +67,35 @@ test('a gateway that is closed sends its leaves elsewhere; the member goes on', 
   until(sim, () => sim.converged(left) && leaves.every((leaf) => sim.gatewayOf(leaf) === 1), 3000);
   until(sim, () => left.every((i) => sim.state(i, gone) === 'dead'), 60_000);
   expect(sim.state(3, 0)).toBe('alive');
-  // And may be a gateway again.
+  // The member can open a gateway again.
   sim.gateway(0);
   until(sim, () => sim.converged() && sim.gatewayOf(gone) === 0, 30_000);
   sim.run(60_000);
   expect(sim.converged()).toBe(true);
 });
 
-test(
-  'a gateway that restarts with the same id knows nothing of its leaves; those that are back are well, the others dead',
-  5,
-  (seed) => {
-    const { sim, leaves } = world(seed, { members: 5, gateways: 1, leaves: 3 });
-    const lost = leaves[2] as number;
-    sim.run(3000);
-    sim.crash(lost, 'silent');
-    sim.restart(0);
-    sim.join(0, 1);
-    const left = [0, 1, 2, 3, 4, ...leaves.slice(0, 2)];
-    until(sim, () => sim.converged(left), 10_000);
-    until(sim, () => left.every((i) => ['dead', 'unknown'].includes(sim.state(i, lost))), 90_000);
-    sim.run(30_000);
-    for (const member of left) expect(activeView(sim, member)).toEqual(activeView(sim, 1));
-    const digests = sim.stats(1).digestsDiffered;
-    sim.run(200_000);
-    // They agree, and need not exchange tables any more.
-    expect(sim.stats(1).digestsDiffered).toBe(digests);
-    for (const leaf of leaves.slice(0, 2)) {
-      expect(seen(sim, leaf).filter((what) => what.endsWith('dead'))).toEqual([]);
-    }
-  },
-);
+test('after a gateway restart, only leaves that reconnect stay alive', 5, (seed) => {
+  const { sim, leaves } = world(seed, { members: 5, gateways: 1, leaves: 3 });
+  const lost = leaves[2] as number;
+  sim.run(3000);
+  sim.crash(lost, 'silent');
+  sim.restart(0);
+  sim.join(0, 1);
+  const left = [0, 1, 2, 3, 4, ...leaves.slice(0, 2)];
+  until(sim, () => sim.converged(left), 10_000);
+  until(sim, () => left.every((i) => ['dead', 'unknown'].includes(sim.state(i, lost))), 90_000);
+  sim.run(30_000);
+  for (const member of left) expect(activeView(sim, member)).toEqual(activeView(sim, 1));
+  const digests = sim.stats(1).digestsDiffered;
+  sim.run(200_000);
+  // The tables agree, so no further exchange is needed.
+  expect(sim.stats(1).digestsDiffered).toBe(digests);
+  for (const leaf of leaves.slice(0, 2)) {
+    expect(seen(sim, leaf).filter((what) => what.endsWith('dead'))).toEqual([]);
+  }
+});
 
-test('a leaf moves between partitioned gateways; healed, everybody sees it once and at the right one', 5, (seed) => {
+test('members converge after a leaf moves across a partition', 5, (seed) => {
   const { sim, leaves } = world(seed, { members: 6, gateways: 2, leaves: 1 });
   const leaf = leaves[0] as number;
   const halves = [
@@ -123,7 +119,7 @@ test('a leaf moves between partitioned gateways; healed, everybody sees it once 
   expect(there.filter((what) => what.endsWith('dead'))).toEqual([]);
 });
 
-test('leaves on both sides of a partition are never dead where they are connected', 4, (seed) => {
+test('leaves stay alive on their own side of a partition', 4, (seed) => {
   const { sim, leaves } = world(seed, { members: 6, gateways: 2, leaves: 4 });
   const [a, b] = [
     [0, 2, 3, ...leaves.filter((leaf) => sim.gatewayOf(leaf) === 0)],
@@ -143,11 +139,11 @@ test('leaves on both sides of a partition are never dead where they are connecte
   }
 });
 
-test('a leaf comes to gateways that are 3 s of round trip away, and stays there', 2, (seed) => {
+test('a leaf stays attached over a 3 s round trip', 2, (seed) => {
   const { sim } = world(seed, { gateways: 2, leaves: 0 });
   const leaf = sim.addLeaf({ gateways: [0, 1] });
   for (const times of [1, 2]) {
-    // TCP, TLS and the WebSocket take 9 s, which are a third of a round trip here, and the answer 3 s.
+    // Connecting takes 12 s: 9 s for TCP, TLS and the WebSocket, and 3 s for the welcome. The simulated delay stands for both.
     far(sim, leaf, [0, 1], 4000);
     until(sim, () => sim.stats(leaf).attached === times, 45_000);
     far(sim, leaf, [0, 1], 1500);
@@ -157,7 +153,7 @@ test('a leaf comes to gateways that are 3 s of round trip away, and stays there'
       if (i % 10 < 5) sim.broadcast(leaf, i);
       sim.run(1000);
     }
-    // It hears late itself where the leaf has gone.
+    // Gateway 1 itself learns late where the leaf has gone.
     expect(seen(sim, leaf, sinceMs).filter((what) => !what.startsWith('1 '))).toEqual([]);
     expect(sim.converged()).toBe(true);
     expect(sim.deliveries.filter(({ to }) => to === 3)).toHaveLength(15 * times);
@@ -166,7 +162,7 @@ test('a leaf comes to gateways that are 3 s of round trip away, and stays there'
   }
 });
 
-test('a leaf that comes back to an unchanged cluster is not told everything again', 2, (seed) => {
+test('an unchanged member list is not resent after a reconnect', 2, (seed) => {
   const sim = createSimulation({ seed, members: 3 });
   sim.setMetadata(2, { text: 'x'.repeat(20_000) });
   sim.gateway(0);
@@ -181,7 +177,7 @@ test('a leaf that comes back to an unchanged cluster is not told everything agai
   expect(sim.traffic(0).reliableBytes - before).toBeLessThan(2000);
 });
 
-test('two leaves with one id do not drive each other away for ever', 3, (seed) => {
+test('two leaves with one id rarely displace each other', 3, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 2 });
   sim.addLeaf({ gateways: [1, 0], id: sim.id(leaves[0] as number) });
   sim.run(300_000);
@@ -189,7 +185,7 @@ test('two leaves with one id do not drive each other away for ever', 3, (seed) =
   expect(sim.stats(1).leavesAttached ?? 0).toBeLessThan(20);
 });
 
-test('gateways to which two pages with one id have come do not contradict each other all the time', 2, (seed) => {
+test('gateways rarely refute each other over a duplicate id', 2, (seed) => {
   const { sim, leaves } = world(seed);
   const [leaf = 0] = leaves;
   sim.addLeaf({ gateways: [1, 0], id: sim.id(leaf) });
@@ -204,7 +200,7 @@ test('gateways to which two pages with one id have come do not contradict each o
   expect(moves).toBeLessThan(12);
 });
 
-test('gateways whose clocks differ do not fight over a leaf that moves', 4, (seed) => {
+test('gateways with different clocks agree on a moved leaf', 4, (seed) => {
   for (const aheadMs of [500, 20_000]) {
     const sim = createSimulation({ seed, members: 2 });
     const fast = sim.addMember({ clockAheadMs: aheadMs });
@@ -213,7 +209,7 @@ test('gateways whose clocks differ do not fight over a leaf that moves', 4, (see
     sim.joinAll();
     const leaf = sim.addLeaf({ gateways: [fast, 0] });
     until(sim, () => sim.converged() && sim.gatewayOf(leaf) === fast, 10_000);
-    // The news of its move from the fast clock to the slow one cannot have arrived.
+    // Keeps the updates of the gateway with the fast clock from reaching the slow one.
     sim.cut(0, fast);
     sim.cut(1, fast);
     sim.setMetadata(leaf, { n: 1 });
@@ -229,13 +225,13 @@ test('gateways whose clocks differ do not fight over a leaf that moves', 4, (see
   }
 });
 
-test('a gateway that leaves cannot reach any more does not claim them back from the next one', 8, (seed) => {
-  // With the first of these a leaf was sent away from both gateways.
+test('an unreachable gateway does not reclaim leaves that moved', 8, (seed) => {
+  // With the first of these seeds, both gateways once dropped the same leaf.
   const { sim, leaves } = world(seed + 9, { members: 4, gateways: 3, leaves: 6 });
   sim.network.change({ delayMs: (random) => 10 + random.unit() * 40 });
   const away = leaves.filter((leaf) => sim.gatewayOf(leaf) === 0);
   for (const leaf of away) sim.cut(leaf, 0);
-  // Who has something to say notices the silence at once.
+  // A leaf that is sending notices the silence at once.
   for (let i = 0; i < 100; i++) {
     for (const leaf of away) sim.send(leaf, 3, 'hello');
     sim.run(100);
@@ -247,7 +243,7 @@ test('a gateway that leaves cannot reach any more does not claim them back from 
   }
 });
 
-test('a far leaf leaves a gateway that falls silent as soon as it is there', 1, (seed) => {
+test('a distant leaf replaces a gateway silent right after attaching', 1, (seed) => {
   const { sim, leaves } = world(seed);
   const [leaf = 0] = leaves;
   far(sim, leaf, [0, 1], 1500);

@@ -1,4 +1,4 @@
-/** What a page has said when its gateway goes, or when it goes itself: nothing is lost without a word, and nothing is done that nobody waits for. */
+/** A leaf's queued calls when it or its gateway goes away: every loss is reported, and failed requests never run later. */
 import { expect, test } from 'vitest';
 import { createGateway, type Gateway, type LeafLimits } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
@@ -8,14 +8,14 @@ import type { PairSocket } from '../../support/socket-pair.js';
 const chat = defineMessage<number>(129);
 const buy = defineRequest<string, boolean>(130);
 
-/** How a call ended. */
+/** Resolves to `done`, or to the call's error code. */
 const end = (call: Promise<unknown>) =>
   call.then(
     () => 'done',
     (error) => error.code,
   );
 
-/** A leaf, and its end of the socket to the gateway of a member. */
+/** Connects a leaf to a new gateway on `member`, and returns it with its end of the socket. */
 async function pageOf(h: Harness, member: Cluster, limits: Partial<LeafLimits> = {}) {
   const gateway = await createGateway(member, { url: 'wss://a/', limits });
   let socket: PairSocket | undefined;
@@ -29,7 +29,7 @@ async function pageOf(h: Harness, member: Cluster, limits: Partial<LeafLimits> =
   return { leaf, socket: socket as unknown as PairSocket };
 }
 
-test('who has another id at its next gateway learns what was not passed on', async () => {
+test('unconfirmed calls fail when the next gateway assigns another id', async () => {
   const h = new Harness();
   const [a, b, c] = await h.members(3);
   let given = 0;
@@ -46,7 +46,7 @@ test('who has another id at its next gateway learns what was not passed on', asy
   expect(given).toBe(2);
 });
 
-test('a request that has failed is not put to anybody later, at the next gateway', async () => {
+test('a failed request is not resent to the next gateway', async () => {
   const h = new Harness();
   const [a, b, c] = await h.members(3);
   const first = await createGateway(a as never, { url: 'wss://a/' });
@@ -65,13 +65,13 @@ test('a request that has failed is not put to anybody later, at the next gateway
   expect(bought).toEqual([]);
 });
 
-test('a page that leaves has said all that it was told to', async () => {
+test('a leaf sends its whole queue when it leaves', async () => {
   const [h, a, b] = await pair();
   const leaf = await h.leafAt(a);
   await h.clock.advance(1000);
   const heard: number[] = [];
   b.on(chat, ({ data }) => void heard.push(data));
-  // More than a gateway lets it say in a second.
+  // More than the gateway's rate limit allows in a second.
   const all = Array.from({ length: 300 }, (_, i) => i);
   const calls = all.map((i) => end(leaf.broadcast(chat, i)));
   await h.within(leaf.leave(), 5000);
@@ -80,7 +80,7 @@ test('a page that leaves has said all that it was told to', async () => {
   expect(new Set(await Promise.all(calls))).toEqual(new Set(['done']));
 });
 
-test('a page whose browser loses all but the first frame of what it says at its end has left', async () => {
+test('a leaf leaves gracefully if only its first frame arrives', async () => {
   const [h, a, b] = await pair();
   const { leaf, socket } = await pageOf(h, a);
   for (let i = 0; i < 300; i++) leaf.broadcast(chat, i).catch(() => {});
@@ -98,7 +98,7 @@ test('a page whose browser loses all but the first frame of what it says at its 
   expect(states).toEqual(['leaving']);
 });
 
-test('a page that leaves by a slow link is heard to its end', async () => {
+test('a leaf flushes its queue over a slow link when leaving', async () => {
   const [h, a, b] = await pair();
   const { leaf, socket } = await pageOf(h, a, { messagesPerS: 20 });
   const heard: number[] = [];
@@ -111,7 +111,7 @@ test('a page that leaves by a slow link is heard to its end', async () => {
   };
   socket.send = (data) => queue(() => send(data));
   socket.close = (code, reason) => queue(() => close(code, reason));
-  // As a browser's, which sends what it has been given.
+  // Like a browser's socket, it still sends what is buffered.
   socket.terminate = () => {};
   const all = Array.from({ length: 60 }, (_, i) => i);
   for (const i of all) leaf.broadcast(chat, i).catch(() => {});
@@ -121,7 +121,7 @@ test('a page that leaves by a slow link is heard to its end', async () => {
   expect(heard).toEqual(all);
 });
 
-test('a message to a member that has crashed is refused to the page that sent it', async () => {
+test('a message to a crashed member fails as unreachable', async () => {
   const h = new Harness();
   const [a, , c] = (await h.members(3)) as [Cluster, Cluster, Cluster];
   const leaf = await h.leafAt(a);
@@ -131,7 +131,7 @@ test('a message to a member that has crashed is refused to the page that sent it
   expect(await h.within(Promise.all(calls), 10_000)).toEqual(['ERR_UNREACHABLE', 'done']);
 });
 
-test('what comes to nothing in the page itself does not keep back that the next message has arrived', async () => {
+test('calls that fail locally do not block later confirmations', async () => {
   const h = new Harness();
   const [a] = (await h.members(3)) as [Cluster];
   const leaf = await h.leafAt(a);

@@ -1,4 +1,4 @@
-/** Pages are hidden, frozen and put away, machines sleep: who is silent for such a reason is not taken for dead too soon. */
+/** A leaf is not declared dead too early when its page is hidden, frozen or cached, or its machine sleeps. */
 import { expect } from 'vitest';
 import { Random } from '../../../src/protocol/random.js';
 import { activeView, PING_MS, seen, until, world } from '../../support/sim/cluster.js';
@@ -9,18 +9,18 @@ const test = seeded();
 /** A frozen page is not suspected before this long after its last sign of life. */
 const FROZEN_MS = 70_000;
 
-test('a hidden page whose code runs now and then is never suspected', 3, (seed) => {
+test('a hidden page with throttled timers is never suspected', 3, (seed) => {
   const { sim, leaves } = world(seed);
   const leaf = leaves[0] as number;
   sim.page(leaf, 'hidden');
-  // What arrives is handled at once, but its timers fire once a minute.
+  // Packets are handled at once, but timers fire once a minute.
   sim.slow(leaf, 60_000);
   sim.run(1_800_000);
   expect(seen(sim, leaf).filter((what) => !what.endsWith('alive'))).toEqual([]);
   expect(sim.stats(leaf).attached).toBe(1);
 });
 
-test('a frozen page is not suspected before 70 s, nor dead when it wakes soon after', 4, (seed) => {
+test('a frozen page is not suspected for 70 s, and recovers', 4, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 2 });
   const leaf = leaves[0] as number;
   sim.run(seed * 1700);
@@ -36,7 +36,7 @@ test('a frozen page is not suspected before 70 s, nor dead when it wakes soon af
   expect(seen(sim, leaf, frozenMs).filter((what) => what.endsWith('dead'))).toEqual([]);
 });
 
-test('a page that stays frozen is dead in the end, and current within 2 s of waking', 4, (seed) => {
+test('a page declared dead catches up within 2 s of waking', 4, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 2, leaves: 2 });
   const leaf = leaves[0] as number;
   sim.page(leaf, 'hidden');
@@ -44,7 +44,7 @@ test('a page that stays frozen is dead in the end, and current within 2 s of wak
   sim.suspend(leaf, 600_000);
   sim.run(FROZEN_MS + 20_000);
   expect(sim.state(4, leaf)).toBe('dead');
-  // Much happens meanwhile.
+  // The cluster changes meanwhile.
   sim.crash(3);
   sim.setMetadata(4, { n: 1 });
   const late = sim.addMember();
@@ -59,13 +59,13 @@ test('a page that stays frozen is dead in the end, and current within 2 s of wak
   for (const member of sim.running()) expect(activeView(sim, member)).toEqual(activeView(sim, 4));
 });
 
-test('a laptop that wakes is current within 2 s, whatever its connection still pretends', 4, (seed) => {
+test('a waking laptop replaces a dead connection within 2 s', 4, (seed) => {
   for (const sleepMs of [12_000, 30_000, 300_000]) {
     const { sim, leaves } = world(seed, { members: 5, gateways: 2 });
     const leaf = leaves[0] as number;
     sim.run(seed * 1234);
     sim.suspend(leaf, sleepMs);
-    // Its gateway goes without a word while it sleeps: nothing tells the leaf that its connection is none.
+    // The gateway crashes silently meanwhile, so the connection still looks open to the leaf.
     sim.run(sleepMs / 3);
     sim.crash(0, 'silent');
     sim.run((2 * sleepMs) / 3);
@@ -74,7 +74,7 @@ test('a laptop that wakes is current within 2 s, whatever its connection still p
   }
 });
 
-test('a page in the back-forward cache holds no connection, and is a member again when it is shown', 4, (seed) => {
+test('a page in the back-forward cache disconnects until shown', 4, (seed) => {
   const { sim, leaves } = world(seed);
   const leaf = leaves[0] as number;
   sim.page(leaf, 'asleep');
@@ -89,7 +89,7 @@ test('a page in the back-forward cache holds no connection, and is a member agai
   expect(seen(sim, leaf, shownMs).filter((what) => !what.endsWith('alive'))).toEqual([]);
 });
 
-test('a gateway that stood still takes none of its leaves for dead', 4, (seed) => {
+test('a paused gateway declares none of its leaves dead', 4, (seed) => {
   for (const stillMs of [8000, 15_000]) {
     const { sim, leaves } = world(seed, { members: 6, gateways: 1, leaves: 4 });
     sim.run(2000);
@@ -98,13 +98,13 @@ test('a gateway that stood still takes none of its leaves for dead', 4, (seed) =
     const dead = sim.events.filter(
       ({ about, state, at }) => leaves.includes(about) && state === 'dead' && at !== about,
     );
-    // Whoever has given it up may have given up its leaves with it; the gateway itself may not.
+    // Members that declared the gateway dead may do the same to its leaves, but the gateway itself must not.
     expect(dead.filter(({ at }) => at === 0)).toEqual([]);
     expect(sim.converged()).toBe(true);
   }
 });
 
-test('a leaf whose network comes and goes is the same member all along', 3, (seed) => {
+test('a leaf keeps its identity on a flapping network', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 4, gateways: 2 });
   const leaf = leaves[0] as number;
   for (let i = 0; i < 6; i++) {
@@ -117,24 +117,20 @@ test('a leaf whose network comes and goes is the same member all along', 3, (see
   for (const member of sim.running()) expect(sim.view(member)).toHaveLength(5);
 });
 
-test(
-  'a leaf that hears others until its connection holds everything back is elsewhere before it is taken for dead',
-  3,
-  (seed) => {
-    const { sim, leaves } = world(seed, { gateways: 2 });
-    const [leaf = 0] = leaves;
-    for (let left = 10_000 + new Random(seed).below(PING_MS); left > 0; left -= 100) {
-      sim.broadcast(3, 'news');
-      sim.run(100);
-    }
-    sim.cut(leaf, 0);
-    sim.run(15_000);
-    expect(sim.gatewayOf(leaf)).toBe(1);
-    expect(seen(sim, leaf).filter((what) => what.endsWith('dead'))).toEqual([]);
-  },
-);
+test('a leaf abandons a stalled connection before it is declared dead', 3, (seed) => {
+  const { sim, leaves } = world(seed, { gateways: 2 });
+  const [leaf = 0] = leaves;
+  for (let left = 10_000 + new Random(seed).below(PING_MS); left > 0; left -= 100) {
+    sim.broadcast(3, 'news');
+    sim.run(100);
+  }
+  sim.cut(leaf, 0);
+  sim.run(15_000);
+  expect(sim.gatewayOf(leaf)).toBe(1);
+  expect(seen(sim, leaf).filter((what) => what.endsWith('dead'))).toEqual([]);
+});
 
-test('metadata that a gateway finds when it goes on do not bring back a leaf that went elsewhere', 3, (seed) => {
+test('a paused gateway does not reclaim a leaf from stale metadata', 3, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 2 });
   const [leaf = 0] = leaves;
   sim.run(5000);
@@ -144,11 +140,11 @@ test('metadata that a gateway finds when it goes on do not bring back a leaf tha
   const backMs = sim.nowMs + 100;
   sim.run(60_000);
   expect(sim.gatewayOf(leaf)).toBe(1);
-  // Its former gateway only sees that its connection has ended.
+  // The former gateway is excluded: it only sees that the connection has closed.
   expect(seen(sim, leaf, backMs).filter((what) => /^[^0] (suspect|dead)/.test(what))).toEqual([]);
 });
 
-test('a page that sleeps is not taken for dead because its gateway stood still', 3, (seed) => {
+test('a sleeping page survives a pause of its gateway', 3, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 1 });
   const [leaf = 0] = leaves;
   sim.page(leaf, 'asleep');
@@ -158,9 +154,9 @@ test('a page that sleeps is not taken for dead because its gateway stood still',
   expect(seen(sim, leaf).filter((what) => what.endsWith('dead'))).toEqual([]);
 });
 
-test('a gateway that lets a leaf in too late does not take it from the one where it is', 3, (seed) => {
+test('a late attach does not reclaim a leaf that moved', 3, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 2, leaves: 2 });
-  // It is at the second one, and tries the first one next.
+  // This leaf is at the second gateway, and tries the first one next.
   const [, leaf = 0] = leaves;
   const random = new Random(seed);
   sim.run(7000);

@@ -1,4 +1,4 @@
-/** What a leaf says and its gateway loses: it is said again elsewhere, heard once, and its sender learns how it ended. */
+/** A leaf resends what its gateway lost. Each message is delivered once, and the sender learns the outcome. */
 import { expect } from 'vitest';
 import type { Simulation } from '../../../src/testing/index.js';
 import { until, world } from '../../support/sim/cluster.js';
@@ -6,14 +6,14 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-/** The numbers that a member got, in their order. */
+/** The numbers that a member received, in order. */
 function numbers(sim: Simulation, to: number): number[] {
   return sim.deliveries
     .filter((one) => one.to === to && typeof one.data === 'number')
     .map(({ data }) => data as number);
 }
 
-test('what a leaf says is heard once, however often its connection ends', 3, (seed) => {
+test('messages from a leaf arrive once across many reconnects', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 3, leaves: 2 });
   const [leaf = 0, other = 0] = leaves;
   const all = Array.from({ length: 200 }, (_, i) => i);
@@ -25,14 +25,14 @@ test('what a leaf says is heard once, however often its connection ends', 3, (se
   });
   until(sim, () => sent.every(({ settled }) => settled), 10_000);
   sim.run(2000);
-  // By another gateway a later one may be there first.
+  // A later broadcast may overtake through another gateway.
   for (const to of [0, 1, 2, 3, 4, other]) expect(numbers(sim, to).sort((a, b) => a - b)).toEqual(all);
   expect(sim.deliveries.filter(({ data }) => typeof data === 'string').map(({ data }) => Number(data))).toEqual(all);
   expect(sent.filter(({ error }) => error)).toEqual([]);
   expect(sim.stats(leaf).waiting).toBe(0);
 });
 
-test('a gateway that falls silent while a leaf speaks is left within two seconds, and nothing is lost', 3, (seed) => {
+test('a sending leaf replaces a silent gateway quickly, losing nothing', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 4, gateways: 2, leaves: 1 });
   const [leaf = 0] = leaves;
   const all = Array.from({ length: 100 }, (_, i) => i);
@@ -40,7 +40,7 @@ test('a gateway that falls silent while a leaf speaks is left within two seconds
     if (i === 20) sim.crash(0, 'silent');
     sim.broadcast(leaf, i);
     sim.run(50);
-    // It was noticed by then; to find another gateway takes half a second at most.
+    // The leaf notices within 2 s, and needs at most half a second to find another gateway.
     if (i === 70) expect(sim.gatewayOf(leaf)).toBe(1);
   }
   until(sim, () => sim.stats(leaf).waiting === 0, 5000);
@@ -48,7 +48,7 @@ test('a gateway that falls silent while a leaf speaks is left within two seconds
   for (const to of [1, 2, 3]) expect(numbers(sim, to).sort((a, b) => a - b)).toEqual(all);
 });
 
-test('a message has arrived for its sender when another member than its gateway has it', 3, (seed) => {
+test('a send resolves once a member beyond the gateway has it', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 4, gateways: 1, leaves: 1 });
   const [leaf = 0] = leaves;
   const there = sim.send(leaf, 3, 'there');
@@ -64,7 +64,7 @@ test('a message has arrived for its sender when another member than its gateway 
   expect(sim.deliveries.filter(({ data }) => data === 'not there')).toHaveLength(1);
 });
 
-test('where a gateway is alone, what it has has arrived', 1, (seed) => {
+test('a lone gateway confirms messages by itself', 1, (seed) => {
   const { sim, leaves } = world(seed, { members: 1, gateways: 1, leaves: 2 });
   const [leaf = 0, other = 0] = leaves;
   const sent = [sim.send(leaf, 0, 'you'), sim.send(leaf, other, 'and you')];
@@ -74,7 +74,7 @@ test('where a gateway is alone, what it has has arrived', 1, (seed) => {
   expect([numbers(sim, 0), numbers(sim, other), sim.stats(leaf).waiting]).toEqual([[1], [1], 0]);
 });
 
-test('what nobody has confirmed within 90 seconds is refused to its sender', 2, (seed) => {
+test('a send times out after 90 seconds without confirmation', 2, (seed) => {
   const { sim, leaves } = world(seed, { members: 3, gateways: 1, leaves: 1 });
   const [leaf = 0] = leaves;
   sim.crash(0, 'silent');
