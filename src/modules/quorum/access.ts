@@ -33,7 +33,7 @@ export class Access {
   /** Whether another member may propose this command or run this query. */
   accepts({ do: what, value }: LeaderRequest, from: Member): boolean {
     const { accepts = {} } = this.options;
-    // A program that passes a single function knows only commands. Questions of full members are then still answered.
+    // A single function is meant for commands, so it does not restrict the queries of full members.
     const { command, question }: AcceptsEach<unknown, unknown> =
       typeof accepts === 'function' ? { command: accepts, question: from.via ? accepts : undefined } : accepts;
     const check = what === 'propose' ? command : question;

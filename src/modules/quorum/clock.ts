@@ -1,6 +1,6 @@
 /**
- * The clock of leases: monotonic time, and how long the machine has slept. The monotonic clock may stand still during a
- * sleep, while the lease runs out for the other voters.
+ * The lease clock: monotonic time plus the time that the host has slept. The monotonic clock may pause during sleep,
+ * while the lease keeps running out on the other voters.
  */
 
 import { DELAY_MS_MAX } from '../../base/clock.js';
@@ -33,14 +33,11 @@ export interface LeaseClock extends Clock {
 }
 
 /**
- * A clock of `performance.now` and `setTimeout`. It notices sleep by the wall clock. When that one has moved far, it
- * reads the machine's uptime.
+ * A clock based on `performance.now` and `setTimeout`. It detects sleep by comparing with the wall clock, and checks
+ * large jumps against the host's uptime.
  */
 export function platformClock(): LeaseClock {
-  /**
-   * Two clocks that are read one after the other may differ by this. Source: guess, some ticks of a wall clock in
-   * milliseconds.
-   */
+  /** Tolerance for reading two clocks in succession. Source: guess, a few ticks of a millisecond clock. */
   const JITTER_MS = 5;
   /** Some platforms round the uptime to seconds. The wall clock is more exact for shorter times. */
   const ROUNDED_MS = 2000;

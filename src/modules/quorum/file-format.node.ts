@@ -14,7 +14,7 @@ const MARK_BYTES = 8;
 const HEADER_BYTES = MAGIC_2.length + 4 + MARK_BYTES;
 /** A record starts with its checksum and the length of its payload. */
 const RECORD_HEAD_BYTES = CHECKSUM_BYTES + 4;
-/** A new file has room for this many more states, up to a size, plus `SPARE_BYTES`. Source: guess. */
+/** A new file has space for this many more states, up to a size, plus `SPARE_BYTES`. Source: guess. */
 const SPARE_STATES = 3;
 const SPARE_STATES_BYTES_MAX = 768 * 1024;
 /** Source: about 1,000 saves of a lock command, so that replacing the file does not show in the 99th percentile. */

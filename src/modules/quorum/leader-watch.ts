@@ -71,11 +71,11 @@ export class LeaderWatch {
     const { owner } = this;
     this.voters = voters;
     const known = this.#told?.leadership;
-    // This member knows best whether it leads itself.
+    // The local replica is the authority on whether this member leads.
     if (leader === undefined || leader === owner.voter?.name || token < (known?.token ?? 0)) return false;
     const leadership = known?.token === token ? known : { leader, token, mine: false };
     this.#told = { leadership, untilMs: owner.clock.now() + 4 * this.leaseMs };
-    // This member may know a higher term. The voter would then answer at once, again and again.
+    // If this member knows a higher term, the voter would respond immediately, causing a busy loop.
     return owner.leadership?.token === token;
   }
 }

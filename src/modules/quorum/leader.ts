@@ -1,6 +1,6 @@
 /**
- * Raft's leader, for one term. It replicates the log, and commits what a majority holds. Its lease counts from the time
- * when a message was sent that a majority has answered. It also changes the voters and hands the leadership over.
+ * The Raft leader for one term. It replicates the log, commits entries that a majority holds, changes the voters and
+ * hands over leadership. Its lease counts from the send time of the latest message that a majority acknowledged.
  */
 import type { CounterOf } from '../metrics.js';
 import type { Refusal, ReplicaOptions } from './input.js';
@@ -43,11 +43,11 @@ interface Progress {
   match: number;
   /** The next index to send. */
   next: number;
-  /** When the latest message was sent that it has answered, by our clock. */
+  /** The send time, by our clock, of the latest message that it acknowledged. */
   ackedAtMs: number;
-  /** When the messages were sent that are not answered yet, in their order. */
+  /** The send times of unacknowledged messages, oldest first. */
   readonly sentAtMs: number[];
-  /** The latest message is not answered yet. */
+  /** The latest message is still unacknowledged. */
   asked: boolean;
   eligible: boolean;
 }
@@ -73,20 +73,20 @@ const PENDING_MAX = 256;
 const LOG_FULL = 512;
 /** Entries in one message. Source: all that may wait, because each message waits for a disk. */
 const ENTRIES_MAX = PENDING_MAX;
-/** How many unanswered messages to one voter are remembered. Source: guess, the messages of 16 leases. */
+/** How many unacknowledged messages are tracked per voter. Source: guess, the messages of 16 leases. */
 const WORDS_MAX = 64;
 
 export class Leader {
   leaseUntilMs: number;
-  /** When the clock was last doubted. Answers to earlier messages do not extend the lease. */
+  /** When a possible sleep was last detected. Replies to earlier messages do not extend the lease. */
   #doubtedAtMs = Number.NEGATIVE_INFINITY;
-  /** False after the clock was doubted, until a majority has answered again. When none does, the leadership ends. */
+  /** False after a possible sleep, until a majority replies. If none does, the leadership ends. */
   isSure = true;
   #heartbeatAtMs: number;
   readonly #progress = new Map<string, Progress>();
   /**
-   * The first entry of this term. When it is committed, this leader knows everything that was committed before. In a
-   * new quorum, it is the entry after which a majority is enough; until then nobody is told about this leader.
+   * The index of this term's first entry. Once that is committed, the leader knows all earlier commits. In a new quorum
+   * it is the entry after which a majority suffices, and the leader is not announced until then.
    */
   #start = Number.POSITIVE_INFINITY;
   /** By index: the request that waits for the entry. */
@@ -97,13 +97,13 @@ export class Leader {
    * their state.
    */
   readonly #newcomers = new Map<string, string>();
-  /** Former voters that are still told about their removal, each with the time when that ends. */
+  /** Removed voters that are still being notified of their removal, each with a deadline. */
   readonly #dismissed = new Map<string, number>();
-  /** This leader hands over. It waits until this time for a voter with a complete log. */
+  /** Set during a handover: the deadline for finding a voter with a complete log. */
   #leavingUntilMs: number | undefined;
   /**
-   * A random part of a clock tick, which is added to `sentAtMs`. Replies repeat `sentAtMs`, and may belong to an
-   * earlier term in which the clock showed the same time. The mark tells them apart.
+   * A random fraction of a clock tick that is added to `sentAtMs`. Replies echo `sentAtMs`, and this distinguishes them
+   * from replies in an earlier term in which the clock had the same value.
    */
   readonly #mark: number;
   readonly #sinceMs: number;
@@ -122,7 +122,7 @@ export class Leader {
     this.#advance();
   }
 
-  /** The machine may have slept, or the wall clock was set. The lease holds again when a majority answers. */
+  /** Suspends the lease until a majority replies, because the host may have slept or the wall clock was set. */
   doubt(): void {
     const { nowMs, options } = this.replica;
     this.isSure = false;
@@ -243,14 +243,14 @@ export class Leader {
     this.#newcomers.clear();
   }
 
-  /** A replica has told its id. A voter's name with a new id means that the voter has restarted and lost its state. */
+  /** Handles a reply to `who`. A voter's name with a new id means that it has restarted and lost its state. */
   met(id: string): void {
     const name = nameOf(id);
     const known = votersOf(this.#configuration);
     const former = known.find((other) => nameOf(other) === name);
     if (!this.#isPlain || known.includes(id) || this.#newcomers.get(name) === id) return;
     if (!former && !this.#change?.names.includes(name)) return;
-    // Two processes use this name, or a message of the former one was still under way.
+    // Two processes use this name, or a message from the former one was still in flight.
     if (former && this.#heardWithin(former, this.replica.electionMs)) {
       this.replica.count('namesTwice');
       return;
@@ -342,7 +342,7 @@ export class Leader {
   onReply({ from, term, sentAtMs, match, lastIndex, eligible }: QuorumMessage & { type: 'append-reply' }): void {
     const { log } = this.replica;
     const progress = this.#progress.get(from);
-    // A higher term ends ours, whichever message it answers.
+    // A higher term ends ours, even in a stale reply.
     if (progress && term > this.replica.term) {
       this.replica.follow(term, 'termsOverheard');
       return;
@@ -352,7 +352,7 @@ export class Leader {
       this.replica.count('repliesNobodyAskedFor');
       return;
     }
-    // Earlier messages need no answer any more.
+    // This reply also covers all earlier messages.
     progress.sentAtMs.splice(0, word);
     progress.eligible = eligible;
     progress.ackedAtMs = progress.sentAtMs[0] as number;
@@ -363,7 +363,7 @@ export class Leader {
       progress.next = progress.match + 1;
     } else {
       const next = Math.max(progress.match + 1, Math.min(progress.next - 1, lastIndex + 1));
-      // A follower that refuses entries which it must have is asked again with the next heartbeat, not at once.
+      // If a follower rejects entries that it must have, retry with the next heartbeat to avoid a busy loop.
       if (answered) progress.asked = next === progress.next;
       progress.next = next;
     }
@@ -372,8 +372,8 @@ export class Leader {
   }
 
   /**
-   * Extends the lease to `leaseMs` after the time when a message was sent that a majority has answered. A voter that
-   * answers votes for nobody else for longer than that.
+   * Extends the lease to `leaseMs` after the send time of the latest message that a majority acknowledged. A voter that
+   * acknowledges a message votes for no other candidate for longer than that.
    */
   #renew(): void {
     const { nowMs, id, options } = this.replica;
@@ -444,7 +444,7 @@ export class Leader {
     // If all automatic voters leave, one of them must still lead to find their successors.
     const needsAnyone = replica.options.automatic && this.#leavingUntilMs !== undefined && !next.includes(replica.id);
     const able = needsAnyone && eligible.length === 0 ? heard : eligible;
-    // A new leader has no answers yet.
+    // A new leader has received no replies yet.
     const isNew = replica.nowMs < this.#sinceMs + replica.options.leaseMs / 2;
     const isHopeless = able.length === 0 && (others.length === 0 || !isNew);
     const heir = able.find((id) => this.#of(id).match === replica.log.lastIndex);

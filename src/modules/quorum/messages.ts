@@ -17,9 +17,9 @@ type Body =
   | { readonly type: 'who' }
   | { readonly type: 'here' }
   /**
-   * A candidate asks for a vote. `pre`: a pre-vote. `forced`: the leader has asked the candidate to stand, so its lease
-   * does not prevent votes. `anew`: to start a new quorum. `names`: the option `voters`, which must be the same at all
-   * voters of a new quorum.
+   * A vote request. `pre`: a pre-vote. `forced`: the leader asked the candidate to run, so its lease does not block
+   * votes. `anew`: the vote starts a new quorum. `names`: the option `voters`, which must be the same on all voters of
+   * a new quorum.
    */
   | {
       readonly type: 'vote';
@@ -30,7 +30,7 @@ type Body =
       readonly forced: boolean;
       readonly anew: boolean;
       readonly names: readonly string[];
-      /** The candidate's wall clock. Released versions before it have terms in milliseconds. */
+      /** The candidate's wall clock. The first release omits it, and derives terms from milliseconds. */
       readonly wallMs?: number | undefined;
     }
   | {

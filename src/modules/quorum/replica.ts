@@ -15,8 +15,8 @@ import type { Leadership } from './machine.js';
 import type { QuorumMessage, SavedState, Unsigned } from './messages.js';
 
 /**
- * After a message of the leader, a voter votes for nobody else for this many leases. Source: clocks that differ in
- * speed by 10 %: 1.1 / 0.9, rounded up.
+ * After a message from the leader, a voter promises not to vote for another candidate for this many leases. Source:
+ * clock rates may be off by 10% each way: 1.1 / 0.9, rounded up.
  */
 const ELECTION_PER_LEASE = 1.25;
 /** The time in a reply that must not extend a lease: before all clocks, and valid for every version. */
@@ -72,7 +72,7 @@ export class Replica {
   #electionAtMs: number;
   #candidacy: Candidacy | undefined;
   #dirty = false;
-  /** The term was raised for candidates of a released version, whose terms are in milliseconds. */
+  /** The term was raised for a candidate of the first release, which derives terms from milliseconds. */
   #isRaised = false;
   /** `recoverQuorum` allows this replica to start a new quorum with its saved state. */
   #recovers: boolean;
@@ -211,9 +211,9 @@ export class Replica {
   }
 
   #waitForElection(): void {
-    // A replica that may not lead, or does not vote, lets the others stand first.
+    // A replica that is ineligible or does not vote lets the others become candidates first.
     const patience = this.eligible && this.votes ? 1 : 3;
-    // A candidate votes for itself, so it must not stand before its promise has ended.
+    // A candidate votes for itself, so it must wait until its promise has expired.
     const fromMs = Math.max(this.nowMs, this.#promisedUntilMs - this.electionMs);
     this.#electionAtMs = fromMs + this.electionMs * (patience + this.options.random());
   }
@@ -246,7 +246,7 @@ export class Replica {
     this.#dirty = true;
   }
 
-  /** No leader was heard for the time of an election timeout. */
+  /** Handles an election timeout. */
   #timeOut(): void {
     this.following = undefined;
     this.#latest.count = 0;
@@ -310,7 +310,7 @@ export class Replica {
     }
   }
 
-  /** Stands for election. @param anewMs - the median of the voters' wall clocks, to start a new quorum. */
+  /** Starts an election. @param anewMs - the median of the voters' wall clocks, to start a new quorum. */
   #stand({ pre = false, forced = false, anewMs = Number.NaN }): void {
     const { names } = this.options;
     const wallMs = this.options.wallMs();
@@ -369,8 +369,8 @@ export class Replica {
       this.count('votersDiffer');
       return;
     }
-    // A candidate of a released version would make a term in milliseconds. A refusal with a higher term makes it count
-    // up from that instead.
+    // A candidate of the first release would derive its term from milliseconds. Rejecting it with a higher term makes
+    // it count up from that term instead.
     const clockTerm = termAt(wallMs);
     const makes = message.wallMs === undefined && (lastIndex === 0 || lastTerm > clockTerm / 2);
     if (makes && this.fresh && !this.#isRaised) {
@@ -421,9 +421,9 @@ export class Replica {
   }
 
   /**
-   * The first configuration of a new quorum, with the state of this replica. All voters must have voted for it: those
-   * of the option, and those that it knows. None of them knows more. What others knew is lost. Nothing is decided until
-   * each of them has agreed to this entry.
+   * Returns the first configuration of a new quorum that starts from this replica's state. Every listed and every known
+   * voter must have voted for it, so none of them has newer state. State held only by others is lost. Nothing is
+   * committed until all of them have accepted this entry.
    */
   #beginning(votes: ReadonlyMap<string, string>): Configuration | undefined {
     if (!this.#mayBegin) return undefined;
@@ -490,7 +490,7 @@ export class Replica {
 
   /** A heartbeat of the leader extends the promise. A delayed one does not: a later one has already done so. */
   #follow({ from, leads, sentAtMs, leaseMs = this.options.leaseMs }: QuorumMessage & { type: 'append' }): void {
-    /** So many newer heartbeats in a row show that the leader is alive: those of two leases. Source: guess. */
+    /** This many consecutive newer heartbeats (two leases) prove that the leader is alive. Source: guess. */
     const LIVES = 8;
     if (sentAtMs < this.#latest.sentAtMs) return;
     if (this.#candidacy) this.follow(this.term);

@@ -1,4 +1,4 @@
-/** The requests that members send to voters, the answers, and the checks of both. */
+/** The requests that members send to voters, their responses, and validation of both. */
 import { GossipError, type GossipErrorCode } from '../../base/errors.js';
 import type { Refusal } from './input.js';
 import type { Standing } from './replica.js';
@@ -19,20 +19,20 @@ export type LeaderRequest =
 export type VoterRequest =
   | LeaderRequest
   /**
-   * Who leads? The voter answers when its leader has another token than this one, or after a while. No leader has the
-   * token -1, which therefore gets an answer at once.
+   * A long poll for the leader. The voter responds when its leader's token differs from this one, or after a timeout.
+   * No leader has the token -1, so that gets an immediate response.
    */
   | { readonly do: 'watch'; readonly token: number };
 
-/** The answer of a voter: the result, and who leads. */
+/** A voter's response: the outcome and the current leader. */
 export interface VoterAnswer {
   readonly outcome?: Outcome | undefined;
   readonly leader?: string | undefined;
   readonly token: number;
   readonly voters: readonly string[];
-  /** The option `voters`; empty for automatic voters. Released versions leave this out. */
+  /** The option `voters`; empty for automatic voters. Absent before 0.2.0. */
   readonly listed?: readonly string[];
-  /** Whether the voter takes part in decisions. `ends`: it is closing. Released versions leave this out. */
+  /** Whether the voter takes part in decisions. `ends`: it is closing. The first release omits this. */
   readonly standing?: Standing | 'ends';
 }
 
@@ -48,9 +48,7 @@ const REFUSED: Partial<Record<Refusal, [code: GossipErrorCode, text: string]>> =
   strangers: ['ERR_OPTION', 'without storage, every new voter must be listed in option voters'],
 };
 
-/**
- * The result when the machine threw. Versions that do not know `failed` take it for a refusal, and do not ask again.
- */
+/** The outcome when the machine threw. Versions without `failed` treat it as a refusal and do not retry. */
 export const FAILED: Outcome = { refused: 'unwelcome', failed: true };
 
 /**
@@ -81,7 +79,7 @@ function isVoters(value: unknown, least = 1): value is readonly string[] {
   );
 }
 
-/** Whether this is an answer of a voter. */
+/** Validates a voter's response. */
 export function isVoterAnswer(value: unknown): value is VoterAnswer {
   const told = value as Partial<VoterAnswer> | null;
   const { outcome } = told ?? {};

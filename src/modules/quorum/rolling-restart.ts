@@ -1,6 +1,6 @@
 /**
- * Rolling restarts. A restarted voter tells when it takes part in decisions again. A closing voter waits until enough
- * others know what was decided.
+ * Rolling restarts. A restarted voter reports ready once it takes part in decisions again. A closing voter waits until
+ * enough others hold the committed state.
  */
 
 import type { Standing } from './replica.js';
@@ -17,7 +17,7 @@ export interface RestartingVoter {
   /** The name of this voter, and of all voters, as far as it knows. */
   readonly own: string | undefined;
   readonly voters: readonly string[];
-  /** The answers of the other living voters; `undefined` for one that has not answered. */
+  /** Queries the other live voters. The result is `undefined` for one that did not respond. */
   others(): Promise<readonly (VoterAnswer | undefined)[]>;
   /** Waits. @returns true when the quorum has closed. */
   pause(ms: number): Promise<boolean>;
@@ -25,23 +25,21 @@ export interface RestartingVoter {
 
 /** The pause between two checks, in leases. Source: guess; a voter is added within two leases. */
 const LOOK = 1 / 8;
-/**
- * A member that knows no other voter may meet one within this time, in leases. Source: guess, above the time of a join.
- */
+/** In leases: how long a member that knows no other voter waits to find one. Source: guess, above a join. */
 const ALONE = 1 / 2;
 /**
- * The same after its seeds were asked: for the others its name may lead elsewhere for a moment. Source: guess, above
- * the time after which they look it up anew.
+ * In leases: the same wait after a join, when the others may still resolve this member's name to another process.
+ * Source: guess, above the interval at which they resolve it again.
  */
 const JOINED = 2;
 /**
- * In leases. Source: a dead leader is replaced within three, and the new one adds voters within two more; this is twice
- * that.
+ * In leases: the longest wait for readiness. Source: twice the three leases to replace a dead leader plus the two in
+ * which the new one adds voters.
  */
 const READY_MAX = 10;
 /**
- * In leases. Source: as `READY_MAX`, but once. Platforms kill a process after 10 s or more, which is five default
- * leases.
+ * In leases: the longest wait at close. Source: half of `READY_MAX`. Platforms kill a process after 10 s or more, which
+ * is five default leases.
  */
 const CLOSE_MAX = 5;
 
@@ -70,10 +68,7 @@ export async function untilCounted(voter: RestartingVoter): Promise<boolean> {
   }
 }
 
-/**
- * A voter that is away may be restarting, for this many leases. Source: guess, above the time that a process takes to
- * start and to join.
- */
+/** In leases: how long an absent voter is assumed to be restarting. Source: guess, above a start and a join. */
 const AWAY = 1;
 
 /**
@@ -85,7 +80,7 @@ export async function untilDispensable(voter: RestartingVoter): Promise<boolean>
   // While the list of voters changes, this voter is 'awaited' and still knows what was decided.
   while (isPart(voter.standing())) {
     const told = (await voter.others()).filter((one) => one !== undefined);
-    // Released versions do not say. They count as voters that take part.
+    // The first release sends no `standing`. Such voters are assumed to take part.
     const counting = told.filter(({ standing = 'counts' }) => standing === 'counts').length;
     const coming = told.some(({ standing }) => standing === 'new' || standing === 'awaited');
     const forMs = voter.now() - fromMs;

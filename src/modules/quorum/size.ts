@@ -5,7 +5,7 @@
 import { carried } from '../../base/carried.js';
 import type { Entry } from './log.js';
 
-/** A frame of the default 4 MiB has room for `COMMANDS_SURE` commands of this size. */
+/** A frame of the default 4 MiB holds `COMMANDS_SURE` commands of this size. */
 const COMMAND_BYTES_MAX = 32 * 1024;
 const COMMANDS_SURE = 64;
 

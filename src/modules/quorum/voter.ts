@@ -1,6 +1,6 @@
 /**
- * The shell around a replica. It hands over inputs one after the other, and carries out the effects. The state is saved
- * before anything else happens that depends on it.
+ * The I/O shell around a replica. It feeds inputs to the replica in order and performs the effects. State is saved
+ * before any effect that depends on it.
  */
 
 import { TurnDriver } from '../../base/drive.js';
@@ -21,7 +21,7 @@ import { Replica, type Standing } from './replica.js';
 import { FAILED, type LeaderRequest, type Outcome } from './requests.js';
 import { readCommand } from './size.js';
 
-/** A question to the machine. It is answered after everything that the machine knows has been saved. */
+/** A query to the state machine. It runs only after the machine's current state has been saved. */
 interface Query {
   readonly type: 'query';
   readonly question: unknown;
@@ -40,7 +40,7 @@ interface VoterOwner {
   readonly cluster: Cluster;
   readonly host: QuorumHost;
   readonly clock: LeaseClock;
-  /** The quorum's. */
+  /** The quorum's name. */
   readonly name: string;
   readonly storage: QuorumStorage | undefined;
   /** Whether a name is this member's address or id. */
@@ -142,8 +142,7 @@ export class Voter {
   /** Whether the machine has slept since the replica was last told. */
   #hasSlept(): boolean {
     const aheadMs = this.owner.clock.aheadMs?.() ?? 0;
-    // Voters keep their promise longer than a lease. A shorter sleep fits into that margin, less the difference of the
-    // clocks.
+    // A voter's promise outlasts the lease. A shorter sleep fits in what clock drift leaves of that margin.
     if (aheadMs - this.#aheadMs > this.#replica.options.leaseMs / 50) this.#slept = true;
     this.#aheadMs = aheadMs;
     return this.#slept;

@@ -1,4 +1,4 @@
-/** How histories close a voter: by the rule that the shell goes by, in virtual time. */
+/** Closes a voter in a simulated history, in virtual time and with the production rules. */
 import type { ReplicaInput } from '../../../src/modules/quorum/input.js';
 import { nameOf } from '../../../src/modules/quorum/log.js';
 import type { Replica } from '../../../src/modules/quorum/replica.js';
@@ -10,7 +10,7 @@ export interface Closing {
   readonly names: readonly string[];
   readonly leaseMs: number;
   now(): number;
-  /** What another voter answers at this moment, if it does. */
+  /** Another voter's response at this moment, if any. */
   standing(name: string): Replica['standing'] | 'ends' | undefined;
   /** Lets virtual time pass, and all that waits for it go on. */
   after(ms: number, then: () => void): void;

@@ -1,4 +1,4 @@
-/** A quorum of real members in virtual time: from anywhere commands come to the leader, and who leads is known everywhere. */
+/** A quorum of real members in virtual time: commands reach the leader from any member, and all know the leader. */
 import { expect, test, vi } from 'vitest';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
@@ -7,7 +7,7 @@ import type { QuorumStorage } from '../../../src/modules/quorum/index.js';
 import { Harness, settled } from '../../support/cluster-harness.js';
 import { leaderOf, led, quorumOf, type WordsMember, type WordsQuorum } from './words.js';
 
-test('a leader comes, all know it, and commands and questions reach it from a member that does not vote', async () => {
+test('a non-voter finds the leader, proposes and queries', async () => {
   const harness = new Harness();
   const members = await harness.members(4);
   const { quorums } = await led(harness, members);
@@ -23,7 +23,7 @@ test('a leader comes, all know it, and commands and questions reach it from a me
   await harness.within(Promise.all(quorums.map((quorum) => quorum.close())), 5000);
 });
 
-test('a member that does not know who leads soon asks another voter when one has died, and then goes on with that', async () => {
+test('a client soon skips a dead voter', async () => {
   const harness = new Harness();
   const members = await harness.members(4);
   const { quorums, leader } = await led(harness, members, (i) => ({ watches: i < 3 }));
@@ -35,7 +35,7 @@ test('a member that does not know who leads soon asks another voter when one has
   for (const word of ['b', 'c']) await harness.within(client.propose(word, { idempotent: true }), 50);
 });
 
-test('a leader that resigns hands over at once, and one that dies is replaced; tokens grow', async () => {
+test('a resigned or dead leader’s successor has higher tokens', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   const { quorums, leader: first } = await led(harness, members);
@@ -54,7 +54,7 @@ test('a leader that resigns hands over at once, and one that dies is replaced; t
   expect(await harness.within((rest[0] as WordsQuorum).query(null), 3000)).toEqual(['a', 'b']);
 });
 
-test('a voter without a disk that starts again is let in, and one with a disk is the same as before', async () => {
+test('readmits restarted voters with and without storage', async () => {
   for (const durable of [false, true]) {
     const harness = new Harness();
     const disks = [0, 1, 2].map((): { value: unknown } => ({ value: undefined }));
@@ -76,13 +76,13 @@ test('a voter without a disk that starts again is let in, and one with a disk is
       quorums[i] = again;
       await harness.until(() => again.leadership !== undefined && again.machine.words.length === 70, 12_000);
     }
-    // None of them is the one that it was, and they have what the first ones agreed upon.
+    // All voters have been replaced, and the committed state has survived.
     expect(await harness.within((quorums[1] as WordsQuorum).propose('last'), 3000)).toBe(71);
     expect(quorums[0]?.stats().beginnings ?? 0).toBe(0);
   }
 });
 
-test('voters are changed among those that are known; others only with storage', async () => {
+test('changing to unlisted voters requires storage', async () => {
   const harness = new Harness();
   const members = await harness.members(4);
   const quorums: WordsMember[] = [];
@@ -111,7 +111,7 @@ test('voters are changed among those that are known; others only with storage', 
   expect(lasting[3]?.machine.words).toEqual(['a', 'b']);
 });
 
-test('a voter is called by its id or by its address, whichever it is made one by', async () => {
+test('a voter can be named by id or address', async () => {
   const harness = new Harness();
   const members = await harness.members(4);
   const quorums: WordsMember[] = [];
@@ -125,7 +125,7 @@ test('a voter is called by its id or by its address, whichever it is made one by
   const [first, , , last] = quorums as [WordsMember, WordsMember, WordsMember, WordsMember];
   const { id } = members[3] as Cluster;
   await harness.within(first.propose('a'), 5000);
-  // Voted out and called otherwise, it forgets nothing: what was applied is not applied again.
+  // Removed and added under another name, it keeps its state and applies nothing twice.
   for (const name of [id, 'm3', id]) {
     await harness.within(first.changeVoters(['m0', 'm1', name]), 8000);
     expect(await harness.within(last.query(null), 5000)).toEqual(['a']);
@@ -140,7 +140,7 @@ test('a voter is called by its id or by its address, whichever it is made one by
   expect(last.machine.words).toEqual(['a', 'b']);
 });
 
-test('what was never saved is no state to start with, and a failed start leaves nothing behind', async () => {
+test('rejects invalid saved state and cleans up', async () => {
   const harness = new Harness();
   const [member] = (await harness.members(1)) as [Cluster];
   const disk: { value: unknown } = { value: { half: 'written' } };
@@ -167,7 +167,7 @@ test('what was never saved is no state to start with, and a failed start leaves 
   await harness.until(() => again.isLeader() && again.machine.words.length === 70, 5000);
 });
 
-test('voters of the list that were voted out and come back with nothing begin nothing, as long as one has its disk', async () => {
+test('removed voters cannot restart the quorum while one has state', async () => {
   const harness = new Harness();
   const members = await harness.members(6);
   const disks: unknown[] = [];
@@ -198,7 +198,7 @@ test('voters of the list that were voted out and come back with nothing begin no
   expect(await harness.within((quorums[1] as WordsMember).query(null), 5000)).toEqual(['a']);
 });
 
-test('without a majority nothing is done, and the error says what is known', async () => {
+test('without a majority, commands fail with an explanation', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   const { quorums, leader } = await led(harness, members);
@@ -217,7 +217,7 @@ test('without a majority nothing is done, and the error says what is known', asy
   }
 });
 
-test('what is no message of a quorum is counted and harms nobody; neither does a message in the name of another', async () => {
+test('counts and ignores malformed and forged messages', async () => {
   const harness = new Harness();
   const members = await harness.members(4);
   const { quorums, leader } = await led(harness, members.slice(0, 3));
@@ -256,7 +256,7 @@ test('what is no message of a quorum is counted and harms nobody; neither does a
 
 const SAY = { type: 96, schema: undefined };
 
-test('neither a snapshot that is none nor what a leaf says that does not vote harms a voter', async () => {
+test('ignores invalid snapshots and messages from non-voting leaves', async () => {
   const harness = new Harness();
   const members = await harness.members(4);
   const quorums: WordsMember[] = [];
@@ -300,7 +300,7 @@ test('neither a snapshot that is none nor what a leaf says that does not vote ha
   expect(await harness.within((leaderOf(quorums) as WordsQuorum).propose('a'), 1000)).toBe(1);
 });
 
-test('a watcher that goes by a higher term than the leader’s does not ask again and again without a pause', async () => {
+test('a watcher with a higher term does not busy-loop', async () => {
   const harness = new Harness();
   const members = await harness.members(4);
   const quorums: WordsMember[] = [];
@@ -322,7 +322,7 @@ test('a watcher that goes by a higher term than the leader’s does not ask agai
   expect(asked).toBeLessThan(30);
 });
 
-test('a voter whose disk fails, or whose cluster is closed, takes part no more', async () => {
+test('a voter stops on disk failure or cluster close', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   let fails = false;
@@ -351,7 +351,7 @@ test('a voter whose disk fails, or whose cluster is closed, takes part no more',
   expect(harness.clock.pending).toBe(0);
 });
 
-/** A clock beside which the wall's runs ahead. */
+/** A clock whose wall time runs ahead. */
 function sleepyClock({ clock }: Harness, aheadMs: () => number): LeaseClock {
   return {
     epochMs: clock.epochMs,
@@ -361,7 +361,7 @@ function sleepyClock({ clock }: Harness, aheadMs: () => number): LeaseClock {
   };
 }
 
-/** A disk whose writes end when they are let. */
+/** A disk whose writes complete when the test allows it. */
 class SlowDisk implements QuorumStorage {
   value: unknown;
   slow = false;
@@ -379,7 +379,7 @@ class SlowDisk implements QuorumStorage {
   }
 }
 
-test('a leadership that is not saved is none: the next process from that disk could have the same token', async () => {
+test('a leadership counts only once it is saved', async () => {
   const harness = new Harness();
   const [member] = await harness.members(1);
   const disk = new SlowDisk();
@@ -395,7 +395,7 @@ test('a leadership that is not saved is none: the next process from that disk co
   expect(quorum.leadership?.token).toBe((disk.value as { term: number }).term);
 });
 
-test('a leader whose machine has slept while it saved something does not lead, nor answer, before it has looked', async () => {
+test('a leader that slept while saving rechecks its lease', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   let aheadMs = 0;
@@ -419,7 +419,7 @@ test('a leader whose machine has slept while it saved something does not lead, n
   expect(await harness.within(answer, 3000)).toEqual(['a']);
 });
 
-test('what is open when a quorum is closed is settled then, wherever it waits', async () => {
+test('closing settles all pending requests', async () => {
   const harness = new Harness();
   const members = await harness.members(4);
   const disks = members.map(() => new SlowDisk());
@@ -452,7 +452,7 @@ test('what is open when a quorum is closed is settled then, wherever it waits', 
   expect(outcomes.slice(4)).toEqual(Array(2).fill('follower propose ERR_TIMEOUT'));
 });
 
-test('what a voter begins whose machine has slept has a token by the wall’s clock, not by the one that stood still', async () => {
+test('the first token after sleep uses the wall clock', async () => {
   const harness = new Harness();
   const [member] = (await harness.members(1)) as [Cluster];
   const clock = sleepyClock(harness, () => 3_600_000);
@@ -461,7 +461,7 @@ test('what a voter begins whose machine has slept has a token by the wall’s cl
   expect(quorum.leadership?.token).toBeGreaterThanOrEqual(clock.epochMs + 3_600_000);
 });
 
-test('a leader whose clocks disagree has no lease until the others say that they follow it; the leadership is the same', async () => {
+test('a clock jump suspends the lease until followers reply', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   let aheadMs = 0;
@@ -486,13 +486,13 @@ test('a leader whose clocks disagree has no lease until the others say that they
   expect([leader.isLeader(), told]).toEqual([false, [undefined]]);
 });
 
-test('a command that not all voters would read as it is, or be sent at all, is refused by who proposes it and by whoever leads', async () => {
+test('proposer and leader refuse oversized or unencodable commands', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   const { quorums, leader } = await led(harness, members);
   const { token } = leader.leadership as { token: number };
   const other = quorums.find((quorum) => quorum !== leader) as WordsMember;
-  // There is room for it in a request, not in what voters say to each other.
+  // It fits in a request, but not in a message between voters.
   const deep = (levels: number): unknown => (levels > 1 ? [deep(levels - 1)] : []);
   const broken = '\ud800';
   for (const [at, command] of [
@@ -513,7 +513,7 @@ test('a command that not all voters would read as it is, or be sent at all, is r
     const refused = expect(at.propose(command as string)).rejects.toMatchObject({ code: 'ERR_CODEC' });
     await harness.within(refused, 2000);
   }
-  // Whoever does not look first.
+  // A proposer that skips the check.
   const from = members[quorums.indexOf(other)] as Cluster;
   const to = (members[quorums.indexOf(leader)] as Cluster).id;
   for (const value of [Number.NaN, deep(58), [{ a: Number.NEGATIVE_INFINITY }]]) {
@@ -530,7 +530,7 @@ test('a command that not all voters would read as it is, or be sent at all, is r
   for (const { machine } of quorums) expect(machine.words).toEqual(['a', '😀'.repeat(8000)]);
 });
 
-test('a command is the same at all voters, its leader’s own too: what does not travel is not in it', async () => {
+test('the leader applies the same decoded command as followers', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   const { quorums, leader } = await led(harness, members);
@@ -543,7 +543,7 @@ test('a command is the same at all voters, its leader’s own too: what does not
   for (const { machine } of quorums) expect(machine.words).toStrictEqual([same]);
 });
 
-test('a voter is taught though its snapshot fills a frame, and commands that follow on it would be too much', async () => {
+test('a voter catches up from a frame-sized snapshot', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   const ballast = new Uint8Array(3.5 * 2 ** 20);
@@ -568,7 +568,7 @@ test('a voter is taught though its snapshot fills a frame, and commands that fol
   expect(leader.stats().messagesNotSent ?? 0).toBe(0);
 });
 
-test('a voter to which nobody else is left notices that its cluster was closed, and leaves no timer', async () => {
+test('an isolated voter leaves no timer after cluster close', async () => {
   for (const count of [1, 2]) {
     const harness = new Harness();
     const members = await harness.members(count);

@@ -1,4 +1,4 @@
-/** What the application's own code throws in a quorum: an error for who asked, a line in the log, and all voters go on. */
+/** Exceptions from application code in a quorum: the caller gets an error, it is logged, and all voters continue. */
 import { expect, test, vi } from 'vitest';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
@@ -21,7 +21,7 @@ async function stage(options: Parameters<typeof quorumOf>[2] = {}) {
   return { harness, members, quorums, leader, first, second, client: quorums[3] as WordsMember, loggers, errors };
 }
 
-test('a command at which the machine throws fails for its proposer, wherever that is, and nothing else does', async () => {
+test('a throwing command fails only for its proposer', async () => {
   const { harness, quorums, leader, first, client, loggers, errors } = await stage();
   for (const { machine } of quorums) {
     const { apply } = machine;
@@ -44,7 +44,7 @@ test('a command at which the machine throws fails for its proposer, wherever tha
   expect(loggers[0]?.fields.at(loggers[0].lines.indexOf(line))).toMatchObject({ error: 'no such word' });
 });
 
-test('a question at which the machine throws is its asker’s error at once', async () => {
+test('a throwing query fails immediately for its caller', async () => {
   const { harness, quorums, leader, client, errors } = await stage();
   for (const { machine } of quorums) machine.query = broken('no such question');
   for (const at of [leader, client]) {
@@ -56,13 +56,13 @@ test('a question at which the machine throws is its asker’s error at once', as
   expect(errors().flat()).toEqual(['error: isogossip: quorum "words": machine.query failed']);
 });
 
-test('released members take a failure for a refusal, and do not propose again and again', () => {
+test('older members treat a failure as a final refusal', () => {
   // What they look at.
   expect(refusal({ refused: 'unwelcome' })?.code).toBe('ERR_REFUSED');
   expect(refusal({ refused: 'unwelcome', failed: true })?.code).toBe('ERR_HANDLER');
 });
 
-test('a machine that makes no snapshot keeps its log, and takes no more commands than can be kept', async () => {
+test('failing snapshots keep the log and limit new commands', async () => {
   const { harness, quorums, leader, errors } = await stage();
   const { snapshot } = leader.machine;
   for (const { machine } of quorums) machine.snapshot = broken('too large');
@@ -83,7 +83,7 @@ test('a machine that makes no snapshot keeps its log, and takes no more commands
   leader.machine.snapshot = snapshot;
 });
 
-test('options and handlers that throw are counted and logged, and stop nobody', async () => {
+test('counts and logs exceptions from options and handlers', async () => {
   const harness = new Harness();
   const logger = recorder();
   const [member, other] = (await harness.members(2, () => ({ logger }))) as [Cluster, Cluster];
@@ -111,7 +111,7 @@ test('options and handlers that throw are counted and logged, and stop nobody', 
   ]);
 });
 
-test('a voter may ask whether it leads to say whether it may', async () => {
+test('the eligible option may call isLeader', async () => {
   const harness = new Harness();
   const [member] = (await harness.members(1)) as [Cluster];
   let load = 0;
@@ -140,7 +140,7 @@ test('a disk that fails stops its voter, with the cause in the log', async () =>
   expect(errors().flat()).toContain(line);
 });
 
-test('a function decides about commands and the questions of pages, an object about all questions', async () => {
+test('accepts checks leaf queries, or all as an object', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
   const gateway = await createGateway(members[0] as Cluster, { url: 'wss://a/' });

@@ -4,12 +4,12 @@ import { tries } from '../../support/effort.js';
 import { play } from './history.js';
 
 /**
- * Histories that have found something: a deployment that forgot all, two leases by an answer to a word of a former life, tokens that fell, and voters of which most had lost
- * their disks.
+ * Seeds that once failed: a deployment that lost all state, two leases caused by a reply to a message from before a
+ * restart, decreasing tokens, and a majority of lost disks.
  */
 const TELLING = [96, 101, 189, 292, 214, 248];
 
-test('in no history are there two leaders in a term, two leases at a time, or lost commands', async () => {
+test('no history has two leaders, overlapping leases or lost commands', async () => {
   const { SEED, SEEDS = tries(300, 50), FROM = 1 } = process.env;
   const some = Array.from({ length: Number(SEEDS) }, (_, i) => Number(FROM) + i);
   const seeds = SEED ? [Number(SEED)] : process.env.SEEDS ? some : [...some, ...TELLING];

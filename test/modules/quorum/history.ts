@@ -1,4 +1,4 @@
-/** Plays one history from a seed: draws what kind it is, lets it happen, and looks whether a leader comes when all is well again. */
+/** Runs one seeded history: picks its parameters, injects faults, and checks that a leader emerges afterwards. */
 import { Random } from '../../../src/protocol/random.js';
 import { aliasOf, type Faults, LEASE_MS, type Process, World } from './world.js';
 
@@ -43,7 +43,7 @@ function faultsOf(seed: number): Faults {
   const calm = { late: 0, partitions: 0, pauses: 0, crashes: 0, changes: 0, whims: 0, suspensions: 0, jumps: 0 };
   const deployment = random.unit() < 0.5 ? 'closed' : 'killed';
   const voters = Math.max(3, faults.voters);
-  // A leader's word that comes late puts off the election of the next one, and so the time after which a killed voter counts.
+  // A delayed heartbeat postpones the next election, and so the time at which a killed voter counts again.
   const held = deployment === 'killed' ? 0 : faults.held;
   return { ...faults, ...calm, voters, held, lostDisks: 0, loss: faults.loss / 15, deployment, forMs: 40 * LEASE_MS };
 }
@@ -91,7 +91,7 @@ function disturb(world: World): void {
     if (random.unit() < 0.4) return world.cut(new Map());
     const leader = random.unit() < 0.3 ? world.leading() : undefined;
     if (leader) {
-      // What misleads it longest: it is not heard, and some time later it hears nothing either.
+      // The worst case for the leader: first its outgoing messages are lost, and later its incoming ones too.
       const cut = (group: number) => new Map(processes.map((one) => [one.name, one === leader ? group : 0]));
       const first = cut(9);
       world.cut(first);
@@ -152,10 +152,10 @@ function disturb(world: World): void {
       processes.map(({ name }) => name),
       1 + random.below(processes.length),
     );
-    // Who has a disk takes it that all have.
+    // A voter with storage assumes that all voters have it.
     const strangers = names.some((name) => !world.names.includes(name));
     if (strangers && new Set(processes.map(({ durable }) => durable)).size > 1) return;
-    // Those who are no voters at first are called so at one time and otherwise at another.
+    // Initial non-voters are named in different ways at different times.
     const calls = (name: string) =>
       world.names.includes(name) || Math.floor(world.nowMs) % 2 === 0 ? name : aliasOf(name);
     world.input(process, { type: 'change-voters', names: names.map(calls), ref: -1 });
@@ -181,7 +181,7 @@ function deploy(world: World, processes: readonly Process[]): void {
   else replace();
 }
 
-/** All is well again: how long until there is a leader that takes commands. */
+/** Ends all faults and measures the time until a leader accepts commands. */
 async function heal(world: World): Promise<number> {
   const { processes, faults } = world;
   world.cut(new Map());

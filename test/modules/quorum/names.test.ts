@@ -1,4 +1,4 @@
-/** Voters as people write them: the same as their members' ids and addresses, and whoever is missing is named. */
+/** Voter names as users type them match member ids and addresses, and errors name the missing voters. */
 import { expect, test } from 'vitest';
 import { type Cluster, createCluster } from '../../../src/index.js';
 import { createElection } from '../../../src/modules/election/index.js';
@@ -39,7 +39,7 @@ test.each([[['localhost:1', ':2', ' 127.0.0.1:3\n']], [IDS.map((id) => ` ${id.to
   },
 );
 
-test('a voter that is no member is named, with what members are called', async () => {
+test('reports an unknown voter with the members’ names', async () => {
   await using all = await members(2);
   const [cluster] = all.clusters as [Cluster];
   const voters = ['127.0.0.1:1', '127.0.0.1:2', 'b:3'];

@@ -29,7 +29,7 @@ async function stage() {
   return { harness, quorums, leader, disks, storage, restart, warnings };
 }
 
-test('when two of three disks are lost the log says so once, and an operator lets the third go on', async () => {
+test('logs two lost disks once and recovers from the third', async () => {
   const { harness, quorums, leader, disks, storage, restart, warnings } = await stage();
   const { token } = leader.leadership as { token: number };
   for (const i of [0, 1]) await harness.within((quorums[i] as WordsMember).close(), 3000);
@@ -41,7 +41,7 @@ test('when two of three disks are lost the log says so once, and an operator let
     await harness.clock.advance(1000);
     expect(leaderOf(quorums)).toBeUndefined();
   }
-  // Each that still knows something says the same.
+  // Every voter that still has state logs the same.
   expect(new Set(warnings()).size).toBe(1);
   expect(quorums.every((quorum) => (quorum.stats().votersForgot ?? 0) < 2)).toBe(true);
   expect(warnings()[0]).toContain('m0, m1 lost');
@@ -57,7 +57,7 @@ test('when two of three disks are lost the log says so once, and an operator let
   expect(disks[2]).not.toHaveProperty('recovers');
 });
 
-test('voters whose machines are gone for good are replaced in the list, and the third goes on with others', async () => {
+test('recovers with replacements for permanently lost voters', async () => {
   const { harness, quorums, storage, restart } = await stage();
   for (const i of [0, 1, 2]) await harness.within((quorums[i] as WordsMember).close(), 6000);
   await recoverQuorum(storage(2));
@@ -69,7 +69,7 @@ test('voters whose machines are gone for good are replaced in the list, and the 
   expect([...(rest[0] as WordsMember).voters].sort()).toEqual(voters);
 });
 
-test('where a majority remembers, recovering by mistake changes nothing', async () => {
+test('a needless recovery changes nothing', async () => {
   const { harness, quorums, disks, storage, restart } = await stage();
   await harness.within((quorums[2] as WordsMember).close(), 6000);
   for (const word of ['c', 'd']) await harness.within((quorums[0] as WordsMember).propose(word), 6000);
@@ -77,7 +77,7 @@ test('where a majority remembers, recovering by mistake changes nothing', async 
   await restart(2);
   await harness.until(() => quorums[2]?.machine.words.length === 4, 6000);
   expect(quorums.map((quorum) => quorum.stats().beginnings ?? 0).reduce((a, b) => a + b)).toBeLessThan(2);
-  // Words that were held up may come from a leader that is no more; after some that follow on each other this one lives.
+  // Delayed heartbeats may come from a dead leader. Several consecutive ones prove that it is alive.
   await harness.clock.advance(3000);
   expect(disks[2]).not.toHaveProperty('recovers');
   await expect(recoverQuorum({ load: () => undefined, save: () => {} })).rejects.toMatchObject({ code: 'ERR_STORAGE' });

@@ -1,4 +1,4 @@
-/** What histories meet too rarely: single steps of one replica. */
+/** Single steps of one replica, for cases that random histories rarely reach. */
 import { decode, encode } from '@msgpack/msgpack';
 import { expect, test } from 'vitest';
 import type { ReplicaInput } from '../../../src/modules/quorum/input.js';
@@ -38,7 +38,7 @@ const hear = (replica: Replica, message: object, atMs: number) =>
     .handle({ type: 'message', message: { from: 'b#1', to: 'a#1', ...message } as QuorumMessage }, atMs)
     .flatMap((effect) => (effect.type === 'send' ? [effect.message] : []));
 
-test('a voter that has started again does not vote for as long as it may have promised somebody before', () => {
+test('a restarted voter waits out its possible promise', () => {
   const vote = { type: 'vote', term: 4, lastIndex: 9, lastTerm: 3, forced: false, anew: false, names };
   for (const pre of [true, false]) {
     expect(hear(restarted(), { ...vote, pre }, 1249)).toEqual([]);
@@ -50,7 +50,7 @@ test('a voter that has started again does not vote for as long as it may have pr
   expect(hear(restarted(), { ...vote, pre: false, forced: true }, 1)).toHaveLength(1);
 });
 
-test('what is saved before a voter has voted in its term may be kept as MessagePack', () => {
+test('state without a vote survives MessagePack', () => {
   const higher = { type: 'append', term: 5, sentAtMs: 0, previousIndex: 9, previousTerm: 4, entries: [], commit: 0 };
   const message = { from: 'b#1', to: 'a#1', leads: true, ...higher } as QuorumMessage;
   const [effect] = restarted().handle({ type: 'message', message }, 1);
@@ -58,7 +58,7 @@ test('what is saved before a voter has voted in its term may be kept as MessageP
   expect(readSavedState(decode(encode(state)))).toMatchObject({ term: 5, votedFor: null });
 });
 
-test('an entry of a former term is not committed because a majority has it, but with one of the leader’s own', () => {
+test('commits earlier terms only with a current entry', () => {
   const replica = restarted();
   replica.handle({ type: 'tick' }, 1251);
   hear(replica, { type: 'vote-reply', term: 4, pre: true, granted: true }, 1252);
@@ -69,11 +69,11 @@ test('an entry of a former term is not committed because a majority has it, but 
   expect([replica.committed, replica.leads(1254)]).toEqual([0, false]);
   hear(replica, { ...reply, match: 3 }, 1255);
   expect([replica.committed, replica.leads(1255)]).toEqual([3, true]);
-  // From when the word was sent, not from the answer.
+  // The lease counts from the send time, not from the reply.
   expect([replica.leads(2252), replica.leads(2253)]).toEqual([true, false]);
 });
 
-test('whoever refuses what it must have is asked again with the next heartbeat, not at once', () => {
+test('retries rejected entries with the next heartbeat', () => {
   const replica = restarted();
   replica.handle({ type: 'tick' }, 1251);
   hear(replica, { type: 'vote-reply', term: 4, pre: true, granted: true }, 1252);
@@ -90,7 +90,7 @@ test('whoever refuses what it must have is asked again with the next heartbeat, 
   expect(sent).toContainEqual({ type: 'send', message: expect.objectContaining({ type: 'append', to: 'b#1' }) });
 });
 
-test('what a candidate begins whom all follow needs all of them, and majorities only then', () => {
+test('a new quorum needs all voters, then only majorities', () => {
   const options = {
     name: 'a',
     names,
@@ -121,7 +121,7 @@ test('what a candidate begins whom all follow needs all of them, and majorities 
   expect([replica.committed, replica.leads(4)]).toEqual([2, true]);
 });
 
-test('the first leader may stop at the moment at which it leads: the others elect another one', () => {
+test('the others replace a first leader that stops immediately', () => {
   const { options } = restarted();
   const replicas = names.map((name, i) => {
     return new Replica({ ...options, name, saved: undefined, boot: '1', durable: false, random: () => i / 3 }, 0);
@@ -149,7 +149,7 @@ test('the first leader may stop at the moment at which it leads: the others elec
   expect.fail(stopped ? 'nobody leads after it' : 'nobody ever led');
 });
 
-test('a replica takes another of its names only where nobody counts it under the one that it has', () => {
+test('a replica changes name only while it is uncounted', () => {
   const take = (replica: Replica, name: string) => {
     const effects = replica.handle({ type: 'called', name }, 1);
     return [replica.name, effects.some(({ type }) => type === 'save')];
@@ -171,7 +171,7 @@ test('a replica takes another of its names only where nobody counts it under the
   expect(take(fresh('d'), 'x')).toEqual(['x', true]);
 });
 
-test('no answer to a word of a former term renews a lease, whichever version has answered', () => {
+test('a reply from an earlier term renews no lease', () => {
   const replica = restarted();
   replica.handle({ type: 'tick' }, 1251);
   hear(replica, { type: 'vote-reply', term: 4, pre: true, granted: true }, 1252);
@@ -180,7 +180,7 @@ test('no answer to a word of a former term renews a lease, whichever version has
   hear(replica, reply, 1254);
   expect(replica.leads(2252)).toBe(true);
   replica.handle({ type: 'tick' }, 1600);
-  // Its clock began anew, and showed 1500 in its former life as well: released voters repeat the time of any word.
+  // Its clock restarted and had also shown 1500 before. Older voters echo the time of any message.
   hear(replica, { ...reply, sentAtMs: 1500, match: -1 }, 1700);
   expect(replica.counters.repliesNobodyAskedFor).toBe(1);
   expect([replica.leads(2252), replica.leads(2253)]).toEqual([true, false]);
@@ -194,7 +194,7 @@ test('no answer to a word of a former term renews a lease, whichever version has
   expect((answer as { sentAtMs: number }).sentAtMs).toBeLessThan(-1e15);
 });
 
-test('a word that was held up is no sign that its leader lives', () => {
+test('a delayed heartbeat does not prove a live leader', () => {
   const replica = restarted();
   const word = { type: 'append', term: 3, previousIndex: 2, previousTerm: 2, entries: [], commit: 0, leads: true };
   hear(replica, { ...word, sentAtMs: 100 }, 1000);
@@ -215,7 +215,7 @@ test('honors the longer lease of its leader, also after a restart', () => {
   const [effect] = replica.handle({ type: 'message', message }, 0);
   const saved = readSavedState(decode(encode(effect?.type === 'save' && effect.state, { ignoreUndefined: true })));
   for (const voter of [replica, new Replica({ ...replica.options, saved }, 0)]) {
-    // It neither votes nor stands.
+    // It neither votes nor becomes a candidate.
     expect(hear(voter, vote, 9999)).toEqual([]);
     expect(hear(voter, vote, 10_001)).toContainEqual(expect.objectContaining({ type: 'vote-reply', granted: true }));
   }

@@ -1,4 +1,4 @@
-/** Voters that keep nothing are replaced one after the other: nothing is forgotten, and nobody waits without need. */
+/** Rolling replacement of voters without storage loses no state and causes no needless waits. */
 import { decode, encode } from '@msgpack/msgpack';
 import { expect, test } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
@@ -27,7 +27,7 @@ async function stage() {
   return { harness, logger, members, quorums, leader, restart, known };
 }
 
-test('killed voters may be replaced as soon as the one before them is ready', async () => {
+test('killed voters can be replaced once the previous is ready', async () => {
   const { harness, members, quorums, leader, restart, known } = await stage();
   const first = quorums.indexOf(leader);
   for (const i of [first, (first + 1) % 3, (first + 2) % 3]) {
@@ -46,7 +46,7 @@ test('killed voters may be replaced as soon as the one before them is ready', as
   expect(await known()).toEqual(['a']);
 });
 
-test('voters that are closed may be replaced at any pace, as each waits for the one before it', async () => {
+test('closed voters can be replaced at any pace', async () => {
   const { harness, members, quorums, restart, known } = await stage();
   for (const i of [0, 1, 2, 0]) {
     await harness.within((quorums[i] as WordsMember).close(), 5000);
@@ -101,7 +101,7 @@ test('a voter that closes while another one is added waits for that', async () =
   expect([await ended, nowMs]).toEqual([true, 500]);
 });
 
-test('voters that end for good wait for nobody, or for a lease at most', async () => {
+test('permanently closing voters wait at most one lease', async () => {
   const { harness, quorums, logger } = await stage();
   for (const [i, quorum] of quorums.entries()) await harness.within(quorum.close(), i === 1 ? 1700 : 600);
   expect(logger.lines.filter((line) => line.includes('ends before'))).toEqual([]);
@@ -109,7 +109,7 @@ test('voters that end for good wait for nobody, or for a lease at most', async (
   await others.harness.within(Promise.all(others.quorums.map((quorum) => quorum.close())), 600);
 });
 
-test('at the very first start voters are ready one after the other, before anybody leads', async () => {
+test('at first start, voters are ready without a leader', async () => {
   const harness = new Harness();
   const quorums: WordsMember[] = [];
   for (const i of [0, 1, 2]) {
@@ -122,7 +122,7 @@ test('at the very first start voters are ready one after the other, before anybo
   await harness.until(() => quorums.every((quorum) => quorum.stats().counts === 1), 5000);
 });
 
-test('a voter that nobody can let in is ready after ten leases, and the log says why', async () => {
+test('an unadmitted voter warns and is ready after ten leases', async () => {
   const { harness, members, logger, restart } = await stage();
   for (const i of [0, 1]) await (members[i] as Cluster).close();
   const again = await restart(0);
@@ -133,7 +133,7 @@ test('a voter that nobody can let in is ready after ten leases, and the log says
   expect(logger.lines.filter((line) => line.includes('have not added this one yet'))).toHaveLength(1);
 });
 
-test('voters that have kept their disks are ready at once when all start again, one after the other', async () => {
+test('voters with storage are ready at once after restarting', async () => {
   const harness = new Harness();
   const members = await harness.members(5);
   const voters = members.map(({ address }) => address);

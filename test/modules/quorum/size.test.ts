@@ -1,4 +1,4 @@
-/** What a leader takes into its log: what others read as the same, under every codec, and no more than is reckoned with. */
+/** A leader accepts only commands that every codec decodes unchanged and that stay within the estimated size. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { json } from '../../../src/codec/json.js';
@@ -6,7 +6,7 @@ import { msgpack } from '../../../src/codec/msgpack.js';
 import { bytesAtMost, fitting, readCommand } from '../../../src/modules/quorum/size.js';
 import { tries } from '../../support/effort.js';
 
-test('no codec makes more of a value than is reckoned with', () => {
+test('no codec exceeds the estimated size', () => {
   const texts = ['\u0001', '"', 'x', 'é', '€', '😀'].map((letter) => letter.repeat(1000));
   const numbers = [-1 / 3e300, Number.MAX_SAFE_INTEGER, 2n ** 63n - 1n];
   const lists = [new Date(1e12), false, null, '', ...numbers].map((item) => Array(500).fill(item));
@@ -27,7 +27,7 @@ test('no codec makes more of a value than is reckoned with', () => {
   expect(bytesAtMost('x'.repeat(32_000))).toBeLessThan(32 * 1024);
 });
 
-test.each([msgpack(), json()])('a command that is taken is read as it is by whoever is sent it by $name', (codec) => {
+test.each([msgpack(), json()])('an accepted command is decoded unchanged by $name', (codec) => {
   const text = fc.oneof(fc.string(), fc.constantFrom(`${'a'.repeat(300)}\ud800`, '\u{1f600}', '__proto__'));
   const values = [
     text,

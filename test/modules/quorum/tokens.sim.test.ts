@@ -1,4 +1,6 @@
-/** Tokens of a quorum that forgets everything again and again, in virtual time: the clocks of its voters are all that is left of the past. */
+/**
+ * Tokens of a quorum that repeatedly loses all state, in virtual time. Only the voters' clocks keep them increasing.
+ */
 import { expect, test } from 'vitest';
 import { nameOf } from '../../../src/modules/quorum/log.js';
 import type { QuorumMessage } from '../../../src/modules/quorum/messages.js';
@@ -44,7 +46,7 @@ function begin(random: Random, places: readonly Place[], fromMs: number): { atMs
       const { wallMs: _, ...plain } = message as QuorumMessage & { wallMs?: number };
       handle(to, { type: 'message', message: places[to]?.released ? (plain as QuorumMessage) : message });
     }
-    // Released voters stand first: whoever has the higher term wins else.
+    // Older voters become candidates first. Otherwise the higher term would win anyway.
     const waits = (i: number) => !places[i]?.released && nowMs < releasedUntilMs;
     for (const i of shuffled()) if (!waits(i)) handle(i, { type: 'tick' });
     const leader = replicas.find((replica) => replica.leads(nowMs));
@@ -70,7 +72,7 @@ function play(seed: number, places: readonly Place[], leastMs = 0): void {
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
 
-test('tokens grow though all is forgotten, however far the clocks of the voters differ', () => {
+test('tokens increase after state loss despite clock skew', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new Random(seed);
     const places = NAMES.slice(0, 1 + (seed % 5)).map((name): Place => {
@@ -81,7 +83,7 @@ test('tokens grow though all is forgotten, however far the clocks of the voters 
   }
 });
 
-test('one clock that shows anything at any time turns no token back', () => {
+test('one arbitrary clock cannot decrease tokens', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const random = new Random(seed);
     const places = NAMES.slice(0, 3 + (seed % 3)).map((name): Place => {
@@ -94,7 +96,7 @@ test('one clock that shows anything at any time turns no token back', () => {
   }
 });
 
-test('a released voter that begins goes on from the terms of the others', () => {
+test('an older voter continues from the others’ terms', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const places = NAMES.slice(0, 3).map((name, i): Place => {
       return { name, released: i < 1 + (seed % 2), wallMs: (nowMs) => YEAR_2026 + nowMs };
@@ -103,7 +105,7 @@ test('a released voter that begins goes on from the terms of the others', () => 
   }
 });
 
-test('a voter that recovers begins by the clocks of the list alone, as the next one from that list will', () => {
+test('a recovery uses only the listed voters’ clocks', () => {
   const names = ['a', 'b'];
   const voters = ['a#1', 'b#1', 'c#1'];
   const snapshot = { index: 1, term: 1, configuration: { voters }, state: null };

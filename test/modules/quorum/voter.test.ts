@@ -1,4 +1,4 @@
-/** A voter's shell by itself: what it keeps of those who speak to it. */
+/** The voter shell in isolation: limits on the state that it keeps for peers. */
 import { expect, test } from 'vitest';
 import type { Cluster, Member } from '../../../src/index.js';
 import { createQuorum } from '../../../src/modules/quorum/index.js';
@@ -6,7 +6,7 @@ import { Voter } from '../../../src/modules/quorum/voter.js';
 import { Random } from '../../../src/protocol/random.js';
 import { Harness } from '../../support/cluster-harness.js';
 
-test('however many names speak to a voter, it remembers some of them', () => {
+test('a voter remembers a bounded number of names', () => {
   const sent: string[] = [];
   const cluster = {
     member: (id: string) => ({ id, state: 'alive' }),

@@ -1,7 +1,7 @@
 /**
- * Histories of a quorum in virtual time, from a seed: voters whose clocks run apart and begin anew with each process, on a network that
- * loses, doubles, delays and cuts; they pause, are suspended, die, start again with and without what they knew, are deployed, come and
- * go. After each step everything that must never happen is looked for.
+ * Seeded quorum histories in virtual time. Clocks drift and reset with each process, and the network loses, duplicates,
+ * delays and partitions. Voters pause, sleep, crash, restart with or without state, and are replaced, added and
+ * removed. Safety invariants are checked after every step.
  */
 
 import type { Refusal, ReplicaEffect, ReplicaInput } from '../../../src/modules/quorum/input.js';
@@ -20,7 +20,7 @@ import { carried } from '../../support/carried.js';
 import { close, settled } from './closing.js';
 
 export const LEASE_MS = 1000;
-/** What the docs promise to bear: rates of clocks between 1 - this and 1 + this. */
+/** The documented tolerance: clock rates are between 1 - this and 1 + this. */
 const DRIFT = 0.1;
 const EPOCH_MS = 1_800_000_000_000;
 
@@ -35,7 +35,7 @@ export interface Faults {
   duplicate: number;
   /** Share of messages that come seconds late. */
   late: number;
-  /** Share of messages that come again much later: something held them up, and their sender may have begun anew meanwhile. */
+  /** The share of messages that are delivered again much later, possibly after their sender has restarted. */
   held: number;
   /** Above 1, voters mostly stand as soon as they may. */
   haste: number;
@@ -104,7 +104,7 @@ export interface Process {
   pausedUntilMs: number;
   waiting: ReplicaInput[];
   life: number;
-  /** Some of what it has said. */
+  /** A sample of the messages that it has sent. */
   held: { message: QuorumMessage; life: number }[];
   led: boolean;
   timerMs: number;
@@ -292,7 +292,7 @@ export class World {
     this.after(forMs, () => process.life === life && this.wake(process));
   }
 
-  /** Lets a process go on that stood still, or whose machine slept. */
+  /** Resumes a process that was paused or asleep. */
   wake(process: Process): void {
     const { life, waiting, asleepAtMs } = process;
     process.waiting = [];
@@ -438,7 +438,7 @@ export class World {
     sender?.held.push({ message: held, life: sender.life });
   }
 
-  /** Words that a former process has said arrive when the clock of this one shows about the time that they bear: none misleads more. */
+  /** The worst case: a former process's messages arrive when this one's clock is near their timestamps. */
   mislead(process: Process): void {
     const localMs = this.local(process);
     for (const { message, life } of process.held) {
@@ -458,7 +458,7 @@ export class World {
 
   passes(from: string, to: string): boolean {
     const [a, b] = [this.groups.get(from), this.groups.get(to)];
-    // A group 9 hears and is not heard.
+    // Group 9 receives messages, but those it sends are lost.
     return a === b || (a !== 9 && b === 9 && this.groups.size > 0);
   }
 
@@ -480,7 +480,7 @@ export class World {
     }
   }
 
-  /** What must never be, looked for after one process has done something. */
+  /** Checks the safety invariants after one step of a process. */
   check(process: Process): void {
     const { replica } = process;
     if (replica.leader) {
@@ -497,7 +497,7 @@ export class World {
         }
       }
       if (!process.led) {
-        // Who was not sure for a moment whether it leads goes on with the same.
+        // A leader that was briefly unsure keeps its token.
         const goesOn = replica.term === this.latestToken && this.latestLeader === replica.id;
         if (replica.term <= this.latestToken && !goesOn) this.fail(`token ${replica.term} after ${this.latestToken}`);
         this.latestToken = replica.term;
@@ -622,7 +622,7 @@ function baseOf(name: string): string {
   return name.replace("'", '');
 }
 
-/** As a text that is the same for what is the same. */
+/** Serializes a value canonically. */
 function textOf(entry: Entry): string {
   return entry.type === 'command' ? `${entry.term} ${entry.command}` : JSON.stringify(entry);
 }

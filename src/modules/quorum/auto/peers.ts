@@ -5,9 +5,9 @@ import type { Replica } from '../replica.js';
 import { type Candidate, chooseVoters, startUpMs } from './choice.js';
 import { isLater, type Origin, replicaId, type Status, type View } from './status.js';
 
-/** In leases: a member that was not heard for this long is absent. Source: guess, above two polls. */
+/** In leases: a member that sent nothing for this long is absent. Source: guess, above two polls. */
 const ABSENT = 2.5;
-/** In leases: a voter that was not heard for this long may have crashed. Source: two heartbeats. */
+/** In leases: a voter that sent nothing for this long may have crashed. Source: two heartbeats. */
 const LATE = 0.5;
 /** Source: above the largest cluster that was measured. */
 const PEERS_MAX = 4096;
@@ -65,7 +65,7 @@ export class PeerStatuses {
     return this.#peers.get(name)?.status.role === 'leaving';
   }
 
-  /** The status of a member that was heard recently. */
+  /** A member's status, if it was received recently. */
   #present(name: string, nowMs: number): Status | undefined {
     const peer = this.#peers.get(name);
     return peer && peer.isListed !== false && nowMs - peer.atMs < ABSENT * this.leaseMs ? peer.status : undefined;
@@ -90,7 +90,7 @@ export class PeerStatuses {
     if (peer) peer.isListed = false;
   }
 
-  /** The most up-to-date log among the members that were heard recently, and this one. */
+  /** The most up-to-date log among this member and those with a recent status. */
   latestLog(origin: Origin, own: View | undefined, nowMs: number): View | undefined {
     let latest = own;
     for (const name of this.#peers.keys()) {

@@ -173,7 +173,7 @@ export class Pilot {
   handle(input: PilotInput, nowMs: number): PilotEffect[] {
     if (this.hasLeft) return [];
     this.nowMs = nowMs;
-    // A process that was paused has heard nobody, which says nothing about the others.
+    // A paused process received nothing, which does not mean that the others are down.
     if (nowMs > this.wakeAtMs + this.options.leaseMs && this.problem === undefined) this.ledAtMs = nowMs;
     this.#effects = [];
     this.#isReplacing = false;
@@ -281,7 +281,7 @@ export class Pilot {
     if (reply.needs && !reply.needs.includes(replica.id)) this.exit([]);
   }
 
-  /** Takes what counts equally from requests and responses. */
+  /** Handles the fields that mean the same in requests and responses. */
   #heard(from: string, status: Status): void {
     const { origin } = this;
     const isReplica = this.options.isCandidate && status.role !== 'client';
