@@ -1,14 +1,11 @@
 /**
- * A store consists of cells. A **cell** is a value with a version, `(time, writer)`. The greater version wins. Of two
- * equal versions, the removed one wins. This merge is commutative, associative and idempotent: replicas that have
- * received the same cells hold the same state, in whatever order and however often the cells came. The kinds of keys
- * differ in who writes a cell:
- *
- * - A register is one cell that all members write. The last writer wins.
- * - An element of a set, or a field of a map, has one cell for each writer. Only that writer renews it. A removal marks
- *   the cells that the remover has seen, with the versions that it has seen. An element that somebody adds at the same
- *   time has a newer version, and stays (observed-remove).
- * - A counter has one cell for each writer, with the sum of that writer's increments.
+ * A store consists of entries (`Cell`), each a value with a version `(time, writer)`. The greater version wins, and
+ * between equal versions the tombstone wins. This merge is commutative, associative and idempotent, so replicas with
+ * the same entries have the same state, regardless of order and duplicates.
+ * - A register is one entry that all members write. The last writer wins.
+ * - A set element or map field has one entry per writer, which only that writer updates. A removal marks the versions
+ *   that the remover has seen, so a concurrent add has a newer version and survives (observed-remove).
+ * - A counter has one entry per writer, holding the sum of that writer's increments.
  */
 import { utf8Bytes } from '../../base/carried.js';
 import { mix } from '../../base/hash.js';
@@ -20,7 +17,7 @@ export type Kind = 'register' | 'set' | 'map' | 'counter';
 /** The number of a kind in messages and files is its place in this list. */
 export const KINDS: readonly Kind[] = ['register', 'set', 'map', 'counter'];
 
-/** A cell as it is sent and saved. */
+/** An entry as it is sent and saved. */
 export interface CellData {
   readonly kind: Kind;
   readonly key: string;
@@ -30,7 +27,7 @@ export interface CellData {
   readonly writer: string;
   /** When it was written, by the writer's hybrid clock. */
   readonly time: number;
-  /** It was deleted. The rest of the cell stays as a tombstone, so that older versions do not come back. */
+  /** It was deleted. The rest of the entry stays as a tombstone, so that older versions do not come back. */
   readonly removed: boolean;
   /** Unix milliseconds; 0: never. */
   readonly expiresAtMs: number;
@@ -38,7 +35,7 @@ export interface CellData {
   readonly value: unknown;
 }
 
-/** A cell in a replica's table. */
+/** An entry in a replica's table. */
 export interface Cell extends CellData {
   readonly id: string;
   /** Its size, as it counts against `limits.bytesMax`. */
@@ -50,33 +47,30 @@ export interface Cell extends CellData {
   readonly hashHigh: number;
 }
 
-/**
- * How many parts a table has. With 100,000 cells, each part has about 100, and a digest of all parts
- * takes 4 KiB.
- */
+/** How many parts a table has. With 100,000 entries, each part has about 100, and a digest of all parts takes 4 KiB. */
 export const PARTS = 1024;
 
-/** The memory of a cell beside its strings and its value. Source: measured, 100,000 registers with a number in Node. */
+/** An entry's memory apart from its strings and value. Source: measured, 100,000 numeric registers in Node. */
 const CELL_BYTES = 280;
-/** The memory of a cell in the index of sets, maps and counters. Source: measured, one key for each. */
+/** The memory of an entry in the index of sets, maps and counters. Source: measured, one key for each. */
 const INDEX_BYTES = 200;
 
-/** Cells with the same id are versions of each other. */
+/** Entries with the same id are versions of each other. */
 export function idOf({ kind, key, field, writer }: Pick<CellData, 'kind' | 'key' | 'field' | 'writer'>): string {
   return kind === 'register' ? `r\0${key}` : `${kind[0]}\0${key}\0${field}\0${writer}`;
 }
 
-/** Adds the id, size and hash to a cell. */
+/** Adds the id, size and hash to an entry. */
 export function makeCell(data: CellData, valueBytes: number): Cell {
   const { kind, writer, time, removed, expiresAtMs, value } = data;
   const id = idOf(data);
   const [low, high] = hash(id);
   const [hashLow, hashHigh] = hash(`${time}${removed ? '-' : '+'}${writer}`, low, high);
   const bytes = CELL_BYTES + (kind === 'register' ? 0 : INDEX_BYTES) + utf8Bytes(id) + valueBytes;
-  // Cut from the id, whose memory they then share. The given strings may be parts of a large one.
+  // Slice these from the id to share its memory. The given strings may be slices that retain a large one.
   const key = id.slice(2, 2 + data.key.length);
   const field = kind === 'register' ? '' : id.slice(3 + key.length, -1 - writer.length);
-  // One literal, so that V8 gives all cells one hidden class.
+  // One literal, so that V8 gives all entries one hidden class.
   return {
     kind,
     key,
@@ -99,13 +93,13 @@ export function removedCell(cell: Cell): Cell {
   return makeCell({ ...cell, removed: true, expiresAtMs: 0, value: undefined }, 0);
 }
 
-/** The time from which nobody needs the cell: its removal or its expiry; never for a live cell that does not expire. */
+/** When the entry becomes garbage: at its deletion or expiry. Infinite for a live entry without a TTL. */
 export function endOf({ time, value, expiresAtMs }: CellData): number {
   if (expiresAtMs > 0) return Math.max(time, timeAt(expiresAtMs));
   return value === undefined ? time : Number.POSITIVE_INFINITY;
 }
 
-/** What remains of a cell that has expired by the clocks of all members. Its version and its hash stay. */
+/** What remains of an entry that has expired by the clocks of all members. Its version and its hash stay. */
 export function expiredCell(cell: Cell): Cell {
   return makeCell({ ...cell, value: undefined }, 0);
 }

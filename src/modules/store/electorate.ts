@@ -1,8 +1,8 @@
 /**
- * The members that count for a majority: all full members that have kept the store. Dead ones count as well, also after
- * the cluster has forgotten them. Otherwise the smaller side of a partition would reach a majority after a while. A
- * member no longer counts when it has left, when another member has replaced it, or when an operator forgets it. Leaves
- * count only where no full member keeps the store.
+ * The replica set for majority writes: all full members that have kept the store. Dead ones still count, even after the
+ * cluster has forgotten them, or the smaller side of a partition would eventually be a majority. A member stops
+ * counting when it leaves, is replaced, or is forgotten by an operator. Leaves count only if no full member keeps the
+ * store.
  */
 
 /** Removed members that are remembered, so that no other replica adds them again. Source: guess, some 300 KiB. */
@@ -32,7 +32,7 @@ export class Electorate {
   readonly #struck = new Map<string, string>();
   /** Members that have been replaced, but are still alive for the cluster. */
   readonly #claimed = new Map<string, string>();
-  /** Whether this replica knows all members that count: another one has told it, or it was the first. */
+  /** Whether the whole replica set is known: another replica has sent it, or this one was the first. */
   knows = false;
 
   /**
@@ -70,7 +70,7 @@ export class Electorate {
     for (const oldest of this.#struck.keys()) if (this.#struck.size > STRUCK_MAX) this.#struck.delete(oldest);
   }
 
-  /** Takes the members that another replica misses. @returns those that no longer count, each with its successor. */
+  /** Adds the absent members that a peer reports. @returns those that no longer count, each with its successor. */
   missed(members: readonly string[]): string[] {
     for (const member of members) this.#lose(member);
     return members.flatMap((member) => (this.#struck.has(member) ? [member, this.#successor(member)] : []));
@@ -79,7 +79,7 @@ export class Electorate {
   /** The last member in the chain of successors. */
   #successor(member: string): string {
     let last = this.#struck.get(member) ?? '';
-    // The loop ends also when a hostile peer has made a circle.
+    // The bound ends the loop even if a hostile peer has created a cycle.
     for (let i = 0; i < this.#struck.size && this.#struck.has(last); i++) last = this.#struck.get(last) as string;
     return last;
   }
@@ -94,7 +94,7 @@ export class Electorate {
     return new Set([...this.#full, ...this.#lost]);
   }
 
-  /** Those of them that are away. */
+  /** The members that count and are not alive. */
   missing(): string[] {
     return [...this.voters()].filter((member) => !this.#alive.has(member)).slice(0, MISSING_MAX);
   }

@@ -1,13 +1,10 @@
-/**
- * The cells of a table that will expire, as a binary heap: the next one comes first. So a cell that expires costs no
- * search among all others.
- */
+/** A binary min-heap of the entries that have a TTL, so that expiry never scans the table. */
 import type { Cell } from './cell.js';
 
-/** The heap may be this much longer than twice the cells. Source: guess. */
+/** The heap may be this much longer than twice the entries. Source: guess. */
 const SPARE = 64;
 
-/** When a cell expires. The cell itself would stay in memory with its value after a newer version has replaced it. */
+/** An expiry time. It does not refer to the entry, which would keep a replaced value in memory. */
 interface Expiry {
   readonly id: string;
   readonly atMs: number;
@@ -17,7 +14,7 @@ export class Expiring {
   readonly #cells = new Map<string, Cell>();
   /** Also has the times of versions that were replaced or dropped since. */
   #heap: Expiry[] = [];
-  /** How often the times of two cells were compared, for tests. */
+  /** How often the times of two entries were compared, for tests. */
   compared = 0;
 
   /** The length of the heap, for tests. */
@@ -25,7 +22,7 @@ export class Expiring {
     return this.#heap.length;
   }
 
-  /** No cell expires before this time. */
+  /** No entry expires before this time. */
   get nextMs(): number {
     for (let first = this.#heap[0]; first; first = this.#heap[0]) {
       if (this.#cells.get(first.id)?.expiresAtMs === first.atMs) return first.atMs;
@@ -34,7 +31,7 @@ export class Expiring {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Adds a cell, in the place of its former version. */
+  /** Adds an entry, in the place of its former version. */
   add(cell: Cell): void {
     this.#cells.set(cell.id, cell);
     const heap = this.#heap;
@@ -58,7 +55,7 @@ export class Expiring {
     this.#cells.delete(id);
   }
 
-  /** Removes the cells that have expired. @returns them, the first one first. */
+  /** Removes the entries that have expired. @returns them, the first one first. */
   take(nowMs: number): Cell[] {
     const taken: Cell[] = [];
     while (this.nextMs <= nowMs) {

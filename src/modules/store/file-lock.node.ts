@@ -133,10 +133,7 @@ function checkOwner(path: string, name: string): number {
   throw new Error(`process ${pid} seems to have the store open; if it does not, remove ${name}`);
 }
 
-/**
- * The number and start time of our thread, and the id of the machine's start: no other thread has these three. Empty
- * where Linux does not tell them.
- */
+/** Returns this thread's id, its start time and the boot id, which together are unique. Empty without `/proc`. */
 function ownThread(): string[] {
   try {
     const thread = readlinkSync('/proc/thread-self').split('/').at(-1) as string;

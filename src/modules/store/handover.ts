@@ -52,7 +52,7 @@ export class Handover {
     );
   }
 
-  /** A member has fetched a page of cells. */
+  /** A member has fetched a page of entries. */
   pulled(member: string, { p }: PullMessage, { d }: PullAnswer): void {
     if (d < p.length) this.#downloading.add(member);
     else this.#downloading.delete(member);
@@ -120,7 +120,7 @@ export class Handover {
 
   async #compare(id: string): Promise<State> {
     const { host, replica } = this;
-    // On a slow link, the request waits behind a page of cells.
+    // On a slow link, the request waits behind a page of entries.
     const how = { timeoutMs: PULL_MS };
     const message = { ...replica.antiEntropy.comparison(id), z: 1 };
     const response = await host.cluster.request(id, QUESTIONS.compare, message, how);

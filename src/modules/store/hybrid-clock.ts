@@ -1,7 +1,7 @@
 /**
- * The clock that dates writes. A time is wall-clock milliseconds and a counter in one number. It only grows, and is
- * never behind a time that another member has sent. A double holds it exactly until 2094. @source hybrid logical
- * clocks, Kulkarni and others 2014
+ * The clock that timestamps writes. A time packs wall-clock milliseconds and a counter into one number. It only
+ * increases, and is never behind a time received from another member. A double holds it exactly until 2094.
+ * @source hybrid logical clocks, Kulkarni and others 2014
  */
 
 const EPOCH_MS = 1_735_689_600_000;

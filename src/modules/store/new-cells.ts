@@ -1,4 +1,4 @@
-/** Turns a write of the application into the cells that it creates or marks as removed. */
+/** Turns a write of the application into the entries that it creates or marks as removed. */
 import { GossipError } from '../../index.js';
 import { type Cell, makeCell, removedCell } from './cell.js';
 import type { ReplicaContext } from './context.js';
@@ -13,7 +13,7 @@ interface WritingReplica extends ReplicaContext {
   aheadMs(time: number): number;
 }
 
-/** The cells of a write. @throws GossipError: nothing was written. */
+/** The entries of a write. @throws GossipError: nothing was written. */
 export function newCells(write: Write, replica: WritingReplica): Cell[] {
   const { table, unixMs, vectors } = replica;
   const { limits } = replica.options;
@@ -69,15 +69,15 @@ export function newCells(write: Write, replica: WritingReplica): Cell[] {
 }
 
 /**
- * The cells that others must confirm for a write. For a removal these include earlier tombstones,
- * which an attempt that timed out may have left at this member alone.
+ * The entries that others must confirm for a write. For a removal these include earlier tombstones, which an attempt
+ * that timed out may have left at this member alone.
  */
 export function cellsToConfirm(write: Write, written: readonly Cell[], table: Table): readonly Cell[] {
   if (write.type !== 'remove') return written;
   return [...new Map([...cellsOf(write, table), ...written].map((cell) => [cell.id, cell])).values()];
 }
 
-/** The cells that a removal applies to, including tombstones. */
+/** The entries that a removal applies to, including tombstones. */
 function cellsOf({ kind, key, field }: Extract<Write, { type: 'remove' }>, table: Table): Cell[] {
   if (field === null) return [];
   const fields = field === undefined ? [...table.fields(kind, key)] : [field];

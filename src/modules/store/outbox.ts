@@ -1,4 +1,4 @@
-/** Sends the writes of this member to all others. Those of a few milliseconds leave together. */
+/** Sends this member's writes to all others, in batches of a few milliseconds. */
 import type { Cell, CellData } from './cell.js';
 import type { ReplicaContext } from './context.js';
 import { pagesOf } from './messages.js';
@@ -10,7 +10,7 @@ const TELL_AFTER_MS = 5;
 
 export class StoreOutbox {
   readonly #cells = new Map<string, Cell>();
-  /** When the cells are sent. */
+  /** When the entries are sent. */
   atMs = Number.POSITIVE_INFINITY;
   /** The others were sent everything that was written here up to this time. */
   toldThrough = 0;
@@ -39,7 +39,7 @@ export class StoreOutbox {
   }
 }
 
-/** The time of a writer's latest cell among these; 0: there is none. */
+/** The time of a writer's latest entry among these; 0: there is none. */
 export function lastOf(writer: string, cells: readonly CellData[]): number {
   return cells.reduce((last, one) => (one.writer === writer ? Math.max(last, one.time) : last), 0);
 }

@@ -1,45 +1,45 @@
 /**
- * What this replica has seen: the time up to which it has received every write of each writer. A missing cell that was
- * seen has been removed since. A missing cell that was not seen is new, however old it is. @source version vectors,
- * Parker and others 1983; here only for members that write
+ * What this replica has seen: the time up to which it has received every write of each writer. A missing entry that was
+ * seen has been removed since. A missing entry that was not seen is new, however old it is.
+ * @source version vectors, Parker and others 1983; here only for members that write
  */
 import { type CellData, hash, type Kind } from './cell.js';
 
 /**
- * How many writers are remembered. The ones with the oldest writes are dropped. They take 106 KB to send, less
- * than a page of cells.
+ * How many writers are remembered. The ones with the oldest writes are dropped. They take 106 KB to send, less than a
+ * page of entries.
  */
 export const WRITERS_MAX = 4096;
-/** Stands for all writers: writes from before there was this rule. */
+/** A pseudo-writer that stands for all writers. It covers writes that were tracked only by the GC watermark. */
 const ANYBODY = '0'.repeat(16);
 
 /**
- * The cells in which a store saves what it has seen. No element of the application has this place, because theirs begin
- * with `s` or `n`.
+ * The key of the marks, the entries that persist `Seen`. It cannot collide with the application's set elements, whose
+ * fields begin with `s` or `n`.
  */
 const PLACE = { kind: 'set' as Kind, key: '', field: '' };
 const REST = { removed: true, expiresAtMs: 0, value: undefined };
 /** Precedes the id of a member that has kept the store on this disk. */
 const MEMBER = 'm';
 
-/** Whether a cell is not the application's, but saves what was seen, or by whom. */
+/** Whether an entry is an internal mark, which records what was seen or which member had the disk. */
 export function isMark({ kind, key, field }: Pick<CellData, 'kind' | 'key' | 'field'>): boolean {
   return kind === PLACE.kind && key === '' && (field === '' || field.startsWith(MEMBER));
 }
 
-/** A cell that saves which member has the disk. */
+/** An entry that saves which member has the disk. */
 export function markOf(member: string, writer: string, time: number): CellData {
   return { ...PLACE, field: `${MEMBER}${member}`, writer, time, ...REST };
 }
 
-/** The member that such a cell names. Empty: the cell saves what was seen. */
+/** The member that such an entry names. Empty: the entry saves what was seen. */
 export function memberOf({ field }: CellData): string {
   return field.slice(MEMBER.length);
 }
 
 export class Seen {
   readonly #through = new Map<string, number>();
-  /** `ANYBODY` is saved first, which shows that the disk has these cells. */
+  /** `ANYBODY` is saved first, which shows that the disk has these entries. */
   readonly #unsaved = new Set([ANYBODY]);
   #root: readonly [low: number, high: number] | undefined = [0, 0];
 
@@ -82,7 +82,7 @@ export class Seen {
     this.#unsaved.delete(oldest);
   }
 
-  /** Takes over what another replica has seen. Call it when this one has all of its cells. */
+  /** Takes over what another replica has seen. Call it when this one has all of its entries. */
   merge(theirs: Iterable<readonly [string, number]>): void {
     for (const [writer, time] of theirs) this.raise(time, writer);
   }
@@ -95,7 +95,7 @@ export class Seen {
     return [[...this.#through.keys()], [...this.#through.values()]];
   }
 
-  /** The cells that save this: all of them, or those that have changed since the last call. */
+  /** The entries that save this: all of them, or those that have changed since the last call. */
   marks(all = false): CellData[] {
     const writers = new Set(all ? [ANYBODY, ...this.#through.keys()] : this.#unsaved);
     // All marks may be for a snapshot, which does not save them.

@@ -1,7 +1,7 @@
 /**
- * The cells of one replica. The table merges cells, finds them by key and field, counts them, and keeps fingerprints by
- * which two tables are compared. It keeps tombstones and expired cells above the **floor**, the time up to which they
- * were forgotten.
+ * The entries of one replica. The table merges them, indexes them by key and field, counts them, and maintains
+ * fingerprints for comparisons. It keeps tombstones and expired entries above the GC watermark (`floor`), the time up
+ * to which they have been collected.
  */
 import { ReadOnly } from '../../base/read-only.js';
 import { type Cell, compareCells, endOf, expiredCell, idOf, isLive, type Kind, PARTS } from './cell.js';
@@ -9,11 +9,11 @@ import { Expiring } from './expiring.js';
 
 /** The result of a merge. */
 export type Merged =
-  /** The cell is in the table now. */
+  /** The entry is in the table now. */
   | 'taken'
   /** The table had this version or a newer one. */
   | 'known'
-  /** The table has no room. */
+  /** The table is at its limits. */
   | 'full';
 
 export class Table {
@@ -23,7 +23,7 @@ export class Table {
   readonly #parts: (Set<string> | undefined)[] = new Array(PARTS).fill(undefined);
   readonly #expiring = new Expiring();
   /**
-   * Cells that have expired by this member's clock. The clock may be wrong, so they keep their values. Readers do not
+   * Entries that have expired by this member's clock. The clock may be wrong, so they keep their values. Readers do not
    * see them.
    */
   readonly #over = new Map<string, Cell>();
@@ -36,9 +36,9 @@ export class Table {
   readonly root: [low: number, high: number] = [0, 0];
   bytes = 0;
   floor = 0;
-  /** No tombstone and no expired cell is older than this. */
+  /** No tombstone and no expired entry is older than this. */
   #endsFrom = Number.POSITIVE_INFINITY;
-  /** When the wall clock is before this time, it was set back, and a cell of `#over` is live again. */
+  /** When the wall clock is before this time, it was set back, and an entry of `#over` is live again. */
   #overAtMs = 0;
 
   constructor(private readonly limits: { readonly cellsMax: number; readonly bytesMax: number }) {}
@@ -47,12 +47,12 @@ export class Table {
     return this.#cells.size;
   }
 
-  /** No cell expires before this time. */
+  /** No entry expires before this time. */
   get expiresAtMs(): number {
     return this.#expiring.nextMs;
   }
 
-  /** Tombstones and expired cells. */
+  /** Tombstones and expired entries. */
   get empty(): number {
     return this.#empty.size + this.#over.size;
   }
@@ -65,7 +65,7 @@ export class Table {
     return this.#cells.values();
   }
 
-  /** The cells that a replica with this floor has forgotten. */
+  /** The entries that a replica with this GC watermark has collected. */
   #below(floor: number): Cell[] {
     if (floor < this.#endsFrom) return [];
     const below: Cell[] = [];
@@ -80,7 +80,7 @@ export class Table {
     return below;
   }
 
-  /** The fingerprint that the table would have with a floor, if that is above ours. */
+  /** The fingerprint that the table would have with a GC watermark, if that is above ours. */
   rootAt(floor: number): [low: number, high: number] {
     let [low, high] = this.root;
     for (const { hashLow, hashHigh } of this.#below(Math.max(floor, this.floor))) {
@@ -114,7 +114,7 @@ export class Table {
     return sums;
   }
 
-  /** The cells of one part, when the table has `of` parts. */
+  /** The entries of one part, when the table has `of` parts. */
   *inPart(part: number, of: number): Iterable<Cell> {
     if (this.size < PARTS / of) {
       for (const cell of this.#cells.values()) if (cell.part % of === part) yield cell;
@@ -126,7 +126,7 @@ export class Table {
     }
   }
 
-  /** The cells of a field. A register has one; otherwise there is one for each writer. */
+  /** The entries of a field. A register has one; otherwise there is one for each writer. */
   field(kind: Kind, key: string, field: string): readonly Cell[] {
     if (!isKey(key)) return [];
     if (kind !== 'register') return this.#keys.get(`${kind}\0${key}`)?.get(field) ?? [];
@@ -162,14 +162,14 @@ export class Table {
     return kind === 'counter' ? sum : best?.value;
   }
 
-  /** The value that watchers were last told. */
+  /** The value last reported to watchers. */
   shown(kind: Kind, key: string, field: string): unknown {
     const [first] = this.field(kind, key, field);
     if (first && this.#over.has(first.id)) return undefined;
     return this.visible(kind, key, field, 0);
   }
 
-  /** Whether the limits have room for new cells. */
+  /** Whether new entries fit within the limits. */
   hasRoom(cells: readonly Cell[]): boolean {
     let [count, bytes] = [0, 0];
     for (const cell of cells) {
@@ -182,8 +182,8 @@ export class Table {
   }
 
   /**
-   * @param nowMs - the wall clock. A cell that has expired on arrival is never shown.
-   * @param isSaved - the cell comes from our own disk, and is taken even above the limits.
+   * @param nowMs - the wall clock. An entry that has expired on arrival is never shown.
+   * @param isSaved - the entry comes from our own disk, and is taken even above the limits.
    */
   merge(cell: Cell, nowMs = 0, isSaved = false): Merged {
     const held = this.#cells.get(cell.id);
@@ -193,10 +193,7 @@ export class Table {
     return 'taken';
   }
 
-  /**
-   * Finds the cells that have expired since the last call, and after the clock was set back those that are live again.
-   * @returns both.
-   */
+  /** Returns the entries that expired since the last call, or are live again because the clock was set back. */
   expire(nowMs: number): Cell[] {
     const changed: Cell[] = [];
     // The wall clock was set back.
@@ -214,7 +211,7 @@ export class Table {
     return changed;
   }
 
-  /** Removes the values of cells that expired before a time. @returns what remains of these cells. */
+  /** Removes the values of entries that expired before a time. @returns what remains of these entries. */
   clear(through: number): Cell[] {
     const over = [...this.#over.values()].filter((cell) => endOf(cell) <= through);
     return over.map((cell) => {
@@ -225,8 +222,9 @@ export class Table {
   }
 
   /**
-   * Raises the floor and forgets the cells below it. @param isKnown - whether a cell may be forgotten. @returns the
-   * forgotten cells.
+   * Raises the GC watermark and collects the garbage below it.
+   * @param isKnown - whether an entry may be collected.
+   * @returns the collected entries.
    */
   collect(floor: number, isKnown: (cell: Cell) => boolean = () => true): Cell[] {
     this.floor = Math.max(floor, this.floor);
@@ -235,7 +233,7 @@ export class Table {
     return gone;
   }
 
-  /** The lowest floor that forgets so many cells. It is not above the limit. 0: there are no cells to forget. */
+  /** The lowest watermark up to `limit` that collects `count` entries, or 0 if there are none to collect. */
   floorFor(count: number, limit: number): number {
     const ends = this.#below(limit)
       .map(endOf)
@@ -243,7 +241,7 @@ export class Table {
     return ends[Math.min(count, ends.length) - 1] ?? 0;
   }
 
-  /** Forgets a cell, if it is held. */
+  /** Removes an entry, if the table holds it. */
   drop(cell: Cell): void {
     if (this.#cells.get(cell.id) !== cell) return;
     this.#cells.delete(cell.id);
@@ -268,7 +266,7 @@ export class Table {
     if (cell.kind !== 'register') this.#index(cell, cell);
   }
 
-  /** Notes that a cell has expired, or when it will expire. */
+  /** Notes that an entry has expired, or when it will expire. */
   #time(cell: Cell, nowMs: number): void {
     this.#expiring.delete(cell.id);
     this.#over.delete(cell.id);
@@ -281,7 +279,7 @@ export class Table {
     } else this.#expiring.add(cell);
   }
 
-  /** Replaces a cell in the index, or removes it. */
+  /** Replaces an entry in the index, or removes it. */
   #index({ kind, key, field, id }: Cell, now: Cell | undefined): void {
     const name = `${kind}\0${key}`;
     const fields = this.#keys.get(name) ?? new Map<string, Cell[]>();

@@ -1,26 +1,23 @@
 /**
- * Version vectors: up to which time this replica has everything of each writer, and the same of the other replicas, as
- * they have said. From this follows the **stable time**, up to which all replicas have everything. Nobody needs
- * tombstones below it. @source causal stability, Baquero and others 2014, with times instead of counts
+ * Version vectors: for this replica and each peer, the time up to which it has all writes of each writer. Their minimum
+ * is the stable time, up to which all replicas have everything. Tombstones below it are no longer needed.
+ * @source causal stability, Baquero and others 2014, with times instead of counts
  */
 
 /** Members for which `#confirmed` is remembered. Source: guess, ten times the replicas that compare. */
 const CONFIRMED_MAX = 2560;
 
-/** With more replicas, the vectors are not sent and nothing is forgotten. This many take 7 KiB in each comparison. */
+/** With more replicas, vectors are not sent and nothing is collected. This many take 7 KiB per comparison. */
 export const REPLICAS_MAX = 256;
 
-/** The state of another replica, as it has said. */
+/** The state that another replica has reported. */
 export interface Has {
   readonly writer: string;
   readonly has: ReadonlyMap<string, number>;
-  /**
-   * It decides by what it has seen whether a missing cell was removed. Released versions before that decide by the
-   * floor alone.
-   */
+  /** It uses `Seen` to decide whether a missing entry was deleted. The first release uses only the GC watermark. */
   readonly sees: boolean;
   readonly floor: number;
-  /** The part of its floor that is accepted. A later floor could drop cells that have not arrived here yet. */
+  /** Its GC watermark, capped. A later one could drop entries that have not arrived here yet. */
   readonly believed: number;
 }
 
@@ -33,14 +30,14 @@ export class VersionVectors {
   readonly #has = new Map<string, number>();
   /** By writer: the replicas that have compared with this one. */
   readonly #peers = new Map<string, Peer>();
-  /** Members that have said that they do not keep this store. */
+  /** Members that have reported that they do not keep this store. */
   readonly #without = new Set<string>();
   /** By member: the time up to which it has everything that was written here. Members that have gone stay in it. */
   readonly #confirmed = new Map<string, number>();
 
   /**
-   * Whether all replicas decide by what they have seen. As long as one decides by the floor, all do: then every missing
-   * cell below the floor counts as removed.
+   * Whether all replicas use `Seen`. While one uses only the GC watermark, all do, and every missing entry below the
+   * watermark counts as deleted.
    */
   allSee = true;
 
@@ -57,7 +54,7 @@ export class VersionVectors {
     return [writers, writers.map((one) => (one === this.writer ? now : (this.#has.get(one) ?? 0)))];
   }
 
-  /** Takes over what a replica has said. A member that has restarted is a new replica, and replaces its former one. */
+  /** Records a replica's reported state. A restarted member is a new replica and replaces its former one. */
   heard(member: string, theirs: Has): void {
     const { writer, has } = theirs;
     for (const [other, peer] of this.#peers) if (peer.member === member && other !== writer) this.#peers.delete(other);
@@ -76,12 +73,12 @@ export class VersionVectors {
     this.#without.add(member);
   }
 
-  /** Whether a member has said that it does not keep this store. */
+  /** Whether a member has reported that it does not keep this store. */
   isWithout(member: string): boolean {
     return this.#without.has(member);
   }
 
-  /** Whether all of these members have said so. */
+  /** Whether none of these members keeps this store. */
   allWithout(members: readonly string[]): boolean {
     return members.every((one) => this.#without.has(one));
   }
@@ -106,18 +103,18 @@ export class VersionVectors {
     for (const { sees } of this.#peers.values()) if (!sees) this.allSee = false;
   }
 
-  /** The latest floor of a member. */
+  /** The latest GC watermark of a member. */
   floorOf(member: string): number {
     for (const peer of this.#peers.values()) if (peer.member === member) return peer.floor;
     return 0;
   }
 
-  /** Whether each of these members has sent its vector, or has said that it does not keep the store. */
+  /** Whether each of these members has sent its vector or reported that it does not keep the store. */
   allHeard(members: readonly string[]): boolean {
     return this.unheard(members).length === 0;
   }
 
-  /** The members that have not yet told this replica what they have. */
+  /** The members that have not sent their state yet. */
   unheard(members: readonly string[]): string[] {
     const heard = new Set(Array.from(this.#peers.values(), ({ member }) => member));
     return members.filter((one) => !heard.has(one) && !this.#without.has(one));

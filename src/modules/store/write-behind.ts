@@ -27,7 +27,7 @@ export class WriteBehind {
   #underWay = 0;
   readonly #waiting = new Set<Waiter>();
   #running: Promise<void> | undefined;
-  /** Ends that pause. */
+  /** Cancels the retry delay. */
   #again = () => {};
   #closing = false;
   #isFailing = false;

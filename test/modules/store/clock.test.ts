@@ -1,4 +1,4 @@
-/** The two clocks of a store: what is timed goes by one that never goes back, what is dated by the wall's, which may be set. */
+/** A store's two clocks: timeouts use the monotonic clock, and timestamps use the wall clock, which may be set. */
 
 import { afterEach, expect, test, vi } from 'vitest';
 import { plainClock } from '../../../src/base/clock.js';
@@ -32,7 +32,7 @@ async function pair() {
   return { h, wall, a, b };
 }
 
-test.each([-DAY_MS, DAY_MS])('a wall that is set by %i ms neither hastens nor holds up what is timed', async (byMs) => {
+test.each([-DAY_MS, DAY_MS])('a wall clock change of %i ms affects no timeout', async (byMs) => {
   const { h, wall, a } = await pair();
   await h.clock.advance(60_000);
   const inAMinute = a.stats().comparisons as number;
@@ -55,7 +55,7 @@ test.each([-DAY_MS, DAY_MS])('a wall that is set by %i ms neither hastens nor ho
   expect(more).toBeLessThan(9);
 });
 
-test('what has a time to live is over by the wall, and what is written is dated by it', async () => {
+test('TTLs and timestamps follow the wall clock', async () => {
   const { h, wall, a, b } = await pair();
   const heard: unknown[] = [];
   a.register('k').watch((value) => heard.push(value));
@@ -73,7 +73,7 @@ test('what has a time to live is over by the wall, and what is written is dated 
   expect(() => a.set('l', 2)).toThrow(code('ERR_CLOCK'));
 });
 
-test('flush says how many others have had everything since it was written', async () => {
+test('flush counts the members that have all writes', async () => {
   const { h, a, b } = await pair();
   a.set('k', 1);
   a.setOf('s').add('x');
@@ -88,7 +88,7 @@ test('flush says how many others have had everything since it was written', asyn
   expect([await a.flush(), await b.flush()]).toEqual([{ members: 1 }, { members: 1 }]);
 });
 
-test("the platform's clock follows the wall, and what is timed does not", () => {
+test("the platform's clock separates wall and monotonic time", () => {
   const clock = plainClock();
   vi.useFakeTimers({ toFake: ['Date'], now: START_MS });
   const before = clock.now();

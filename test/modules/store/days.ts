@@ -1,7 +1,7 @@
 /**
- * Histories of a store that take days: partitions and laptops that are away for longer than the cluster knows its members and than the
- * store remembers what was removed, deployments, and clocks that are wrong by weeks for a moment. A day is some seconds here. In the end
- * all must hold of each cell the latest version that anybody has who is there: then nothing is lost, and nothing is back.
+ * Store histories that span days (a few seconds each here): partitions and absences that outlast both the member list
+ * and the tombstones, deployments, and clocks that are briefly off by weeks. In the end every replica must hold the
+ * latest version of each entry that any present replica has, so nothing is lost or resurrected.
  */
 
 import { type CellData, compareCells } from '../../../src/modules/store/cell.js';
@@ -12,7 +12,7 @@ import { type History, type HistoryOptions, type Place, randomWrite, text, World
 const DAY_MS = 4000;
 const WEEKS_MS = 40 * 86_400_000;
 
-/** Ends a process as a deployment does, and begins it anew later under another name. */
+/** Stops a process gracefully and restarts it later under another name. */
 function redeploy(world: World, place: Place): void {
   if (!place.replica || place.asleep) return;
   world.input(place, { type: 'flush' });
@@ -25,7 +25,7 @@ function redeploy(world: World, place: Place): void {
   begin(world, place, world.random.unit() * DAY_MS);
 }
 
-/** Ends a process without a farewell; its successor has its address. */
+/** Kills a process without a leave message. Its successor gets its address. */
 function fall(world: World, place: Place): void {
   if (!place.replica || place.asleep) return;
   place.former.push(place.member);
@@ -44,7 +44,7 @@ function begin(world: World, place: Place, afterMs: number): void {
   });
 }
 
-/** Nothing that somebody has is lost, and nothing is back that somebody has seen removed. */
+/** Checks that no held entry is lost and no deleted one is resurrected. */
 function judgeDays(world: World): void {
   const last = new Map<string, CellData>();
   for (const { held } of world.places) {
@@ -61,9 +61,9 @@ function judgeDays(world: World): void {
     const isOver = cell.removed || (cell.expiresAtMs > 0 && cell.expiresAtMs <= nowMs);
     const isNewest = held !== undefined && compareCells(held, cell) >= 0;
     if (isOver ? isNewest || held?.value === undefined : isNewest && held.value !== undefined) continue;
-    // Whoever removed it may have begun anew since, and the others have dropped it.
+    // The deleting replica may have restarted since, and the others have dropped the entry.
     if (!held && (world.ended.get(id) ?? 0) >= cell.time) continue;
-    // A delete was forgotten before an older value came that who deleted had not seen: that is told.
+    // A tombstone was collected before an older, unseen value arrived. That case is reported.
     if (isOver && cell.kind === 'register' && world.warnings > 0) continue;
     const what = held && compareCells(held, cell) < 0 ? 'is back' : 'is lost';
     throw new Error(`${what}: ${text(held ?? cell)}; the latest that anybody had: ${text(cell)}`);
@@ -129,7 +129,7 @@ export function runDays(options: HistoryOptions): History {
   network.heal();
   network.change({ loss: 0 });
   for (const place of places) place.asleep = false;
-  // All have met, and what has a time is over.
+  // All replicas have synced, and all TTLs have passed.
   world.run(10 * DAY_MS);
   world.run(120_000, () => world.agreed() && world.steps % 16 === 0);
   if (!world.agreed()) throw new Error('no agreement after two minutes without faults');

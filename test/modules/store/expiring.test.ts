@@ -1,4 +1,4 @@
-/** Cells that expire: the right ones, at the right time, without a look at all others. */
+/** The expiry heap returns the right entries on time, without scanning the others. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Cell, makeCell } from '../../../src/modules/store/cell.js';
@@ -10,7 +10,7 @@ const cellOf = (key: number, expiresAtMs: number): Cell =>
     1,
   );
 
-test('as a plain list, whatever is added, replaced, dropped and taken', () => {
+test('behaves like a plain list under all operations', () => {
   const step = fc.record({
     what: fc.constantFrom('add', 'add', 'add', 'delete', 'take'),
     key: fc.nat(30),
@@ -44,7 +44,7 @@ test('as a plain list, whatever is added, replaced, dropped and taken', () => {
   );
 });
 
-test('one that expires beside twenty thousand costs a few comparisons, and renewals leave nothing behind', () => {
+test('expiry is cheap and renewals do not leak', () => {
   const expiring = new Expiring();
   for (let key = 0; key < 20_000; key++) expiring.add(cellOf(key, 1_000_000 - key));
   const before = expiring.compared;

@@ -1,4 +1,4 @@
-/** Whose a store's file is: a process or thread that has ended holds nobody up, whoever has its number now; one that lives keeps the file. */
+/** Ownership of a store's file: a live owner keeps it, and an ended one blocks nobody, even if its id is reused. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, openSync, readdirSync } from 'node:fs';
@@ -77,7 +77,7 @@ describe.runIf(existsSync('/proc/thread-self'))('on Linux', () => {
     await open();
   });
 
-  test('another process with the number of one that has ended holds nobody up', async () => {
+  test('a reused pid does not keep the lock', async () => {
     const [, uuid, thread, start, boot] = (await open()).split(' ');
     const pid = daemon();
     for (const lock of [
@@ -97,7 +97,7 @@ describe.runIf(existsSync('/proc/thread-self'))('on Linux', () => {
     await refused(/another thread of this process has the store open/);
   });
 
-  test('the lock of a released version is that of a process which has the file open', async () => {
+  test('an older version’s lock requires the file open', async () => {
     await open();
     const file = openSync(path, 'r');
     await leave(`${daemon(file)} ${UUID}`);

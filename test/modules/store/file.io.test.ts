@@ -1,4 +1,4 @@
-/** A store in a file: what is there after an end of every kind, a kill in the middle of a write among them. */
+/** The contents of a store's file after every kind of stop, including a kill during a write. */
 import { randomBytes } from 'node:crypto';
 import {
   appendFile,
@@ -52,10 +52,10 @@ const change = (n: number): StoredChange => ({
   floor: n,
 });
 
-/** Two of them, and the file is written anew. */
+/** Two of these trigger a compaction. */
 const BIG: StoredChange = { put: new Map([['r', [0, 'k', '', '', 1, 0, 0, 'x'.repeat(700_000)]]]), drop: [], floor: 0 };
 
-test('has all of it when it is opened again', async () => {
+test('keeps all data when reopened', async () => {
   const first = await openStore();
   first.set('k', { n: 2n ** 60n, at: new Date(7), bytes: new Uint8Array([1, 2]), nothing: null });
   first.set('gone', 1);
@@ -84,7 +84,7 @@ test('has all of it when it is opened again', async () => {
   expect(again.stats()).toMatchObject({ cells: (first.stats().cells as number) + 1 });
 });
 
-test('is written anew when most of it is out of date', async () => {
+test('is compacted when mostly obsolete', async () => {
   const store = await openStore();
   for (let i = 0; i < 60; i++) {
     store.set('k', `${i}${'x'.repeat(50_000)}`);
@@ -96,7 +96,7 @@ test('is written anew when most of it is out of date', async () => {
   expect((await openStore()).get<string>('k')).toMatch(/^59x/);
 });
 
-test('cut off anywhere, it has what was saved before the cut, and goes on from there', async () => {
+test('keeps the changes before a truncation and continues', async () => {
   const storage = fileStorage({ path });
   expect([...(await storage.open(() => NOTHING))]).toEqual([]);
   for (let n = 1; n <= 3; n++) await storage.save(change(n));
@@ -120,7 +120,7 @@ test('cut off anywhere, it has what was saved before the cut, and goes on from t
   expect(new Set(lengths)).toEqual(new Set([3, 2, 1, 0]));
 });
 
-test('with bytes that are not what was written, it has what is before them', async () => {
+test('keeps the changes before corrupt bytes', async () => {
   const storage = fileStorage({ path });
   await storage.open(() => NOTHING);
   await storage.save(change(1));
@@ -136,7 +136,7 @@ test('with bytes that are not what was written, it has what is before them', asy
   expect((await stat(path)).size).toBe(size);
 });
 
-test('with holes in the change that was being written when the power was lost, it has what is before them', async () => {
+test('keeps the changes before a torn write', async () => {
   const storage = fileStorage({ path });
   await storage.open(() => NOTHING);
   await storage.save(change(1));
@@ -160,7 +160,7 @@ test('with holes in the change that was being written when the power was lost, i
   }
 });
 
-test('with the beginning of a long change lost, it is opened in no time', async () => {
+test('opens quickly when a long change lost its start', async () => {
   const storage = fileStorage({ path });
   await storage.open(() => NOTHING);
   await storage.save(change(1));
@@ -175,7 +175,7 @@ test('with the beginning of a long change lost, it is opened in no time', async 
   expect((await stat(path)).size).toBe(size);
 });
 
-test('what a process that was killed had not waited for is on the disk before it is believed', async () => {
+test('flushes a killed process’s changes before using them', async () => {
   const storage = fileStorage({ path });
   await storage.open(() => NOTHING);
   await storage.close();
@@ -186,7 +186,7 @@ test('what a process that was killed had not waited for is on the disk before it
   await storage.close();
 });
 
-test('with room at its end that was never written, as after a loss of power, it has all of it', async () => {
+test('ignores unwritten space at the end', async () => {
   const storage = fileStorage({ path });
   await storage.open(() => NOTHING);
   await storage.save(change(1));
@@ -200,7 +200,7 @@ test('with room at its end that was never written, as after a loss of power, it 
 });
 
 describe('a disk that fails', () => {
-  test('is one line in the log, with the path, until something is saved again', async () => {
+  test('is logged once, with the path, until saves resume', async () => {
     const lines: string[] = [];
     const store = await openStoreIn(path, (line) => lines.push(line));
     const full = Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC' });
@@ -215,7 +215,7 @@ describe('a disk that fails', () => {
     expect(store.stats()).toMatchObject({ unsaved: 0, savesFailed: 2 });
   });
 
-  test.for(['write', 'datasync'] as const)('at a %s leaves nothing in front of what comes next', async (what) => {
+  test.for(['write', 'datasync'] as const)('a failed %s does not corrupt later changes', async (what) => {
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await storage.save(change(1));
@@ -236,7 +236,7 @@ describe('a disk that fails', () => {
     await again.close();
   });
 
-  test('once the file has been written anew does not lose what is saved after that', async () => {
+  test('after compaction loses no later changes', async () => {
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await storage.save(BIG);
@@ -252,8 +252,8 @@ describe('a disk that fails', () => {
   });
 });
 
-describe('written anew', () => {
-  test('it may be read by those who might before', async () => {
+describe('compaction', () => {
+  test('keeps the file’s permissions', async () => {
     needsPosix('file modes');
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
@@ -265,7 +265,7 @@ describe('written anew', () => {
     expect([now.ino === ino, now.mode & 0o777]).toEqual([false, 0o600]);
   });
 
-  test('it leaves nothing beside itself when that fails, or when it is killed and opened again', async () => {
+  test('leaves no temporary file after a failure or kill', async () => {
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await storage.save(BIG);
@@ -282,7 +282,7 @@ describe('written anew', () => {
   });
 });
 
-test("is another one's also when it could not be closed", async () => {
+test('releases the lock even if closing fails', async () => {
   const storage = fileStorage({ path });
   const syncs = vi.spyOn(await files(), 'datasync');
   await storage.open(() => NOTHING);
@@ -297,11 +297,11 @@ test("is another one's also when it could not be closed", async () => {
   await (await openStore()).close();
 });
 
-describe('is refused by name', () => {
+describe('opening fails with a specific error', () => {
   const refused = (message: RegExp) =>
     expect.objectContaining({ code: 'ERR_STORAGE', message: expect.stringMatching(message) });
 
-  test('when another process has it, and not when that is no more', async () => {
+  test('while another process has the file open', async () => {
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await storage.close();
@@ -314,7 +314,7 @@ describe('is refused by name', () => {
     expect(await readdir(join(folder, 'deep'))).toEqual(['kept.store']);
   });
 
-  test('when another store of this process has it, which keeps it, and not when a process had our number', async () => {
+  test('while another store in this process has it', async () => {
     const first = await openStore();
     first.set('k', 1);
     const second = fileStorage({ path: `${folder}/deep/../deep/kept.store` });
@@ -333,7 +333,7 @@ describe('is refused by name', () => {
     expect((await openStore()).get('k')).toBe(1);
   });
 
-  test('when another store has it by the same object, which keeps it; and by that it can be opened again', async () => {
+  test('while another store uses the same storage object', async () => {
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await expect(storage.open(() => BIG)).rejects.toEqual(refused(/this process has the store open already/));
@@ -348,7 +348,7 @@ describe('is refused by name', () => {
     await again.close();
   });
 
-  test('while another process looks whose it is, and not when that has ended in the middle of it', async () => {
+  test('while another process is checking the lock', async () => {
     await (await openStore()).close();
     const turn = `${path}.lock.turn`;
     await writeFile(turn, '');
@@ -367,7 +367,7 @@ describe('is refused by name', () => {
     await expect(openStore()).rejects.toEqual(refused(/cannot be opened: .*EISDIR/));
   });
 
-  test('when a change in the middle of it is spoilt, anywhere, and loses nothing', async () => {
+  test('when a middle change is corrupt, losing nothing', async () => {
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     const { size: first } = await stat(path);
@@ -386,7 +386,7 @@ describe('is refused by name', () => {
     }
   });
 
-  test('when the file is another one', async () => {
+  test('when the file is not a store file', async () => {
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await storage.close();
@@ -401,7 +401,7 @@ const program = built(new URL('file-member.ts', import.meta.url));
 
 const KILLS = tries(6, 3);
 
-test('a process that is killed while it writes loses nothing that it called safe, time after time', {
+test('repeated kills lose no acknowledged write', {
   timeout: 120_000,
 }, async () => {
   expect(await killTimeAndAgain(KILLS, path, [process.execPath, program])).toBeGreaterThan(25 * KILLS);

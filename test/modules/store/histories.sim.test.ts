@@ -1,6 +1,6 @@
 /**
- * Histories of the store: faults of every kind, and the same everywhere when they have ended. `SEED=n` plays one, `SEEDS=n` so many,
- * from `FROM=n` on, and says what came of all.
+ * Store histories with faults of every kind, after which all replicas must converge. `SEED=n` runs one. `SEEDS=n` runs
+ * that many, starting at `FROM=n`, and prints totals.
  */
 import { expect, test } from 'vitest';
 import type { Write } from '../../../src/modules/store/machine.js';
@@ -47,18 +47,18 @@ test.each(histories)('%s', (name, count, options) => {
   if (options.tombstoneMs) expect(collected).toBeGreaterThan(0);
 });
 
-test('in partitions, sleep and deployments of days nothing is lost, and nothing that was removed is back', () => {
+test('days of faults lose and resurrect nothing', () => {
   const name = 'in partitions, sleep and deployments';
   const { partitions } = play(name, 60, {}, runDays);
   if (!process.env.SEED) expect(partitions).toBeGreaterThan(0);
 });
 
-test('what a majority has, more than half have, also after crashes and in partitions of days', () => {
+test('majority writes survive crashes and long partitions', () => {
   const { acked } = play('what a majority has', 60, { crashes: true }, runDays);
   if (!process.env.SEED) expect(acked).toBeGreaterThan(0);
 });
 
-test('nothing is forgotten before each member has been heard of, so that what one of them has alone on its disk is not lost', () => {
+test('collects nothing until every member has reported', () => {
   const world = new World({ seed: 1, replicas: 3, tombstoneMs: 4000, disks: true });
   const [a, b, c] = world.places as [Place, Place, Place];
   const element = (field: string) => ({ kind: 'set', key: 'k', field }) as const;
@@ -72,7 +72,7 @@ test('nothing is forgotten before each member has been heard of, so that what on
   world.lookAround();
   world.write(c, put('of c alone'));
   world.run(2000);
-  // All end, and two begin anew.
+  // All stop, and two restart.
   for (const place of world.places) world.crash(place);
   for (const place of [a, b]) world.start(place);
   world.run(2000);

@@ -1,4 +1,4 @@
-/** A process that writes into a store in a file, killed in the middle of it, in whichever runtime: what it called safe must be there. */
+/** Kills a process that is writing to a store file, in any runtime. Every acknowledged write must survive. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Laws of the store's cells, by fast-check: replicas that have merged the same cells are the same, whatever the order, the grouping and the
- * repetition; what a write tells is as good as the whole; a removal removes what it has seen and nothing else.
+ * Property tests of store entries: merging converges regardless of order, grouping and duplicates, deltas are
+ * equivalent to whole states, and a removal affects only what it has seen.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -87,7 +87,7 @@ const crowded = stepsOf(
   12,
 );
 
-/** Three replicas that write; every message they had to tell, and who of them has heard it. */
+/** Three writing replicas, every message they sent, and which of them received it. */
 function history(all: readonly { at: number; write: Write; to: readonly number[]; afterMs: number }[]) {
   const replicas = WRITERS.map(replica);
   const told: Cell[][] = [];
@@ -105,7 +105,7 @@ function history(all: readonly { at: number; write: Write; to: readonly number[]
 const runs = { numRuns: 200 };
 
 describe('merging', () => {
-  test('is commutative, associative and idempotent: any order, with repetitions, makes the same', () => {
+  test('is commutative, associative and idempotent', () => {
     fc.assert(
       fc.property(steps, fc.infiniteStream(fc.nat()), (all, numbers) => {
         const cells = history(all).told.flat();
@@ -131,7 +131,7 @@ describe('merging', () => {
     );
   });
 
-  test('what writes tell is as good as whole states', () => {
+  test('deltas are equivalent to whole states', () => {
     fc.assert(
       fc.property(steps, (all) => {
         const { replicas, told, nowMs } = history(all);
@@ -145,7 +145,7 @@ describe('merging', () => {
     );
   });
 
-  test('an order of versions is total, and a removed one is above the same one', () => {
+  test('versions are totally ordered, and tombstones win ties', () => {
     const cell = fc
       .record({ time: fc.integer({ min: 1, max: 3 }), writer: fc.constantFrom(...WRITERS), removed: fc.boolean() })
       .map((one) =>
@@ -165,7 +165,7 @@ describe('merging', () => {
 });
 
 describe('against a model', () => {
-  test('a removal wins over what it has seen, and over nothing else', () => {
+  test('a removal wins only over what it has seen', () => {
     fc.assert(
       fc.property(fc.oneof(steps, crowded), (all) => {
         /** Of each put of an element or field its number, and which of them each replica has seen removed. */
@@ -230,7 +230,7 @@ describe('against a model', () => {
     );
   });
 
-  test('a put takes the place of what it has seen, also where that comes later', () => {
+  test('a put replaces what it has seen, in any order', () => {
     const put = (value: number): Write => ({ type: 'put', kind: 'map', key: 'k', field: 'x', value, ttlMs: 0 });
     const { told } = history([
       { at: 0, write: put(1), to: [1], afterMs: 0 },
@@ -260,7 +260,7 @@ describe('against a model', () => {
     );
   });
 
-  test('of a register the latest write is there, whoever wrote it', () => {
+  test('a register holds the latest write of any writer', () => {
     fc.assert(
       fc.property(fc.array(fc.record({ at: fc.nat(2), value }), { minLength: 1, maxLength: 20 }), (all) => {
         const put = (one: (typeof all)[0]): Write => ({
@@ -282,7 +282,7 @@ describe('against a model', () => {
 });
 
 describe('messages', () => {
-  test('cells are read as they were told', () => {
+  test('entries survive encoding and decoding', () => {
     fc.assert(
       fc.property(steps, (all) => {
         const cells = history(all).told.flat();
@@ -292,7 +292,7 @@ describe('messages', () => {
     );
   });
 
-  test('what is no cell is left out by itself', () => {
+  test('skips only the malformed entries', () => {
     const bad = fc.oneof(
       fc.anything(),
       fc.tuple(fc.nat(4), fc.string(), fc.string(), fc.constant(9), fc.nat(), fc.nat(3), fc.nat(), fc.anything()),
@@ -312,7 +312,7 @@ describe('messages', () => {
     );
   });
 
-  test('whatever else comes in is refused or counted, never more', () => {
+  test('refuses or counts any other input', () => {
     const any = fc.anything({ withBigInt: true, withDate: true, withTypedArray: true });
     const hostile = fc.oneof(
       any,
@@ -361,7 +361,7 @@ describe('messages', () => {
 });
 
 describe('values', () => {
-  test('are kept as they are, apart from who gave them, and no smaller than they are measured', () => {
+  test('are copied unchanged and never underestimated', () => {
     const plain = fc.anything({
       withBigInt: false,
       maxDepth: 4,

@@ -37,7 +37,7 @@ async function crash(h: Harness, members: readonly (Cluster | undefined)[]): Pro
   await h.clock.advance(20_000);
 }
 
-test('who has left does not count, however long ago', async () => {
+test('a member that left does not count', async () => {
   const { h, members, stores } = await group(4);
   const [m0, ...others] = members;
   for (const member of others) await h.within(member.leave(), 1000);
@@ -48,7 +48,7 @@ test('who has left does not count, however long ago', async () => {
   expect(await outcome(h, stores[0])).toBe('written');
 });
 
-test('who has crashed counts, also when the cluster has forgotten it, and for who comes later', async () => {
+test('a crashed member counts, even when no longer listed', async () => {
   const { h, members, stores } = await group(4, { tombstoneMs: 60_000 });
   await crash(h, members.slice(2));
   const why =
@@ -65,7 +65,7 @@ test('who has crashed counts, also when the cluster has forgotten it, and for wh
   expect(await outcome(h, late)).toMatch(/^1 of 2 .*; 3 dead or unreachable/);
 });
 
-test('until an operator forgets it, at one member, by the cluster or by the store', async () => {
+test('a crashed member counts until an operator forgets it', async () => {
   const { h, members, stores } = await group(5, { tombstoneMs: 60_000 });
   const [m0, , , m3, m4] = members as [Cluster, Cluster, Cluster, Cluster, Cluster];
   await crash(h, members.slice(2));
@@ -81,7 +81,7 @@ test('until an operator forgets it, at one member, by the cluster or by the stor
   for (const store of stores.slice(0, 2)) expect(await outcome(h, store)).toBe('written');
 });
 
-test('until a successor has its address', async () => {
+test('a successor at its address replaces a crashed member', async () => {
   const { h, members, stores } = await group(3);
   await crash(h, members.slice(1));
   expect(await outcome(h, stores[0])).toMatch(/^0 of 1 .*; 2 dead or unreachable/);
@@ -94,7 +94,7 @@ test('until a successor has its address', async () => {
   }
 });
 
-test('until a successor has its disk', async () => {
+test('a successor with its disk replaces a crashed member', async () => {
   const { h, stores } = await group(1);
   const kept: StoredChange[] = [];
   const persistence = {
@@ -111,7 +111,7 @@ test('until a successor has its disk', async () => {
   }
 });
 
-test('also when the successor is there before anybody has noticed the crash', () => {
+test('a successor may arrive before the crash is detected', () => {
   const electorate = new Electorate();
   const look = (alive: string[], all: string[]) =>
     electorate.look({ alive, all, full: all, ended: new Map() }, () => false);
@@ -124,14 +124,14 @@ test('also when the successor is there before anybody has noticed the crash', ()
   expect(electorate.missing()).toEqual(['c']);
 });
 
-test('who looks for others is no majority alone', async () => {
+test('a member still connecting is no majority alone', async () => {
   const h = new Harness();
   const alone = await storeOn(h, await h.member({ join: ['nobody'] }));
   await h.clock.advance(20_000);
   expect(await outcome(h, alone)).toMatch(/^no other member responded in time/);
 });
 
-test('leaves do not count where members keep the store, and among themselves they do', async () => {
+test('leaves count only if no full member does', async () => {
   for (const keeps of [true, false]) {
     const h = new Harness();
     const members = await h.members(2);

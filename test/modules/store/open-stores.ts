@@ -1,4 +1,4 @@
-/** Stores of tests on members that talk by memory; all are closed after each test. */
+/** Test stores on members with an in-memory transport. All are closed after each test. */
 import { afterEach } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { createStore, type Store, type StoreOptions } from '../../../src/modules/store/store.js';

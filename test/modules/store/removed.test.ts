@@ -1,4 +1,4 @@
-/** What becomes of removed and expired cells: who decides it, when it is forgotten, and what it costs while it is not. */
+/** Garbage collection of deleted and expired entries: when it happens, and what they cost until then. */
 import { describe, expect, test } from 'vitest';
 import { removedCell } from '../../../src/modules/store/cell.js';
 import { timeAt } from '../../../src/modules/store/hybrid-clock.js';
@@ -20,12 +20,12 @@ class Group {
   readonly wrongMs: number[] = [];
   /** What was sent by comparing, in characters of JSON. */
   sent = 0;
-  /** Each hears only those of its own side. */
+  /** Each replica receives only from its side of the partition. */
   sides: number[] = [];
   readonly warnings: string[] = [];
   /** The outcomes of writes with acks. */
   readonly settled: string[] = [];
-  /** Takes out of messages what released members do not know. */
+  /** Strips the message fields that the first release does not know. */
   released = new Set<number>();
 
   constructor(...options: { tombstoneMs?: number; cellsMax?: number }[]) {
@@ -128,7 +128,7 @@ describe('a value with a time to live', () => {
     group.wrongMs[2] = 0;
     heard(group.handle(2, { type: 'tick' }));
     expect(group.get('k')).toEqual(['k', 'k', 'k']);
-    // Who watches there hears of both.
+    // Watchers there see both changes.
     expect(changes).toEqual(wrongMs > 0 ? [undefined, 'k'] : []);
     group.run(3 * DAY_MS, HOUR_MS);
     expect(group.get('k')).toEqual(['k', 'k', 'k']);
@@ -138,7 +138,7 @@ describe('a value with a time to live', () => {
     expect(group.all.map(({ table }) => table.size)).toEqual([0, 0, 0]);
   });
 
-  test('comes to a member whose clock is ahead, and is there when the clock is right', () => {
+  test('reappears once a fast clock is corrected', () => {
     const group = new Group({}, {});
     group.wrongMs[1] = DAY_MS;
     group.set(0, 'k', HOUR_MS);
@@ -149,7 +149,7 @@ describe('a value with a time to live', () => {
     expect(group.get('k')).toEqual(['k', 'k']);
   });
 
-  test('takes the room of its value only until it is over by all clocks', () => {
+  test('frees its memory once expired by all clocks', () => {
     const group = new Group({}, {});
     group.set(0, 'k'.repeat(1000), 1000);
     group.run(100, 50);
@@ -159,7 +159,7 @@ describe('a value with a time to live', () => {
   });
 });
 
-test('who was alone with a clock that was ahead for long compares with others once it is right', () => {
+test('syncs after a long isolation with a fast clock', () => {
   const group = new Group({}, {});
   group.set(0, 'k');
   group.run(60_000);
@@ -168,10 +168,10 @@ test('who was alone with a clock that was ahead for long compares with others on
   group.wrongMs[1] = 40 * DAY_MS;
   group.delete(1, 'junk');
   group.run(5 * DAY_MS, HOUR_MS);
-  // It has forgotten a delete of a time that is still to come.
+  // It has collected a tombstone that is dated in the future.
   expect(group.all[1]?.table.floor).toBeGreaterThan(timeAt(START_MS + 30 * DAY_MS));
   group.set(0, 'new');
-  // Only by comparing can the other one hear of it.
+  // The other replica can learn of it only by comparison.
   group.run(1000);
   group.wrongMs[1] = 0;
   group.sides = [0, 0];
@@ -184,7 +184,7 @@ test('who was alone with a clock that was ahead for long compares with others on
 });
 
 describe('a store that is full of removed keys', () => {
-  test('says so', () => {
+  test('names the deleted keys in its error', () => {
     const group = new Group({ cellsMax: 100 }, {});
     for (let i = 0; i < 100; i++) {
       group.set(0, `k${i}`);
@@ -195,7 +195,7 @@ describe('a store that is full of removed keys', () => {
     );
   });
 
-  test('forgets the oldest when all have them, alone or with others, and no others', () => {
+  test('collects only the oldest tombstones that all have', () => {
     for (const group of [new Group({ cellsMax: 100 }), new Group({ cellsMax: 100 }, {})]) {
       for (let i = 0; i < 90; i++) {
         group.set(0, `k${i}`);
@@ -251,7 +251,7 @@ describe('where two sides have not met for days', () => {
     group.run(HOUR_MS, 10_000);
   }
 
-  test('a value that was deleted later, by who had not seen it, is there, counted and told', () => {
+  test('reports a value resurrected after an unseen delete', () => {
     const group = new Group({}, {});
     group.run(60_000);
     group.sides = [0, 1];
@@ -268,7 +268,7 @@ describe('where two sides have not met for days', () => {
     expect(group.warnings).toEqual([expect.stringMatching(/^1 keys? .*tombstoneMs/)]);
   });
 
-  test('all go by the floor as long as one released member is there', () => {
+  test('all use the watermark while an old member is present', () => {
     const group = new Group({}, {}, {}, {});
     group.released = new Set([3]);
     parted(group);
@@ -323,7 +323,7 @@ describe('what is kept on a disk', () => {
   );
 });
 
-describe('a tombstone below the floor', () => {
+describe('a tombstone below the GC watermark', () => {
   const element = { kind: 'set', key: 's', field: 'sx' } as const;
   const add: Write = { type: 'put', ...element, value: true, ttlMs: 0 };
   const remove: Write = { type: 'remove', ...element };

@@ -1,4 +1,4 @@
-/** One replica of a store, question by question: when it believes that it has everything, and when not. */
+/** One replica, request by request: when it considers itself synced. */
 import { expect, test, vi } from 'vitest';
 import { type Cell, makeCell } from '../../../src/modules/store/cell.js';
 import { timeAt } from '../../../src/modules/store/hybrid-clock.js';
@@ -46,7 +46,7 @@ const remove = (one: Timed, key: string, atMs: number) => {
 const hear = (one: Timed, cells: Iterable<Cell>, atMs: number) =>
   one.handle({ type: 'told', from: 'x', message: tellCells('s', cells) }, atMs);
 
-/** What a replica answers to a question. */
+/** Returns a replica's response to a request. */
 function answerOf(one: Timed, { what, message }: Pick<Ask, 'what' | 'message'>, atMs: number): object {
   const effects = one.handle({ type: 'asked', from: 'one', what, message, ref: 1 }, atMs);
   return (effects.find(({ type }) => type === 'answer') as Extract<Effect, { type: 'answer' }>).message as object;
@@ -65,7 +65,7 @@ type Ask = Extract<Effect, { type: 'ask' }>;
 const asks = (effects: Effect[]) => effects.filter((effect): effect is Ask => effect.type === 'ask');
 const synced = (effects: Effect[]) => effects.some(({ type }) => type === 'synced');
 
-/** One comparison of a replica with another, from its first question to the end. @returns all that it did. */
+/** Runs one whole comparison with another replica. @returns all effects. */
 function compare(one: Timed, other: Timed, atMs: number): Effect[] {
   const done: Effect[] = [];
   let effects = begin(one, atMs);
@@ -102,7 +102,7 @@ function live(one: Timed, other: Timed, atMs: number, ms: number): Ask[] {
   return asked;
 }
 
-test('who differs for good is compared with in its turn, and a long list is told in pages', () => {
+test('compares lasting differences periodically, in pages', () => {
   const small = replica('a', { cellsMax: 10 }, 10_000);
   const large = replica('b', { writesPerS: 10_000 }, 10_000);
   for (let i = 0; i < 3500; i++) write(large, `k${i}`, START_MS);
@@ -115,7 +115,7 @@ test('who differs for good is compared with in its turn, and a long list is told
   expect(large.counters).not.toHaveProperty('comparisonsFailed');
 });
 
-test('long keys are told in pages too', () => {
+test('sends long keys in pages too', () => {
   const [small, large] = [replica('a'), replica('b', { writesPerS: 10_000 })];
   for (let i = 0; i < 1000; i++) write(large, `${i}`.padStart(1000, 'k'), START_MS);
   hear(small, [...large.table.all()].slice(0, 900), START_MS);
@@ -125,7 +125,7 @@ test('long keys are told in pages too', () => {
   expect(small.table.root).toEqual(large.table.root);
 });
 
-test('who answers what cannot be read is asked in its turn', () => {
+test('retries after an unreadable response at the usual interval', () => {
   const [one, other] = [replica('a', {}, 10_000), replica('b', {}, 10_000)];
   write(other, 'k', START_MS);
   const compare = { n: 's', w: ['b'.repeat(16)], k: [0], f: 0, r: [...other.table.root] };
@@ -141,7 +141,7 @@ test('who answers what cannot be read is asked in its turn', () => {
   expect(asked).toBeLessThanOrEqual(7);
 });
 
-test('without an answer, or with one that is none, it has not', () => {
+test('is not synced by a missing or invalid response', () => {
   for (const message of [undefined, {}, { w: [] }]) {
     const one = replica('a');
     const [ask] = asks(begin(one, START_MS + 2000));
@@ -154,7 +154,7 @@ test('without an answer, or with one that is none, it has not', () => {
   expect(synced(one.handle({ type: 'tick' }, START_MS + 10_000))).toBe(false);
 });
 
-test('when something had to be refused it has not, and takes over no floor', () => {
+test('refused entries prevent syncing and adopting the watermark', () => {
   for (const [limits, atMs] of [
     [{ cellsMax: 2 }, START_MS],
     [{ keyBytesMax: 2 }, START_MS],
@@ -170,7 +170,7 @@ test('when something had to be refused it has not, and takes over no floor', () 
   }
 });
 
-test('what was removed elsewhere is known by its place, also beside a key that is too long there', () => {
+test('identifies deleted entries by index despite oversized keys', () => {
   const [one, other] = [replica('a'), replica('b', { keyBytesMax: 10 })];
   for (const key of ['k'.repeat(20), 'l', 'm']) write(one, key, START_MS);
   const [, gone] = [...one.table.all()] as [Cell, Cell];
@@ -182,7 +182,7 @@ test('what was removed elsewhere is known by its place, also beside a key that i
   expect(answerOf(other, { what: 'pull', message }, START_MS + 1000)).toMatchObject({ x: [1] });
 });
 
-test('members that keep no such store are asked once, and when there are no others it has everything', () => {
+test('asks members without the store only once', () => {
   const one = replica('a');
   const [first] = asks(begin(one, START_MS + 2000, ['other', 'another']));
   const after = one.handle(
@@ -195,7 +195,7 @@ test('members that keep no such store are asked once, and when there are no othe
   expect([synced(after), synced(end)]).toEqual([false, true]);
 });
 
-test('a digest that is none is no word of there being nothing else', () => {
+test('an invalid digest does not complete a sync', () => {
   const [one, other] = [replica('a'), replica('b')];
   write(other, 'k', START_MS);
   other.raiseFloor(1);
@@ -208,7 +208,7 @@ test('a digest that is none is no word of there being nothing else', () => {
   expect(one.counters).toMatchObject({ messagesMalformed: 1, comparisonsFailed: 1 });
 });
 
-test('a cell that is none is left out by itself, and the comparison is not whole', () => {
+test('a malformed entry is skipped and the sync incomplete', () => {
   const [one, other] = [replica('a'), replica('b')];
   for (const key of ['k', 'l']) write(other, key, START_MS);
   const good = tellCells('s', other.table.all());
@@ -225,7 +225,7 @@ test('a cell that is none is left out by itself, and the comparison is not whole
   expect(answerOf(one, { what: 'put', message }, START_MS)).toMatchObject({ x: 4 });
 });
 
-test('a floor or a time of the future, and a crowd of writers, change nothing', () => {
+test('ignores future watermarks, future times and excess writers', () => {
   const one = replica('a');
   write(one, 'k', START_MS);
   const compare = { n: 's', w: ['b'.repeat(16)], k: [0], f: 0, r: [...one.table.root] };
@@ -245,14 +245,14 @@ test('a floor or a time of the future, and a crowd of writers, change nothing', 
   ]);
 });
 
-test('who is behind the floor by its clock writes all the same', () => {
+test('writes even when its clock is behind the watermark', () => {
   const one = replica('a');
   one.raiseFloor(timeAt(START_MS + 30_000));
   write(one, 'k', START_MS);
   expect(one.table.visible('register', 'k', '', START_MS)).toBe(1);
 });
 
-test('whose clock was ahead writes nothing that others would refuse, and says so', () => {
+test('refuses writes that others would reject as future', () => {
   const one = replica('a');
   write(one, 'k', START_MS + 86_400_000);
   const before = [...one.table.root];
@@ -264,7 +264,7 @@ test('whose clock was ahead writes nothing that others would refuse, and says so
   expect(one.table.size).toBe(2);
 });
 
-test('writers of whom only somebody else knows hold up the floor, however many there are', () => {
+test('writers known only to peers hold back the watermark', () => {
   const one = replica('a');
   const hex = (n: number) => n.toString(16).padStart(16, '0');
   const all = Array.from({ length: 200 }, (_, i) => `m${i}`);
@@ -293,7 +293,7 @@ test('writers of whom only somebody else knows hold up the floor, however many t
   expect(looks).toBeLessThan(100_000);
 });
 
-test('parts that are the same by chance are fetched all, when the whole is not', () => {
+test('fetches all parts when their fingerprints collide', () => {
   const [one, other] = [replica('a'), replica('b')];
   for (const key of ['k', 'l', 'm']) write(other, key, START_MS);
   const [ask] = asks(begin(one, START_MS + 2000)) as [Ask];
@@ -302,7 +302,7 @@ test('parts that are the same by chance are fetched all, when the whole is not',
   expect(pull).toMatchObject({ what: 'pull', message: { m: 1, p: [0] } });
 });
 
-test('who has seen a write of a clock that is ahead can still write over it', () => {
+test('can overwrite a write from a fast clock', () => {
   const [one, other] = [replica('a'), replica('b')];
   write(other, 'k', START_MS + 30_000);
   compare(one, other, START_MS);
@@ -310,14 +310,14 @@ test('who has seen a write of a clock that is ahead can still write over it', ()
   expect(one.table.visible('register', 'k', '', START_MS + 1)).toBe('later');
 });
 
-test('who was out of touch compares at once, and else only in its turn', () => {
+test('compares immediately only after being disconnected', () => {
   const [one, other] = [replica('a'), replica('b')];
   compare(one, other, START_MS);
   expect(asks(one.handle({ type: 'tick' }, START_MS + 1))).toEqual([]);
   expect(asks(one.handle({ type: 'missed' }, START_MS + 2))).toMatchObject([{ to: 'other', what: 'compare' }]);
 });
 
-test('what was removed elsewhere is dropped once, also when it is named page after page or twice', () => {
+test('drops a repeatedly reported deletion only once', () => {
   const nowMs = START_MS + 10 * 86_400_000;
   const old: Cell = { ...cellOf('old'), writer: 'c'.repeat(16), time: timeAt(START_MS) };
   const other = replica('b');
@@ -331,7 +331,7 @@ test('what was removed elsewhere is dropped once, also when it is named page aft
   expect([one.table.size, one.table.root, one.table.bytes]).toEqual([7, other.table.root, other.table.bytes]);
 });
 
-test('a floor that nobody can have is no reason to drop or refuse what was written of late', () => {
+test('an impossible watermark does not affect recent writes', () => {
   const nowMs = START_MS + 10 * 86_400_000;
   const one = replica('a');
   write(one, 'ours', nowMs);
@@ -349,7 +349,7 @@ test('a floor that nobody can have is no reason to drop or refuse what was writt
   expect([one.table.size, one.table.floor]).toEqual([2, timeAt(nowMs + 60_000 - 86_400_000)]);
 });
 
-test('whoever names ever other writers does not fill the memory', () => {
+test('bounds memory when a peer keeps naming new writers', () => {
   const one = replica('a');
   begin(one, START_MS, ['x']);
   for (let i = 0; i < 20; i++) {
@@ -364,7 +364,7 @@ test('whoever names ever other writers does not fill the memory', () => {
   forgets.mockRestore();
 });
 
-test('a write that has room only by what it removes is refused, and nothing is removed', () => {
+test('refuses a write that fits only after its removals', () => {
   const one = replica('a', { bytesMax: 70_000 });
   const other = replica('b');
   const put = (who: Timed, key: string, field: string, value: string) =>
@@ -379,7 +379,7 @@ test('a write that has room only by what it removes is refused, and nothing is r
   expect(one.table.visible('map', 'm', 'f', START_MS)).toMatch(/^x/);
 });
 
-test('whoever sends ever more in one comparison is left in the end, and asked in its turn', () => {
+test('ends an endless comparison and retries it later', () => {
   const one = replica('a');
   const other = replica('b');
   write(other, 'k', START_MS);
@@ -397,7 +397,7 @@ test('whoever sends ever more in one comparison is left in the end, and asked in
   expect(one.counters).toMatchObject({ comparisonsFailed: 1 });
 });
 
-test('what is over when it comes is never seen, and what is over is told once, whatever comes in between', () => {
+test('hides entries that arrive expired, and reports expiry once', () => {
   const one = replica('a');
   const heard: unknown[] = [];
   const handle = (input: Input, nowMs: number) => {
@@ -428,7 +428,7 @@ test('what is over when it comes is never seen, and what is over is told once, w
   expect(one.table.size).toBe(3);
 });
 
-test('a delete wins over what was written before it, and comes after it, also where there is no room for it', () => {
+test('a delete beats earlier writes, even in a full store', () => {
   const told = (effects: Effect[]) => effects.find((effect) => effect.type === 'tell')?.message as object;
   for (const limits of [{}, { cellsMax: 1 }]) {
     const [one, other, third] = [replica('a'), replica('b', limits), replica('c')];
@@ -452,7 +452,7 @@ test('a delete wins over what was written before it, and comes after it, also wh
   expect(one.table.visible('register', 'k', '', START_MS)).toBe(undefined);
 });
 
-test('whose clock was ahead for a while and wrote nothing meanwhile goes on, and adds to counters what it adds', () => {
+test('keeps writing and counting after its clock is corrected', () => {
   const [one, other] = [replica('a'), replica('b')];
   const increment = (atMs: number) =>
     one.handle({ type: 'write', write: { type: 'increment', key: 'c', by: 2 }, wanted: undefined }, atMs);
@@ -467,7 +467,7 @@ test('whose clock was ahead for a while and wrote nothing meanwhile goes on, and
   expect([other.table.size, other.counters.clockDrift]).toEqual([one.table.size, undefined]);
 });
 
-test('something told that was missed before is fetched at once, but not again and again', () => {
+test('fetches a gap immediately, but not repeatedly', () => {
   const [one, other] = [replica('a', {}, 10_000), replica('b', {}, 10_000)];
   compare(one, other, START_MS);
   let compared = 0;
@@ -486,7 +486,7 @@ test('something told that was missed before is fetched at once, but not again an
   expect(compared).toBe(1);
 });
 
-test('who began anew, and met only others who did, hears everybody that comes before it counts a majority', () => {
+test('restarted replicas poll everyone before counting a majority', () => {
   const one = replica('a');
   const has = (letter: string) => ({ n: 's', w: [letter.repeat(16)], k: [0], f: 0, r: [0, 0], s: [0, 0], m: [], u: 1 });
   const hears = (from: string, letter: string, more = {}) =>
@@ -512,7 +512,7 @@ test('who began anew, and met only others who did, hears everybody that comes be
   expect([...one.electorate.voters()].sort()).toEqual(['p', 'q', 'r', 'x', 'y']);
 });
 
-test('who is met for the first time hears of all that count, also of those that seem to be there', () => {
+test('sends a new peer the whole replica set', () => {
   const one = replica('a');
   const told = (effects: Effect[]) =>
     effects.flatMap((effect) => (effect.type === 'ask' || effect.type === 'answer' ? [effect.message] : []));
@@ -525,7 +525,7 @@ test('who is met for the first time hears of all that count, also of those that 
   expect(ask({})).toMatchObject([{ m: [] }]);
 });
 
-test('what others have long forgotten is not confirmed as written', () => {
+test('does not confirm writes that count as collected', () => {
   const [one, other] = [replica('a'), replica('b')];
   const earlyMs = START_MS - 2 * 86_400_000;
   begin(one, earlyMs);

@@ -1,4 +1,4 @@
-/** The shell of a store: its disk when it fails or closes, who watches, and questions to no store; in virtual time. */
+/** The store's shell in virtual time: disk failures, closing, watchers, and requests for unknown stores. */
 import { describe, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
@@ -10,7 +10,7 @@ import { closeStores, storeOn, stores } from './open-stores.js';
 closeStores();
 
 describe('a disk', () => {
-  /** One whose saves end when they are told to, each as it is told. */
+  /** A disk whose saves succeed or fail when the test decides. */
   function place(kept: readonly unknown[] = []) {
     const log: string[] = [];
     const ends: ((works: boolean) => void)[] = [];
@@ -34,7 +34,7 @@ describe('a disk', () => {
     return { persistence, log, end };
   }
 
-  test('whose save fails while the store closes is closed all the same, after it', async () => {
+  test('is closed even if the last save fails', async () => {
     const { persistence, log, end } = place();
     const { h, a } = await stores(1, { persistence });
     a.set('k', 1);
@@ -50,7 +50,7 @@ describe('a disk', () => {
     expect(a.stats()).toMatchObject({ unsaved: 1, savesFailed: 1 });
   });
 
-  test('that has failed is tried once more by the end of the store, and closed after that', async () => {
+  test('is retried once at close after a failure', async () => {
     for (const works of [true, false]) {
       const { persistence, log, end } = place();
       const { h, a } = await stores(1, { persistence });
@@ -82,7 +82,7 @@ describe('a disk', () => {
     await h.within(a.close(), 100);
   });
 
-  test('has what a handler hears that closes the store', async () => {
+  test('saves a change whose handler closes the store', async () => {
     const { persistence, log, end } = place();
     const { h, a } = await stores(1, { persistence });
     let closed: Promise<void> | undefined;
@@ -97,7 +97,7 @@ describe('a disk', () => {
     expect([log, a.stats().unsaved]).toEqual([['open', 'save', 'saved', 'close'], 0]);
   });
 
-  test('of our own has what is waited for, too, or there is no word of it in time', async () => {
+  test('must save a write before it is confirmed', async () => {
     const { persistence, end } = place();
     const { h, a } = await stores(1, { persistence });
     let confirmed = false;
@@ -131,7 +131,7 @@ describe('a disk', () => {
     await expect(h.within(written, 5000)).rejects.toEqual(code('ERR_TIMEOUT'));
   });
 
-  test('is let go when what it kept cannot be read', async () => {
+  test('is closed when its data is unreadable', async () => {
     const h = new Harness();
     const { persistence, log } = place([{ put: new Map([['r', [99]]]), drop: [], floor: 0 }]);
     const member = await h.member();
@@ -158,8 +158,8 @@ describe('a disk', () => {
   });
 });
 
-describe('who watches', () => {
-  test('by an iterator hears all from the call on, and may go while it waits', async () => {
+describe('a watcher', () => {
+  test('iterates over all later changes and can stop waiting', async () => {
     const { h, a } = await stores(1);
     const changes = a.changes('k');
     expect(a.stats().watchers).toBe(1);
@@ -177,14 +177,14 @@ describe('who watches', () => {
     expect([(await waiting).done, a.stats().watchers]).toEqual([true, 0]);
   });
 
-  test('by an iterator and is far behind loses the oldest, and it is counted', async () => {
+  test('drops and counts the oldest changes when far behind', async () => {
     const { a } = await stores(1, { limits: { writesPerSecond: 20_000 } });
     const changes = a.changes();
     for (let i = 0; i <= 10_000; i++) a.set('k', i);
     expect([((await changes.next()).value as StoreChange).value, a.stats().changesDropped]).toEqual([1, 1]);
   });
 
-  test('is let go by the signal, before it or after', async () => {
+  test('is removed by its signal, even if already aborted', async () => {
     const { a } = await stores(1);
     const abort = new AbortController();
     const [before, after] = [a.changes('k', abort), a.changes('k', { signal: AbortSignal.abort() })];
@@ -194,7 +194,7 @@ describe('who watches', () => {
     expect([(await before.next()).done, (await after.next()).done, a.stats().watchers]).toEqual([true, true, 0]);
   });
 
-  test('is not called any more once an earlier handler has let it go', async () => {
+  test('is not called after an earlier handler removes it', async () => {
     const { a } = await stores(1);
     const heard: unknown[] = [];
     let stop = () => {};
@@ -204,7 +204,7 @@ describe('who watches', () => {
     expect(heard).toEqual([]);
   });
 
-  test('comes too late when the store is closed', async () => {
+  test('cannot be added to a closed store', async () => {
     const { a } = await stores(1);
     const early = a.changes();
     await a.close();
@@ -241,7 +241,7 @@ test.each(['leave', 'close'] as const)(
   },
 );
 
-test('a time that is none is no time to wait for acks', async () => {
+test('rejects an invalid timeout for acks', async () => {
   const { a } = await stores(1);
   for (const timeoutMs of [Number.NaN, 0, -1, '5' as never]) {
     expect(() => a.set('k', 1, { acks: 1, timeoutMs })).toThrow(code('ERR_OPTION'));
@@ -250,7 +250,7 @@ test('a time that is none is no time to wait for acks', async () => {
   expect(a.get('k')).toBe(undefined);
 });
 
-test('who keeps another store says that it has none of the name, and holds nobody up', async () => {
+test('a member with only other stores delays nobody', async () => {
   const [h, m0, m1] = await pair();
   await storeOn(h, m1, { name: 'other' });
   const asked = m0.request(m1.id, QUESTIONS.compare, { n: 'default' });
@@ -288,7 +288,7 @@ test.each([
   }
 });
 
-test('who looks for others is not ready before they had their time, and has what they have', async () => {
+test('a connecting member waits for the others’ data', async () => {
   const { h, a } = await stores(1);
   a.set('k', 1);
   const b = await storeOn(h, await h.member({ join: ['m0'] }));
@@ -307,7 +307,7 @@ test('who looks for others is not ready before they had their time, and has what
   await h.within(first.ready, 500);
 });
 
-test('who becomes alone before it has heard of anything is ready', async () => {
+test('becomes ready when left alone before syncing', async () => {
   const [h, m0, m1] = await pair();
   m0.handle(QUESTIONS.compare, () => new Promise(() => {}));
   const b = await storeOn(h, m1);
@@ -323,14 +323,14 @@ test('who becomes alone before it has heard of anything is ready', async () => {
   expect(ready).toBe(true);
 });
 
-test('a name that is none is the name of no store', async () => {
+test('an invalid name matches no store', async () => {
   const [h, m0, m1] = await pair();
   await storeOn(h, m0);
   const asked = m1.request(m0.id, QUESTIONS.compare, { n: { toString: 1 } });
   expect(await h.within(asked, 5000)).toBe(null);
 });
 
-test('many writes that wait for acks at the same time are no leak of listeners', async () => {
+test('many writes awaiting acks leak no listeners', async () => {
   const [h, m0, m1] = await pair();
   const a = await storeOn(h, m0);
   await storeOn(h, m1);
@@ -343,7 +343,7 @@ test('many writes that wait for acks at the same time are no leak of listeners',
   expect(warned).not.toHaveBeenCalled();
 });
 
-test('what the application’s own code throws is counted and logged, and stops nothing', async () => {
+test('counts and logs exceptions from application code', async () => {
   const logger = recorder();
   const [h, m0, m1] = await pair({ logger });
   const fail = (text: string) => failing(text);
@@ -383,7 +383,7 @@ test('what the application’s own code throws is counted and logged, and stops 
   a.close = async () => {};
 });
 
-test('twenty stores of a member end with it, and nobody warns of a leak', async () => {
+test('twenty stores close with their member, without leak warnings', async () => {
   const warnings: string[] = [];
   const warn = ({ name }: Error) => void warnings.push(name);
   process.on('warning', warn);

@@ -11,7 +11,7 @@ import { closeStores, storeOn, stores } from './open-stores.js';
 closeStores();
 
 describe('registers', () => {
-  test('what is written is here at once and everywhere soon, as it was', async () => {
+  test('a write is visible at once and replicates unchanged', async () => {
     const { h, all, a, b } = await stores(3);
     const at = Object.assign(new Date(7), { nanoseconds: 123_000 });
     const value = { text: 'hello', n: 2n ** 60n, bytes: new Uint8Array([1, 2]), at, list: [null, 1.5] };
@@ -31,7 +31,7 @@ describe('registers', () => {
     expect(all.map((store) => store.keys())).toEqual([[], [], []]);
   });
 
-  test('of a Buffer, whose slices are views, a copy is kept', async () => {
+  test('copies a Buffer, whose slices are views', async () => {
     const { a } = await stores(1);
     const bytes = Buffer.from([1, 2]);
     a.set('bytes', bytes);
@@ -52,7 +52,7 @@ describe('registers', () => {
     expect([b.keys().length, b.setOf('s').values(), b.stats().cells]).toEqual([99, ['x'], 101]);
   });
 
-  test('what no other would take is refused by who writes it', async () => {
+  test('refuses writes that other members would reject', async () => {
     const { h, a, b } = await stores(2);
     for (const bad of [new Date(Number.NaN), new Date(Date.UTC(10_000, 0)), Number.NaN, Number.NEGATIVE_INFINITY]) {
       expect(() => a.set('k', { bad })).toThrow(code('ERR_CODEC'));
@@ -71,7 +71,7 @@ describe('registers', () => {
 });
 
 describe('sets, maps and counters', () => {
-  test('what is added while somebody else removes it stays', async () => {
+  test('a concurrent add survives a removal', async () => {
     const { h, all, a, b } = await stores(2);
     a.setOf('s').add('x');
     a.setOf<number>('n').add(7);
@@ -82,7 +82,7 @@ describe('sets, maps and counters', () => {
       [7],
       [['f', 1]],
     ]);
-    // Neither has heard of the other's.
+    // Neither has received the other's write.
     a.setOf('s').delete('x');
     a.map('m').clear();
     b.setOf('s').add('x');
@@ -116,8 +116,8 @@ describe('sets, maps and counters', () => {
   });
 });
 
-describe('who watches', () => {
-  test('hears each change once, of a key or of a prefix, with whose it is', async () => {
+describe('a watcher', () => {
+  test('receives each change once, by key or prefix', async () => {
     const { h, a, b } = await stores(2);
     const heard: StoreChange[] = [];
     const stop = b.watch({ prefix: 'user/' }, (change) => heard.push(change));
@@ -142,7 +142,7 @@ describe('who watches', () => {
     ]);
   });
 
-  test('may write from the handler, may fail, and may be an iterator until a signal', async () => {
+  test('may write, throw, or iterate until aborted', async () => {
     const { h, a, b } = await stores(2);
     b.watch('k', failing('mine'));
     b.watch('k', ({ value }) => b.set('answer', value));
@@ -172,7 +172,7 @@ describe('who watches', () => {
 });
 
 describe('members that come, go and miss something', () => {
-  test('peers of the Go library are told nothing: each other member is, by itself', async () => {
+  test('sends to each native member, never to Go peers', async () => {
     const h = new Harness();
     const members = (await h.members(3)) as [Cluster, Cluster, Cluster];
     const go = { ...members[0].self, id: '00000000-0000-4000-8000-000000000001', protocol: 'v1' as const };
@@ -191,7 +191,7 @@ describe('members that come, go and miss something', () => {
     expect(broadcasts).toEqual([]);
   });
 
-  test('only members of its tag keep a store, and it must be one of them', async () => {
+  test('replicates only among members with its tag', async () => {
     const h = new Harness();
     const members = await h.members(3, (i) => (i < 2 ? { tags: ['db'] } : {}));
     const a = await storeOn(h, members[0] as Cluster, { tag: 'db' });
@@ -223,7 +223,7 @@ describe('members that come, go and miss something', () => {
 });
 
 describe('writes that are waited for', () => {
-  test('resolve when a majority has them, and say so when it has not', async () => {
+  test('resolve with a majority, and reject without one', async () => {
     const { h, members, a, b } = await stores(3);
     await h.within(a.set('k', 1, { acks: 'majority' }), 5000);
     await h.within(a.setOf('s').add('x', { acks: 2 }), 5000);
@@ -240,7 +240,7 @@ describe('writes that are waited for', () => {
 });
 
 describe('limits', () => {
-  test('a write above one is refused by its name, and changes nothing', async () => {
+  test('refuses a write over a limit, naming the limit', async () => {
     const { h, a, b } = await stores(2, {
       limits: { cellsMax: 3, keyBytesMax: 10, valueBytesMax: 100, writesPerS: 5 },
     });
@@ -263,7 +263,7 @@ describe('limits', () => {
     expect([a.get('a'), b.get('a'), b.get('b'), b.stats().cells]).toEqual([3, 3, undefined, 3]);
   });
 
-  test('what others have above ours is refused and counted, here', async () => {
+  test('refuses and counts remote entries over local limits', async () => {
     const [h, m0, m1] = await pair();
     const a = await storeOn(h, m0);
     const b = await storeOn(h, m1, { limits: { cellsMax: 2, valueBytesMax: 50 } });
@@ -295,8 +295,8 @@ describe('limits', () => {
   });
 });
 
-describe('a place that keeps it', () => {
-  /** One that keeps in memory, and fails when it is told to. */
+describe('a storage', () => {
+  /** An in-memory storage that fails on demand. */
   function place() {
     const kept: StoredChange[] = [];
     const disk = { fails: false };
@@ -311,7 +311,7 @@ describe('a place that keeps it', () => {
     return { persistence, kept, disk };
   }
 
-  test('is given what changes, together what comes together, and gives it back', async () => {
+  test('receives batched changes and restores them', async () => {
     const [h, m0, m1] = await pair();
     const { persistence, kept } = place();
     const a = await storeOn(h, m0, { persistence });
@@ -333,7 +333,7 @@ describe('a place that keeps it', () => {
     expect(kept).toHaveLength(2);
   });
 
-  test('that fails to the end is told when the store closes', async () => {
+  test('logs a lasting failure when the store closes', async () => {
     const h = new Harness();
     const { persistence, disk } = place();
     const logger = recorder();
@@ -371,7 +371,7 @@ describe('a place that keeps it', () => {
     expect([...(kept.at(-1)?.put.values() ?? [])].map((cell) => cell[7])).toEqual([3]);
   });
 
-  test('is read before anything else is heard, so that all of it is kept', async () => {
+  test('is loaded before any message is handled', async () => {
     const [h, m0, m1] = await pair();
     const a = await storeOn(h, m0);
     const { persistence, kept } = place();
@@ -395,7 +395,7 @@ describe('a place that keeps it', () => {
 });
 
 describe('snapshots', () => {
-  test('hold all there is, and bring back what is not there', async () => {
+  test('contain all data and restore missing entries', async () => {
     const { h, a, b } = await stores(2);
     a.set('k', { n: 1 });
     a.setOf('s').add('x');

@@ -1,8 +1,8 @@
-/** Up to which time a store may forget what was removed: each member must have received all of it. */
+/** The stable time: a tombstone may be collected only once every member has received it. */
 import { expect, test } from 'vitest';
 import { VersionVectors } from '../../../src/modules/store/version-vectors.js';
 
-test('nothing is forgotten before each member has said what it has', () => {
+test('collects nothing until every member has reported', () => {
   const vectors = new VersionVectors('a1');
   const theirs = (writer: string) => ({
     writer,

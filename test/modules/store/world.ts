@@ -1,7 +1,7 @@
 /**
- * Histories of a store: a few replicas as the pure machines that they are, on a network that loses, doubles, delays, reorders and cuts,
- * with clocks that are wrong and are set, pauses, and restarts with and without a disk. After each step the rules are checked that always hold;
- * when the faults have ended, those of an agreement. `days.ts` plays what takes days.
+ * Store histories: a few replica state machines on a network that loses, duplicates, delays, reorders and partitions,
+ * with wrong clocks, pauses, and restarts with or without a disk. Invariants are checked after every step, and
+ * convergence after the faults end. `days.ts` runs the histories that span days.
  */
 
 import { GossipError } from '../../../src/index.js';
@@ -34,7 +34,7 @@ export interface HistoryOptions {
   forgets?: boolean;
   /** Members that cannot be reached for so long are members no more. Default: at once when `forgets`, else never. */
   forgetMs?: number;
-  /** Processes end without a farewell, and their successors have their addresses; what a majority has, more than half of all places have. */
+  /** Processes crash and successors take their addresses. A majority write must reach over half of the nodes. */
   crashes?: boolean;
   /** All have a disk; otherwise by chance. */
   disks?: boolean;
@@ -50,7 +50,7 @@ export interface Place {
   member: string;
   /** Members that it has heard of, and since when it cannot reach them. */
   readonly knows: Map<string, number>;
-  /** Of these, who said farewell since it looked last. */
+  /** Those of them that have left gracefully since the last check. */
   readonly left: Map<string, string>;
   /** Who was here before, of whom the others can tell by the address that they are no more. */
   readonly former: string[];
@@ -196,7 +196,7 @@ export class World {
     place.seen = new Map();
     if (!place.hasDisk) place.held = new Map();
     place.synced = false;
-    // Who begins anew with a clock that is behind by more than tombstones are kept is promised nothing.
+    // There is no guarantee for a replica that restarts with its clock behind by more than `tombstoneMs`.
     place.skewMs = place.usualSkewMs;
     if (place.hasDisk) {
       const input: Input = {
@@ -227,7 +227,7 @@ export class World {
     this.counts.restarts++;
   }
 
-  /** Whether two hear each other. */
+  /** Whether two nodes can reach each other. */
   reaches(place: Place, other: Place): boolean {
     const up = place.replica !== undefined && other.replica !== undefined && !place.asleep && !other.asleep;
     return (
@@ -237,7 +237,7 @@ export class World {
     );
   }
 
-  /** A replica is told who is there, as its member would see it. */
+  /** Sends a replica the member list as its node would see it. */
   look(place: Place): void {
     const others = this.places.filter((one) => one !== place);
     const alive = others.filter((one) => this.reaches(place, one)).map(({ member }) => member);
@@ -422,7 +422,7 @@ export class World {
     for (const cell of put) {
       const id = idOf(cell);
       const seen = place.seen.get(id);
-      // A delete that was forgotten when an older value came, which nobody here had seen: that is told.
+      // A tombstone was collected before an older, unseen value arrived. That case is reported.
       const isLate = seen?.removed && cell.kind === 'register' && place.replica?.counters.cellsLate;
       if (seen && !isLate && compareCells(cell, seen) < 0) {
         throw new Error(`m${place.index}: an old version is back: ${text(cell)} after ${text(seen)}`);
@@ -480,7 +480,7 @@ export class World {
     return seen.sort().join('\n');
   }
 
-  /** The rules of an agreement: all hold the same, and everything that had to survive is there. */
+  /** Checks convergence: all replicas are equal, and everything that had to survive is present. */
   judge(): void {
     for (const place of this.places) if (place.replica) this.#audit(place, place.replica);
     const [first, ...others] = this.places.filter(({ replica }) => replica);
