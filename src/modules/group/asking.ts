@@ -1,4 +1,4 @@
-/** Requests to members of a group: to all of them, or to one after the other until one answers. */
+/** Requests to a group: to all members, or to one at a time until one responds. */
 import { whenAborted } from '../../base/drive.js';
 import { GossipError, type GossipErrorCode } from '../../base/errors.js';
 import type { Cluster, Member, MemberId, RequestType } from '../../index.js';
@@ -29,7 +29,7 @@ export type GroupAnswer<A> =
       readonly error: GossipError;
     };
 
-/** Failures of the asked member. Another one may answer. */
+/** Errors specific to the requested member. Another member may still respond. */
 const ITS_OWN = ['ERR_UNREACHABLE', 'ERR_UNKNOWN_MEMBER', 'ERR_TIMEOUT', 'ERR_NO_HANDLER', 'ERR_REFUSED'] as const;
 
 /** Whether something thrown is an error with one of these codes. A handler's own codes do not count. */
@@ -54,7 +54,7 @@ async function pooled<T>(items: readonly T[], work: (item: T, index: number) => 
 export class Asking {
   /** By member: cancels its open requests of {@link any}. */
   readonly #asked = new Map<MemberId, Set<(why: GossipError) => void>>();
-  /** Goes through the members again and again, with those that come and go meanwhile. */
+  /** A round-robin iterator that follows changes to the group. */
   #round: Iterator<Member> | undefined;
   /** How often a request was sent to another member after a failure. */
   again = 0;
@@ -108,7 +108,7 @@ export class Asking {
     }
   }
 
-  /** Asks a member, and gives up when it leaves the group. */
+  /** Sends a request to a member, and cancels it if the member leaves the group. */
   async #ask<Q, A>(member: Member, request: RequestType<Q, A>, data: Q, options: AskOptions): Promise<A> {
     const { signal } = options;
     const attempt = new AbortController();

@@ -15,7 +15,7 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const simulate = seeded();
 
-/** The criteria under test, each beside the same said plainly. */
+/** The criteria under test, each with an equivalent plain predicate. */
 const CRITERIA: readonly [GroupCriteria, (member: Member) => boolean][] = [
   [{}, () => true],
   [{ tag: 'web' }, ({ tags }) => tags.includes('web')],
@@ -25,7 +25,7 @@ const CRITERIA: readonly [GroupCriteria, (member: Member) => boolean][] = [
   [{ where: { load: (load) => Number(load) < 2 } }, ({ metadata }) => Number(metadata.load) < 2],
 ];
 
-/** A leaf that is back has copies anew of those who are as they were; nobody is told of that. */
+/** A reconnected leaf has new copies of unchanged members, without any event. */
 const same = (a: unknown, b: unknown) => a === b || isDeepStrictEqual(a, b);
 
 /** Cheaper than `expect`, a million times. */
@@ -77,7 +77,7 @@ function watch(cluster: Cluster, [criteria, fits]: (typeof CRITERIA)[number]) {
   };
 }
 
-/** A cluster that is only played: its view changes by chance, several members at a time, before any event of it is told. */
+/** A mock cluster whose view changes randomly, several members at a time, before any event is emitted. */
 class Played {
   readonly closed = new AbortController().signal;
   /** The parts that a module host uses. */
@@ -139,7 +139,7 @@ class Played {
     const previous = known?.state ?? 'unknown';
     switch (random.below(known ? 5 : 8)) {
       case 0: {
-        // As when a gateway says who we are: only the next event tells of it.
+        // As when a gateway changes our identity: only the next event reveals it.
         this.#rows.delete(this.#self.id);
         this.#self = this.#member(random.below(4) > 0 ? this.#self.id : `m${random.below(6)}`);
         this.#rows.set(this.#self.id, this.#self);

@@ -38,14 +38,14 @@ test.each<[Criterion, unknown[], unknown[]]>([
   expect(matches(member({ key: undefined }))).toBe(false);
 });
 
-test('a pattern with a memory of its own matches the same every time', () => {
+test('a stateful RegExp matches the same every time', () => {
   for (const flags of ['g', 'y', 'gy', '']) {
     const matches = matcher({ where: { zone: new RegExp('eu', flags) } });
     expect([1, 2, 3].map(() => matches(member({ zone: 'eu' })))).toEqual([true, true, true]);
   }
 });
 
-test('all criteria must fit, and the tag; with none of them everybody does', () => {
+test('requires all criteria, and matches everyone without any', () => {
   const web = matcher({ tag: 'web', where: { zone: 'eu', load: '*' } });
   expect(web(member({ zone: 'eu', load: 1 }, ['db', 'web']))).toBe(true);
   expect(web(member({ zone: 'eu', load: 1 }, ['webs']))).toBe(false);
@@ -55,12 +55,12 @@ test('all criteria must fit, and the tag; with none of them everybody does', () 
   expect(matcher({ where: {} })(member({}))).toBe(true);
 });
 
-test('what every object has is nobody’s metadata', () => {
+test('inherited properties are not metadata', () => {
   expect(matcher({ where: { constructor: '*' } })(member({}))).toBe(false);
   expect(matcher({ where: { toString: () => true } })(member({}))).toBe(false);
 });
 
-test('what is no criterion is refused, by the name of its key', () => {
+test('rejects an invalid criterion, naming its key', () => {
   for (const wrong of [null, undefined, {}, [], Symbol('x'), new Date(Number.NaN)]) {
     expect(() => matcher({ where: { zone: wrong as Criterion } })).toThrow(/where\.zone/);
   }

@@ -1,4 +1,4 @@
-/** Groups of whole clusters, in virtual time: who is in, what is told of it, and what is sent to and asked of them. */
+/** Groups on whole clusters in virtual time: membership, events, messages and requests. */
 import { describe, expect, test } from 'vitest';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest, GossipError } from '../../../src/index.js';
@@ -8,7 +8,7 @@ import { alone, code, failing, Harness, pair, recorder, settled } from '../../su
 const chat = defineMessage<string>(129);
 const question = defineRequest<string, string>(130);
 
-/** What a group tells, as `type name`, with whether it was in before. */
+/** Records a group's events as `type name`, with whether the member was in it before. */
 function record(group: Group): string[] {
   const told: string[] = [];
   const name = (metadata: Readonly<Record<string, unknown>>) => String(metadata.name ?? '?');
@@ -25,8 +25,8 @@ const named = (name: string, more: object = {}) => ({ metadata: { name, ...more 
 const names = (group: Iterable<{ metadata: Readonly<Record<string, unknown>> }>) =>
   [...group].map(({ metadata }) => metadata.name);
 
-describe('who is in', () => {
-  test('a member that is forgotten is out, and back when it is heard of again', async () => {
+describe('membership', () => {
+  test('a forgotten member leaves, and returns when seen again', async () => {
     const [harness, ada, ben] = await pair(named('Ada'), { ...named('Ben'), tags: ['web'] });
     const group = createGroup(ada, { tag: 'web' });
     const told = record(group);
@@ -39,7 +39,7 @@ describe('who is in', () => {
     expect(group.stats()).toMatchObject({ members: 1, entered: 1, changed: 1, left: 1 });
   });
 
-  test('a handler that is taken away or a group that is closed hears nothing, and holds nothing', async () => {
+  test('removed handlers and closed groups receive and retain nothing', async () => {
     const [, ada] = await alone(named('Ada'));
     const group = createGroup(ada);
     let heard = 0;
@@ -60,7 +60,7 @@ describe('who is in', () => {
     await expect(group.requestAny(question, 'x')).rejects.toEqual(code('ERR_CLOSED'));
   });
 
-  test('a group that a handler closes tells nobody else', async () => {
+  test('closing in a handler skips the remaining handlers', async () => {
     const [, ada] = await alone(named('Ada'));
     const group = createGroup(ada);
     let heard = 0;
@@ -70,7 +70,7 @@ describe('who is in', () => {
     expect([heard, group.size]).toEqual([0, 0]);
   });
 
-  test('handlers and criteria that throw harm nobody, are counted, and told by the cluster', async () => {
+  test('counts and logs exceptions from handlers and criteria', async () => {
     const logger = recorder();
     const [, ada] = await alone({ ...named('Ada', { zone: 5 }), logger });
     const group = createGroup(ada, { where: { zone: (zone) => (zone as string).startsWith('eu') } });
@@ -94,8 +94,8 @@ describe('who is in', () => {
   });
 });
 
-describe('what is said to them', () => {
-  /** Four members, three of them in the zone, one of these without the tag; and what each hears. */
+describe('messages and requests', () => {
+  /** Four members, three in the zone and one of those without the tag, and what each receives. */
   async function four(harness: Harness) {
     const members = await harness.members(4, (index) => ({
       ...named(`m${index}`, { zone: index < 3 ? 'eu' : 'us' }),
@@ -108,7 +108,7 @@ describe('what is said to them', () => {
     return { first: members[0] as Cluster, members, heard };
   }
 
-  test('a group by tag or of all is broadcast to; to others each member is sent it', async () => {
+  test('broadcasts by tag, and otherwise sends to each member', async () => {
     const harness = new Harness();
     const { first, heard } = await four(harness);
     await harness.within(createGroup(first, { tag: 'odd' }).broadcast(chat, 'a'), 1000);
@@ -140,7 +140,7 @@ describe('what is said to them', () => {
     expect(heard).toEqual(Array(1100).fill('m2 x direct'));
   });
 
-  test('who cannot be reached is counted, what cannot be sent is refused', async () => {
+  test('counts unreachable members and rejects unsendable messages', async () => {
     const harness = new Harness();
     const { first, members, heard } = await four(harness);
     const group = createGroup(first, { where: { zone: 'eu' } });
@@ -153,7 +153,7 @@ describe('what is said to them', () => {
     await expect(group.broadcast(chat, 'y')).rejects.toEqual(code('ERR_CLOSED'));
   });
 
-  test('what cannot be sent to each is nobody’s unhandled rejection', async () => {
+  test('a failed broadcast causes no unhandled rejection', async () => {
     const harness = new Harness();
     const { first } = await four(harness);
     // The harness fails a test that leaves one.
@@ -162,7 +162,7 @@ describe('what is said to them', () => {
     expect(first.stats().messagesNotSent).toBeGreaterThan(0);
   });
 
-  test('all are asked, and what became of each is told', async () => {
+  test('request returns a result for every member', async () => {
     const harness = new Harness();
     const { first, members } = await four(harness);
     const group = createGroup(first);
@@ -181,7 +181,7 @@ describe('what is said to them', () => {
   });
 });
 
-describe('asking any of them', () => {
+describe('requestAny', () => {
   async function services(harness: Harness, count: number, answer: (index: number, data: string) => unknown) {
     const members = await harness.members(count + 1, (index) => named(`m${index}`, { service: index > 0 }));
     for (const [index, member] of members.entries()) {
@@ -191,7 +191,7 @@ describe('asking any of them', () => {
     return { first, members, group: createGroup(first, { where: { service: true } }) };
   }
 
-  test('many may be asked with one signal, and nobody warns of a leak', async () => {
+  test('many requests share a signal without leak warnings', async () => {
     const warnings: string[] = [];
     const warn = ({ name }: Error) => void warnings.push(name);
     process.on('warning', warn);
@@ -207,7 +207,7 @@ describe('asking any of them', () => {
     expect(warnings).toEqual([]);
   });
 
-  test('each in turn is asked, and not ourselves', async () => {
+  test('rotates among the other members', async () => {
     const harness = new Harness();
     const { first, group } = await services(harness, 3, (index) => index);
     first.setMetadata({ service: true });
@@ -218,7 +218,7 @@ describe('asking any of them', () => {
     expect(group.stats()).toMatchObject({ asked: 0, askedAgain: 0 });
   });
 
-  test('who has died, is gone, is silent or knows no answer is passed over; a handler that fails is an answer', async () => {
+  test('skips unavailable members but does not retry handler errors', async () => {
     const harness = new Harness();
     const silent = new Promise(() => {});
     const { members, group } = await services(harness, 4, (index, data) => {
@@ -239,7 +239,7 @@ describe('asking any of them', () => {
     });
   });
 
-  test('who leaves while it is asked is given up at once', async () => {
+  test('gives up immediately on a member that leaves', async () => {
     const harness = new Harness();
     const silent = new Promise(() => {});
     const { members, group } = await services(harness, 2, (index) => (index === 1 ? silent : index));
@@ -251,7 +251,7 @@ describe('asking any of them', () => {
     expect(group.stats()).toMatchObject({ asked: 0, askedAgain: 1 });
   });
 
-  test('the failure of the last is told when none answers, and that nobody is in', async () => {
+  test('reports the last failure, or an empty group', async () => {
     const harness = new Harness();
     const { first, group } = await services(harness, 2, () => new Promise(() => {}));
     const asked = harness.within(group.requestAny(question, '', { timeoutMs: 200 }), 1000);
@@ -263,7 +263,7 @@ describe('asking any of them', () => {
     );
   });
 
-  test('its signal and the end of the group end it, and nothing is left behind', async () => {
+  test('ends cleanly on abort or close', async () => {
     const harness = new Harness();
     const { first, group } = await services(harness, 2, () => new Promise(() => {}));
     const stop = new AbortController();
@@ -290,7 +290,7 @@ describe('asking any of them', () => {
 });
 
 describe('values', () => {
-  test('are made by a function, which is asked for', async () => {
+  test('require a create function', async () => {
     const cluster = await new Harness().member();
     expect(() => createDataGroup(cluster, {} as never)).toThrow(/^option create must be a function/);
   });
@@ -323,7 +323,7 @@ describe('values', () => {
     expect([log.at(-1), group.get(ada.id), sums()]).toEqual(['Ada 1 alive', undefined, []]);
   });
 
-  test('a value that cannot be made is made when its member has changed; one that cannot be changed stays', async () => {
+  test('retries a failed create, and survives a failed update', async () => {
     const [, ada] = await alone(named('Ada', { n: 'x' }));
     const read = (n: unknown) => {
       if (typeof n !== 'number') throw new GossipError('ERR_INVALID_DATA', 'no number');
@@ -342,7 +342,7 @@ describe('values', () => {
     expect(ada.stats().handlersFailed).toBe(2);
   });
 
-  test('at the end each value is taken back, also when taking one back fails', async () => {
+  test('drops every value at close, even if one throws', async () => {
     for (const end of ['its own', 'its cluster’s']) {
       const harness = new Harness();
       const logger = recorder();
@@ -375,7 +375,7 @@ describe('values', () => {
   });
 });
 
-test('a leaf has groups as a full member has, and is in those of others; whoever its gateway says it is, it is in once', async () => {
+test('groups work on leaves, even when their identity changes', async () => {
   const [harness, ada, ben] = await pair(
     { ...named('Ada', { zone: 'eu' }), tags: ['server'] },
     named('Ben', { zone: 'eu' }),
