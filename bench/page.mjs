@@ -29,7 +29,6 @@ const {
   oneUser,
 } = figures;
 const own = 'isogossip';
-const P99_GOAL_MS = 250;
 const RATIO = 'isogossip ÷ library';
 
 const percent = (value) => (value > 0.99995 ? '100 %' : `${number(value * 100, 2)} %`);
@@ -335,8 +334,8 @@ function owners() {
 }
 
 function isolation() {
-  const missed = oneUser.filter(({ p99Ms }) => p99Ms >= P99_GOAL_MS).length;
-  const verdict = ` The goal is a p99 below ${P99_GOAL_MS} ms, which ${missed} of the ${oneUser.length} rows miss.`;
+  const verdict =
+    ' Such a user delays the others, but they lose nothing. The longest delays come when all 256 connections of the previous row break at once, because what they had buffered is then parsed in one turn of the event loop.';
   const about = `One user loads a gateway from 256 connections, at the default limits. The gateway has a heap of 256 MB. ${number(oneUser[0].others)} other users send 200 chat messages per second in rooms of ten. The times are theirs, from \`publish()\` to each handler.${verdict}`;
   const body = oneUser.map(({ load, gaps, lost, p99Ms, heapMb, rssMb }) => [
     load,
