@@ -21,7 +21,7 @@ import type { QuorumMessage, SavedState, Unsigned } from './messages.js';
 const ELECTION_PER_LEASE = 1.25;
 /** The time in a reply that must not extend a lease: before all clocks, and valid for every version. */
 const NEVER_MS = -1e100;
-/** The log is replaced by a snapshot after so many applied entries. Source: guess; a message with them is small. */
+/** The log is compacted after this many applied entries. Source: guess; they fit in a small message. */
 const LOG_MAX = 64;
 
 /**

@@ -129,7 +129,7 @@ function checkOwner(path: string, name: string): number {
     // The lock is older than the start of the machine, so no running process wrote it.
     if (isOpen === undefined && ageMs > uptime() * 1000) return 0;
   }
-  // A number alone was not written by a store. Somebody else protects the file, perhaps a backup.
+  // A bare pid was not written by a store. Another program protects the file, perhaps a backup.
   throw new Error(`process ${pid} seems to have the store open; if it does not, remove ${name}`);
 }
 

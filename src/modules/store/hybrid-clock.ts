@@ -12,7 +12,7 @@ export function timeAt(unixMs: number): number {
   return Math.max(0, Math.floor(unixMs - EPOCH_MS)) * COUNTS;
 }
 
-/** The time so many milliseconds earlier. */
+/** Subtracts milliseconds from a time. */
 export function earlier(time: number, ms: number): number {
   return Math.max(0, Math.floor(time - ms * COUNTS));
 }

@@ -138,7 +138,7 @@ test('a leader that becomes ineligible hands over', async () => {
   expect(all.map(({ election }) => election.leader)).toEqual([undefined, undefined, undefined]);
   members[1]?.setMetadata({ tired: false });
   await harness.until(() => all[1]?.election.isLeader() === true, 5000);
-  // Whoever held the place meanwhile had no lease to show.
+  // Any interim leader exposed no lease.
   expect([all[0]?.leases, all[2]?.leases]).toEqual([[], []]);
 });
 

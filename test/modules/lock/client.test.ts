@@ -92,10 +92,10 @@ test('needs a fresh response when its clocks disagree', () => {
   it.input({ type: 'extend', claim: 1 }, 60);
   it.acquire(3, 60);
   it.answer(it.view(2, ['waiting']), 100);
-  // The machine has slept for 900 ms, or somebody has set a clock by so much.
+  // The host has slept for 900 ms, or its wall clock was set forward by that much.
   it.input({ type: 'tick' }, 110, 900);
   expect([it.machine.holds(1, 110), it.machine.holds(3, 110), it.heard()]).toEqual([false, false, []]);
-  // It was granted before, and may be somebody else's by now.
+  // It was granted earlier, and may have another holder by now.
   it.answer(it.view(3, [60]), 120);
   expect(it.heard()).toEqual([]);
   expect(it.last().what).toMatchObject({ turn: 4 });

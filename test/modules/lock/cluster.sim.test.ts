@@ -246,27 +246,24 @@ describe('when something fails', () => {
     expect(waiting.error).toMatchObject({ code: 'ERR_CLOSED' });
   });
 
-  test.each(['its locks are', 'its cluster is'] as const)(
-    'giving back ends when %s closed before it was answered',
-    async (what) => {
-      const { harness, clusters, locks } = await stage(4);
-      const dan = locks[3] as Locks;
-      const lock = await harness.within(dan.acquire('a'), 5000);
-      const end = new AbortController();
-      const ended = new Promise((resolve) => end.signal.addEventListener('abort', resolve));
-      const work = watch(dan.withLock('b', () => ended));
-      await harness.clock.advance(200);
-      for (const voter of clusters.slice(0, 2)) await voter.close();
-      const released = watch(lock.release());
-      end.abort();
-      await harness.clock.advance(100);
-      expect([released.done, work.done]).toEqual([false, false]);
-      if (what === 'its locks are') await harness.within(dan.close(), 1100);
-      else await (clusters[3] as Cluster).close();
-      await harness.until(() => released.done && work.done, 1100);
-      expect([released.error, work.error]).toEqual([undefined, undefined]);
-    },
-  );
+  test.each(['its locks are', 'its cluster is'] as const)('a pending release settles when %s closed', async (what) => {
+    const { harness, clusters, locks } = await stage(4);
+    const dan = locks[3] as Locks;
+    const lock = await harness.within(dan.acquire('a'), 5000);
+    const end = new AbortController();
+    const ended = new Promise((resolve) => end.signal.addEventListener('abort', resolve));
+    const work = watch(dan.withLock('b', () => ended));
+    await harness.clock.advance(200);
+    for (const voter of clusters.slice(0, 2)) await voter.close();
+    const released = watch(lock.release());
+    end.abort();
+    await harness.clock.advance(100);
+    expect([released.done, work.done]).toEqual([false, false]);
+    if (what === 'its locks are') await harness.within(dan.close(), 1100);
+    else await (clusters[3] as Cluster).close();
+    await harness.until(() => released.done && work.done, 1100);
+    expect([released.error, work.error]).toEqual([undefined, undefined]);
+  });
 
   test('closing the cluster ends its locks and background work', async () => {
     const harness = new Harness();
@@ -316,7 +313,7 @@ describe('when something fails', () => {
 });
 
 test.each(['closed', 'killed'] as const)(
-  'voters without storage that are %s may be replaced one right after the other: who holds goes on',
+  'a holder survives rapid replacement of %s voters without storage',
   async (how) => {
     const { harness, clusters, locks, on } = await stage(4);
     await harness.within((locks[3] as Locks).close(), 2000);
@@ -351,7 +348,7 @@ describe('when all voters start again', () => {
     return storage;
   };
 
-  /** Three voters and somebody who holds a lock; then the voters are killed, and others start at their addresses. */
+  /** Starts three voters and a holder, then kills the voters and starts new ones at their addresses. */
   async function restarted(disks: readonly (QuorumStorage | undefined)[]) {
     const harness = new Harness();
     const clusters = await harness.members(4);

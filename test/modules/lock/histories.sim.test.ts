@@ -1,6 +1,6 @@
 /**
- * A fixed set of histories; `SEED=n` plays one, `SEEDS=n` so many, from `FROM=n` on, and prints what they did. What must hold is
- * checked in `world.ts`.
+ * A fixed set of histories. `SEED=n` runs one. `SEEDS=n` runs that many, starting at `FROM=n`, and prints totals.
+ * `world.ts` checks the invariants.
  */
 import { expect, test } from 'vitest';
 import { tries } from '../../support/effort.js';

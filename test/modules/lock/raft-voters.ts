@@ -272,7 +272,7 @@ export class RaftVoters implements Voters {
     });
   }
 
-  /** @param count - only so many: it dies meanwhile. */
+  /** @param count - the number of effects to perform before the voter crashes. */
   #perform(process: Process, effects: readonly ReplicaEffect[], count = effects.length): void {
     for (const effect of effects.slice(0, count)) {
       switch (effect.type) {
@@ -319,7 +319,7 @@ export class RaftVoters implements Voters {
     this.#search(process, command, HOPS, (result) => answered(result as Answer));
   }
 
-  /** Hands a command on until somebody leads, or gives up. */
+  /** Forwards a command until it reaches a leader, or gives up. */
   #search(process: Process, command: Command, hops: number, answered: (result: unknown) => void): void {
     if (hops === 0) return;
     if (!process.running) {

@@ -264,7 +264,7 @@ test('commands are idempotent and responses are immutable', () => {
         answers.push([answer, JSON.stringify(answer)]);
         const before = JSON.stringify(table.snapshot());
         const again = table.apply(command, 1);
-        // A session that was opened and closed may be opened anew.
+        // A session that was opened and closed may be opened again.
         if (answer.type !== 'gone' && JSON.stringify(table.snapshot()) !== before) throw new Error('counted twice');
         if (answer.type === 'view') expect(['view', 'gone']).toContain(again.answer.type);
       }

@@ -24,7 +24,7 @@ export interface Voters {
   arrive(command: Command, answered: (answer: Answer) => void): void;
   /** Something bad happens among them, perhaps until then. */
   fault(untilMs: number): void;
-  /** Somebody was taken for dead. */
+  /** A member was declared dead. */
   deathsChanged(): void;
   heal(): void;
   /** Their tables, as they are in the end. */
@@ -36,7 +36,7 @@ export interface VotersOwner {
   readonly figures: LockFigures;
   /** All voters have forgotten everything at the same time: only tokens go on. */
   forgotten(): void;
-  /** Who is taken for dead. */
+  /** The members that are declared dead. */
   readonly dead: ReadonlySet<string>;
   /** The next command of the log, once. */
   committed(command: Command, term: number): Applied;

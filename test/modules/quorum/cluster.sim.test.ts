@@ -284,7 +284,7 @@ test('ignores invalid snapshots and messages from non-voting leaves', async () =
   const denial = { type: 'vote-reply', term, pre: true, granted: false };
   const vote = { type: 'vote', term, lastIndex: 9, lastTerm: term, pre: false, forced: true, anew: false, names };
   const timeout = { type: 'timeout-now', term: token };
-  // A member may lead that we have not heard of; a leaf may not.
+  // An unknown full member may be the leader, but a leaf may not.
   for (const [from, words] of [
     [stranger, [bad, reply, denial]] as const,
     [leaf, [bad, reply, denial, vote, timeout]] as const,
@@ -447,7 +447,7 @@ test('closing settles all pending requests', async () => {
   expect(outcomes.splice(0).sort()).toEqual(closed('client'));
   await harness.within(leader.close(), 2000);
   expect(outcomes.filter((one) => one.startsWith('leader')).sort()).toEqual(closed('leader'));
-  // Who waited elsewhere is told.
+  // Requests that were waiting on other members are settled too.
   await harness.clock.advance(10);
   expect(outcomes.slice(4)).toEqual(Array(2).fill('follower propose ERR_TIMEOUT'));
 });

@@ -1,4 +1,4 @@
-/** A fixed set of histories; `SEED=n` plays one, `SEEDS=n` so many, from `FROM=n` on. */
+/** A fixed set of histories. `SEED=n` runs one. `SEEDS=n` runs that many, starting at `FROM=n`. */
 import { expect, test } from 'vitest';
 import { tries } from '../../support/effort.js';
 import { play } from './history.js';

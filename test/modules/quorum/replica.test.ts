@@ -165,7 +165,7 @@ test('a replica changes name only while it is uncounted', () => {
   const stranger = new Replica({ ...options, saved }, 0);
   expect(take(stranger, 'x')).toEqual(['x', true]);
   expect([stranger.id, stranger.term, stranger.log.lastIndex]).toEqual(['x#1', 3, 2]);
-  // It has forgotten nothing, and is again who it was: somebody may count it whom it has not heard yet.
+  // It keeps its state and regains its former id, which a peer that it has not met yet may count.
   take(stranger, 'd');
   expect(stranger.id).toBe('d#1');
   expect(take(fresh('d'), 'x')).toEqual(['x', true]);

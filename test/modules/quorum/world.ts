@@ -116,7 +116,7 @@ export class World {
   readonly agenda = new EventQueue();
   readonly processes: Process[] = [];
   nowMs = 0;
-  /** Of everything that has happened, for whoever looks for the cause. */
+  /** A trace of all events, for debugging. */
   trace: string[] | undefined;
   /** What has been committed: by index, the digest behind it. */
   committed = new Map<number, string>();
@@ -138,7 +138,7 @@ export class World {
   latestLeader = '';
   leaderships = 0;
   #command = 0;
-  /** Who reaches whom: those of the same group. */
+  /** Partitions: only members of the same group reach each other. */
   groups: ReadonlyMap<string, number> = new Map();
   #steps = 0;
   /** Something goes on that has waited for a promise, and what it threw. */
@@ -359,7 +359,7 @@ export class World {
     });
   }
 
-  /** @param count - only so many: it dies meanwhile. */
+  /** @param count - the number of effects to perform before the process crashes. */
   perform(process: Process, effects: readonly ReplicaEffect[], count = effects.length): void {
     for (const effect of effects.slice(0, count)) {
       switch (effect.type) {
@@ -586,7 +586,7 @@ export class World {
     if (!newest) return false;
     const { voters, next, all } = newest.replica.log.configuration;
     if (all) return false;
-    // All that the list names with empty disks would begin anew, although others go on: see the guide to elections, "Voters that were voted out".
+    // Listed voters that all have empty disks would start a second quorum. See the docstring of `storage`.
     const isListed = ({ name, disk }: Process) => this.names.includes(name) && disk !== undefined;
     if (losesDisk && !this.processes.some((other) => other !== process && isListed(other))) return false;
     const remembers = (id: string) =>
@@ -595,7 +595,7 @@ export class World {
     return most(voters) && (!next || most(next));
   }
 
-  /** Who has the latest log of those that are there, which has all that was committed. */
+  /** The present voter with the latest log, which holds everything that was committed. */
   newest(): Process | undefined {
     return this.processes
       .filter(({ replica, running, disk }) => (running || disk) && !replica.fresh)

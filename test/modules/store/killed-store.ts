@@ -8,7 +8,7 @@ import { createStore, type Store } from '../../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 import { cleanups } from '../../support/io/peers.js';
 
-/** A store in a file, on a member of its own. @param error - hears the lines of errors in its log. */
+/** Opens a store file on its own member. @param error - receives the logged errors. */
 export async function openStoreIn(path: string, error: (line: string) => void = () => {}): Promise<Store> {
   const logger = { debug() {}, info() {}, warn() {}, error };
   const cluster = await createCluster({ transport: createMemoryNetwork().transport(), logger });

@@ -32,7 +32,7 @@ function replica(writer: string): Replica {
   });
 }
 
-/** Merges cells, as a message of them does. */
+/** Merges entries as if they had arrived in a message. */
 function merge(one: Replica | undefined, cells: readonly Cell[], nowMs: number): void {
   one?.handle({ type: 'told', from: 'm', message: tellCells('s', cells) }, 0, nowMs);
 }
@@ -67,7 +67,7 @@ const write: fc.Arbitrary<Write> = fc.oneof(
   }),
   fc.record({ type: fc.constant('increment' as const), key, by: fc.integer({ min: -3, max: 3 }) }),
 );
-/** Who writes what, and to whom it is told at once. */
+/** A write, its writer, and the replicas that receive it immediately. */
 const stepsOf = (one: fc.Arbitrary<Write>, maxLength: number) =>
   fc.array(
     fc.record({ at: fc.nat(2), write: one, to: fc.subarray([0, 1, 2]), whole: fc.boolean(), afterMs: fc.nat(3) }),
@@ -171,7 +171,7 @@ describe('against a model', () => {
         /** Of each put of an element or field its number, and which of them each replica has seen removed. */
         const replicas = WRITERS.map(replica);
         const model = WRITERS.map(() => ({ puts: new Map<number, string>(), removed: new Set<number>() }));
-        /** Who hears of a put knows that its writer's earlier ones in the same place are replaced. */
+        /** A replica that receives a put knows that it replaces the writer's earlier puts to that field. */
         const before = (n: number) =>
           [...all.entries()].filter(([earlier, { at, write }]) => {
             const later = all[n];
@@ -190,7 +190,7 @@ describe('against a model', () => {
           const own = model[at] as (typeof model)[0];
           if (write.type === 'increment' || write.kind === 'register' || write.kind === 'counter') continue;
           const { kind, key, field } = write;
-          // Whoever puts replaces what it has seen.
+          // A put replaces what its writer has seen.
           const seen = [...own.puts].filter(
             ([put, place]) =>
               !own.removed.has(put) &&
@@ -386,41 +386,38 @@ describe('values', () => {
     );
   });
 
-  test.each([msgpack(), json()])(
-    'what is kept here is kept where it is told by $name, and whatever else is refused',
-    (codec) => {
-      const date = fc.oneof(fc.date(), fc.constant(new Date(Number.NaN)));
-      const text = fc.oneof(fc.string(), fc.constantFrom(`\ud800${'a'.repeat(300)}`, 'a\udc00', '\u{1f600}'));
-      const values = [
-        text,
-        fc.oneof(fc.double(), fc.constant(Number.NaN)),
-        fc.bigInt(),
-        date,
-        fc.uint8Array(),
-        fc.constantFrom(undefined, new Array(3), new Map(), new Uint16Array(2)),
-      ];
-      const any = fc.anything({ values, key: text, maxDepth: 2 });
-      fc.assert(
-        fc.property(any, (one) => {
-          let kept: ReturnType<typeof keep>;
-          try {
-            kept = keep(one, 1_000_000);
-          } catch (error) {
-            expect(error).toBeInstanceOf(GossipError);
-            return;
-          }
-          const [kind, key, field, writer] = ['map' as const, 'k', 'x', 'a'.repeat(16)];
-          const data = { kind, key, field, writer, time: 1, removed: false, expiresAtMs: 0, value: kept.value };
-          const told = codec.decode(codec.encode(tellCells('s', [makeCell(data, kept.bytes)])));
-          const refused: string[] = [];
-          const cells = readCells(told, DEFAULT_STORE_LIMITS, (reason) => refused.push(reason));
-          expect([cells.length, refused]).toEqual([1, []]);
-          if (codec.name === 'msgpack') expect(cells[0]?.value).toEqual(kept.value);
-        }),
-        { numRuns: 500 },
-      );
-    },
-  );
+  test.each([msgpack(), json()])('accepted values survive $name, and others are refused', (codec) => {
+    const date = fc.oneof(fc.date(), fc.constant(new Date(Number.NaN)));
+    const text = fc.oneof(fc.string(), fc.constantFrom(`\ud800${'a'.repeat(300)}`, 'a\udc00', '\u{1f600}'));
+    const values = [
+      text,
+      fc.oneof(fc.double(), fc.constant(Number.NaN)),
+      fc.bigInt(),
+      date,
+      fc.uint8Array(),
+      fc.constantFrom(undefined, new Array(3), new Map(), new Uint16Array(2)),
+    ];
+    const any = fc.anything({ values, key: text, maxDepth: 2 });
+    fc.assert(
+      fc.property(any, (one) => {
+        let kept: ReturnType<typeof keep>;
+        try {
+          kept = keep(one, 1_000_000);
+        } catch (error) {
+          expect(error).toBeInstanceOf(GossipError);
+          return;
+        }
+        const [kind, key, field, writer] = ['map' as const, 'k', 'x', 'a'.repeat(16)];
+        const data = { kind, key, field, writer, time: 1, removed: false, expiresAtMs: 0, value: kept.value };
+        const told = codec.decode(codec.encode(tellCells('s', [makeCell(data, kept.bytes)])));
+        const refused: string[] = [];
+        const cells = readCells(told, DEFAULT_STORE_LIMITS, (reason) => refused.push(reason));
+        expect([cells.length, refused]).toEqual([1, []]);
+        if (codec.name === 'msgpack') expect(cells[0]?.value).toEqual(kept.value);
+      }),
+      { numRuns: 500 },
+    );
+  });
 
   test('a text is measured as UTF-8', () => {
     const codePoint = fc.oneof(fc.nat(0x7f), fc.nat(0xd7ff), fc.integer({ min: 0xe000, max: 0x10ffff }));

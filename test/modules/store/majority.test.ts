@@ -1,4 +1,4 @@
-/** Who counts for `acks: 'majority'`: the dead too, until they are known not to come back. */
+/** The replica set for `acks: 'majority'`. Dead members count until they are known to be gone permanently. */
 import { expect, test } from 'vitest';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';

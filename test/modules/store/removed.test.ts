@@ -48,7 +48,7 @@ class Group {
     return START_MS + this.nowMs + (this.wrongMs[place] as number);
   }
 
-  /** All are told whom they reach; nobody else is a member. */
+  /** Gives each replica a member list of only the replicas that it can reach. */
   look(): void {
     this.all.forEach((_, place) => {
       const alive = this.all.flatMap((_, other) =>
@@ -279,7 +279,7 @@ describe('where two sides have not met for days', () => {
   });
 });
 
-describe('what is kept on a disk', () => {
+describe('saved data', () => {
   /** All that a replica saved, as it is given back. */
   function reopened(saved: Effect[], writer: string, isReleased = false): Replica {
     const times = { syncIntervalMs: 10_000, tombstoneMs: DAY_MS, clockDriftMaxMs: 60_000 };
@@ -294,33 +294,30 @@ describe('what is kept on a disk', () => {
     return one;
   }
 
-  test.each([false, true])(
-    'tells what was removed from what was never there; by a released version: %s',
-    (isReleased) => {
-      const group = new Group({}, {});
-      const saved: Effect[] = [];
-      const one = group.all[0] as Replica;
-      const handle = one.handle.bind(one);
-      one.handle = (...input) => {
-        const effects = handle(...input);
-        saved.push(...effects);
-        return effects;
-      };
-      group.set(0, 'k');
-      const old = [...one.table.all()];
-      group.run(60_000);
-      group.delete(0, 'k');
-      group.run(3 * DAY_MS, HOUR_MS);
-      expect(one.table.size).toBe(0);
-      const again = reopened(saved, 'f'.repeat(16), isReleased);
-      const told = (cells: typeof old) =>
-        again.handle({ type: 'told', from: 'x', message: tellCells('s', cells) }, 1, START_MS + 10 * DAY_MS);
-      told(old);
-      expect(again.table.size).toBe(0);
-      told(old.map((cell) => ({ ...cell, writer: 'e'.repeat(16) })));
-      expect(again.table.size).toBe(isReleased ? 0 : 1);
-    },
-  );
+  test.each([false, true])('distinguishes deleted from unseen entries (older version: %s)', (isReleased) => {
+    const group = new Group({}, {});
+    const saved: Effect[] = [];
+    const one = group.all[0] as Replica;
+    const handle = one.handle.bind(one);
+    one.handle = (...input) => {
+      const effects = handle(...input);
+      saved.push(...effects);
+      return effects;
+    };
+    group.set(0, 'k');
+    const old = [...one.table.all()];
+    group.run(60_000);
+    group.delete(0, 'k');
+    group.run(3 * DAY_MS, HOUR_MS);
+    expect(one.table.size).toBe(0);
+    const again = reopened(saved, 'f'.repeat(16), isReleased);
+    const told = (cells: typeof old) =>
+      again.handle({ type: 'told', from: 'x', message: tellCells('s', cells) }, 1, START_MS + 10 * DAY_MS);
+    told(old);
+    expect(again.table.size).toBe(0);
+    told(old.map((cell) => ({ ...cell, writer: 'e'.repeat(16) })));
+    expect(again.table.size).toBe(isReleased ? 0 : 1);
+  });
 });
 
 describe('a tombstone below the GC watermark', () => {

@@ -28,7 +28,7 @@ function replica(letter: string, limits = {}, syncIntervalMs = 1000): Timed {
   });
 }
 
-/** The first members that a replica hears of are asked at once. */
+/** A replica compares immediately with the first members that it learns of. */
 const begin = (one: Timed, atMs: number, all = ['other']) => one.handle({ type: 'members', alive: all, all }, atMs);
 
 const write = (one: Timed, key: string, atMs: number, value: unknown = 1, acks?: number | 'majority') => {
@@ -42,7 +42,7 @@ const remove = (one: Timed, key: string, atMs: number) => {
   return one.handle({ type: 'write', write: gone, wanted: undefined }, atMs);
 };
 
-/** Cells that somebody else tells of. */
+/** Entries received from another member. */
 const hear = (one: Timed, cells: Iterable<Cell>, atMs: number) =>
   one.handle({ type: 'told', from: 'x', message: tellCells('s', cells) }, atMs);
 
@@ -566,7 +566,7 @@ test('a leaving replica interrupts a comparison with a leaf', () => {
   expect(askedAfter('leaver')).toEqual(['leaver']);
 });
 
-test('a download does not fetch refused cells again at once', () => {
+test('a download does not refetch refused entries at once', () => {
   const [one, other] = [replica('a', { cellsMax: 1 }), replica('b')];
   for (const key of ['x', 'y']) write(other, key, START_MS);
   expect(synced(compare(one, other, START_MS))).toBe(false);

@@ -48,15 +48,15 @@ export type History = ReturnType<World['figures']>;
 export interface Place {
   readonly index: number;
   member: string;
-  /** Members that it has heard of, and since when it cannot reach them. */
+  /** The members that it knows, and since when each has been unreachable. */
   readonly knows: Map<string, number>;
   /** Those of them that have left gracefully since the last check. */
   readonly left: Map<string, string>;
-  /** Who was here before, of whom the others can tell by the address that they are no more. */
+  /** Its predecessors, which the others know to be gone because it has their address. */
   readonly former: string[];
   /** When its process began. */
   sinceMs: number;
-  /** In this life it has reached somebody. */
+  /** It has reached a peer since its last start. */
   met: boolean;
   /** A laptop that is closed: nothing reaches it, and it does nothing. */
   asleep: boolean;
@@ -73,7 +73,7 @@ export interface Place {
   wakeAtMs: number;
   readonly disk: Map<string, StoredCell>;
   diskFloor: number;
-  /** The latest version of each cell in this life, and which are gone. */
+  /** The latest version of each entry since its last start, and which are gone. */
   seen: Map<string, CellData>;
   /** The latest version of each cell that was ever here, in this life or on this disk, whatever became of it. */
   held: Map<string, CellData>;
@@ -92,7 +92,7 @@ interface Sums {
 export class World {
   nowMs = 0;
   steps = 0;
-  /** Limits that were met and told. */
+  /** Limits that were reached and reported. */
   warnings = 0;
   /** When the network was cut last. */
   cutAtMs = 0;
@@ -103,7 +103,7 @@ export class World {
   readonly #agenda = new EventQueue();
   readonly #acked: CellData[] = [];
   readonly #waiting = new Map<number, { cells: CellData[]; place: Place; life: number }>();
-  /** By cell, the newest version that somebody removed or that expires. */
+  /** By entry, the newest version that was removed or has a TTL. */
   readonly ended = new Map<string, number>();
   readonly #sums = new Map<string, Sums>();
   #refs = 0;
@@ -439,7 +439,7 @@ export class World {
     if (table.size > cellsMax || table.bytes > bytesMax) throw new Error(`m${place.index}: above its limits`);
   }
 
-  /** The fingerprints, the bytes and the indexes are what the cells make them. */
+  /** Checks that fingerprints, sizes and indexes match the entries. */
   #audit(place: Place, { table }: Replica): void {
     let [low, high, bytes, empty] = [0, 0, 0, 0];
     const parts = new Uint32Array(table.fingerprints.length);
@@ -488,7 +488,7 @@ export class World {
       const [one, two] = [this.visible(first as Place), this.visible(other)];
       if (one !== two) throw new Error(`not the same: m${(first as Place).index}\n${one}\nm${other.index}\n${two}`);
     }
-    // Who was away for longer than anybody remembers may have lost what it did not write itself.
+    // A replica that was away for longer than tombstones are kept may have lost the writes of others.
     if (this.options.forgets) return;
     const { table } = (first as Place).replica as Replica;
     for (const cell of this.#acked) {

@@ -60,7 +60,7 @@ export class Pilot {
   /** How often this member has told a founder that it knows no quorum. */
   #promises = 0;
   #holdUntilMs = NEVER;
-  /** When a leader was last heard, or else when this member began to wait for one. */
+  /** When a leader was last seen, or else when this member began to wait for one. */
   ledAtMs: number;
   /** When another member last led. Replicas that only it knew need time to find its successor. */
   followedAtMs = NEVER;
