@@ -95,7 +95,7 @@ export class ConnectionChecks {
   sent(rows: readonly MemberRow[], packet: NativePacket, reliable: boolean): void {
     const { limits, nowMs, timing } = this.context;
     const isLarge = bytesOf(packet) > limits.datagramBytesMax;
-    // An ack to a helper's ping: the sender is testing whether connections work, and our ack would get stuck on a silent one.
+    // An ack to a helper's ping or a path test: the sender is testing whether connections work, and our ack would get stuck on a silent one.
     const isTried = packet.type === 'ack' && isHelping(packet.seq);
     if (!(reliable || isLarge) || (UNCHECKED.has(packet.type) && !isTried)) return;
     if (this.#used.size === 0) this.context.schedule(timing.probeIntervalMs * PAUSE, () => this.#check());

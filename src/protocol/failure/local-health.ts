@@ -10,7 +10,10 @@ interface HealthContext extends Pick<Context, 'nowMs' | 'timing'> {
 }
 
 export class LocalHealth {
-  /** 0 is healthy. The probe interval and timeouts are multiplied by `1 + score`. */
+  /**
+   * 0 is healthy. The probe interval and timeouts are multiplied by `1 + score`. It rises when a failed probe brings no nack from a
+   * helper, when we refute an accusation, and after this process was paused. It falls with each successful periodic probe.
+   */
   score = 0;
   /** When one of our probes last timed out. */
   unansweredMs = Number.NEGATIVE_INFINITY;

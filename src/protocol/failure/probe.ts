@@ -1,7 +1,7 @@
 /**
  * Probes one member, as in SWIM. We ping it over UDP. If no ack arrives within the probe timeout, we ask k other members ("helpers") to
- * ping it, in case only our own path is broken, and we also ping it over a connection, in case UDP is blocked. If there is still no ack at
- * the end of the probe interval, the member becomes a suspect, and `suspicion.ts` takes over.
+ * ping it, in case only our own path is broken, and we also ping it over a connection, in case UDP is blocked. A helper that gets no ack
+ * sends us a "nack". If there is still no ack at the end of the probe interval, the member becomes a suspect, and `suspicion.ts` takes over.
  *
  * A refused connection suggests that the process is gone, so we ask the helpers at once to connect too. If two of them are refused and no
  * ack arrives, that is "hard evidence", and the probe fails early. Source: simulation; a killed member of 20 is suspected after 0.09 s, or
@@ -200,8 +200,8 @@ class ProbeRound implements PendingAck {
     const { health, nowMs, suspicion } = context;
     // Cancel the timer, or it would wake an idle member for nothing.
     context.timers.cancel(this.#askHelpers);
-    // Any fresh packet from the target counts as an ack. Source: simulation, 30 % loss; Go peers are suspected 41 times, or 78 without
-    // this.
+    // Any packet from the target that cannot be a replay counts as an ack. Source: simulation, 30 % loss; Go peers are suspected 41 times,
+    // or 78 without this.
     this.state = alive || row.heardMs > this.#startMs ? 'answered' : 'failed';
     this.keptUntilMs = nowMs + context.timing.probeIntervalMs * 2;
     if (this.state === 'answered') {

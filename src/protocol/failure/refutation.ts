@@ -2,8 +2,8 @@
  * Refutes claims that we are suspect or dead, by announcing that we are alive with a higher incarnation.
  *
  * The exception is flap damping. If we are declared dead twice within minutes while our own probes time out, our link is probably flapping.
- * We then stay dead until our local health is perfect. Source: simulation, 12 members; in 10 minutes the others see such a member die 2
- * times, or 15 times without damping.
+ * We then announce that we are dead, but keep probing, and return when our local health score is 0. Source: simulation, 12 members; in 10
+ * minutes the others see such a member die 2 times, or 15 times without damping.
  *
  * @source SWIM (2002) §4.2 (refutation). The damping is our addition, for the flip-flop links of Rapid (2018) §7.
  */

@@ -13,7 +13,7 @@ import type { MemberRow } from '../membership/row.js';
 import type { LocalHealth } from './local-health.js';
 import type { Pings } from './pings.js';
 
-/** How long progress on a slow link postpones a suspect's death. Source: measured; TCP retransmissions pause for several seconds. */
+/** How long a transfer's progress postpones a suspect's death. Source: measured; TCP retransmissions pause for several seconds. */
 const SLOW_MS = 10_000;
 /** Progress is not authenticated, so it counts only this long after a packet or the suspicion's start. Source: 1 MiB takes 66 s at 128 kbit/s. */
 const UNPROVEN_MS_MAX = 90_000;
@@ -32,6 +32,7 @@ interface Suspicion {
   minMs: number;
   /** The number of confirmations that reduces the timeout to `minMs`. */
   k: number;
+  /** The first accuser, and the members that have confirmed the suspicion. */
   witnesses: Set<MemberId>;
   /** When a probe first found hard evidence: refused connections, both ours and the helpers'. */
   hardMs?: number;
@@ -191,7 +192,7 @@ export class SuspicionTable {
     ) {
       // Restart the timeout, and ping the suspect so that it learns of the suspicion.
       suspicion.startMs = nowMs;
-      // The suspect may have started while we were counted as dead. Then it does not know us, and only the datagram reaches it.
+      // The suspect may have started while we were counted as dead. Then it does not know us, and only the datagram has a return address.
       if (!row.via) pings.verify(row, undefined, ['reliable', 'datagram']);
       this.#arm(id, suspicion);
     } else this.#declare(row, 'timeout');

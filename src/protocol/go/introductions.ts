@@ -1,6 +1,6 @@
 /**
  * Joins Go peers, handles their joins, and exchanges member lists with them (push/pull). A peer that joins us enters the table only after
- * it has responded to our own join. If a peer lists a member that we do not know, we join that member. A list never makes a member suspect.
+ * it has responded to our own join. We join the listed members that are unknown or dead in our table. A list never makes a member suspect.
  */
 import { type GossipError, isRefused, joinFailure } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';

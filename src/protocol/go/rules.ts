@@ -3,6 +3,7 @@
  * `member.ts` does for a member. Go peers only ever get v1 frames.
  *
  * We trust what a Go peer reports about itself. What it reports about other members is only a hint, which we check by contacting them.
+ * Native members probe and suspect Go peers as they do each other (failure/probe.ts), but with v1 pings, each on its own connection.
  */
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -95,7 +96,7 @@ class V1Rules implements GoRules, Rules {
     } else if (packet.message.kind !== 'ping' && !context.members.get(packet.senderId)) {
       this.#onStranger(packet, source);
     } else if (isNativeOnly(packet.type) && context.members.get(packet.senderId)?.dialect === 'native') {
-      // Modules trust native senders. We never give a Go peer such a message to relay, so this one cannot be real.
+      // Our modules trust native senders. We never give their message types to a Go peer to relay, so this packet is forged.
       context.drop('packetsMisplaced', `v1 type ${packet.type} with the id of a native member`);
     } else return true;
     return false;
@@ -122,7 +123,7 @@ class V1Rules implements GoRules, Rules {
     if (message.kind === 'join') return this.#introductions.onJoin(packet, message);
     const row = context.members.get(packet.senderId);
     if (row) {
-      // Any packet shows that its sender is alive, unless it announces a leave.
+      // A packet with a newer id shows that its sender is alive, unless it announces a leave.
       const state = message.kind === 'metadata' ? message.state : undefined;
       if (message.kind === 'leave' || state === 'leaving') peers.leaving(row, packet.messageId);
       else peers.heard(row, packet.messageId, state === 'alive');

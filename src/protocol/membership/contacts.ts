@@ -1,6 +1,7 @@
 /**
  * Both sides of the join handshake. The joiner sends `join` with its record. The receiver sends `join-reply` to the advertised address, and only when
  * the joiner acks that does it add the joiner and send the whole table. So a forged join costs one packet.
+ * With the v1 plug-in, the joiner first sends a v1 join, to find out whether the address has a Go peer (go/introductions.ts).
  */
 
 import { type GossipError, joinFailure } from '../../base/errors.js';

@@ -2,8 +2,8 @@
  * Detects two live processes with the same id, as after a machine image was cloned, and notifies both. A restart or a move to another address is not
  * a conflict.
  *
- * - If a joiner's id is active at another address, we query that address, and reject the joiner if a process responds with the id. Otherwise all such
- *   joiners are accepted, and their competing refutations triple the traffic.
+ * - If a joiner's id is active at another address, we query that address, and reject the joiner if a process responds with the id. Without this rule,
+ *   both processes would be members, and their competing refutations would triple the traffic.
  * - A member that sees its own id at another address joins the process there. That process rejects it, so both learn of the conflict.
  * - A member that learns another member's new address forwards the record to the old address.
  *
