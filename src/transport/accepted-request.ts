@@ -1,6 +1,6 @@
 /**
- * The request that became a WebSocket, or brought a frame: read once when the socket is accepted, because some runtimes let it be read
- * no longer, and asked which page sent it.
+ * Reads the HTTP request behind a WebSocket or a frame, and checks its origin. The request is copied when the socket is accepted, because some
+ * runtimes make it unreadable afterwards.
  */
 import { isIp } from './address.js';
 
@@ -14,19 +14,19 @@ export interface AcceptedInfo {
   readonly remoteAddress?: string;
 }
 
-/** The same, as a copy of our own. */
+/** A copy of the request that stays readable. */
 export interface AcceptedRequest extends AcceptedInfo {
   readonly headers: Headers;
-  /** Of the page that asked; other programs than browsers have none. */
+  /** The origin of the requesting page. Only browsers send one. */
   readonly origin: string | undefined;
-  /** Whom it asked, or nothing. */
+  /** The requested host, or an empty string. */
   readonly host: string;
 }
 
 /** The reason for refusing a socket when {@link readRequest} fails. */
 export const UNREADABLE_REQUEST = 'the request passed to accept() cannot be read; copy its headers before the upgrade';
 
-/** Reads it, or gives nothing when that cannot be done any more: Deno's requests are closed by the upgrade. */
+/** Copies a request. Returns `undefined` if it is no longer readable: Deno closes a request when it is upgraded. */
 export function readRequest(info: AcceptedInfo): AcceptedRequest | undefined {
   try {
     const { url, remoteAddress } = info;
@@ -45,9 +45,9 @@ export function isOwnSite(origin: string, host: string): boolean {
 }
 
 /**
- * The same for who is a full member, to which pages have little to say: the host must also be one that nobody else can give it. A site can
- * have its own name lead to our address, and then its pages are those of the host that they ask for (DNS rebinding).
- * @param advertised - the URL that the member's owner has given it.
+ * The stricter check for full members, which pages rarely need to reach. The host must also be one that no other site can control: with DNS
+ * rebinding, a site points its own name at our address, and its pages then pass the same-host check.
+ * @param advertised - the member's advertised URL.
  */
 export function isOwnPage(origin: string, host: string, advertised = ''): boolean {
   if (!isOwnSite(origin, host)) return false;

@@ -1,7 +1,4 @@
-/**
- * Reads and writes every form an address can have. An address is a string everywhere else; this file alone knows what
- * is inside one. Pure: it resolves nothing and opens nothing.
- */
+/** Parses and formats addresses. All other code treats an address as an opaque string. This file does no I/O and resolves no names. */
 import { checkLength, invalid, parseUrlAddress, type UrlAddress } from './url-address.js';
 
 /** `127.0.0.1:8000`, `[::1]:8000`. `host` has no brackets. */
@@ -24,12 +21,12 @@ interface SrvAddress {
   name: string;
 }
 
-/** An address that has been read. */
+/** A parsed address. */
 export type Address = IpAddress | NameAddress | SrvAddress | UrlAddress;
 
-/** What {@link parseAddress} may assume. */
+/** Options of {@link parseAddress}. */
 export interface ParseAddressOptions {
-  /** Port of an address that names none. Without it, such an address is an error. */
+  /** The port for an address without one. If absent, such an address is an error. */
   defaultPort?: number;
   /** Longest address in UTF-8 bytes. Default: `DEFAULT_LIMITS.stringBytesMax`. */
   stringBytesMax?: number;
@@ -92,7 +89,7 @@ export function parseBind(text: string, wildcard = '0.0.0.0'): BindAddress {
   return { host: host === '' ? wildcard : host, port };
 }
 
-/** Writes an address so that {@link parseAddress} reads the same again. */
+/** Formats an address. The inverse of {@link parseAddress}. */
 export function formatAddress(address: Address): string {
   switch (address.kind) {
     case 'ip':
@@ -130,7 +127,7 @@ export function isIp(host: string): boolean {
 
 /** Tells whether a host is a literal IPv6 address (without brackets); a zone such as `%eth0` is allowed. */
 export function isIpv6(host: string): boolean {
-  // Most texts that are asked about are `ip:port`, for each packet: they have a single colon.
+  // A fast path: this runs for each packet, mostly on `ip:port`, which has a single colon.
   if (host.indexOf(':') === host.lastIndexOf(':')) return false;
   const [literal = '', zone, ...more] = host.split('%');
   if (more.length > 0 || (zone !== undefined && !/^[\w.-]+$/.test(zone)) || !/^[\da-f:.]+$/i.test(literal))
@@ -172,7 +169,7 @@ function bracketed(host: string): string {
   return isIpv6(host) ? `[${host}]` : host;
 }
 
-/** How to write a host with a port. Of `::1:8000` nobody knows whether its end is one. */
+/** Suggests how to write a host with a port. `::1:8000` is ambiguous: its last group may be a port. */
 export function withPort(host: string): string {
   const split = asIpv6AndPort(host);
   return split ? `${split}, or [${host}]:PORT` : `${bracketed(host)}:PORT`;

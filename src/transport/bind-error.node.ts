@@ -4,9 +4,9 @@ import { errorMessage, GossipError } from '../base/errors.js';
 import { asIpv6AndPort, type BindAddress, formatHostPort, withPort } from './address.js';
 
 /**
- * Says which address cannot be bound, why, and what a worker of `node:cluster` can do.
- * @param carrier - whose port it is.
- * @returns `ERR_ADDRESS_IN_USE`, else `ERR_ADDRESS`.
+ * Creates an error with the address, the cause, and advice for workers of `node:cluster`.
+ * @param carrier - the protocol of the port.
+ * @returns `ERR_ADDRESS_IN_USE` or `ERR_ADDRESS`.
  */
 export function bindError({ host, port }: BindAddress, carrier: 'TCP' | 'UDP', cause: unknown): GossipError {
   const address = formatHostPort(host, port);

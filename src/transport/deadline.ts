@@ -1,13 +1,13 @@
 /**
- * One moment after which an operation gives up: a timeout, the caller's signal and the closing of the transport in one
- * place. Every dial, lookup and exchange of a transport runs under one, so that none can hang or leave a timer behind.
+ * Combines a timeout, the caller's signal and the closing of the transport into one abort signal. Every dial, lookup and request of a transport runs
+ * under a deadline, so that none can hang or leak a timer.
  */
 import { GossipError } from '../base/errors.js';
 
 /** A longer timer, such as one of `Infinity`, would fire at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** Something to give up on. Call `done()` when the operation has ended, however it ended. */
+/** The deadline of one operation. Always call `done()` when the operation ends. */
 export interface Deadline {
   /** Aborts with a `GossipError` as its reason: `ERR_TIMEOUT`, `ERR_ABORTED`, or what `cancel` was given. */
   readonly signal: AbortSignal;
@@ -15,7 +15,7 @@ export interface Deadline {
   leftMs(): number;
   /** Settles as `work` does, or rejects with the signal's reason if that comes first. */
   race<T>(work: Promise<T>): Promise<T>;
-  /** Gives up now, with this error. */
+  /** Aborts now with this error. */
   cancel(error: GossipError): void;
   /** Releases the timer and the caller's signal. */
   done(): void;
@@ -31,7 +31,7 @@ export function createDeadline(timeoutMs: number, what: string, callerSignal?: A
   const endMs = performance.now() + timeoutMs;
   const onAbort = () => {
     const cause: unknown = callerSignal?.reason;
-    // The signal of another deadline has its own error.
+    // If the signal belongs to another deadline, keep its error.
     controller.abort(
       cause instanceof GossipError ? cause : new GossipError('ERR_ABORTED', `aborted: ${what}`, { cause }),
     );

@@ -1,6 +1,4 @@
-/**
- * Wildcards: the address that stands for all of this machine's when a member binds, and the one that others can dial then.
- */
+/** Chooses the wildcard address to bind, and the interface address to advertise in its place. */
 import { networkInterfaces } from 'node:os';
 import { errorMessage, GossipError } from '../base/errors.js';
 import { type BindAddress, isWildcard, parseBind } from './address.js';
@@ -17,15 +15,15 @@ interface Addresses {
 
 const PASS_ADVERTISE = 'pass advertise, the address at which others reach this member (for a gateway, url)';
 
-/** Reads what a member binds. The machine is asked for its addresses only when `text` names none: that takes a millisecond at start. */
+/** Parses a bind address. Lists the interfaces only if `text` has no host, because that adds a millisecond to the start. */
 export function readBind(text: string, preferIPv6: boolean): BindAddress {
   const { host, port } = parseBind(text, '');
   return { host: host || wildcardHost(preferIPv6), port };
 }
 
 /**
- * The wildcard that `:port` binds: `0.0.0.0`, or `::` with `preferIPv6` and on a machine that has only IPv6 addresses.
- * @param interfaces - what the machine has; an argument for tests.
+ * The wildcard that `:port` binds: `0.0.0.0`, or `::` with `preferIPv6` or on a machine that has only IPv6 addresses.
+ * @param interfaces - replaces the machine's interfaces in tests.
  */
 export function wildcardHost(preferIPv6: boolean, interfaces?: Interfaces): string {
   const { v4, v6 } = outsideAddresses(interfaces ?? interfacesIfKnown());
@@ -38,12 +36,12 @@ export function hasIPv6(): boolean {
 }
 
 /**
- * Replaces a wildcard by the first address of an interface that is not internal; other hosts stay as they are.
+ * Replaces a wildcard by the address of the first external interface. Other hosts are returned unchanged.
  *
- * IPv4 comes first unless `preferIPv6`; an IPv4 wildcard takes IPv4 addresses only, because nothing else is bound.
- * A link-local IPv4 address is the last choice.
- * @param interfaces - what the machine has; an argument for tests.
- * @throws {GossipError} `ERR_OPTION` when there is none, saying what to bind or asking for `advertise`.
+ * IPv4 comes first unless `preferIPv6` is set. An IPv4 wildcard yields only IPv4 addresses, because nothing else is bound. A link-local IPv4 address
+ * is the last choice.
+ * @param interfaces - replaces the machine's interfaces in tests.
+ * @throws {GossipError} `ERR_OPTION` if there is none. The message suggests a bind address or `advertise`.
  */
 export function dialableHost(bindHost: string, preferIPv6: boolean, interfaces?: Interfaces): string {
   if (!isWildcard(bindHost)) return bindHost;
@@ -67,12 +65,12 @@ export function dialableHost(bindHost: string, preferIPv6: boolean, interfaces?:
 }
 
 /**
- * Follows the address of a member that is bound to a wildcard: a laptop in another network, a machine with a new lease. An address that the machine
- * still has stays, whatever else it gets, unless it is link-local.
- * @param host - what others dial now.
- * @param moved - called with what they have to dial instead; without it there is nothing to follow.
- * @param interfaces - what the machine has; an argument for tests.
- * @returns a function that ends it.
+ * Watches for address changes of a member that is bound to a wildcard, as when a laptop changes networks or a DHCP lease changes. The current address
+ * is kept as long as the machine has it, unless it is link-local.
+ * @param host - the advertised host.
+ * @param moved - called with the new host. Without it, nothing is watched.
+ * @param interfaces - replaces the machine's interfaces in tests.
+ * @returns a function that stops watching.
  */
 export function followAddress(
   bindHost: string,
@@ -81,7 +79,7 @@ export function followAddress(
   moved: ((host: string) => void) | undefined,
   interfaces = networkInterfaces,
 ): () => void {
-  /** Source: guess; a look takes a tenth of a millisecond, and others suspect a member after a second. */
+  /** Source: guess; a check takes 0.1 ms, and peers suspect a member after a second. */
   const LOOK_MS = 1000;
   if (!isWildcard(bindHost) || !moved) return () => {};
   let current = host;
@@ -95,17 +93,14 @@ export function followAddress(
       moved(next);
       current = next;
     } catch {
-      // No network, or no file descriptor to list it with. The next look tries again.
+      // No network, or no file descriptor to list the interfaces with. The next check tries again.
     }
   }, LOOK_MS);
   timer.unref();
   return () => clearInterval(timer);
 }
 
-/**
- * The first outside address of each IP family. Link-local IPv6 addresses are left out: they mean nothing without a zone,
- * which others do not share.
- */
+/** The first external address of each IP family. Skips link-local IPv6 addresses, which need a zone that is meaningless on other hosts. */
 function outsideAddresses(interfaces: Interfaces): Addresses {
   const outside = Object.values(interfaces)
     .flatMap((list) => list ?? [])

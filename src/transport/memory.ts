@@ -30,7 +30,7 @@ interface Station {
   connected: Set<string>;
   /** Frames that this station has sent and that are not delivered yet. */
   queues: SendQueues;
-  /** Frames that `host.receive` is still at work on. */
+  /** The number of frames that `host.receive` is still processing. */
   open: number;
   closed: boolean;
 }

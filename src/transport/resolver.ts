@@ -35,49 +35,49 @@ interface TlsDialer {
   warn(message: string): void;
 }
 
-/** Looks addresses up, remembering answers for a moment. */
+/** Resolves addresses, and caches the results briefly. */
 export interface Lookup {
   /**
    * The endpoints of an address, in the order to try them.
-   * @param key - the address as text; what the answer is remembered under.
-   * @throws {GossipError} `ERR_RESOLVE` when there is none right now.
+   * @param key - the address as text, used as the cache key.
+   * @throws {GossipError} `ERR_RESOLVE` if there are none.
    */
   endpoints(key: string, address: Address): Promise<Endpoint[]>;
   /**
-   * Whom a name stands for: an address for each endpoint behind it, looked up anew. Other addresses are answered as they are.
+   * Expands a name into one address for each endpoint, bypassing the cache. An IP address stands for itself.
    *
-   * For a URL the last one is the address itself, for a server that must be asked by its name. The certificate of `https` and
-   * `wss` is for the name, so these keep it, and get `#ip=ADDRESS` if the name has several hosts and `tls` can dial each.
-   * @throws {GossipError} `ERR_RESOLVE` when there is none right now.
+   * A URL without `srv+` is also returned itself, last, for servers that are reachable only by name. `https` and `wss` URLs keep the name, because
+   * the certificate is for it. They get `#ip=ADDRESS` if the name has several hosts and `tls` can dial each.
+   * @throws {GossipError} `ERR_RESOLVE` if there are no endpoints.
    */
   behind(key: string, address: Address, tls?: TlsDialer): Promise<string[]>;
   /** The usable SRV records of a name, in the order to try them. @throws {GossipError} `ERR_RESOLVE` */
   srv(name: string): Promise<SrvRecord[]>;
-  /** Says that this endpoint answered, so that it is tried first next time. */
+  /** Records that this endpoint responded, so that it is tried first next time. */
   worked(key: string, endpoint: Endpoint): void;
-  /** Says that nothing answered, so that the name is looked up anew next time. */
+  /** Records that no endpoint responded, so that the name is resolved again next time. */
   failed(key: string): void;
 }
 
-/** What {@link createLookup} needs. */
+/** Options of {@link createLookup}. */
 export interface LookupOptions {
   /** Absent: names cannot be looked up, only literal addresses work. */
   resolver?: Resolver | undefined;
   preferIPv6?: boolean | undefined;
 }
 
-// Source: guess; long enough that a burst of packets asks once, short enough that a moved service is found at once.
+// Source: guess; long enough that a burst of packets needs one query, short enough to find a moved service quickly.
 const CACHE_MS = 5_000;
-// Source: guess; more names than a cluster that is addressed by name has members alive within 5 s.
+// Source: guess; more names than a cluster resolves within 5 s.
 const CACHE_ENTRIES_MAX = 4_096;
-// Source: guess; more targets behind one name are not tried, so that an answer cannot make us dial for ever.
+// The most endpoints tried for one name, so that a DNS response cannot keep us dialling for ever. Source: guess.
 const ENDPOINTS_MAX = 32;
 
 /** Makes a lookup with a cache of its own. */
 export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): Lookup {
   const endpointCache = createCache<Endpoint[]>();
   const srvCache = createCache<SrvRecord[]>();
-  /** By name, where it leads to several endpoints: the one that answered last. */
+  /** For each name with several endpoints, the one that responded last. */
   const answering = new Map<string, Endpoint>();
 
   const need = (name: string): Resolver => {
@@ -149,7 +149,7 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
     const at = ({ host, port }: Endpoint) => formatAddress({ ...url, srv: false, host, port: port || undefined });
     if (url.srv) return (await srvEndpoints(url.host)).map(at);
     if (isIp(url.host)) return [text];
-    // Who dials the name may know of it by other ways, as a proxy.
+    // A failure is not fatal: the dialler may reach the name in another way, such as through a proxy.
     const found = await load(url).catch(() => []);
     return [...found.map(at), text];
   };
@@ -168,7 +168,7 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
     async endpoints(key, address) {
       if (address.kind === 'ip') return [{ host: address.host, port: address.port }];
       const found = await endpointCache.get(key, async () => {
-        // SRV records have an order of their own, which counts again.
+        // Fresh SRV records have their own order, which overrides the endpoint that last responded.
         if (address.kind === 'srv') answering.delete(key);
         return (await load(address)).slice(0, ENDPOINTS_MAX);
       });
@@ -222,7 +222,7 @@ async function ask<T>(name: string, what: string, lookup: () => Promise<T>): Pro
   }
 }
 
-/** Remembers what a load returned for `CACHE_MS`; a load under way is shared, a failed one forgotten. */
+/** Caches results for `CACHE_MS`. Concurrent callers share one load, and failures are not cached. */
 function createCache<T>() {
   const entries = new Map<string, { value: Promise<T>; settled?: T; bornMs: number }>();
   return {

@@ -1,4 +1,4 @@
-/** The addresses that are URLs, which are all that a carrier over HTTP or WebSocket takes. Pure, as `address.ts` is. */
+/** Parses URL addresses, the only kind that the HTTP and WebSocket transports accept. Like `address.ts`, it does no I/O. */
 import { GossipError } from '../base/errors.js';
 import { DEFAULT_LIMITS } from '../base/limits.js';
 
@@ -10,17 +10,17 @@ export interface UrlAddress {
   srv: boolean;
   /** Without brackets. */
   host: string;
-  /** Undefined: the scheme's own. */
+  /** `undefined` means the scheme's default port. */
   port: number | undefined;
-  /** Begins with `/`; a query string belongs to it. */
+  /** Begins with `/`, and includes the query string. */
   path: string;
-  /** What stands after `#`, or empty: the member behind a gateway. */
+  /** The text after `#`, or empty. It identifies a member behind a gateway. */
   fragment: string;
 }
 
 /**
- * Reads a URL that is to be dialled.
- * @param address - what it is part of, for the error.
+ * Parses a URL that is to be dialled.
+ * @param address - the full address, for the error message.
  * @throws {GossipError} `ERR_ADDRESS`
  */
 export function parseUrl(text: string, address = text): URL {
@@ -60,7 +60,7 @@ export function advertisedAt(url: string): { advertised: true; advertisedIPv6: b
 }
 
 /**
- * Reads the path of a URL as people type it: what URLs write in another way, such as spaces and umlauts, is written so.
+ * Normalizes a URL path as a user typed it, percent-encoding characters such as spaces and umlauts.
  * @throws {GossipError} `ERR_OPTION`
  */
 export function readPath(text: string): string {
@@ -73,7 +73,7 @@ export function readPath(text: string): string {
   );
 }
 
-/** @throws {GossipError} `ERR_ADDRESS` when an address is longer than it may be. */
+/** @throws {GossipError} `ERR_ADDRESS` if an address is too long. */
 export function checkLength(text: string, bytesMax: number = DEFAULT_LIMITS.stringBytesMax): void {
   // A UTF-16 unit is at least one byte of UTF-8, so that the encoder never sees a text much above the limit.
   if (text.length > bytesMax || new TextEncoder().encode(text).length > bytesMax) {

@@ -45,7 +45,7 @@ const FORMS: [text: string, address: Address, defaultPort?: number][] = [
   ['wss://h/p#0190-x', url({ scheme: 'wss', path: '/p', fragment: '0190-x' })],
 ];
 
-test('every form is read, and written so that it is read the same again', () => {
+test('every form round-trips through parsing and formatting', () => {
   for (const [text, address, defaultPort] of FORMS) {
     const options = defaultPort === undefined ? {} : { defaultPort };
     assert.deepEqual(parseAddress(text, options), address, text);
@@ -58,7 +58,7 @@ test('a port alone means this machine, as it does for Go peers', () => {
   assert.deepEqual(parseAddress('8000'), { kind: 'ip', host: '127.0.0.1', port: 8000 } as Address);
 });
 
-test('what cannot be an address is refused with the input quoted', () => {
+test('an invalid address is rejected with the input quoted', () => {
   const bad: [text: string, says: RegExp][] = [
     ['', /empty/],
     ['db.example', /no port/],
@@ -100,7 +100,7 @@ test('what cannot be an address is refused with the input quoted', () => {
   }
 });
 
-test('any text is read or refused with ERR_ADDRESS, and what is read can be written and read again', () => {
+test('any text round-trips or fails with ERR_ADDRESS', () => {
   const piece = fc.constantFrom(...'[]:./%+#@-_0a8', 'srv+', 'http://', 'wss://', '::1', '127.0.0.1', 'h.test', ':80');
   const text = fc.oneof(
     fc.string(),
@@ -140,7 +140,7 @@ test('bind addresses may leave out the host or the port', () => {
     assert.throws(() => parseBind(none as never), /cannot use the address .*: pass bind as a string: host:port/);
 });
 
-test('wildcards and literals are told from names', () => {
+test('distinguishes wildcards and literals from names', () => {
   for (const host of ['0.0.0.0', '::', '0:0:0:0:0:0:0:0', '::0', '']) assert.ok(isWildcard(host), host);
   for (const host of ['127.0.0.1', '::1', 'localhost', '0.example', '::ffff:1.2.3.4'])
     assert.ok(!isWildcard(host), host);

@@ -1,4 +1,4 @@
-/** HTTP and WebSocket listeners that are bound to all interfaces of a machine: what others dial, and what becomes of that when the machine moves. */
+/** HTTP and WebSocket listeners bound to all interfaces: the address that they advertise, and how it follows the machine's. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { NetworkInterfaceInfo } from 'node:os';
@@ -16,7 +16,7 @@ import { createFakeHost } from '../support/contract/fake-host.js';
 import { freePort } from '../support/io/free-port.js';
 import { after, outcome, rawClient } from '../support/io/websocket-peers.js';
 
-/** What the machine has beside loopback. */
+/** The machine's external address. */
 let outside: string | undefined;
 vi.mock('node:os', async (original) => ({
   ...(await original<typeof import('node:os')>()),
@@ -80,7 +80,7 @@ const transports: Record<string, (advertise?: string) => Promise<Transport>> = {
 for (const [name, make] of Object.entries(transports)) {
   const scheme = name.split(' ')[0];
 
-  test(`on a machine with loopback alone it starts when it is told what others dial, ${name}`, async () => {
+  test(`starts with only loopback if advertise is set, ${name}`, async () => {
     outside = undefined;
     const told = await make('member.test:80');
     after(() => told.close());
@@ -92,7 +92,7 @@ for (const [name, make] of Object.entries(transports)) {
     assert.equal(error.code, 'ERR_OPTION');
   });
 
-  test(`it follows the address of its machine, unless it is told what others dial, ${name}`, async () => {
+  test(`follows the address of its machine, unless advertise is set, ${name}`, async () => {
     outside = '192.0.2.1';
     const moves: string[] = [];
     const host = () => ({ ...createFakeHost(), moved: (address: string) => void moves.push(address) });

@@ -16,7 +16,7 @@ import { tries } from '../support/effort.js';
 
 const AT_ONCE = 50;
 
-/** What this process holds: open descriptors where the system tells, and each kind of thing the event loop waits for. */
+/** The resources of this process: open descriptors, if the system reports them, and each kind of event loop handle. */
 type Held = Map<string, number>;
 
 function held(): Held {
@@ -26,7 +26,7 @@ function held(): Held {
   return counts;
 }
 
-/** What is held when nothing is on its way out any more: the same for 20 turns of the event loop. */
+/** The resources held once they have been stable for 20 turns of the event loop. */
 async function settled(): Promise<Held> {
   let last = held();
   for (let same = 0; same < 20; ) {
@@ -38,7 +38,7 @@ async function settled(): Promise<Held> {
   return last;
 }
 
-/** Waits until no more of anything is held than before, looking after each turn of the event loop. */
+/** Waits until no resource count exceeds its earlier value, checking after each turn of the event loop. */
 async function releasesTo(before: Held): Promise<void> {
   const endMs = performance.now() + 5_000;
   for (;;) {

@@ -19,7 +19,7 @@ test('an address is taken until its owner closes', async () => {
   await second.close();
 });
 
-test('two networks do not meet', async () => {
+test('two networks are isolated', async () => {
   const other = createMemoryNetwork();
   const here = network.transport({ address: 'here' });
   const there = other.transport({ address: 'there' });
@@ -45,7 +45,7 @@ test('without datagrams everything is reliable', async () => {
   await b.close();
 });
 
-test('a member at its limit of frames in work takes no more, and counts them', async () => {
+test('a member at its pending limit drops and counts frames', async () => {
   const a = network.transport();
   const b = network.transport();
   const host = createFakeHost({ incomingRequestsMax: 2 });

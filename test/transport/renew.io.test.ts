@@ -1,4 +1,4 @@
-/** A connection that has gone silent is replaced, and what it was given arrives once, when it works again. */
+/** A silent connection is replaced, and its frames arrive exactly once when it recovers. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
@@ -44,16 +44,16 @@ interface Path {
   address: string;
   /** How many have been opened. */
   connections(): number;
-  /** Whether something has come that gets no further. */
+  /** Whether it holds back data. */
   holds(): boolean;
   cut(): void;
-  /** Refuses new connections, until it takes them again. @returns when somebody has been refused. */
+  /** Refuses new connections until it is told to accept them. @returns resolves at the first refusal. */
   refuse(): Promise<void>;
   accept(): Promise<void>;
   heal(first?: 'new connections'): void;
 }
 
-/** A path to a port that can be cut: what comes waits, and new connections get no further either. */
+/** A proxy to a port that can be cut. It then holds back the data of old and new connections. */
 async function path(to: string): Promise<Path> {
   const port = /\d+(?=\/?$)/.exec(to)?.[0] ?? '';
   let open = true;
@@ -99,7 +99,7 @@ const reliably = { reliable: true, connection: 'shared' } as const;
 const grownOld = () => vi.advanceTimersByTime(20_000);
 
 test.each(['sockets', 'WebSocket'] as const)(
-  'after an outage a new connection is used at once, and the old one still delivers what it was given, once: %s',
+  'replaces a silent connection, which still delivers exactly once: %s',
   async (carrier) => {
     vi.useFakeTimers({ toFake: ['performance'] });
     const [from, to] = [await station(carrier), await station(carrier)];
@@ -146,7 +146,7 @@ test.each(['sockets', 'WebSocket'] as const)(
   },
 );
 
-test('after an outage what was posted is posted again, until one of the connections works: HTTP', async () => {
+test('HTTP repeats a POST after an outage until it succeeds', async () => {
   const [from, to] = [await station('HTTP'), await station('HTTP')];
   const way = await path(to.address);
   await from.transport.send(way.address, frame(1), reliably);

@@ -59,7 +59,7 @@ test('a server that is no IP address is refused', () => {
   assert.throws(() => systemResolver({ servers: ['dns.example'] }), GossipError, /dns\.example/);
 });
 
-test('the answer is remembered for a moment, a failure is not', async () => {
+test('caches results briefly, but not failures', async () => {
   const dns = await startDnsServer([]);
   try {
     const lookup = createLookup({ resolver: systemResolver({ servers: [dns.address] }) });
@@ -78,7 +78,7 @@ test('the answer is remembered for a moment, a failure is not', async () => {
   }
 });
 
-test('members find each other by SRV: the first target refuses, the second answers', async () => {
+test('falls back to the second SRV target', async () => {
   const host = createFakeHost();
   host.answer = async (frame) => frame;
   const b = socketTransport({ bind: '127.0.0.1:0' });

@@ -28,7 +28,7 @@ const find = (lookup: Lookup, text: string) => lookup.endpoints(text, parseAddre
 const hostsOf = (found: readonly { host: string }[]) => found.map(({ host }) => host);
 const code = (work: Promise<unknown>) => work.then(() => 'resolved').catch((error) => error.code);
 
-test('SRV records go by priority, then by chance in proportion to their weights', () => {
+test('orders SRV records by priority, then by weighted chance', () => {
   const records = [record('c', 20, 0), record('light', 10, 9), record('heavy', 10, 89)];
   assert.deepEqual(hostsOf(orderSrv(records, () => 0.05)), ['light', 'heavy', 'c']);
   assert.deepEqual(hostsOf(orderSrv(records, () => 0.5)), ['heavy', 'light', 'c']);
@@ -53,7 +53,7 @@ test('records of weight 0 take turns', () => {
   assert.equal(orderSrv(records, () => 0.9)[0]?.host, 'b');
 });
 
-test('a literal is asked of nobody, a name once for several callers', async () => {
+test('literals need no query, and concurrent callers share one', async () => {
   const { resolver, asked } = fakeResolver({ h: ['fd00::1', '10.0.0.1', 'not an address'] });
   const lookup = createLookup({ resolver });
   assert.deepEqual(await find(lookup, '127.0.0.1:5'), [{ host: '127.0.0.1', port: 5 }]);
@@ -72,7 +72,7 @@ test('IPv6 comes first when preferred', async () => {
   assert.deepEqual(hosts, ['fd00::1', 'fd00::2', '10.0.0.1']);
 });
 
-test('the endpoint that worked is tried first; after a failure the name is asked again', async () => {
+test('tries the working endpoint first, and re-resolves after failure', async () => {
   const { resolver, asked } = fakeResolver({ h: ['10.0.0.1', '10.0.0.2'] });
   const lookup = createLookup({ resolver });
   const second = (await find(lookup, 'h:5'))[1];
@@ -85,7 +85,7 @@ test('the endpoint that worked is tried first; after a failure the name is asked
   assert.deepEqual(asked, ['h', 'h']);
 });
 
-test('the endpoint that worked stays the first one when the name is looked up anew, but for SRV records', async () => {
+test('the working endpoint stays first after re-resolving, except for SRV', async () => {
   vi.useFakeTimers({ toFake: ['performance'] });
   onTestFinished(() => void vi.useRealTimers());
   const { resolver, asked } = fakeResolver({ h: ['10.0.0.1', '10.0.0.2'] }, { s: [record('h', 1, 0, 5)] });
@@ -140,7 +140,7 @@ test('SRV names give the endpoints of all their targets that have any', async ()
   assert.equal(await code(find(lookup, 'srv+gone')), 'ERR_RESOLVE');
 });
 
-test('an answer of very many addresses is cut', async () => {
+test('truncates a very long list of addresses', async () => {
   const { resolver } = fakeResolver({ h: Array.from({ length: 500 }, (_, i) => `10.0.${i >> 8}.${i & 255}`) });
   assert.equal((await find(createLookup({ resolver }), 'h:5')).length, 32);
 });

@@ -28,7 +28,7 @@ const fetchNothing = async () => new Response(null, { status: 204 });
 const http = () => httpTransport({ advertise: 'https://me.test/', fetch: fetchNothing });
 const webSocket = () => webSocketTransport({ advertise: 'wss://me.test/' });
 
-test('the address is the list of theirs, and each carries what is of its form', async () => {
+test('lists all addresses, and routes by address form', async () => {
   const all = several([network.transport({ address: 'here' }), http(), webSocket()]);
   const host = createFakeHost();
   assert.equal(await all.start(host), 'here https://me.test/ wss://me.test/');
@@ -59,7 +59,7 @@ test('when one cannot start, none stays open', async () => {
   await other.close();
 });
 
-test('a list that no peer would take is refused at the start', async () => {
+test('an overlong address list fails the start', async () => {
   const long = () => network.transport({ address: 'x'.repeat(60) });
   const outcome = await several([long(), http()])
     .start(createFakeHost({ stringBytesMax: 64 }))
@@ -68,7 +68,7 @@ test('a list that no peer would take is refused at the start', async () => {
   assert.throws(() => several([]), /at least one/);
 });
 
-test('closed while it starts, it closes those that had started and starts no more', async () => {
+test('closing during start closes started transports and skips the rest', async () => {
   const started: string[] = [];
   const closed: string[] = [];
   const slow = (name: string): Transport => ({

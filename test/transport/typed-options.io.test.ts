@@ -1,4 +1,4 @@
-/** The options of transports and listeners as people type and paste them: the same as clean ones, or an error that names the way out. */
+/** Transport and listener options as people type and paste them. They work like clean input, or give an error that names the fix. */
 import { assert, describe, expect, test } from 'vitest';
 import { httpTransport } from '../../src/transport/http/http.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
@@ -19,7 +19,7 @@ async function started(transport: Transport) {
 
 const SHARED = { reliable: true, connection: 'shared' } as const;
 
-test('white space and a byte-order mark around an address mean nothing', async () => {
+test('ignores white space and byte-order marks around addresses', async () => {
   await using a = await started(socketTransport({ bind: ' 127.0.0.1:0\r\n', advertise: '\uFEFFme.test:7000 ' }));
   assert.equal(a.address, 'me.test:7000');
   await using b = await started(
@@ -54,7 +54,7 @@ test.each(['/a b', '/größe', '/gossip?x=1', ' /gossip'])(
   },
 );
 
-describe('a mistake names the option and the way out', () => {
+describe('an error names the option and the fix', () => {
   const cases: [make: () => unknown, message: string][] = [
     [
       () => httpTransport({ advertise: 'https://a/', bearer: 'x' } as object),

@@ -1,11 +1,11 @@
 /**
- * What waits for peers that are sent to by one exchange after the other: while one is under way, the frames that come
- * meanwhile wait, and go together by the next. So a hundred frames at once are a few exchanges and not a hundred.
+ * Batches frames for each peer. One request is in flight at a time, and the frames that arrive meanwhile share the next one. A burst of a hundred
+ * frames therefore takes only a few requests.
  */
 
-/** Bytes of frames that go together, with four for the length of each. Source: guess, far below the usual `frameBytesMax`. */
+/** The largest batch, including 4 bytes of length for each frame. Source: guess, far below the usual `frameBytesMax`. */
 const BATCH_BYTES_MAX = 262_144;
-/** Frames that go together, at most. Source: guess. */
+/** The most frames in a batch. Source: guess. */
 const BATCH_FRAMES_MAX = 1_024;
 const LENGTH_BYTES = 4;
 
@@ -18,17 +18,17 @@ interface Waiting {
 export class PostQueue {
   readonly #boxes = new Map<string, Waiting[]>();
 
-  /** @param post - carries frames to a peer. What it rejects with has become of all of them. */
+  /** @param post - sends a batch to a peer. If it rejects, every frame of the batch fails with that error. */
   constructor(private readonly post: (peer: string, frames: readonly Uint8Array[]) => Promise<unknown>) {}
 
-  /** Whether an exchange with a peer is in flight. */
+  /** Whether a request to a peer is in flight. */
   has(peer: string): boolean {
     return this.#boxes.has(peer);
   }
 
   /**
-   * Sends a frame, which must not be changed any more, after those before it.
-   * @param bytesMax - of frames that go together, lengths included.
+   * Sends a frame after all earlier ones. The caller must not modify it afterwards.
+   * @param bytesMax - the largest batch, including length prefixes.
    */
   send(peer: string, frame: Uint8Array, bytesMax: number): Promise<void> {
     return new Promise((taken, failed) => {
@@ -58,7 +58,7 @@ export class PostQueue {
   }
 }
 
-/** How many of the frames that wait go together. */
+/** How many of the waiting frames fit in the next batch. */
 function batchLength(waiting: readonly Waiting[], bytesMax: number): number {
   let bytes = 0;
   const end = waiting.findIndex(({ frame }, i) => {
@@ -68,7 +68,7 @@ function batchLength(waiting: readonly Waiting[], bytesMax: number): number {
   return end === -1 ? waiting.length : end;
 }
 
-/** Frames as one body: `[u32 length][frame]`, again and again. */
+/** Packs frames into one body, each as `[u32 length][frame]`. */
 export function packFrames(frames: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const all = new Uint8Array(frames.reduce((bytes, { length }) => bytes + LENGTH_BYTES + length, 0));
   const view = new DataView(all.buffer);
@@ -81,7 +81,7 @@ export function packFrames(frames: readonly Uint8Array[]): Uint8Array<ArrayBuffe
   return all;
 }
 
-/** @returns the frames of such a body; `undefined` when it is none, or has too many. */
+/** @returns the frames of a packed body, or `undefined` if it is malformed or has too many. */
 export function unpackFrames(body: Uint8Array): Uint8Array[] | undefined {
   const view = new DataView(body.buffer, body.byteOffset, body.length);
   const frames: Uint8Array[] = [];
@@ -90,7 +90,7 @@ export function unpackFrames(body: Uint8Array): Uint8Array[] | undefined {
     const start = at + LENGTH_BYTES;
     at = start + view.getUint32(at, true);
     if (at > body.length) return undefined;
-    // Its own bytes, because it may live longer than the others.
+    // Copy it, so that a long-lived frame does not retain the whole body.
     frames.push(new Uint8Array(body.subarray(start, at)));
   }
   return frames;

@@ -31,9 +31,9 @@ export type ListenFunction = (
   onError?: (error: Error) => void,
 ) => Promise<Listening>;
 
-// A connection without an answer is begun anew after this long. TCP repeats its first packet after 1, 3, 7 and 15 s: one begun in an
-// outage may wait for seconds when that is over. Source: guess, far above a round trip.
-// The first attempt stays open beside the latest one: Windows takes just over 2 s to report a refusal.
+// An unanswered dial is restarted after this long. TCP retransmits its SYN after 1, 3, 7 and 15 s, so a dial begun in an outage may wait for seconds
+// after it ends. Source: guess, far above a round trip. The first attempt stays open beside the latest one, because Windows takes just over 2 s to
+// report a refusal.
 const RECONNECT_MS = 2_000;
 
 /** The default {@link DialFunction}: TCP, without Nagle's delay. */
@@ -74,10 +74,10 @@ export const dialTcp: DialFunction = ({ host, port }, signal) =>
 /** The default {@link ListenFunction}: TCP, without Nagle's delay. */
 export const listenTcp: ListenFunction = (host, port, onConnection, onError = () => {}) =>
   new Promise((resolve, reject) => {
-    // Half-open, so that a peer may end its side and still get its answer.
+    // Half-open, so that a peer can end its side and still get its response.
     const server = createServer({ allowHalfOpen: true, noDelay: true }, onConnection);
     server.once('error', reject);
-    // Exclusive: workers of node:cluster would share one listener, and each gets the connections of the others.
+    // Without `exclusive`, workers of node:cluster would share one listener and get each other's connections.
     server.listen({ host, port, exclusive: true }, () => {
       server.removeListener('error', reject);
       // Accepting can fail later (no descriptors left); the next one may work.
@@ -130,7 +130,7 @@ async function dialOne(dial: DialFunction, endpoint: Endpoint, attempt: Deadline
   try {
     return await attempt.race(dialling);
   } catch (error) {
-    // A dialler that does not heed the signal may still succeed: nobody waits for that connection.
+    // A dial function that ignores the signal may still succeed. Close that unwanted connection.
     dialling.then((stream) => stream.on('error', () => {}).destroy()).catch(() => {});
     throw error;
   }

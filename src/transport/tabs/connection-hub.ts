@@ -10,14 +10,14 @@ import { closePayload, GOING_AWAY, KIND, type MuxSocketOptions, type Post } from
 
 /** One tab's access to the hub. It never throws. The tab numbers its channels. */
 export interface HubPort {
-  /** Opens a channel. The tab is told when it is open, or closed. `target` is from {@link targetOf}. */
+  /** Opens a channel, and notifies the tab when it opens or closes. `target` is from {@link targetOf}. */
   dial(channel: number, target: string): void;
   post(channel: number, ...message: Parameters<Post>): void;
   /** The tab is gone: closes its channels. */
   leave(): void;
 }
 
-/** Hands a tab what came for one of its channels. */
+/** Delivers a message for one of a tab's channels. */
 export type ToTab = (channel: number, ...message: Parameters<Post>) => void;
 
 export interface ConnectionHub {
@@ -30,7 +30,7 @@ export interface ConnectionHub {
 }
 
 /**
- * What a connection can be shared for: the same URL, asked for in the same way.
+ * The key under which a connection is shared: the same URL and the same subprotocols.
  * @param afterMs - a Unix time. An older connection may have other cookies. A leader of 0.3.0 opens one for each value.
  */
 export const targetOf = (url: string, protocols: string[], afterMs?: number): string =>
@@ -91,7 +91,7 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
           if (kind === KIND.close) forget(channel);
           post?.(kind, payload);
         },
-        // In Firefox the goodbye of a tab that is closed may not come. With this code a gateway knows there that the tab has left.
+        // In Firefox, the leave message of a closing tab may be lost. This close code tells the gateway that the tab has left.
         leave() {
           for (const channel of [...posts.keys()])
             port.post(channel, KIND.close, closePayload('the tab is gone', GOING_AWAY));

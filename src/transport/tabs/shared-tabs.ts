@@ -21,13 +21,13 @@ export interface SharedTabsOptions {
   limits?: Partial<Limits>;
 }
 
-// On the common channel: a leader asks who is there. Anything else there is the id of a tab that looks for its leader.
+// A new leader posts this on the common channel to discover tabs. Any other message there is the id of a tab that seeks its leader.
 const WHO_IS_THERE = '';
 
-// What a tab said last may come after its lock has fallen, by another way. Source: guess, some turns of a busy page.
+// A tab's last messages may arrive after its lock is released. Source: guess, a few turns of a busy page.
 const LAST_WORDS_MS = 100;
 
-// How long a tab without sockets keeps its place. Source: guess, above a leaf's first pause between attempts.
+// How long a tab without sockets keeps its session. Source: guess, above a leaf's first reconnect delay.
 const LINGER_MS = 1_000;
 
 // Targets that a tab remembers. Source: guess, more gateways than a page lists.
@@ -46,14 +46,14 @@ interface Entry {
 /** What a tab keeps while it has sockets. */
 interface Session {
   id: string;
-  /** Ends the session and lets go of its locks. */
+  /** Ends the session and releases its locks. */
   ending: AbortController;
   hall: BroadcastChannel;
   /** Shared with the leader and nobody else. */
   own: BroadcastChannel;
-  /** Whom we know as the leader, and the way to it. */
+  /** The current leader, and the port to it. */
   leader?: { id: string; port: Pick<HubPort, 'dial' | 'post'> };
-  /** Where we lead. */
+  /** Present if this tab is the leader. */
   hub?: ConnectionHub;
   links: Map<string, BroadcastChannel>;
 }
@@ -105,7 +105,7 @@ export function sharedTabs(given: SharedTabsOptions = {}): WebSocketConstructor 
 }
 
 function createTab(name: string, locks: LockManager, Real: WebSocketConstructor, options: MuxSocketOptions) {
-  // What belongs to this tab, whatever globals are later; a worker has no document.
+  // Capture this tab's globals, which may be replaced later. A worker has no document.
   const { BroadcastChannel, document, crypto } = globalThis;
   const page = globalThis as Partial<Pick<typeof globalThis, 'addEventListener'>>;
   const sockets = new Map<number, Entry>();
@@ -115,7 +115,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
 
   const lifeOf = (id: string) => `${name} ${id}`;
 
-  /** Settles when the lock is ours, which it then is until the session ends. */
+  /** Settles when the lock is acquired, and holds it until the session ends. */
   const hold = (lock: string, { signal }: AbortController) =>
     new Promise<void>((resolve, reject) => {
       const held = () =>
@@ -180,12 +180,12 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     whenGone(id, now.ending, () => {
       if (now.leader?.id !== id) return;
       loseLeader(now);
-      // There may be another already, if this one had gone before it was heard.
+      // A new leader may exist already, if this one was gone before its message arrived.
       now.hall.postMessage(now.id);
     });
   };
 
-  /** As the leader: a tab looks for us. A name without a living tab goes as quickly as it came. */
+  /** On the leader: connects a tab that seeks it. If no live tab has this id, the link is removed again shortly. */
   const onTab = (now: Session, hub: ConnectionHub, id: string) => {
     const link = now.links.get(id) ?? new BroadcastChannel(lifeOf(id));
     if (!now.links.has(id)) {
@@ -254,7 +254,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     ending.abort();
   };
 
-  /** Whoever lost its socket will want another: a lead is not given up for that. */
+  /** Ends the session after a delay: a tab that lost its socket will reconnect, and should stay the leader meanwhile. */
   const endSoon = () => {
     const timer = setTimeout(() => {
       if (sockets.size === 0 && !session?.hub?.busy) end();
@@ -263,7 +263,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     (timer as { unref?(): void }).unref?.();
   };
 
-  /** A page that does not run must not lead, and its own sockets are dead: nothing would answer on them. */
+  /** A frozen page must not lead. Its own sockets are closed too, because it could not respond on them. */
   const freeze = () => {
     frozen = true;
     const thaw = () => {

@@ -1,10 +1,10 @@
 /**
- * When an address that could not be dialled may be dialled again: after a pause of random length that may be longer
- * with each failure, so that many who lost the same peer do not come back at the same moment.
+ * Exponential backoff for addresses that could not be dialled. The delay is random, so that members that lost the same peer do not all reconnect at
+ * the same moment.
  */
 import { GossipError } from '../../base/errors.js';
 
-/** The pauses of one transport, by address. */
+/** The backoff state of one transport, by address. */
 export interface Backoff {
   /** @throws GossipError `ERR_UNREACHABLE`: the address may not be dialled yet. */
   check(address: string): void;
@@ -19,7 +19,7 @@ const MAX_MS = 10_000;
 // Source: guess; more addresses than fail at the same time in any cluster that still works.
 const ADDRESSES_MAX = 4_096;
 
-/** Makes one. @param random - from 0 to below 1. */
+/** Creates the state. @param random - returns a number in [0, 1). */
 export function createBackoff(random: () => number = Math.random): Backoff {
   const pauses = new Map<string, { failures: number; untilMs: number }>();
   return {

@@ -31,10 +31,10 @@ export interface HibernatingWebSockets {
   webSocketError(socket: HibernatableSocket, error: unknown): void;
 }
 
-/** Of workerd, when a request is answered with a WebSocket. */
+/** A global of workerd, for responding to a request with a WebSocket. */
 declare const WebSocketPair: new () => { 0: object; 1: HibernatableSocket };
 
-// Tells our sockets from others of the same object.
+// Distinguishes our sockets from the object's other ones.
 const TAG = 'isogossip';
 
 /**

@@ -92,15 +92,15 @@ export function createWebSocketLinks(options: WebSocketLinksOptions): Transport 
   };
 }
 
-/** What marks a second connection to the same URL, behind which there may be another gateway. */
+/** The suffix that marks a second connection to the same URL, which may reach another gateway. */
 const SECOND = /#2$/;
 
-/** Tells from its form whether an address can be dialled by WebSocket. What is behind a gateway cannot. */
+/** Whether an address has a form that a WebSocket can dial. The address of a member behind a gateway does not. */
 export function canDial(address: string): boolean {
   return /^wss?:\/\/[^#]+(#ip=.+)?$/i.test(address.replace(SECOND, ''));
 }
 
-/** Insists on a URL of a WebSocket. @throws {GossipError} `ERR_ADDRESS` */
+/** Validates a WebSocket URL. @throws {GossipError} `ERR_ADDRESS` */
 export function checkUrl(text: string, stringBytesMax?: number): void {
   checkLength(text, stringBytesMax);
   const meant = text.replace(/^http/i, 'ws');

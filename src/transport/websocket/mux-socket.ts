@@ -1,7 +1,7 @@
 /**
- * A socket that is one channel of a shared connection. To its user it is a WebSocket; what it says goes out as a kind and
- * a payload, whoever carries those. The sender keeps what the other end has not made room for, so that a channel nobody
- * reads costs its own sender memory, up to a limit, and nobody else anything.
+ * One channel of a shared connection, with the interface of a WebSocket. It posts each message as a kind and a payload. Messages beyond the
+ * flow-control window wait at the sender, so a channel that is not read costs only its own sender memory, up to a limit, and does not block the
+ * others.
  */
 
 import type { ConnectionCounter } from '../../base/core-metrics.js';
@@ -9,38 +9,37 @@ import type { Limits } from '../../base/limits.js';
 import { BUFFER_BYTES } from '../../base/memory-costs.js';
 import { CLOSE, type WebSocketLike } from './connection.js';
 
-/** What a payload is. The numbers are on the wire. */
+/** The kinds of payload. The numbers are part of the wire format. */
 export const KIND = {
-  /** A channel begins. Empty, or one byte when it is of the page that has the connection, and so ends with that. */
+  /** Opens a channel. The payload is one byte if the channel belongs to the page that owns the connection, and otherwise empty. */
   open: 0,
   /** A text message, in UTF-8. */
   text: 1,
   /** A binary message. */
   binary: 2,
-  /** The last of a channel, either way; nothing is answered. `[u16 code][reason]`. */
+  /** Closes a channel from either end, with no response. `[u16 code][reason]`. */
   close: 3,
-  /** `[u32]`: so much has been taken since it was last told, by {@link cost}. */
+  /** `[u32]`: the {@link cost} of the messages received since the last acknowledgement. */
   taken: 4,
 } as const;
 
-/** Gives the other end of a channel something; it never throws. */
+/** Sends a payload to the other end of a channel. Never throws. */
 export type Post = (kind: number, payload: Uint8Array<ArrayBuffer>) => void;
 
-// What may be on its way before the other end says that it has taken some. Source: guess, as HTTP/2 clients' stream
-// windows: 10 Mbit/s at 200 ms.
+// The most unacknowledged bytes in flight. Source: guess, like the stream windows of HTTP/2 clients: 10 Mbit/s at 200 ms.
 const WINDOW_BYTES = 256 * 1024;
-// Told when half of it has been taken, so that a sender that waits is always told.
+// The receiver acknowledges after half a window, so a blocked sender always gets an acknowledgement.
 const TELL_BYTES = WINDOW_BYTES / 2;
-// Beside its bytes each message counts so much, so that empty ones are bounded too. Source: guess.
+// A fixed cost for each message, so that empty ones are bounded too. Source: guess.
 const MESSAGE_COST = 16;
 // RFC 6455, 5.5.1: a control frame has at most 125 bytes, two of them the code.
 const REASON_BYTES_MAX = 123;
-// RFC 6455, 7.4.1: no code was given; it ended without one.
+// RFC 6455, 7.4.1: a close without a code, and a connection lost without a close.
 const NO_CODE = 1005;
 const ABNORMAL = 1006;
-/** The page of one end is no more. */
+/** The page at one end has gone. */
 export const GOING_AWAY = 1001;
-// readyState, which is a number everywhere.
+// Values of `readyState`, which are the same in every runtime.
 const [CONNECTING, OPEN, CLOSING, CLOSED] = [0, 1, 2, 3];
 const UTF8 = new TextEncoder();
 const FROM_UTF8 = new TextDecoder();
@@ -49,7 +48,7 @@ const FROM_STRICT_UTF8 = new TextDecoder('utf-8', { fatal: true });
 /** What a message counts against the window and the queue. */
 const cost = (payload: Uint8Array): number => payload.length + MESSAGE_COST;
 
-/** The payload that ends a channel; without a code as if its connection had broken. */
+/** Encodes a close payload. The default code is that of a broken connection. */
 export function closePayload(reason: string, code: number = ABNORMAL): Uint8Array<ArrayBuffer> {
   const text = UTF8.encode(reason).subarray(0, REASON_BYTES_MAX);
   const payload = new Uint8Array(2 + text.length);
@@ -58,7 +57,7 @@ export function closePayload(reason: string, code: number = ABNORMAL): Uint8Arra
   return payload;
 }
 
-/** What a channel needs of whoever has it. */
+/** The limits and callbacks of a channel. */
 export interface MuxSocketOptions {
   limits: Pick<Limits, 'frameBytesMax' | 'sendQueueBytesMax'>;
   count(name: ConnectionCounter, detail?: string): void;
@@ -66,11 +65,11 @@ export interface MuxSocketOptions {
 
 /** The user's side of a channel. */
 export class MuxSocket extends EventTarget implements WebSocketLike {
-  /** Messages are `ArrayBuffer`s, whatever is written here. */
+  /** Messages are always `ArrayBuffer`s, whatever this is set to. */
   binaryType = 'arraybuffer';
   readonly #post: Post;
   readonly #options: MuxSocketOptions;
-  /** What waits for room, first in first out. */
+  /** Messages that wait for the window to open, oldest first. */
   readonly #queue = new Set<{ kind: number; payload: Uint8Array<ArrayBuffer> }>();
   #state = CONNECTING as number;
   #queuedBytes = 0;
@@ -88,7 +87,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     return this.#state;
   }
 
-  /** What has not been sent. What is on its way is not in it: as little as a kernel would hold of a socket of its own. */
+  /** The bytes not sent yet. Bytes in flight are excluded, as those in the kernel's buffer are for a real socket. */
   get bufferedAmount(): number {
     return this.#queuedBytes;
   }
@@ -126,7 +125,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     this.#finish(ABNORMAL, '');
   }
 
-  /** Takes what came from the other end. It may be anything; it never throws, and keeps nothing. */
+  /** Handles an untrusted message from the other end. Never throws, and does not retain `payload`. */
   receive(kind: number, payload: Uint8Array): void {
     if (this.#state === CLOSED) return;
     if (kind === KIND.close) {
@@ -173,7 +172,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     this.#post(KIND.taken, taken);
   }
 
-  /** Sends what there is room for: until the window is full, so that a message may be larger than it. */
+  /** Sends queued messages until the window is full. The last may overshoot, so a message can be larger than the window. */
   #pump(): void {
     for (const message of this.#queue) {
       if (this.#inFlightBytes >= WINDOW_BYTES) return;
@@ -200,7 +199,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     this.#state = CLOSED;
     this.#queue.clear();
     this.#queuedBytes = 0;
-    // Never inside of a call of its user, as with any WebSocket.
+    // As with any WebSocket, the event never fires during the user's own call.
     queueMicrotask(() => this.#tell('close', { code, reason }));
   }
 

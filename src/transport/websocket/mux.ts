@@ -1,6 +1,6 @@
 /**
- * Many sockets over one: each message of the real WebSocket begins with the number of a channel and the kind of what
- * follows. Who dialled opens channels; who accepted gets a socket for each, that looks like any other.
+ * Multiplexes many sockets over one WebSocket. Each message begins with a channel number and a kind. The dialling end opens channels, and the
+ * accepting end gets an ordinary-looking socket for each.
  */
 import type { ConnectionCounter } from '../../base/core-metrics.js';
 import { errorMessage } from '../../base/errors.js';
@@ -9,18 +9,18 @@ import { BufferedFrames } from './buffered-frames.js';
 import { CLOSE, closeSocket, type WebSocketLike } from './connection.js';
 import { closePayload, GOING_AWAY, KIND, MuxSocket, type Post } from './mux-socket.js';
 
-/** The subprotocol by which who dials asks for it; browsers cannot send headers of their own. */
+/** The subprotocol that requests multiplexing. Browsers cannot send custom headers. */
 export const MUX_PROTOCOL = 'isogossip.mux';
 /** Begins the close reason of a channel whose connection has ended. Tabs match on it. */
 export const CONNECTION_ENDED = 'the shared connection ended';
-/** What a frame has at most beside its payload: the number of a channel and a kind. */
+/** The largest header of a frame: a channel number and a kind. */
 export const MUX_HEADER_BYTES_MAX = 6;
 
-// Channels of one connection. Source: guess, more tabs of one site than anybody keeps.
+// The most channels on one connection. Source: guess, more tabs of one site than anybody keeps.
 const CHANNELS_MAX = 64;
-// An accepted connection without a channel ends after this. Source: as the time for a hello.
+// An accepted connection without a channel closes after this long. Source: the timeout of a hello.
 const EMPTY_MS = 10_000;
-// readyState, which is a number everywhere.
+// A value of `readyState`, which is the same in every runtime.
 const OPEN = 1;
 const NOTHING = new Uint8Array(0);
 const OWN = new Uint8Array(1);
@@ -28,22 +28,22 @@ const OWN = new Uint8Array(1);
 /** One end of a shared connection. */
 export interface Mux {
   /**
-   * Begins a channel, now or when the connection is open, which its sink is told by {@link KIND.open}.
-   * @param isOwn - it is of the page that has the connection: when that goes, only this channel is gone for good.
-   * @returns `undefined` when there are too many.
+   * Opens a channel, now or once the connection is open. The sink then receives {@link KIND.open}.
+   * @param isOwn - the channel belongs to the page that owns the connection. If that page goes, only this channel is gone for good.
+   * @returns `undefined` if there are too many channels.
    */
   open(sink: Post, isOwn?: boolean): Post | undefined;
   /** Ends the connection and all of its channels. */
   close(reason: string): void;
 }
 
-/** What an end needs, and whom it tells. */
+/** The settings and callbacks of one end. */
 export interface MuxOptions {
   limits: Pick<Limits, 'frameBytesMax' | 'sendQueueBytesMax'>;
   count(name: ConnectionCounter, detail?: string): void;
-  /** Makes the sink of a channel that the other end opens; who dialled has none. */
+  /** Creates the sink for a channel that the other end opens. Absent at the dialling end. */
   accept?(post: Post): Post;
-  /** It carries nothing any more. Called once, before its channels are told. */
+  /** Called once when the connection ends, before its channels are closed. */
   onEnd?(): void;
 }
 
@@ -51,7 +51,7 @@ export interface MuxOptions {
 export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
   const { limits, count, accept, onEnd } = options;
   const channels = new Map<number, { sink: Post; isOwn: boolean }>();
-  // What all windows of its channels may hold, and as much again of large messages and answers.
+  // Allows for the full windows of all channels, and as much again for large messages and responses.
   const bufferedMax = 2 * limits.sendQueueBytesMax;
   const frames = new BufferedFrames();
   let last = 0;
@@ -79,7 +79,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     end(code, reason);
   };
 
-  /** Who dialled knows that no other channel is coming; who accepted waits a while for one. */
+  /** The dialling end knows that no other channel is coming. The accepting end waits a while for one. */
   const onEmpty = (): void => {
     if (!accept) {
       end(CLOSE.done, 'no channels left');
@@ -110,7 +110,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     }
   };
 
-  /** The way out of a channel, for as long as there is one. */
+  /** The function with which a channel sends. It does nothing once the channel is closed. */
   const postOf =
     (channel: number): Post =>
     (kind, payload) => {
@@ -144,7 +144,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
       write(channel, KIND.close, closePayload('too many channels', CLOSE.full));
       return;
     }
-    // It may speak, and even close, before it is known what hears it.
+    // Register a placeholder, because `accept` may send or even close before it returns the sink.
     channels.set(channel, { sink: () => {}, isOwn });
     const sink = accept(postOf(channel));
     if (channels.has(channel)) channels.set(channel, { sink, isOwn });
@@ -162,7 +162,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
       onChannel(channel, payload.length > 0);
       return;
     }
-    // What is not known has ended here a moment ago.
+    // An unknown channel is one that this end has just closed.
     const known = channels.get(channel);
     if (kind === KIND.close) channels.delete(channel);
     known?.sink(kind, payload);
@@ -173,7 +173,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
   socket.binaryType = 'arraybuffer';
   socket.addEventListener('open', onOpen);
   socket.addEventListener('message', ({ data }) => onMessage(data));
-  // Node's own client tells of a failed dial by nothing else.
+  // Node's built-in client reports a failed dial only with this event.
   socket.addEventListener('error', ({ message }) => end(CLOSE.done, message || 'connection error'));
   socket.addEventListener('close', ({ code, reason }) => {
     end(CLOSE.done, `closed with ${code} ${reason ?? ''}`.trim(), code);
@@ -187,7 +187,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
       if (ended || channels.size >= CHANNELS_MAX) return undefined;
       const channel = ++last;
       channels.set(channel, { sink, isOwn });
-      // Later, so that nobody hears of it while still asking for it.
+      // Deferred, so that the sink is not called before `open` returns.
       if (ready) queueMicrotask(() => channels.has(channel) && announce(channel));
       return postOf(channel);
     },

@@ -1,20 +1,20 @@
 /**
- * Peers that have connected to us: which of them are members, and which address each may speak for. A connection that a peer has opened
- * carries what is for the address in its hello only after the owner of the transport has confirmed that.
+ * Tracks incoming peers: which are authenticated, and which addresses they have proven. An incoming connection is used to send to the address in its
+ * hello only after the member has confirmed that claim.
  */
 import type { AddressClaim, FrameSource } from '../transport.js';
 import type { WebSocketConnection } from './connection.js';
 import { canDial } from './links.js';
 
-/** What is for a claimed address waits this long for the proof, and is dialled then. Source: guess, above any round trip. */
+/** Frames for a claimed address wait this long for the proof, and then the address is dialled. Source: guess, above any round trip. */
 const PROOF_MS = 1_000;
 
 /** The peers of one transport. */
 export class WebSocketPeers {
-  /** Connections that have brought nothing of a member yet, the oldest first. */
+  /** Unauthenticated connections, oldest first. */
   readonly #strangers = new Set<WebSocketConnection>();
   readonly #confirmed = new Map<string, WebSocketConnection>();
-  /** Settle when a peer has proven that it is at an address, or has had its time. */
+  /** Each settles when a peer has proven an address, or the wait has timed out. */
   readonly #proofs = new Map<string, { settled: Promise<void>; settle(): void }>();
 
   /** A peer has connected. */
@@ -22,7 +22,7 @@ export class WebSocketPeers {
     this.#strangers.add(connection);
   }
 
-  /** Ends the oldest connection of a stranger. @returns whether there was one. */
+  /** Closes the oldest unauthenticated connection. @returns whether there was one. */
   makeRoom(): boolean {
     const [oldest] = this.#strangers;
     oldest?.destroy('closed to accept a new connection');
@@ -30,9 +30,9 @@ export class WebSocketPeers {
   }
 
   /**
-   * A peer says that it is at an address, if it says so.
-   * @param onConfirm - called when that is true.
-   * @returns where its frames come from until then.
+   * Handles a peer's hello, which may claim an address.
+   * @param onConfirm - called when the claim is confirmed.
+   * @returns the source of the peer's frames until then.
    */
   greeted(
     address: string | undefined,
@@ -47,7 +47,7 @@ export class WebSocketPeers {
         frame.then((bytes) => bytes && connection.write(bytes.slice())).catch(() => {});
       },
       confirm: () => {
-        // The latest: a member that has started again has a new connection.
+        // The newest connection wins, because a restarted member has a new one.
         this.#confirmed.set(address, connection);
         this.#proofs.get(address)?.settle();
         onConfirm(address);
@@ -56,12 +56,12 @@ export class WebSocketPeers {
     return { address, claim, opened };
   }
 
-  /** The connection that stands for an address, if one does. It may be closing. */
+  /** The confirmed connection for an address, if any. It may be closing. */
   connection(address: string): WebSocketConnection | undefined {
     return this.#confirmed.get(address);
   }
 
-  /** What to wait for before an address is dialled; mostly nothing. */
+  /** The pending proof to await before dialling an address. Usually there is none. */
   proof(address: string): Promise<void> | undefined {
     return this.#proofs.get(address)?.settled;
   }
@@ -82,7 +82,7 @@ export class WebSocketPeers {
     // A number in browsers and workers.
     (timer as { unref?(): void }).unref?.();
     this.#proofs.set(address, { settled, settle });
-    // The first to hear of it, so that those who wait go before whoever comes next.
+    // Registered first, so that the waiting frames are sent before any later ones.
     void settled.then(() => {
       clearTimeout(timer);
       this.#proofs.delete(address);

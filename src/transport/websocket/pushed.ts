@@ -1,6 +1,6 @@
 /**
- * For servers that call handlers where others give out a standard WebSocket (Bun, Durable Objects that hibernate): a
- * socket whose events are pushed into it, and the parts of an upgrade that such servers leave to us.
+ * Support for servers that call handlers instead of providing a standard WebSocket (Bun, hibernating Durable Objects): a socket whose events are
+ * pushed into it, and the parts of an upgrade that such servers leave to us.
  */
 
 import type { AcceptedInfo } from '../accepted-request.js';
@@ -20,7 +20,7 @@ export abstract class PushedSocket implements WebSocketLike {
   readonly protocol: string;
   readonly #listeners: { type: string; listener: (event: WebSocketLikeEvent) => void }[] = [];
 
-  /** @param headers - with which its upgrade was answered. */
+  /** @param headers - those of the upgrade response. */
   constructor(headers: Headers) {
     this.protocol = headers.get('sec-websocket-protocol') ?? '';
   }
@@ -33,13 +33,13 @@ export abstract class PushedSocket implements WebSocketLike {
     this.#listeners.push({ type, listener });
   }
 
-  /** Something happened to it. */
+  /** Dispatches an event. */
   tell(event: WebSocketLikeEvent): void {
     for (const { type, listener } of this.#listeners) if (type === event.type) listener(event);
   }
 }
 
-/** A pushed socket in front of the server's own. */
+/** A pushed socket that wraps the server's own. */
 export class WrappedSocket<Socket extends Pick<PushedSocket, 'readyState' | 'send' | 'close'>> extends PushedSocket {
   constructor(
     protected readonly socket: Socket,
@@ -61,14 +61,14 @@ export class WrappedSocket<Socket extends Pick<PushedSocket, 'readyState' | 'sen
   }
 }
 
-/** The headers with which an upgrade is answered: the subprotocol, where one was offered and chosen. */
+/** The headers of an upgrade response: the selected subprotocol, if any. */
 export function upgradeHeaders(acceptor: WebSocketAcceptor, { headers }: Request): Headers {
   const offered = headers.get('sec-websocket-protocol')?.split(/\s*,\s*/) ?? [];
   const chosen = acceptor.protocol && offered.length > 0 ? acceptor.protocol(offered) : offered[0];
   return new Headers(chosen === undefined ? {} : { 'sec-websocket-protocol': chosen });
 }
 
-/** The answer to what is no request for a WebSocket. */
+/** The response to a request that is not a WebSocket upgrade. */
 export function upgradeRequired(): Response {
   return new Response('this URL accepts only WebSocket connections\n', {
     status: 426,

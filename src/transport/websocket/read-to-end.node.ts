@@ -1,16 +1,16 @@
 /**
- * A peer that goes writes its last frame and closes. Where it had not read all that was sent to it, its kernel resets the connection, and the
- * next write to the peer fails while that frame still waits to be read. Node ends a socket at its first failed write, and the frame is lost:
- * a page that said goodbye looked like one that crashed.
+ * Preserves the last frame of a peer that closes. If the peer had unread data, its kernel resets the connection, and our next write fails while that
+ * frame is still unread. Node destroys a socket at its first failed write, which would lose the frame: a page that left gracefully would look as if
+ * it had crashed.
  */
 import type { Duplex } from 'node:stream';
 
 type Done = (error?: Error | null) => void;
 
-/** A failed write is told no later than this. Source: guess, above the longest turn of a busy event loop. */
+/** The longest that a write error is delayed. Source: guess, above the longest turn of a busy event loop. */
 const READ_MS = 1000;
 
-/** Lets a socket tell of a failed write only once it has been read to its end. */
+/** Delays a socket's write errors until it has been read to its end. */
 export function readToEnd(stream: Duplex): void {
   const { _write: write, _writev: writev } = stream;
   const later = (done: Done): Done => {

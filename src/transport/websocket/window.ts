@@ -1,44 +1,43 @@
 /**
- * The acknowledged window: how much of what we sent the peer has not received, for sockets that do not tell what they
- * have queued (workerd's have no `bufferedAmount`). Both sides count the bytes of every message after the hello; where
- * one has asked for it, the other tells its count now and then, in a text message of its own.
+ * Tracks the bytes in flight for sockets that do not report their queue (workerd's have no `bufferedAmount`). Both sides count the bytes of every
+ * message after the hello. If one side requests it, the other periodically reports its count in a text message.
  */
 
-// A count is told after this many bytes, and may be that much behind. Source: guess, a sixteenth of what may be queued.
+// The count is reported after this many bytes, so it may lag by as much. Source: guess, a sixteenth of the high-water mark.
 const TELL_EVERY_BYTES = 64 * 1024;
 const TEXT = /^got (\d{1,16})$/;
 
 /** The counts of one connection. */
 export class Window {
   #sentBytes = 0;
-  /** The peer's latest word on it. */
+  /** The count that the peer last reported. */
   #takenBytes = 0;
   #receivedBytes = 0;
   #toldBytes = 0;
 
-  /** What was sent and is still under way, but for what the peer may keep to itself. */
+  /** The bytes in flight, less those that the peer may have received without reporting them yet. */
   get underWayBytes(): number {
     return Math.max(0, this.#sentBytes - this.#takenBytes - TELL_EVERY_BYTES);
   }
 
-  /** A message of this size is being sent. */
+  /** Counts a sent message. */
   sent(bytes: number): void {
     this.#sentBytes += bytes;
   }
 
-  /** A message of this size has come. */
+  /** Counts a received message. */
   received(bytes: number): void {
     this.#receivedBytes += bytes;
   }
 
-  /** The text to tell the peer, when it is time. */
+  /** The report to send to the peer, if one is due. */
   due(): string | undefined {
     if (this.#receivedBytes - this.#toldBytes < TELL_EVERY_BYTES) return undefined;
     this.#toldBytes = this.#receivedBytes;
     return `got ${this.#receivedBytes}`;
   }
 
-  /** Takes the peer's word. @returns `false` if it cannot be true: no such text, no progress, or more than was sent. */
+  /** Applies the peer's report. @returns `false` if it is malformed, shows no progress, or exceeds what was sent. */
   told(text: string): boolean {
     const bytes = Number(TEXT.exec(text)?.[1]);
     if (!(bytes > this.#takenBytes && bytes <= this.#sentBytes)) return false;

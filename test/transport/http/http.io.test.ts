@@ -21,7 +21,7 @@ const fixture = (name: string) => readFileSync(new URL(`../../support/fixtures/$
 const tls = { key: fixture('test-key.pem'), cert: fixture('test-cert.pem') };
 const SEND = { reliable: true, connection: 'shared' } as const;
 
-/** Keeps connections, as every fetch does: to agree upon keys for each of 300 frames takes a loaded machine 20 s. */
+/** Keeps connections alive, as fetch does: a TLS handshake for each of 300 frames takes 20 s on a loaded machine. */
 const agent = new Agent({ keepAlive: true });
 
 /** A fetch that trusts the test's certificate, and finds `gossip.test` on loopback. */
@@ -104,7 +104,7 @@ test('the advertised URL is where it listens, with the path', async () => {
   assert.equal((await member({ advertise: 'srv+https://me.test' })).address, 'srv+https://me.test');
 });
 
-test('options that cannot work are refused with their name', () => {
+test('invalid options are rejected by name', () => {
   const bad: [HttpTransportOptions, RegExp][] = [
     [{}, /advertise/],
     [{ advertise: 'me.test:80' }, /https:\/\//],
@@ -165,7 +165,7 @@ test('each refusal has its status', async () => {
   assert.equal(await status(post(frame, auth)), 503);
 });
 
-test('a page of another site is not let in, whatever name its site has for us', async () => {
+test('rejects pages of other sites, also with DNS rebinding', async () => {
   const { transport, host } = await member({ advertise: 'https://me.test/cluster' });
   const status = async (headers: Record<string, string>) =>
     (await transport.handler(post(new Uint8Array(10), headers))).status;
@@ -210,7 +210,7 @@ test('the bearer token is sent, and its refusal is explained', async () => {
   assert.equal(b.host.counts.get('unauthorized'), 1);
 });
 
-test('a certificate nobody vouches for is refused, and the error says so', async () => {
+test('an untrusted certificate fails with a clear error', async () => {
   const a = await member();
   const b = await member({}, {}, { tls });
   const error = await outcome(a.transport.send(b.address, new Uint8Array(5), SEND));
@@ -218,7 +218,7 @@ test('a certificate nobody vouches for is refused, and the error says so', async
   assert.match(error.message, /self-signed certificate/);
 });
 
-test('the own path replaces that of every URL; without one each keeps its own', async () => {
+test('the path option replaces the path of every URL', async () => {
   const paths: string[] = [];
   const fetch = async (request: Request) => {
     const { pathname, search } = new URL(request.url);
@@ -255,7 +255,7 @@ test('srv+ looks the port up and keeps the host for TLS', async () => {
   assert.match(unable.message, /resolver/);
 });
 
-test('answers that are no answers', async () => {
+test('rejects invalid responses', async () => {
   let respond: () => Response | Promise<Response> = () => new Response(null, { status: 204 });
   const a = await member({ fetch: async () => respond(), timeoutMs: 100 }, { frameBytesMax: 1_000 });
   const ask = () => outcome(a.transport.request('http://h/', new Uint8Array(5), { timeoutMs: 2_000 }));
@@ -296,7 +296,7 @@ test('a redirect is not followed', async () => {
   assert.equal(b.host.received.length, 0);
 });
 
-test('what waits for one exchange goes together by the next, in order; what is for another peer does not wait', async () => {
+test('batches waiting frames in order, separately for each peer', async () => {
   const types: (string | null)[] = [];
   const fetched = (request: Request) => {
     types.push(request.headers.get('content-type'));
@@ -312,7 +312,7 @@ test('what waits for one exchange goes together by the next, in order; what is f
   await c.host.frames(1);
 });
 
-test('frames go together only up to a size that every peer takes, and those of v1 never', async () => {
+test('limits batch size and never batches v1 frames', async () => {
   const sizes: number[] = [];
   const fetched = async (request: Request) => {
     sizes.push((await request.arrayBuffer()).byteLength);
@@ -337,7 +337,7 @@ test('frames go together only up to a size that every peer takes, and those of v
   assert.deepEqual(sizes.splice(0), [50, 50, 50]);
 });
 
-test('what goes together fails together, what waits goes on; more than may wait is refused', async () => {
+test('a batch fails alone, and a full queue rejects', async () => {
   const answers: ((response: Response) => void)[] = [];
   const fetched = () => new Promise<Response>((resolve) => answers.push(resolve));
   const a = await member({ fetch: fetched }, { sendQueueBytesMax: 60_000 });
@@ -361,7 +361,7 @@ test('what goes together fails together, what waits goes on; more than may wait 
   );
 });
 
-test('a body that is not the frames it says it is has none', async () => {
+test('a malformed batch yields no frames', async () => {
   const { transport, host } = await member();
   const frames = (...bytes: number[]) =>
     post(new Uint8Array(bytes), { 'content-type': 'application/vnd.isogossip.frames' });
@@ -379,7 +379,7 @@ test('a body that is not the frames it says it is has none', async () => {
   assert.deepEqual(await host.frames(2), [new Uint8Array([7, 8]), new Uint8Array([9])]);
 });
 
-test('more exchanges at a time than connections are allowed are refused', async () => {
+test('rejects concurrent requests above the connection limit', async () => {
   const a = await member({ fetch: () => new Promise(() => {}) }, { connectionsMax: 3 });
   const held = [1, 2, 3].map((n) => outcome(a.transport.send(`http://h${n}/`, new Uint8Array(5), SEND)));
   assert.equal((await outcome(a.transport.send('http://h/', new Uint8Array(5), SEND))).code, 'ERR_OVERLOADED');
@@ -388,7 +388,7 @@ test('more exchanges at a time than connections are allowed are refused', async 
   for (const error of await Promise.all(held)) assert.equal(error.code, 'ERR_CLOSED');
 });
 
-test('the listener ends requests that do not come to an end, and counts them', async () => {
+test('the listener closes and counts unfinished requests', async () => {
   const { host, port } = await member({}, {}, { timeoutMs: 100 });
   for (const start of [
     '',
@@ -414,7 +414,7 @@ test('the listener takes no more connections than allowed', async () => {
   await host.until(() => host.counts.get('refusedConnections') === 3, 'three refusals');
 });
 
-test('connections that are held without a request make room for others', async () => {
+test('idle connections are evicted for new ones', async () => {
   const a = await member();
   const b = await member({}, { connectionsMax: 5 });
   const closed = Array.from({ length: 5 }, () => {
@@ -429,7 +429,7 @@ test('connections that are held without a request make room for others', async (
   assert.equal(b.host.counts.get('refusedConnections'), 1);
 });
 
-test('a body that is refused unread ends the connection instead of being read', async () => {
+test('a rejected body closes the connection unread', async () => {
   const { port } = await member({ bearerToken: 'secret' });
   const response = await new Promise<{ status: number | undefined; connection: string | undefined }>(
     (resolve, reject) => {

@@ -1,6 +1,4 @@
-/**
- * Where a socket transport listens, what it advertises, and what stands in place of the network.
- */
+/** Where a socket transport listens, what it advertises, and custom dial and listen functions. */
 import type { NetworkInterfaceInfo } from 'node:os';
 import { Duplex } from 'node:stream';
 import { assert, test, vi } from 'vitest';
@@ -69,7 +67,7 @@ test('the advertised address is one that can be dialled', async () => {
   }
 });
 
-test('a wildcard is replaced by an address of an outside interface, and IPv6 alone is enough', () => {
+test('a wildcard advertises an external address, IPv6 if necessary', () => {
   const face = (address: string, family: 'IPv4' | 'IPv6', internal = false) =>
     ({ address, family, internal, netmask: '', mac: '', cidr: null, scopeid: 0 }) as never;
   const faces = {
@@ -109,7 +107,7 @@ test('a member bound to every interface is reached by IPv4 and IPv6, by datagram
   await all.transport.send(v4.address, new Uint8Array([3, 3]), BEST_EFFORT);
   await v4.host.frames(1);
   assert.equal(v4.host.received[0]?.source.reliable, false);
-  // A socket of the other family has no datagrams for it: the reliable carrier takes over.
+  // A socket of the other IP family cannot send it datagrams, so TCP is used.
   await v4.transport.send(v6.address, new Uint8Array([4, 4]), BEST_EFFORT);
   await v6.host.frames(1);
   assert.equal(v6.host.received[0]?.source.reliable, true);
@@ -141,7 +139,7 @@ function pipe(): [Duplex, Duplex] {
   return [ends[0] as Duplex, ends[1] as Duplex];
 }
 
-test('a member that is bound to a wildcard follows the address of its machine, as long as it has none of before', () => {
+test('a wildcard follows the machine when its address disappears', () => {
   vi.useFakeTimers();
   const at = (address: string) => ({ address, family: 'IPv4', internal: false }) as NetworkInterfaceInfo;
   let machine: NodeJS.Dict<NetworkInterfaceInfo[]> = { wifi: [at('192.0.2.1')] };

@@ -11,7 +11,7 @@ function readAll(reader: FrameReader): Uint8Array[] {
 const frame = (length: number, fill: number) => new Uint8Array(length).fill(fill);
 const stream = (...frames: Uint8Array[]) => new Uint8Array(Buffer.concat(frames.map((frame) => withLength(frame))));
 
-test('frames come out as they went in, however the stream is cut', () => {
+test('frames survive any splitting of the stream', () => {
   const frames = [frame(1, 1), frame(3, 3), frame(5_000, 5), frame(2_048, 6), frame(100_000, 7)];
   const all = stream(...frames);
   for (const step of [1, 2, 3, 4, 5, 7, 4_096, 65_536, all.length]) {
@@ -51,7 +51,7 @@ test('a length above the limit is refused before anything is read', () => {
   assert.throws(() => exact.next(), GossipError);
 });
 
-test('a promise of 4 MiB costs nothing until the bytes come', () => {
+test('a 4 MiB length prefix alone costs little memory', () => {
   const readers: FrameReader[] = [];
   const before = process.memoryUsage().arrayBuffers;
   for (let i = 0; i < 500; i++) {
@@ -65,7 +65,7 @@ test('a promise of 4 MiB costs nothing until the bytes come', () => {
   assert.equal(readers.length, 500);
 });
 
-test('a frame of no bytes is refused, or a stream of zeros would be read without end', () => {
+test('rejects an empty frame', () => {
   const reader = new FrameReader(10);
   reader.push(new Uint8Array(4));
   assert.throws(() => reader.next(), GossipError, 'received an empty frame');

@@ -1,4 +1,4 @@
-/** Dials that get no answer, as in an outage: others are begun before TCP itself would try again, and the first that is answered is used. */
+/** Unanswered dials, as in an outage: new ones start before TCP would retransmit, and the first to succeed is used. */
 import { EventEmitter } from 'node:events';
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
@@ -8,7 +8,7 @@ import { member, SHARED } from '../../support/io/peers.js';
 
 vi.mock('node:net', async (original) => ({ ...(await original<typeof import('node:net')>()), connect: vi.fn() }));
 
-/** A socket that is being connected until the test says more. */
+/** A socket that stays connecting until the test settles it. */
 class Connecting extends EventEmitter {
   destroyed = false;
 
@@ -31,7 +31,7 @@ afterEach(() => void vi.useRealTimers());
 
 const HERE = { host: '127.0.0.1', port: 1 };
 
-test('a connection without an answer is begun anew every two seconds', async () => {
+test('restarts an unanswered dial every two seconds', async () => {
   const dialled = dialTcp(HERE, new AbortController().signal);
   vi.advanceTimersByTime(1900);
   expect(begun).toHaveLength(1);
@@ -61,7 +61,7 @@ test('a connect that throws in the timer rejects the dial', async () => {
   await expect(dialled).rejects.toThrow('no descriptor');
 });
 
-test('one that is refused, or that nobody waits for any more, is not begun anew', async () => {
+test('does not restart a refused or abandoned dial', async () => {
   const refused = dialTcp(HERE, new AbortController().signal);
   begun[0]?.emit('error', new Error('refused'));
   await expect(refused).rejects.toThrow('refused');
@@ -74,7 +74,7 @@ test('one that is refused, or that nobody waits for any more, is not begun anew'
   expect(begun).toHaveLength(3);
 });
 
-test('the connection that is to replace a silent one is dialled again after a moment, and the first that is there is used', async () => {
+test('redials a replacement connection and uses the first to open', async () => {
   const dials: ((stream: Duplex) => void)[] = [];
   const dial = () => new Promise<Duplex>((resolve) => void dials.push(resolve));
   const written: number[] = [];

@@ -1,11 +1,9 @@
-/**
- * What the accepting side can get wrong: peers that stall, promise too much, do not read, or come in crowds.
- */
+/** The accepting side, with peers that stall, announce oversized frames, do not read, or flood it with connections. */
 import { assert, test } from 'vitest';
 import { withLength } from '../../../src/transport/socket/framing.node.js';
 import { cleanups, client, member, SHARED, within } from '../../support/io/peers.js';
 
-test('a connection that begins a frame and does not end it is closed and counted', async () => {
+test('an unfinished frame closes the connection and is counted', async () => {
   const { host, port } = await member({ timeoutMs: 100 });
   const slow = await client(port);
   slow.socket.write(withLength(new Uint8Array(50)).subarray(0, 20));
@@ -14,7 +12,7 @@ test('a connection that begins a frame and does not end it is closed and counted
   assert.equal(host.received.length, 0);
 });
 
-test('a drop of bytes now and then does not keep an unfinished frame alive', async () => {
+test('a trickle of bytes does not extend a frame deadline', async () => {
   const { host, port } = await member({ timeoutMs: 150 });
   const slow = await client(port);
   const frame = withLength(new Uint8Array(10_000));
@@ -25,14 +23,14 @@ test('a drop of bytes now and then does not keep an unfinished frame alive', asy
   assert.equal(host.counts.get('slowConnections'), 1);
 });
 
-test('a connection that says nothing at all is closed and counted', async () => {
+test('a silent connection is closed and counted', async () => {
   const { host, port } = await member({ timeoutMs: 100 });
   const silent = await client(port);
   await within(silent.closed, 'the silent connection is closed');
   assert.equal(host.counts.get('slowConnections'), 1);
 });
 
-test('a connection that falls silent after its first frame is closed after twice the idle time', async () => {
+test('an accepted connection closes after twice the idle timeout', async () => {
   const { host, port } = await member({ timeoutMs: 60_000, idleTimeoutMs: 60 });
   const silent = await client(port);
   silent.socket.write(withLength(new Uint8Array([1, 2])));
@@ -41,7 +39,7 @@ test('a connection that falls silent after its first frame is closed after twice
   assert.equal(host.counts.get('slowConnections'), 1);
 });
 
-test('a connection may rest between frames longer than a frame may take', async () => {
+test('the frame timeout does not apply between frames', async () => {
   const { host, port } = await member({ timeoutMs: 60, idleTimeoutMs: 60_000 });
   const { socket } = await client(port);
   socket.write(withLength(new Uint8Array([1, 2])));
@@ -85,7 +83,7 @@ test('a flood of connections is refused beyond the limit, and we can still dial'
   assert.equal(refused, 40);
 });
 
-test('where there is no room strangers make it, and members stay', async () => {
+test('at the limit, evicts unauthenticated peers and keeps members', async () => {
   const { host, port } = await member({}, { connectionsMax: 4 });
   const frame = withLength(new Uint8Array([1, 2]));
   host.believes = true;
@@ -109,13 +107,13 @@ test('where there is no room strangers make it, and members stay', async () => {
   assert.equal(host.counts.get('refusedConnections'), 3);
 });
 
-test('a peer has its time for a frame also when this process stands still', async () => {
+test('a pause of this process extends the frame deadline', async () => {
   const timeoutMs = 200;
   const { host, port } = await member({ timeoutMs });
   const frame = withLength(new Uint8Array([1, 2, 3, 4]));
   const peer = await client(port);
   peer.socket.write(frame.slice(0, 5));
-  // Another connection is dealt with: by then the first half has been read.
+  // Once another connection is served, the first half has been read.
   const other = await client(port);
   other.socket.write(frame);
   await host.frames(1);
@@ -125,7 +123,7 @@ test('a peer has its time for a frame also when this process stands still', asyn
   assert.equal(host.counts.get('slowConnections'), undefined);
 });
 
-test('an answer reaches a peer that has ended its own side', async () => {
+test('a response reaches a peer that has half-closed', async () => {
   const { host, port } = await member();
   let release = () => {};
   host.answer = (frame) =>
@@ -135,7 +133,7 @@ test('an answer reaches a peer that has ended its own side', async () => {
   const half = await client(port);
   half.socket.end(withLength(new Uint8Array([5, 6])));
   await host.frames(1);
-  // Another connection is dealt with: by then the end of the first has been seen too.
+  // Once another connection is served, the end of the first has been seen too.
   host.answer = () => undefined;
   const other = await client(port);
   other.socket.write(withLength(new Uint8Array([1, 2])));
@@ -145,7 +143,7 @@ test('an answer reaches a peer that has ended its own side', async () => {
   assert.equal(half.received().toString('hex'), '020000000506');
 });
 
-test('a peer that asks faster than it is answered is not read any further', async () => {
+test('stops reading when too many requests are pending', async () => {
   const { host, port } = await member();
   const open: (() => void)[] = [];
   host.answer = (frame) => new Promise((resolve) => open.push(() => resolve(frame)));
@@ -175,7 +173,7 @@ test('a peer that asks faster than it is answered is not read any further', asyn
   );
 });
 
-test('a peer whose large frames are not done with is not read any further', async () => {
+test('stops reading while large frames are being processed', async () => {
   const { host, port } = await member();
   const open: (() => void)[] = [];
   host.answer = () => new Promise((resolve) => open.push(() => resolve(undefined)));
@@ -191,7 +189,7 @@ test('a peer whose large frames are not done with is not read any further', asyn
   await host.frames(21);
 });
 
-test('a peer that does not read its answers gets no more than its queue holds, and is given up', async () => {
+test('bounds unread responses, then closes the connection', async () => {
   const { host, port } = await member({ timeoutMs: 200 }, { sendQueueBytesMax: 20_500_000 });
   host.answer = async () => new Uint8Array(1_000_000);
   const deaf = await client(port);
@@ -205,7 +203,7 @@ test('a peer that does not read its answers gets no more than its queue holds, a
   assert.isAtMost(kept, 40);
 });
 
-test('who asks is told at once that no answer will come, and what it still says is heard', async () => {
+test('hangs up when no response will come, but keeps reading', async () => {
   const { host, port } = await member();
   const asker = await client(port);
   const ended = new Promise((resolve) => asker.socket.once('end', resolve));

@@ -1,6 +1,4 @@
-/**
- * What the dialling side can get wrong: which connections are opened, shared, closed and told of, and peers that vanish.
- */
+/** The dialling side: how connections are opened, shared, closed and reported, and peers that vanish. */
 
 import { connect, Socket } from 'node:net';
 import { assert, test, vi } from 'vitest';
@@ -46,7 +44,7 @@ test('many frames to one peer share one connection, also while it is being diall
   assert.equal(peer.accepted(), 1);
 });
 
-test.each([SHARED, BEST_EFFORT])('who awaits each frame leaves timers and sockets their turn: %o', async (options) => {
+test.each([SHARED, BEST_EFFORT])('awaiting each send does not starve the event loop: %o', async (options) => {
   const peer = await server((socket) => socket.resume());
   const a = await member();
   await a.transport.send(peer.address, new Uint8Array(5), SHARED);
@@ -58,7 +56,7 @@ test.each([SHARED, BEST_EFFORT])('who awaits each frame leaves timers and socket
   assert.isTrue(turned);
 });
 
-test('frames of one turn go to the system together, in their order, and each is told when it was taken', async () => {
+test('batches the frames of one turn in order', async () => {
   const [a, b] = [await member(), await member()];
   await a.transport.send(b.address, new Uint8Array([0]), SHARED);
   const write = vi.spyOn(Socket.prototype, 'write');
@@ -66,7 +64,7 @@ test('frames of one turn go to the system together, in their order, and each is 
   const sent: number[] = [];
   await Promise.all(
     frames.map((frame, i) =>
-      // What a promise leads to is of the same turn.
+      // A send from a promise callback belongs to the same turn.
       Promise.resolve()
         .then(() => a.transport.send(b.address, frame, SHARED))
         .then(() => sent.push(i)),
@@ -78,7 +76,7 @@ test('frames of one turn go to the system together, in their order, and each is 
   assert.deepEqual((await b.host.frames(51)).slice(1), frames);
 });
 
-test('a single frame goes as Go expects it: its own connection, one frame, then the end', async () => {
+test('a single frame gets its own connection, as Go expects', async () => {
   const streams: Promise<Buffer>[] = [];
   const peer = await server((socket) => {
     streams.push(
@@ -98,7 +96,7 @@ test('a single frame goes as Go expects it: its own connection, one frame, then 
   assert.deepEqual(a.host.disconnections, []);
 });
 
-test('a request keeps its side open until the answer, and takes the first frame only', async () => {
+test('a request stays open until the first response frame', async () => {
   let ended = false;
   const peer = await server((socket) => {
     socket.once('end', () => {
@@ -114,7 +112,7 @@ test('a request keeps its side open until the answer, and takes the first frame 
   assert.deepEqual(answer, new Uint8Array([9]));
 });
 
-test('a request says how it failed', async () => {
+test('a failed request reports its cause', async () => {
   const ends = await server((socket) => socket.end());
   const resets = await server((socket) => socket.once('data', () => socket.resetAndDestroy()));
   const lies = await server((socket) => socket.write(new Uint8Array([255, 255, 255, 255])));
@@ -126,7 +124,7 @@ test('a request says how it failed', async () => {
   assert.equal(a.host.counts.get('oversizedFrames'), 1);
 });
 
-test('an unused shared connection is closed and opened again, and nobody is thought dead', async () => {
+test('an idle connection closes and reopens without a disconnect report', async () => {
   const a = await member({ idleTimeoutMs: 50 });
   let ends = 0;
   let onEnd = () => {};
@@ -149,7 +147,7 @@ test('an unused shared connection is closed and opened again, and nobody is thou
   assert.deepEqual(a.host.disconnections, []);
 });
 
-test('a peer that dies is told by the address it was sent to, once, and is dialled again', async () => {
+test('reports a dead peer once, and dials it again', async () => {
   const peer = await server((socket) => socket.resume());
   const a = await member();
   const address = `localhost:${peer.port}`;
@@ -164,7 +162,7 @@ test('a peer that dies is told by the address it was sent to, once, and is diall
   assert.deepEqual(a.host.disconnections, [address]);
 });
 
-test('a reset is told as well', async () => {
+test('reports a reset too', async () => {
   const peer = await server((socket) => socket.once('data', () => socket.resetAndDestroy()));
   const a = await member();
   await a.transport.send(peer.address, new Uint8Array(5), SHARED);
@@ -172,7 +170,7 @@ test('a reset is told as well', async () => {
   assert.deepEqual(a.host.disconnections, [peer.address]);
 });
 
-test('a name is looked up anew until somebody answers where it leads', async () => {
+test('resolves a name again until an endpoint responds', async () => {
   const b = await member();
   const answers = ['127.0.0.9', '127.0.0.9', '127.0.0.1'];
   const a = await member({
@@ -195,7 +193,7 @@ test('one failed dial fails every send that waits for it', async () => {
   }
 });
 
-test('bytes queued for a peer that does not read are limited, and the peer is given up', async () => {
+test('bounds the queue of a stalled peer, then closes it', async () => {
   const peer = await server((socket) => socket.pause());
   const a = await member({ timeoutMs: 600 }, { sendQueueBytesMax: 20_000_000 });
   const outcomes: Promise<string>[] = [];
@@ -212,7 +210,7 @@ test('bytes queued for a peer that does not read are limited, and the peer is gi
   await a.transport.send(again.address, new Uint8Array(2_000_000), SHARED);
 });
 
-test('a peer that answers an open port with silence does not hold others up', async () => {
+test('an unresponsive peer does not block others', async () => {
   // 192.0.2.0/24 is for documentation; the dialler plays a network that swallows packets.
   const a = await member({
     timeoutMs: 400,

@@ -1,7 +1,4 @@
-/**
- * Leaves in tabs that share one WebSocket, at a real gateway: each is a member of its own, and stays one when the tab that
- * had the connection goes.
- */
+/** Leaves in tabs that share one WebSocket to a real gateway. Each is a separate member, and survives the loss of the leading tab. */
 import { expect, test } from 'vitest';
 import Client from 'ws';
 import type { Cluster } from '../../../src/cluster/cluster.js';
@@ -15,7 +12,7 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.j
 import { FakeOrigin, type FakeTab } from '../../support/fake-tabs.js';
 import { after } from '../../support/io/websocket-peers.js';
 
-/** Waits for a view of the membership; told by events, with the test's deadline. */
+/** Waits for a membership condition, driven by events, until the test times out. */
 async function sees(cluster: Cluster, condition: () => boolean): Promise<void> {
   const events = cluster.events();
   if (condition()) return;
@@ -49,7 +46,7 @@ function dialling() {
   return { dialled, open: () => dialled.filter(({ readyState }) => readyState === Client.OPEN), Real };
 }
 
-test('leaves in three tabs are three members over one connection, before and after its tab has gone', async () => {
+test('three tabs stay three members when the leader goes', async () => {
   const { member, gateway } = await gatewayWith({ pingIntervalMs: 500 });
   const { dialled, open, Real } = dialling();
   const origin = new FakeOrigin();
@@ -89,7 +86,7 @@ test('leaves in three tabs are three members over one connection, before and aft
   await sees(member, () => member.member(first.id)?.state !== 'alive' && gateway.leaves === 2);
 });
 
-test('what decides on a leaf is told of its request, and not that it shares', async () => {
+test('authorize sees the request, but not that it is shared', async () => {
   const seen: unknown[] = [];
   const { gateway } = await gatewayWith({
     authorize: ({ protocols, headers }) => {

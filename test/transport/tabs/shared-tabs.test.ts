@@ -1,7 +1,4 @@
-/**
- * Tabs that share one connection: who leads, what happens to the others when the leader goes, and that whoever is gone
- * leaves nothing behind.
- */
+/** Tabs that share one connection: leader election, failover, and cleanup after a tab has gone. */
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sharedTabs } from '../../../src/transport/tabs/shared-tabs.js';
 import type { WebSocketLike } from '../../../src/transport/websocket/websocket.js';
@@ -25,7 +22,7 @@ async function open(tab: FakeTab, url = URL): Promise<WebSocketLike> {
   return socket;
 }
 
-/** A socket that is opened again within its own close, and the one that it is now. */
+/** A socket that reopens from its own close handler, and its current instance. */
 function lasting(tab: FakeTab) {
   const state = { opened: 0, socket: new tab.WebSocket(URL) };
   const watch = () => {
@@ -53,12 +50,12 @@ async function echoed(socket: WebSocketLike, text: string): Promise<unknown> {
   return (await heard).data;
 }
 
-/** Waits for what no event of ours tells. */
+/** Polls for a condition that has no event. */
 const until = (condition: () => boolean, what: string) =>
   vi.waitFor(() => expect(condition(), what).toBe(true), { timeout: 5_000, interval: 10 });
 
 describe('sharing', () => {
-  test('five tabs use one connection, each hears its own', async () => {
+  test('five tabs share a connection and get their own messages', async () => {
     const { tabs, sockets } = await openTabs(5);
     expect(await Promise.all(sockets.map((socket, at) => echoed(socket, `tab ${at}`)))).toEqual(
       sockets.map((_, at) => `tab ${at}`),
@@ -91,7 +88,7 @@ describe('sharing', () => {
     expect(origin.connections.size).toBe(1);
   });
 
-  test('what is asked for differently, or under another name, is not shared', async () => {
+  test('different targets or names do not share a connection', async () => {
     const tab = origin.tab();
     await open(tab);
     await open(tab, 'wss://other.example/');
@@ -117,7 +114,7 @@ describe('sharing', () => {
     expect(await echoed(sockets[0] as WebSocketLike, 'x')).toBe('x');
   });
 
-  test('a dial that fails is told to each tab', async () => {
+  test('a failed dial is reported to each tab', async () => {
     origin.refuses = true;
     const sockets = [origin.tab(), origin.tab()].map((tab) => new tab.WebSocket(URL));
     for (const event of await Promise.all(sockets.map((socket) => next(socket, 'close')))) {
@@ -147,8 +144,8 @@ describe('sharing', () => {
   });
 });
 
-describe('going', () => {
-  test('when the leader crashes the sockets of all close at once, and one dials for all again', async () => {
+describe('failover', () => {
+  test('a leader crash closes all sockets, and one tab redials', async () => {
     const { tabs, sockets } = await openTabs(5);
     const rest = sockets.slice(1);
     const closes = Promise.all(rest.map((socket) => next(socket, 'close')));
@@ -218,7 +215,7 @@ describe('going', () => {
     expect(leader.leads).toBe(false);
   });
 
-  test('who closes its last socket holds nothing, and a leader goes on for the others', async () => {
+  test('closing the last socket releases everything, unless others need the leader', async () => {
     const { tabs, sockets } = await openTabs(3);
     sockets[0]?.close(1000);
     sockets[1]?.close(1000);
@@ -267,7 +264,7 @@ describe('hostile or odd surroundings', () => {
     for (const channel of channels) channel.close();
   });
 
-  test('a leader that is gone before it is heard is not waited for', async () => {
+  test('does not wait for a leader that is already gone', async () => {
     const { tabs } = await openTabs(2);
     const late = origin.tab();
     const one = lasting(late);
@@ -288,7 +285,7 @@ describe('hostile or odd surroundings', () => {
     expect(origin.connections.size).toBe(2);
   });
 
-  test('without Web Locks or BroadcastChannel it is the real one; without any it says so', () => {
+  test('falls back to the real WebSocket, or throws without one', () => {
     class Real {}
     const given = { WebSocket: Real as never };
     expect(sharedTabs(given)).toBe(Real);

@@ -1,7 +1,4 @@
-/**
- * The WebSocket transport as the side that is dialled: hellos, whom it then sends to over an accepted connection, what
- * it refuses, and the listener on Node.
- */
+/** The accepting side of the WebSocket transport: hellos, address claims, rejections, and the Node.js listener. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, request, type Server } from 'node:http';
@@ -23,7 +20,7 @@ const fixture = (name: string) => readFileSync(new URL(`../../support/fixtures/$
 const tls = { key: fixture('test-key.pem'), cert: fixture('test-cert.pem') };
 const frame = Uint8Array.of(1, 0, 7);
 
-test('a peer that has shown where it is is sent to over the connection it opened', async () => {
+test('sends to a verified peer over its own connection', async () => {
   const a = await member();
   a.host.believes = true;
   const at = 'ws://127.0.0.1:1/peer';
@@ -43,7 +40,7 @@ test('a peer that has shown where it is is sent to over the connection it opened
   assert.deepEqual(a.host.disconnections, [at]);
 });
 
-/** A member, and the claim of a peer that says that it is at an address. */
+/** A member, and a peer's claim to an address. */
 async function claimed(at: string) {
   const a = await member();
   const claims: (AddressClaim | undefined)[] = [];
@@ -57,7 +54,7 @@ async function claimed(at: string) {
   return { a, peer, claim: claims[0] as AddressClaim };
 }
 
-test('what is for an address waits while a peer proves that it is there, and keeps its order', async () => {
+test('frames wait in order while a peer proves its address', async () => {
   const at = 'ws://127.0.0.1:1/peer';
   const { a, peer, claim } = await claimed(at);
   claim.ask(Promise.resolve(Uint8Array.of(0)));
@@ -73,7 +70,7 @@ test('what is for an address waits while a peer proves that it is there, and kee
   );
 });
 
-test('it waits for a second and is dialled then', async () => {
+test('dials after waiting a second for the proof', async () => {
   const b = await member();
   const { a, peer, claim } = await claimed(b.address);
   vi.useFakeTimers({ toFake: ['setTimeout'] });
@@ -87,7 +84,7 @@ test('it waits for a second and is dialled then', async () => {
   assert.equal(peer.messages.length, 1);
 });
 
-test('a peer that closes because it is idle is no news, one that closes for any other reason is', async () => {
+test('reports every disconnect except an idle close', async () => {
   const a = await member({ random: () => 0 });
   a.host.believes = true;
   const at = 'ws://127.0.0.1:1/peer';
@@ -106,7 +103,7 @@ test('a peer that closes because it is idle is no news, one that closes for any 
   }
 });
 
-test('the last frame of a peer that goes arrives, though the next write to the peer fails before it is read', async () => {
+test('the last frame of a peer survives a failed write', async () => {
   const a = await member();
   a.host.believes = true;
   const at = 'ws://127.0.0.1:1/peer';
@@ -124,7 +121,7 @@ test('the last frame of a peer that goes arrives, though the next write to the p
   await a.host.until(() => a.host.disconnections.length > 0, 'a disconnection');
 });
 
-test('a peer that names none is heard and not sent to, and its going is told to nobody', async () => {
+test('only receives from a peer without an address', async () => {
   const a = await member();
   const peer = await rawClient(a.address, 'isogossip 1 -', frame);
   await a.host.frames(1);
@@ -135,7 +132,7 @@ test('a peer that names none is heard and not sent to, and its going is told to 
   assert.deepEqual(a.host.disconnections, []);
 });
 
-test('the word of a stranger does not take the place of a connection of our own', async () => {
+test('an unverified claim does not replace an outgoing connection', async () => {
   const [a, b] = [await member(), await member()];
   await a.transport.send(b.address, frame, SEND);
   await b.host.frames(1);
@@ -144,7 +141,7 @@ test('the word of a stranger does not take the place of a connection of our own'
   await a.transport.send(b.address, frame, SEND);
   await b.host.frames(2);
   assert.equal(liar.messages.length, 1);
-  // And going away, it does not look as if b had.
+  // Its disconnect is not reported as one of b.
   liar.socket.terminate();
   await liar.closed;
   await a.transport.send(b.address, frame, SEND);
@@ -152,7 +149,7 @@ test('the word of a stranger does not take the place of a connection of our own'
   assert.deepEqual(a.host.disconnections, []);
 });
 
-test('our own address, and addresses that are none of a WebSocket, are not believed', async () => {
+test('ignores claims to our own or a non-WebSocket address', async () => {
   const a = await member();
   for (const address of [a.address, '127.0.0.1:1', 'http://127.0.0.1:1/']) {
     const peer = await rawClient(a.address, `isogossip 1 ${address}`, frame);
@@ -167,7 +164,7 @@ test('our own address, and addresses that are none of a WebSocket, are not belie
   );
 });
 
-test('each way of not keeping to the protocol is counted and closed', async () => {
+test('counts each protocol violation and closes the connection', async () => {
   const a = await member({ timeoutMs: 300 }, { frameBytesMax: 1_000, datagramBytesMax: 900 });
   const hello = 'isogossip 1 -';
   const rude: [string, (string | Uint8Array)[], number, string][] = [
@@ -188,7 +185,7 @@ test('each way of not keeping to the protocol is counted and closed', async () =
   assert.equal(a.host.received.length, 0);
 });
 
-test('a peer that asks for it is told what came, every 64 KiB and not more often', async () => {
+test('reports received bytes every 64 KiB on request', async () => {
   const a = await member();
   const half = new Uint8Array(32 * 1024);
   const peer = await rawClient(a.address, 'isogossip 1 - window', half, half, half, new Uint8Array(300_000), half);
@@ -201,8 +198,8 @@ test('a peer that asks for it is told what came, every 64 KiB and not more often
   assert.deepEqual([peer.messages.length, silent.messages.length], [3, 1]);
 });
 
-test('a peer that asks for it, sends, and does not read is let go', async () => {
-  // So small that what the machine keeps for a socket is above it.
+test('closes a peer that requests reports and never reads', async () => {
+  // Smaller than the kernel's socket buffer.
   const a = await member({}, { frameBytesMax: 65_536, sendQueueBytesMax: 65_536 });
   a.host.believes = true;
   const peer = await rawClient(a.address, 'isogossip 1 ws://127.0.0.1:1/peer window', new Uint8Array(2));
@@ -210,7 +207,7 @@ test('a peer that asks for it, sends, and does not read is let go', async () => 
   peer.socket.pause();
   const frame = new Uint8Array(65_536);
   const at = 'ws://127.0.0.1:1/peer';
-  // Fills what the machine keeps, and then our own queue.
+  // Fills the kernel's buffer, and then our own queue.
   let full = false;
   while (!full) full = (await outcome(a.transport.send(at, frame, SEND))) === 'ERR_OVERLOADED';
   for (let i = 0; i < 200; i++) peer.socket.send(frame);
@@ -227,7 +224,7 @@ test('accepted connections fill three quarters of the table and no more', async 
   assert.equal(a.host.counts.get('refusedConnections'), 1);
 });
 
-test('where there is no room strangers make it, the one that came first before the others', async () => {
+test('at the limit, evicts the oldest unauthenticated connection', async () => {
   const a = await member({}, { connectionsMax: 4 });
   a.host.believes = true;
   const known = await rawClient(a.address, 'isogossip 1 -', frame);
@@ -245,7 +242,7 @@ test('where there is no room strangers make it, the one that came first before t
   assert.equal(a.host.counts.get('refusedConnections'), 2);
 });
 
-test('a socket of any server can be accepted, open or not, and is closed when the member is not running', async () => {
+test('accepts sockets of any server, but only while running', async () => {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   await once(server, 'listening');
   after(() => server.close());
@@ -282,7 +279,7 @@ test('a socket of any server can be accepted, open or not, and is closed when th
   await host.frames(2);
 });
 
-test('where it listens is where it can be dialled', async () => {
+test('advertises the address that it listens on', async () => {
   assert.match((await member()).address, /^ws:\/\/127\.0\.0\.1:\d+\/$/);
   assert.match((await member({}, {}, { bind: '[::1]:0', path: '/g' })).address, /^ws:\/\/\[::1\]:\d+\/g$/);
   assert.notMatch((await member({}, {}, { bind: ':0' })).address, /0\.0\.0\.0/);
@@ -314,7 +311,7 @@ test('wss, with a client that trusts the certificate', async () => {
   assert.equal(await outcome(plain.transport.send(b.address, frame, SEND)), 'ERR_UNREACHABLE');
 });
 
-test('the listener says no in HTTP: other paths, other requests, other sites', async () => {
+test('the listener rejects wrong paths, requests and origins', async () => {
   const a = await member({}, {}, { bind: '127.0.0.1:0', path: '/gossip' });
   const { port } = new URL(a.address);
   const upgrade = { connection: 'Upgrade', upgrade: 'websocket' };
@@ -336,7 +333,7 @@ test('the listener says no in HTTP: other paths, other requests, other sites', a
   assert.equal(a.host.counts.get('foreignOrigins'), 2);
 });
 
-test('whoever listens learns what was asked for, and decides on pages and subprotocols', async () => {
+test('the listener passes on requests, and delegates origins and subprotocols', async () => {
   const host = createFakeHost();
   const accepted: AcceptedInfo[] = [];
   const context: WebSocketListenContext = {
@@ -367,7 +364,7 @@ test('whoever listens learns what was asked for, and decides on pages and subpro
   assert.equal(info?.remoteAddress, '127.0.0.1');
 });
 
-test('a page of another site is closed out where the server lets it in and passes the request', async () => {
+test('accept checks the origin of the passed request', async () => {
   const transport = webSocketTransport({ advertise: 'ws://me.test/' });
   const host = createFakeHost();
   after(() => transport.close());

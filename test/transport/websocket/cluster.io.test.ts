@@ -1,6 +1,6 @@
 /**
- * Clusters over WebSocket on loopback, and members that are reached in more than one way: by memory and by WebSocket,
- * by sockets and by WebSocket. What a peer of the Go library is told is read from the frames it gets.
+ * Clusters over WebSocket on loopback, and members that combine WebSocket with the memory or socket transport. A mock Go peer records the frames that
+ * it is sent.
  */
 
 import { afterEach, expect, test, vi } from 'vitest';
@@ -84,7 +84,7 @@ for (const [name, client] of [
   });
 }
 
-test('killed connections are made anew, and nobody dies of them', async () => {
+test('killed connections reopen without any member declared dead', async () => {
   const clients = new Set<Client>();
   class Mortal extends StrictWebSocket {
     constructor(url: string, protocols?: string[]) {
@@ -123,7 +123,7 @@ test('killed connections are made anew, and nobody dies of them', async () => {
   expect(deaths).toEqual([]);
 });
 
-test('a member on sockets and on WebSocket reaches each peer by the first way both have', async () => {
+test('reaches each peer by the first common transport', async () => {
   const timing = { probeIntervalMs: 200, probeTimeoutMs: 60 };
   const both = await start(several([socketTransport({ bind: '127.0.0.1:0' }), overWebSocket()]), { timing });
   const server = await start(socketTransport({ bind: '127.0.0.1:0' }), { timing });
@@ -140,12 +140,12 @@ test('a member on sockets and on WebSocket reaches each peer by the first way bo
     expect(await member.request(both.id, add, sum)).toBe(5);
     expect(await both.request(member.id, add, sum)).toBe(5);
   }
-  // The two that have no way in common still see each other live, through the one that knows both.
+  // The two without a common transport still see each other alive, through the member that has both.
   await vi.waitFor(() => expect(server.stats().indirectProbes).toBeGreaterThan(3), 10_000);
   await complete(both, server, service);
 });
 
-test('peers of the Go library are told of one address, and never of a WebSocket', async () => {
+test('Go peers get one address, never a WebSocket URL', async () => {
   const network = createMemoryNetwork();
   const v1 = gossipV1();
   const a = await start(several([overWebSocket(), network.transport({ address: 'a' })]), { v1 });
@@ -159,7 +159,7 @@ test('peers of the Go library are told of one address, and never of a WebSocket'
   expect(a.members().map(({ protocol }) => protocol)).toEqual(['native', 'native', 'native']);
   await talk(a, b, c);
 
-  // A peer that only takes notes.
+  // A peer that only records frames.
   const id = '018f0000-0000-7000-8000-000000000001';
   const wire = new Wire(
     { codec: msgpack(), compressBytesMin: 256, limits: DEFAULT_LIMITS, packets: MEMBER_PACKETS },
@@ -204,13 +204,13 @@ test('peers of the Go library are told of one address, and never of a WebSocket'
   const pong = await ask('b', packet(V1_TYPE.ping, { kind: 'ping', id, address: 'go' }));
   expect(pong).toMatchObject({ kind: 'pong', address: 'b' });
 
-  // What they ask in return.
+  // Their requests in return.
   await host.frames(1);
   const asked = await wire.decode(host.received[0]?.frame as Uint8Array, false);
   expect(asked).toMatchObject({ dialect: 'v1', message: { kind: 'join', address: 'a' } });
 });
 
-test('a member on WebSocket alone needs no v1 rules, and meets others of its kind', async () => {
+test('WebSocket-only members form a cluster without v1 rules', async () => {
   const [a, b] = [await start(overWebSocket(), { v1: gossipV1() }), await start(overWebSocket())];
   await a.join(b.address);
   await complete(a, b);

@@ -1,6 +1,6 @@
 /**
- * The WebSocket transport as the side that dials: the contract with `ws` and with a client that has the habits of other
- * runtimes, sharing, pauses after failures, backpressure, and what it does with a server that is none of ours.
+ * The dialling side of the WebSocket transport: the contract with `ws` and with a client that mimics other runtimes, connection sharing, backoff,
+ * backpressure, and foreign servers.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -24,7 +24,7 @@ import { after, listenTo, member, outcome, rawClient, rawServer, SEND } from '..
 import { StrictWebSocket } from './strict-websocket.js';
 
 const byWs = webSocketListener({ bind: '127.0.0.1:0' });
-/** Its sockets have the habits of workerd's. */
+/** Its sockets behave like workerd's. */
 const strictly: WebSocketListenFunction = (context) =>
   byWs({ ...context, accept: (socket, info) => context.accept(new StrictWebSocket(socket as Client), info) });
 
@@ -38,7 +38,7 @@ for (const [name, options] of [
 
 const hello = (socket: Client, address = '-') => socket.send(`isogossip 1 ${address}`);
 
-test('options that cannot work are refused with their name', () => {
+test('invalid options are rejected by name', () => {
   const bad: [WebSocketTransportOptions, RegExp][] = [
     [{}, /advertise/],
     [{ advertise: 'https://me.test/' }, /wss:\/\//],
@@ -49,11 +49,11 @@ test('options that cannot work are refused with their name', () => {
   for (const [options, says] of bad) assert.throws(() => webSocketTransport(options), says);
 });
 
-test('what it can dial, and that the Go library cannot be met there', async () => {
+test('dials WebSocket URLs, in the native format only', async () => {
   const { transport } = await member();
   assert.equal(transport.carriage('ws://a/'), 'native');
   assert.equal(transport.carriage('WSS://a/b'), 'native');
-  // Whoever is behind it is looked up and dialled one by one.
+  // The hosts behind it are resolved and dialled one by one.
   assert.equal(transport.carriage('srv+ws://a/'), 'native');
   assert.equal(await outcome(transport.send('srv+ws://a/', new Uint8Array(4), SEND)), 'ERR_ADDRESS');
   for (const other of ['a:1', 'http://a/', 'wss://a/#leaf']) {
@@ -86,7 +86,7 @@ test.each([
   assert.deepEqual(urls, isUsed ? [`${b.address} gossip`] : []);
 });
 
-test('says hello with its address, and sends nothing before the server has said it too', async () => {
+test("sends its hello, then waits for the server's", async () => {
   let accepted = (_socket: Client) => {};
   const arrived = new Promise<Client>((resolve) => {
     accepted = resolve;
@@ -132,7 +132,7 @@ test('many sends at once share one dial, and both directions one connection', as
   });
 });
 
-test('a connection that breaks is told on both sides, and made anew by the next send', async () => {
+test('both sides report a broken connection, and sending reopens it', async () => {
   const [a, b] = [await member({ WebSocket: kill() }), await member()];
   b.host.believes = true;
   await a.transport.send(b.address, Uint8Array.of(1, 1), SEND);
@@ -160,7 +160,7 @@ function killAll(): void {
   alive.clear();
 }
 
-test('after a failure an address is not dialled before a random pause has passed', async () => {
+test('waits a random backoff after a failed dial', async () => {
   let random = 0.999;
   const a = await member({ random: () => random });
   const b = await member();
@@ -172,7 +172,7 @@ test('after a failure an address is not dialled before a random pause has passed
   assert.match(paused.message, /a moment ago/);
   assert.equal((paused as { code?: string }).code, 'ERR_UNREACHABLE');
 
-  // A pause of nothing: each send dials again.
+  // With a zero backoff, each send dials again.
   random = 0;
   const c = await member({ random: () => 0 });
   const other = () => c.transport.send(b.address, new Uint8Array(4), SEND).catch((error) => error.message);
@@ -180,7 +180,7 @@ test('after a failure an address is not dialled before a random pause has passed
   assert.match(await other(), /cannot connect/);
 });
 
-test('a dial that workerd makes on a connection that is gone is made again, and not for ever', async () => {
+test('retries a stale workerd connection a limited number of times', async () => {
   let fail = 3;
   let dials = 0;
   class Kept extends StrictWebSocket {
@@ -208,7 +208,7 @@ test('a dial that workerd makes on a connection that is gone is made again, and 
   assert.equal(dials, 11);
 });
 
-test('a server that accepts and says nothing, says something else, or goes away is unreachable, in time', async () => {
+test('a silent, foreign or closing server is unreachable in time', async () => {
   const a = await member({ timeoutMs: 200 });
   const rude: [string, (socket: Client) => void, string][] = [
     ['nothing', () => {}, ''],
@@ -234,7 +234,7 @@ test('a server that accepts and says nothing, says something else, or goes away 
   assert.deepEqual(a.host.disconnections, []);
 });
 
-test('what was sent before a connection is let go still goes, and then it is closed without alarm', async () => {
+test('disconnect flushes queued frames and closes quietly', async () => {
   const a = await member();
   const b = await member();
   await a.transport.send(b.address, new Uint8Array([1]), SEND);
@@ -248,7 +248,7 @@ test('what was sent before a connection is let go still goes, and then it is clo
   assert.deepEqual(a.host.disconnections, []);
 });
 
-test('an idle connection is closed by the side that dialled, without alarm', async () => {
+test('the dialling side closes an idle connection quietly', async () => {
   const a = await member({ idleTimeoutMs: 80 });
   let closedWith = 0;
   const { url } = await rawServer((socket) => {
@@ -268,7 +268,7 @@ for (const [name, client] of [
   ['ws', {}],
   ['a client that does not tell what it has queued', { WebSocket: StrictWebSocket }],
 ] as const) {
-  test(`what a peer does not take is bounded, and a peer that takes nothing is given up, by ${name}`, async () => {
+  test(`bounds the queue of a stalled peer, then closes it, by ${name}`, async () => {
     // More than the kernel's buffers hold, so that some accepted frames cannot leave.
     const a = await member({ timeoutMs: 1500, ...client }, { sendQueueBytesMax: 20_000_000 });
     const { url } = await rawServer((socket) => {
@@ -287,7 +287,7 @@ for (const [name, client] of [
   });
 }
 
-test('a socket that does not tell what it has queued asks for the count of what came, and waits for it', async () => {
+test('a socket without bufferedAmount waits for byte reports', async () => {
   const a = await member({ WebSocket: StrictWebSocket });
   let greet = (_socket: Client) => {};
   const arrived = new Promise<Client>((resolve) => {
@@ -303,7 +303,7 @@ test('a socket that does not tell what it has queued asks for the count of what 
       sent.push(bytes);
       a.host.count('sent');
     });
-  // What the peer may keep to itself, and what may be under way: with one byte more it waits.
+  // The unreported bytes plus those allowed in flight. One byte more has to wait.
   const window = 64 * 1024 + 1024 * 1024;
   await send(window);
   const waits = send(1);
@@ -319,7 +319,7 @@ test('a socket that does not tell what it has queued asks for the count of what 
   assert.deepEqual(sent, [window, 1, window]);
 });
 
-test('counts have their part in what is counted, so that they are bounded too', async () => {
+test('byte reports count against the window too', async () => {
   const a = await member({ WebSocket: StrictWebSocket });
   let greet = (_socket: Client) => {};
   const arrived = new Promise<Client>((resolve) => {
@@ -342,7 +342,7 @@ test('counts have their part in what is counted, so that they are bounded too', 
   assert.equal(await message(3), next);
 });
 
-test('a count that cannot be true ends the connection', async () => {
+test('an impossible byte report ends the connection', async () => {
   const a = await member({ WebSocket: StrictWebSocket });
   const lies = [
     ['got 9'],
@@ -383,7 +383,7 @@ test('a redirect is not followed', async () => {
   assert.deepEqual([b.host.received, [...b.host.counts]], [[], []]);
 });
 
-test('with a full table it closes the connection of its own that was unused the longest', async () => {
+test('at the limit, evicts the least recently used outgoing connection', async () => {
   const a = await member({}, { connectionsMax: 2 });
   const closed: string[] = [];
   const urls: string[] = [];
@@ -407,13 +407,13 @@ test('with a full table it closes the connection of its own that was unused the 
   assert.deepEqual(a.host.disconnections, []);
 });
 
-test('a peer that closes and keeps its end open is gone in time', async () => {
+test('drops a peer that closes but keeps its end open', async () => {
   const a = await member();
   let raw = (_stream: Duplex) => {};
   const arrived = new Promise<Duplex>((resolve) => {
     raw = resolve;
   });
-  // Says hello and goodbye as bytes, and then does nothing: `ws` as a server would end the connection.
+  // Writes a raw hello and close frame, and then does nothing. A `ws` server would end the connection.
   const server = createHttpServer().on('upgrade', (request: IncomingMessage, stream: Duplex) => {
     const key = `${request.headers['sec-websocket-key']}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`;
     const accept = createHash('sha1').update(key).digest('base64');

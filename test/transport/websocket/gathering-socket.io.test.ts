@@ -31,7 +31,7 @@ function counted() {
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-test('what is sent in one turn, by its promises too, is one write, and does not count as waiting before it is made', async () => {
+test('batches one turn into one write, outside bufferedAmount', async () => {
   const { writes, settle, socket } = counted();
   for (let i = 0; i < 10; i++) socket.send(new Uint8Array(100));
   await Promise.resolve();
@@ -44,7 +44,7 @@ test('what is sent in one turn, by its promises too, is one write, and does not 
   assert.equal(socket.bufferedAmount, 0);
 });
 
-test('many bytes do not wait for the end of the turn, and nothing is lost when the socket is ended at once', async () => {
+test('flushes large batches early, and before terminating', async () => {
   const { writes, socket } = counted();
   socket.send(new Uint8Array(16_384));
   assert.deepEqual(writes, [16_388]);

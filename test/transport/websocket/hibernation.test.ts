@@ -8,7 +8,7 @@ function socket(): HibernatableSocket & { closed: unknown[] } {
   return { readyState: 1, closed, send() {}, close: (...how) => void closed.push(how) };
 }
 
-test('sockets that an earlier member left are closed so that peers connect anew, others are left alone', () => {
+test('closes only the sockets left by an earlier member', () => {
   const [left, foreign] = [socket(), socket()];
   const accepted: unknown[] = [];
   const sockets = hibernatingWebSockets(

@@ -1,6 +1,4 @@
-/**
- * Many sockets over one: what a channel is to its user, what it may hold, and what the two ends refuse.
- */
+/** Multiplexed sockets: the behaviour of a channel, its limits, and what the two ends reject. */
 import fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
 import { acceptMux, createMux, MUX_HEADER_BYTES_MAX, MUX_PROTOCOL } from '../../../src/transport/websocket/mux.js';
@@ -16,7 +14,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** Whatever is under way in memory has arrived; nothing there takes time. */
+/** Waits until all in-memory messages have been delivered. */
 const settled = async () => {
   for (let i = 0; i < 50; i++) await Promise.resolve();
 };
@@ -60,7 +58,7 @@ async function channel(dial: ReturnType<typeof ends>['dial']) {
   return socket;
 }
 
-test('when a page goes, its own channel ends as going away, and those of other pages as broken', async () => {
+test("only the owning page's channel closes as going away", async () => {
   const { left, mux, accepted } = ends();
   for (const isOwn of [false, true, false]) mux.open(() => {}, isOwn);
   await settled();
@@ -78,7 +76,7 @@ test('what is sent is a copy', async () => {
   bytes[0] = 2;
   await settled();
   expect(heard).toEqual([Uint8Array.of(1)]);
-  // Also of what waits until there is room.
+  // Also for a message that waits for the window.
   socket.send(new Uint8Array(WINDOW_BYTES));
   socket.send(bytes);
   bytes[0] = 3;
@@ -86,7 +84,7 @@ test('what is sent is a copy', async () => {
   expect(heard[2]).toEqual(Uint8Array.of(2));
 });
 
-test('a close comes after what was sent, with its code and reason, and leaves the others alone', async () => {
+test('a close follows pending data and spares other channels', async () => {
   const { dial, accepted, left } = ends();
   const [first, second] = [await channel(dial), await channel(dial)];
   const theirs = accepted[0] as WebSocketLike;
@@ -101,7 +99,7 @@ test('a close comes after what was sent, with its code and reason, and leaves th
   expect([second.readyState, accepted[1]?.readyState, left.readyState]).toEqual([1, 1, 1]);
 });
 
-test('a reason is cut to what a close may carry; a close without a code has 1005', async () => {
+test('truncates the close reason, and defaults the code to 1005', async () => {
   const { dial, accepted } = ends();
   const [one, other] = [await channel(dial), await channel(dial)];
   const [long, bare] = accepted.map((socket) => next(socket, 'close'));
@@ -111,7 +109,7 @@ test('a reason is cut to what a close may carry; a close without a code has 1005
   expect((await bare)?.code).toBe(1005);
 });
 
-test('the last channel takes the connection with it, and a connection its channels', async () => {
+test('a connection and its last channel close together', async () => {
   const { dial, left, accepted } = ends();
   const socket = await channel(dial);
   socket.close(1000);
@@ -136,7 +134,7 @@ test('the last channel takes the connection with it, and a connection its channe
   }
 });
 
-test('a channel that is closed before it is open was never there', async () => {
+test('a channel closed before opening never reaches the peer', async () => {
   const { dial, accepted, left } = ends();
   const keep = await channel(dial);
   const { socket } = dial();
@@ -149,7 +147,7 @@ test('a channel that is closed before it is open was never there', async () => {
   expect([keep.readyState, left.readyState]).toEqual([1, 1]);
 });
 
-test('a server that has chosen another protocol is told from one that shares', async () => {
+test('detects a server that selects another subprotocol', async () => {
   const [left, right] = socketPair('chat');
   const { counts, count } = counter();
   const closed = next(right, 'close');
@@ -158,7 +156,7 @@ test('a server that has chosen another protocol is told from one that shares', a
   expect(counts.get('badHellos')).toBe(1);
 });
 
-test('a slow channel fills its own queue and not the connection, and the others go on', async () => {
+test('a slow channel does not block the others', async () => {
   let stopped: WebSocketLike | undefined;
   const { dial, accepted } = ends((socket) => {
     if (stopped) echo(socket);
@@ -166,7 +164,7 @@ test('a slow channel fills its own queue and not the connection, and the others 
   });
   const slow = await channel(dial);
   const quick = await channel(dial);
-  // Its user hears, but what it would say about that is lost: as if its page did not run.
+  // The receiving channel ignores messages and so sends no acknowledgements, as if its page were frozen.
   vi.spyOn(stopped as MuxSocket, 'receive').mockImplementation(() => {});
   for (let i = 0; i < 10; i++) slow.send(new Uint8Array(100_000));
   expect(slow.bufferedAmount).toBeGreaterThan(1_000_000 - WINDOW_BYTES - 100_000);
@@ -252,10 +250,10 @@ test('an accepted connection that never opens a channel ends after 10 s', async 
   expect(dial().refused).toBe(true);
 });
 
-test('a connection that takes nothing ends when what waits is above the limit', async () => {
+test('a stalled connection ends when its queue exceeds the limit', async () => {
   const { left, right, counts } = ends(() => {}, SMALL_LIMITS);
   right.hold();
-  // Each refused channel is answered: a peer that asks and does not listen.
+  // Each rejected channel gets a response, which this peer never reads.
   for (let i = 0; i < 64; i++) left.send(Uint8Array.of(i + 1, KIND.open));
   let channels = 64;
   while (right.terminated === 0 && channels < 100_000) {
@@ -288,7 +286,7 @@ test.each(['dialling', 'accepting'])('arbitrary bytes never throw at the %s end,
       await settled();
       expect(accepted.length).toBeLessThanOrEqual(2 + messages.length);
       for (const one of [...sockets, ...accepted]) expect(one.bufferedAmount).toBe(0);
-      // What is wrong ends the connection or its channel, and never half of it.
+      // Invalid input closes the connection or a channel completely.
       left.close(1000);
       await settled();
       for (const one of [...sockets, ...accepted]) expect(one.readyState).toBe(3);

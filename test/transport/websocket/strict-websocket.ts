@@ -1,7 +1,6 @@
 /**
- * A WebSocket client with the habits of browsers, Node's own client, Deno and workerd in one: it refuses codes that
- * browsers refuse, is silent about the close of what never opened, gives Blobs unless told otherwise, knows no
- * `bufferedAmount`, and sends the very buffer it is given, a moment later.
+ * A WebSocket client with the quirks of browsers, Node's built-in client, Deno and workerd combined. It rejects the close codes that browsers reject,
+ * emits no `close` if it never opened, delivers Blobs by default, has no `bufferedAmount`, and sends the caller's buffer later without copying it.
  */
 import Client from 'ws';
 import type { WebSocketLikeEvent } from '../../../src/transport/websocket/websocket.js';
@@ -10,7 +9,7 @@ type Listener = (event: WebSocketLikeEvent) => void;
 
 export class StrictWebSocket {
   binaryType = 'blob';
-  /** What it stands on, for tests that kill it. */
+  /** The underlying client, for tests that kill it. */
   readonly client: Client;
   readonly #listeners: { type: string; listener: Listener }[] = [];
   #opened = false;
