@@ -32,7 +32,7 @@ export interface Deadline {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What a call counts beside its data. Source: guess, so that about 100,000 small calls fit. */
+/** The size charged for a call beside its data. Source: guess, so that about 100,000 small calls fit. */
 const CALL_BYTES = 128;
 /** `joinTimeoutMs` passes in this many timers, so that a pause of this process uses up only one. */
 const STEPS = 10;

@@ -1,4 +1,4 @@
-/** The status of a member, derived from what it knows about the others, and its answer to health probes. */
+/** The status of a member, derived from what it knows about the others, and its response to health probes. */
 import { shorten } from '../base/errors.js';
 import type { MemberId } from '../base/member-id.js';
 import type { MembershipChange } from '../protocol/effect.js';
@@ -51,7 +51,7 @@ export class Status {
   joinedMs: number;
   /** Other full members that are alive or suspect. */
   readonly #others = new Set<MemberId>();
-  /** The last one of them died, and had not said that it leaves. */
+  /** Whether the last of them died without announcing a leave. */
   #lost = false;
   #closed = false;
   #leaving = false;
@@ -66,7 +66,8 @@ export class Status {
   readonly #warnings = new Map<string, { atMs: number; isOfSeed: boolean }>();
 
   /**
-   * @param seeking - there are seeds or gateways that have not answered yet. @param tell - is called for each change.
+   * @param seeking - there are seeds or gateways that have not responded yet.
+   * @param tell - called for each change.
    */
   constructor(
     private readonly core: Machine,
@@ -137,7 +138,7 @@ export class Status {
     if (oldest !== undefined && this.#warnings.size > WARNINGS_MAX) this.#warnings.delete(oldest);
   }
 
-  /** The seeds were asked, have answered, or have failed. Failed ones are tried again. */
+  /** Records that a join has begun, succeeded or failed. Failed seeds are retried. */
   joining(outcome: 'asked' | 'answered' | Error): void {
     this.seeking = outcome !== 'answered';
     this.#why = outcome instanceof Error ? outcome.message : '';

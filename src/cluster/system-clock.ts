@@ -10,10 +10,9 @@ import { uptimeClock } from '../base/uptime.js';
 const MOVED_MS = 2000;
 
 /**
- * A clock of `performance.now` and `setTimeout` that continues over a sleep. On Linux `performance.now` stands still
- * while the machine sleeps. The machine's uptime includes the sleep, so it tells a sleep from a wall clock that was
- * set. Without an uptime, as in browsers, a wall clock that was set forward looks like a sleep. Source: CLOCK_MONOTONIC
- * and CLOCK_BOOTTIME, clock_gettime(2).
+ * A clock based on `performance.now` and `setTimeout` that also counts the time that the machine sleeps. On Linux `performance.now` is paused during
+ * sleep. The machine's uptime is not, so it distinguishes a sleep from a change of the wall clock. Without an uptime, as in browsers, a wall clock
+ * that was set forward looks like a sleep. Source: CLOCK_MONOTONIC and CLOCK_BOOTTIME, clock_gettime(2).
  */
 export function systemClock(): Clock {
   const uptimeMs = uptimeClock() ?? (() => performance.now());
@@ -22,7 +21,7 @@ export function systemClock(): Clock {
   let wallAheadMs = Date.now() - startMs;
   const uptimeAheadMs = uptimeMs() - startMs;
   let sleptMs = 0;
-  /** As the latest call of `now` found it: to read both clocks once more takes 0.15 µs of the 4 of a broadcast. */
+  /** Cached by the latest call of `now`: reading both clocks again would take 0.15 µs of a broadcast's 4 µs. */
   let aheadMs = wallAheadMs;
   const now = () => {
     const nowMs = performance.now();

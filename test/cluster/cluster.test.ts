@@ -28,13 +28,13 @@ function name({ type, member }: ClusterEvent): string {
 }
 
 describe('joining', () => {
-  test('no address is a mistake', async () => {
+  test('rejects a call without an address', async () => {
     const a = await new Harness().member();
     for (const none of [[], [undefined], [8000], 8000])
       await expect(a.join(none as never)).rejects.toEqual(code('ERR_OPTION'));
   });
 
-  test('when all fail the error names every address and why; they are tried again until somebody is there', async () => {
+  test('a failed join names every address, and keeps retrying', async () => {
     const [h, a] = await alone();
     const failed = await h.within(
       a.join(['m1', 'nowhere']).catch((error) => error),
@@ -56,7 +56,7 @@ describe('joining', () => {
     [() => 'only 1.x here', 'only 1.x here'],
     [() => 'x'.repeat(5000), 'x'.repeat(300)],
     [failing('no idea'), 'acceptVersion failed: no idea'],
-  ])('a version that is not welcome is told why: %#', async (verdict, reason) => {
+  ])('a rejected version gets the reason: %#', async (verdict, reason) => {
     const [h, a] = await alone({ acceptVersion: (version) => version === '1.0' || verdict() });
     const b = await h.member({ applicationVersion: '2.0' });
     await expect(h.within(b.join('m0'), 5000)).rejects.toEqual(code('ERR_JOIN_REJECTED', reason));
@@ -70,7 +70,7 @@ describe('joining', () => {
     expect(a.member(c.id)?.applicationVersion).toBe('1.0');
   });
 
-  test('a member that is left alone goes back to its seeds by itself', async () => {
+  test('a member left alone retries its seeds', async () => {
     const [h, a, b] = await pair();
     await a.close();
     await h.until(() => b.member(a.id)?.state === 'dead', 60_000);
@@ -78,7 +78,7 @@ describe('joining', () => {
     await h.until(() => b.member(again.id)?.state === 'alive', 60_000);
   });
 
-  test('a signal ends the waiting, before or during; trying goes on', async () => {
+  test('a signal aborts the wait, but not the retries', async () => {
     const [h, a] = await alone();
     await expect(a.join('m1', { signal: AbortSignal.abort() })).rejects.toEqual(code('ERR_ABORTED'));
     const controller = new AbortController();
@@ -100,7 +100,7 @@ describe('joining', () => {
 });
 
 describe('events', () => {
-  test('a life in order: joined, metadata, suspect, dead, joined again, left, dead, removed', async () => {
+  test("follow a member's life cycle in order", async () => {
     const [h, a] = await alone();
     const events = a.events();
     const b = await h.member({ id: '01900000-0000-7000-8000-000000000001', metadata: { zone: 'eu' } });
@@ -144,7 +144,7 @@ describe('events', () => {
     ]);
   });
 
-  test('every iterator has its own pace; a slow one loses its oldest, which is counted', async () => {
+  test('a slow iterator drops and counts its own oldest events', async () => {
     const [h, a, b] = await pair({ limits: { eventQueueMax: 3 } });
     const [slow, quick] = [a.events(), a.events()];
     const seen: unknown[] = [];
@@ -161,7 +161,7 @@ describe('events', () => {
 });
 
 describe('members', () => {
-  test('are frozen, and have what each says of itself', async () => {
+  test('are frozen, and show what each member announces', async () => {
     const [, a, b] = await pair({ metadata: { zone: 'eu' }, tags: ['web'], applicationVersion: '1.2' });
     const seen = a.member(b.id);
     expect(seen).toEqual({
@@ -179,7 +179,7 @@ describe('members', () => {
     expect(a.member(a.id)).toBe(a.self);
   });
 
-  test('a new life shows its new tags and version although nothing else tells of them', async () => {
+  test('show new tags and version after a restart', async () => {
     const [h, a] = await alone();
     const id = '01900000-0000-7000-8000-000000000001';
     const b = await h.member({ id, tags: ['old'], applicationVersion: '1' });
@@ -192,7 +192,7 @@ describe('members', () => {
     expect(a.member(id)).toMatchObject({ address: 'm2', tags: ['new'], applicationVersion: '2' });
   });
 
-  test('forgetting takes a member or its id; a living one comes back, and we cannot forget ourselves', async () => {
+  test('forget removes others, and a live one returns', async () => {
     const [h, a, b] = await pair();
     a.forget(b.self);
     expect(a.members()).toEqual([a.self]);
@@ -206,7 +206,7 @@ describe('members', () => {
 });
 
 describe('metadata', () => {
-  test('what is too large or has no encoding is refused by name and changes nothing', async () => {
+  test('oversized or unencodable values are rejected and change nothing', async () => {
     const [h, a, b] = await pair({ metadata: { zone: 'eu' }, limits: { metadataBytesMax: 100 } });
     const before = a.self;
     const frames = a.stats().framesSent;
@@ -224,7 +224,7 @@ describe('metadata', () => {
 });
 
 describe('leaving', () => {
-  test('is told to the others, and everything afterwards is refused', async () => {
+  test('is announced, and later calls are rejected', async () => {
     const [, a, b] = await pair({ cipher: aesGcm([new Uint8Array(32)]) });
     const leaving = b.leave();
     expect(b.leave()).toBe(leaving);
@@ -248,7 +248,7 @@ describe('leaving', () => {
   test.each([
     ['at once', (bytes: Uint8Array) => bytes.slice()],
     ['later', async (bytes: Uint8Array) => bytes.slice()],
-  ])('works from inside a handler, with a cipher that answers %s', async (_, seal) => {
+  ])('works inside a handler, with a cipher that returns %s', async (_, seal) => {
     const keyring = { size: 1, add() {}, use() {}, remove() {} };
     const cipher = { name: 'test', overheadBytes: 0, keyring, seal, open: seal };
     const [, a, b] = await pair({ cipher });
@@ -263,7 +263,7 @@ describe('leaving', () => {
     expect(a.member(b.id)?.state).toBe('leaving');
   });
 
-  test('waits for the farewell at most a second', async () => {
+  test('waits at most a second for the leave message', async () => {
     const [h, a] = await pair();
     a.shell.link.transport.send = () => new Promise(() => {});
     let left = false;
@@ -289,7 +289,7 @@ describe('leaving', () => {
     expect(a.member(id)?.state).toBe('leaving');
   });
 
-  test('a signal leaves, also one that fired before', async () => {
+  test('an aborted signal leaves, even if aborted earlier', async () => {
     const h = new Harness();
     const controller = new AbortController();
     const { signal } = controller;
@@ -308,7 +308,7 @@ describe('leaving', () => {
     expect(() => c.broadcast(note, 'x')).toThrow(code('ERR_CLOSED'));
   });
 
-  test('a transport that cannot close says so to who leaves, and to the log when a signal did', async () => {
+  test('reports a failed transport close to the caller or log', async () => {
     const h = new Harness();
     const jammed = (address: string): Transport => ({
       ...h.network.transport({ address }),
@@ -327,7 +327,7 @@ describe('leaving', () => {
     expect(logger.lines.filter((line) => line.startsWith('error'))).toEqual(['error: isogossip: leaving failed']);
   });
 
-  test('leaves no timer of the platform', async () => {
+  test('leaves no platform timer behind', async () => {
     const timers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
     const before = timers();
     const network = createMemoryNetwork();

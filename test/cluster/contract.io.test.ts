@@ -1,4 +1,4 @@
-/** Clusters by each carrier of Node's under the contract. */
+/** Runs the cluster contract over each transport of Node.js. */
 import { assert, test } from 'vitest';
 import { clusterContract } from '../support/contract/cluster.js';
 import { httpKind, socketKind, webSocketKind } from '../support/contract/kinds.node.js';

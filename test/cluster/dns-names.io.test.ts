@@ -1,4 +1,4 @@
-/** Names with several members behind them, as Kubernetes and DNS give them, by each carrier. */
+/** DNS names with several members behind them, as in Kubernetes, over each transport. */
 import { afterEach, assert, beforeEach, describe, test, vi } from 'vitest';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { createCluster } from '../../src/cluster/create-cluster.js';
@@ -51,14 +51,14 @@ const carriers = {
 };
 
 describe.each(Object.entries(carriers))('by %s', (_name, { make, url }) => {
-  test.each(['A', 'SRV'])('all pods behind a name of %s records are joined, and our own is not', async (records) => {
+  test.each(['A', 'SRV'])('joins all other pods behind %s records', async (records) => {
     const port = await freePort();
     const name = records === 'A' ? url(`peers.test:${port}`) : `srv+${url('_gossip._tcp.peers.test')}`;
     const alone = await start(make(`${ip(9)}:${port}`, names(port, [9])));
     const startedMs = performance.now();
     assert.equal(await alone.join(name), 0);
     assert.isBelow(performance.now() - startedMs, 3000);
-    // Each is told another one first.
+    // Each pod resolves a different one first.
     const orders = [
       [2, 1, 3, 4],
       [1, 2, 4, 3],
@@ -79,7 +79,7 @@ describe.each(Object.entries(carriers))('by %s', (_name, { make, url }) => {
 });
 
 describe.each(Object.entries(carriers))('by %s', (_name, { make }) => {
-  test('a member that nobody has named is found when it starts again without seeds', { timeout: 40_000 }, async () => {
+  test('finds an unlisted member that restarts without seeds', { timeout: 40_000 }, async () => {
     const port = await freePort();
     const begin = (pod: number) => start(make(`${ip(pod)}:${port}`, names(port, [])));
     const stayed = [await begin(1), await begin(2)];
@@ -94,7 +94,7 @@ describe.each(Object.entries(carriers))('by %s', (_name, { make }) => {
   });
 });
 
-test('we are our own by every name', async () => {
+test('recognizes itself under any name', async () => {
   const port = await freePort();
   const member = await start(socketTransport({ bind: `0.0.0.0:${port}`, advertise: `127.0.0.1:${port}` }));
   const startedMs = performance.now();
@@ -103,7 +103,7 @@ test('we are our own by every name', async () => {
   assert.isBelow(performance.now() - startedMs, 3000);
 });
 
-test('a pod that has moved to another address under its name is answered there', async () => {
+test('reaches a pod whose name has a new address', async () => {
   const port = await freePort();
   let at = ip(3);
   const resolver: Resolver = { lookupIp: async () => [at], lookupSrv: async () => [] };

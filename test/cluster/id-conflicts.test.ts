@@ -1,4 +1,4 @@
-/** One id at two living processes, and what only looks like that. */
+/** Two live processes with one id, and cases that only look like that. */
 import { expect, test } from 'vitest';
 import type { Cluster, ClusterOptions } from '../../src/index.js';
 import { code, Harness, recorder } from '../support/cluster-harness.js';
@@ -21,7 +21,7 @@ async function cast() {
   return { harness, start, joins, a, b };
 }
 
-test('a second process with an id is refused, and both say so', async () => {
+test('rejects a duplicate id, and both processes report it', async () => {
   const { harness, start, joins, a } = await cast();
   const first = await start('first', { id });
   await joins(first, 'a');
@@ -42,7 +42,7 @@ test('a second process with an id is refused, and both say so', async () => {
   expect(first.cluster.members().every(({ state }) => state === 'alive')).toBe(true);
 });
 
-test('whoever knew only a copy, which is gone, meets the member whose id that was', async () => {
+test('a peer of a vanished copy finds the original member', async () => {
   const harness = new Harness();
   const [first, other] = [await harness.member({ id }), await harness.member()];
   await harness.clock.advance(1000);

@@ -39,14 +39,11 @@ test.each(carriers)('a member that starts before its seed finds it later, by %s'
   await vi.waitFor(() => assert.equal(seed.member(early.id)?.state, 'alive'), 10_000);
 });
 
-test.each(carriers)(
-  'an address that is none is refused with the name of the option, by %s',
-  async (_name, transport) => {
-    const port = await freePort();
-    const error = await start({ transport: transport(port), join: ['what:ever'] }).catch((reason) => reason);
-    assert.equal(error.code, 'ERR_ADDRESS');
-    assert.match(error.message, /^option join: .*what/);
-    // Nothing was left open.
-    await start({ transport: transport(port) });
-  },
-);
+test.each(carriers)('rejects an invalid address and names the option, by %s', async (_name, transport) => {
+  const port = await freePort();
+  const error = await start({ transport: transport(port), join: ['what:ever'] }).catch((reason) => reason);
+  assert.equal(error.code, 'ERR_ADDRESS');
+  assert.match(error.message, /^option join: .*what/);
+  // Nothing was left open.
+  await start({ transport: transport(port) });
+});

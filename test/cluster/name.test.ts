@@ -1,9 +1,9 @@
-/** Clusters that can reach each other are kept apart by their names, whoever gets whose address or id. */
+/** Cluster names keep reachable clusters apart, even when addresses or ids are reused. */
 import { expect, test } from 'vitest';
 import type { Cluster, ClusterOptions } from '../../src/index.js';
 import { Harness } from '../support/cluster-harness.js';
 
-/** Starts members that are known by where they are. */
+/** Starts members that are identified by their address. */
 function createNetwork() {
   const harness = new Harness();
   const start = (address: string, options: Partial<ClusterOptions> = {}) =>
@@ -12,7 +12,7 @@ function createNetwork() {
   return { harness, start, joins };
 }
 
-/** Where a member believes others to be alive, itself among them. */
+/** The addresses of the members that a member considers alive, including itself. */
 const alive = (cluster: Cluster) =>
   cluster
     .members()
@@ -44,7 +44,7 @@ test('a name refuses every other name, and members without one', async () => {
   ]);
 });
 
-test('a member that begins anew in another cluster is none of the former any more', async () => {
+test('a member restarted in another cluster leaves the former one', async () => {
   const { harness, start, joins } = createNetwork();
   const all = [await start('a', named('shop')), await start('b', named('shop')), await start('c', named('shop'))];
   for (const one of all.slice(1)) await joins(one, 'a');
@@ -91,7 +91,7 @@ test('a name is introduced member by member', async () => {
   expect(await refusal(joins(await start('stranger'), 'a'))).toMatch('does not accept members without a clusterName');
 });
 
-test('two names do not become one cluster by a member without a name that both let in', async () => {
+test('an unnamed member does not merge two named clusters', async () => {
   const { harness, start, joins } = createNetwork();
   const members = [
     await start('s', introduced('shop')),

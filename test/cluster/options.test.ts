@@ -1,4 +1,4 @@
-/** Options: defaults, presets, and errors that name the option and the way out. */
+/** Options: defaults, presets, and errors that name the option and the fix. */
 import { describe, expect, test, vi } from 'vitest';
 import { resolveOptions } from '../../src/cluster/options.js';
 import { type ClusterOptions, createCluster, DEFAULT_LIMITS, PRESETS } from '../../src/index.js';
@@ -15,7 +15,7 @@ test('leaves out a reserved tag with a warning', () => {
   expect(logger.warn.mock.calls).toEqual([[expect.stringContaining('"isogossip:r2" is reserved')]]);
 });
 
-test('a transport is all that is needed; the rest is as documented', () => {
+test('only the transport is required, and defaults are as documented', () => {
   const resolved = resolve();
   expect(resolved).toMatchObject({
     transport,
@@ -35,7 +35,7 @@ test('a transport is all that is needed; the rest is as documented', () => {
   expect(Math.abs(resolved.clock.epochMs + resolved.clock.now() - Date.now())).toBeLessThan(1000);
 });
 
-test('an option that is undefined or null is as good as none', () => {
+test('undefined and null options count as absent', () => {
   for (const nothing of [undefined, null]) {
     const options = { codec: nothing, tags: nothing, limits: { tagsMax: nothing }, timing: { seedRetryMs: nothing } };
     expect(resolve(options as never)).toMatchObject({
@@ -47,12 +47,12 @@ test('an option that is undefined or null is as good as none', () => {
   }
 });
 
-test('a logger may be a function that has methods, as some libraries make it', () => {
+test('a logger may be a function with methods', () => {
   const logger = Object.assign(() => {}, { debug() {}, info() {}, warn() {}, error() {} });
   expect(resolve({ logger }).logger).toBe(logger);
 });
 
-test('each member has an id and a seed of its own; a given id is brought to its canonical form', () => {
+test('ids and seeds are unique, and given ids are normalized', () => {
   const many = Array.from({ length: 1000 }, () => resolve());
   expect(new Set(many.map(({ id }) => id)).size).toBe(1000);
   expect(new Set(many.map(({ seed }) => seed)).size).toBe(1000);
@@ -61,26 +61,23 @@ test('each member has an id and a seed of its own; a given id is brought to its 
   expect(resolve({ id: '01900000-0000-7000-8000-00000000ABCD' }).id).toBe('01900000-0000-7000-8000-00000000abcd');
 });
 
-test('tags and metadata are not the application’s objects', () => {
+test('tags and metadata are copied', () => {
   const tags = ['a'];
   const resolved = resolve({ tags });
   tags.push('b');
   expect(resolved.tags).toEqual(['a']);
 });
 
-test.each(['local', 'lan', 'wan'] as const)(
-  'the preset %s holds what must hold, and single values go over it',
-  (preset) => {
-    const { timing } = resolve({ preset, timing: { indirectProbes: 7 } });
-    expect(timing).toEqual({ ...PRESETS[preset], indirectProbes: 7 });
-    expect(timing.probeTimeoutMs).toBeLessThan(timing.probeIntervalMs);
-    expect(timing.gossipIntervalMs).toBeLessThanOrEqual(timing.probeIntervalMs);
-    expect(timing.leavingTimeoutMs).toBeLessThan(timing.tombstoneMs);
-    expect(Object.keys(timing).sort()).toEqual(Object.keys(PRESETS.lan).sort());
-  },
-);
+test.each(['local', 'lan', 'wan'] as const)('the preset %s is consistent, and single values override it', (preset) => {
+  const { timing } = resolve({ preset, timing: { indirectProbes: 7 } });
+  expect(timing).toEqual({ ...PRESETS[preset], indirectProbes: 7 });
+  expect(timing.probeTimeoutMs).toBeLessThan(timing.probeIntervalMs);
+  expect(timing.gossipIntervalMs).toBeLessThanOrEqual(timing.probeIntervalMs);
+  expect(timing.leavingTimeoutMs).toBeLessThan(timing.tombstoneMs);
+  expect(Object.keys(timing).sort()).toEqual(Object.keys(PRESETS.lan).sort());
+});
 
-describe('a mistake is named with the way out', () => {
+describe('an error names the option and the fix', () => {
   const cases: [message: RegExp, options: Partial<ClusterOptions> | Record<string, unknown>][] = [
     [/^option transport is missing: pass socketTransport/, { transport: undefined }],
     [/^option preset moon is unknown; valid names: lan, local, wan$/, { preset: 'moon' }],
@@ -148,7 +145,7 @@ test('a leaf needs at least one gateway', () => {
     );
 });
 
-test('after an error nothing is left open: the same transport starts', async () => {
+test('the transport can still start after an error', async () => {
   const network = createMemoryNetwork();
   const own = network.transport({ address: 'own' });
   await expect(createCluster({ transport: own, id: 'me' })).rejects.toMatchObject({ code: 'ERR_OPTION' });

@@ -1,4 +1,4 @@
-/** What a leaf is told of its page, by a document that is only played. */
+/** The page events that a leaf receives, with a mock document. */
 import { afterEach, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../src/cluster/cluster.js';
 import { watchPage } from '../../src/cluster/create-leaf.js';
@@ -10,7 +10,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-/** A page that is watched for a leaf, and what the leaf is told. */
+/** A mock page, and the inputs that its leaf receives. */
 function play(visibilityState: 'visible' | 'hidden' = 'visible', more = {}, end = new AbortController()) {
   const told: string[] = [];
   const cluster = {
@@ -47,18 +47,18 @@ const LOOK = '{"hidden":false,"look":true,"asleep":false}';
 const LOOK_HIDDEN = '{"hidden":true,"look":true,"asleep":false}';
 const ASLEEP = '{"hidden":true,"look":false,"asleep":true}';
 
-test('a page that is hidden or shown says so', () => {
+test('reports when a page is hidden or shown', () => {
   const { told, turn } = play();
   expect(told).toEqual([]);
   expect(turn('hidden')).toEqual([HIDDEN]);
   expect(turn('visible')).toEqual([VISIBLE]);
 });
 
-test('a page that begins hidden says so', () => {
+test('reports a page that starts hidden', () => {
   expect(play('hidden').told).toEqual([HIDDEN]);
 });
 
-test('a page that is frozen is a hidden one, and looks when it goes on, hidden or not', () => {
+test('a frozen page is hidden, and checks its connection on resume', () => {
   const page = play();
   expect(page.onDocument('freeze')).toEqual([HIDDEN]);
   expect(page.onDocument('resume')).toEqual([LOOK]);
@@ -67,21 +67,21 @@ test('a page that is frozen is a hidden one, and looks when it goes on, hidden o
   expect(page.onDocument('resume')).toEqual([LOOK_HIDDEN]);
 });
 
-test('a page that is online again looks at once, hidden or not', () => {
+test('checks the connection when back online, even if hidden', () => {
   const page = play();
   expect(page.onWindow('online')).toEqual([LOOK]);
   page.turn('hidden');
   expect(page.onWindow('online')).toEqual([LOOK_HIDDEN]);
 });
 
-test('a page that goes into the back-forward cache sleeps; one that comes out of it looks', () => {
+test('sleeps in the back-forward cache, and checks on return', () => {
   const page = play();
   expect(page.onWindow('pageshow', false)).toEqual([]);
   expect(page.onWindow('pagehide', true)).toEqual([ASLEEP]);
   expect(page.onWindow('pageshow', true)).toEqual([LOOK]);
 });
 
-test('a page that is not kept leaves', () => {
+test('a page that is not cached leaves', () => {
   expect(play().onWindow('pagehide', false)).toEqual(['leave']);
 });
 
@@ -99,14 +99,14 @@ test('starts no timer for a leaf that is already closed', () => {
   expect(vi.getTimerCount()).toBe(0);
 });
 
-test('a page looks at the clock every second', () => {
+test('checks the clock every second', () => {
   vi.useFakeTimers();
   const { told } = play();
   vi.advanceTimersByTime(3000);
   expect(told).toEqual(['{}', '{}', '{}']);
 });
 
-test('a leaf that has left is told nothing more', () => {
+test('a leaf that has left gets no more events', () => {
   vi.useFakeTimers();
   const page = play();
   page.end.abort();
@@ -116,7 +116,7 @@ test('a leaf that has left is told nothing more', () => {
   expect(page.told).toEqual([]);
 });
 
-test('where there is no page there is nothing to watch', () => {
+test('does nothing without a page', () => {
   vi.stubGlobal('document', undefined);
   watchPage({} as Cluster, new AbortController().signal);
 });

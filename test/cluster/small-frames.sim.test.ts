@@ -1,4 +1,4 @@
-/** `limits.frameBytesMax` far below the usual size of a packet of the member table: tables are cut to it, for members and for leaves. */
+/** With a very low `limits.frameBytesMax`, member tables are split to fit it, for members and for leaves. */
 import { expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage } from '../../src/index.js';
@@ -16,21 +16,18 @@ async function crowded(frameBytesMax: number, bytes = frameBytesMax / 4) {
 
 const unsent = (members: readonly Cluster[]) => members.map((one) => one.stats().packetsNotEncoded);
 
-test.each(sizes)(
-  'with frames of %i bytes a new member is told of all at once, and tables are compared',
-  async (size) => {
-    const { harness, limits, members } = await crowded(size);
-    const late = await harness.member({ limits });
-    await harness.within(late.join('m0'), 1000);
-    expect(late.members()).toHaveLength(10);
-    await harness.clock.advance(60_000);
-    for (const one of [...members, late]) {
-      const known = one.members().map(({ metadata }) => String(metadata.text ?? '').length);
-      expect(known.sort()).toEqual([0, ...Array(9).fill(size / 4)].sort());
-    }
-    expect(unsent([...members, late])).toEqual(Array(10).fill(0));
-  },
-);
+test.each(sizes)('joins and table syncs work with frames of %i bytes', async (size) => {
+  const { harness, limits, members } = await crowded(size);
+  const late = await harness.member({ limits });
+  await harness.within(late.join('m0'), 1000);
+  expect(late.members()).toHaveLength(10);
+  await harness.clock.advance(60_000);
+  for (const one of [...members, late]) {
+    const known = one.members().map(({ metadata }) => String(metadata.text ?? '').length);
+    expect(known.sort()).toEqual([0, ...Array(9).fill(size / 4)].sort());
+  }
+  expect(unsent([...members, late])).toEqual(Array(10).fill(0));
+});
 
 test.each(sizes)('with frames of %i bytes a page gets in, and hears of everybody', async (size) => {
   const { harness, limits, members } = await crowded(size);
@@ -48,7 +45,7 @@ test.each(sizes)('with frames of %i bytes a page gets in, and hears of everybody
   expect(unsent(members)).toEqual(Array(9).fill(0));
 });
 
-test('a page with small frames gets in at a gateway that has large ones', async () => {
+test('a leaf with a lower frame limit joins its gateway', async () => {
   const { harness, members } = await crowded(4 * 1024 * 1024, 20_000);
   const gateway = await createGateway(members[0] as Cluster, { url: 'ws://m0/gossip' });
   const leaf = await harness.leaf(new Map([[gateway.url, gateway]]), { limits: { frameBytesMax: 16 * 1024 } });
@@ -56,7 +53,7 @@ test('a page with small frames gets in at a gateway that has large ones', async 
   expect(leaf.members()).toHaveLength(10);
 });
 
-test('where packets may not be large once they are decompressed, tables are cut to that', async () => {
+test('splits tables to fit the decompression limit', async () => {
   const harness = new Harness();
   const limits = { decompressedBytesMax: 10_000 };
   const members = await harness.members(9, () => ({ limits, metadata: { text: 'x'.repeat(2500) } }));
@@ -76,7 +73,7 @@ test('hundreds of members are compared and forgotten in frames of 4 KiB', async 
   expect(unsent(members)).toEqual(Array(60).fill(0));
 });
 
-test('metadata that fit no frame are refused where they are given', async () => {
+test('rejects metadata that cannot fit a frame', async () => {
   const harness = new Harness();
   const limits = { frameBytesMax: 10_000 };
   const tooLarge = code('ERR_TOO_LARGE', /frameBytesMax/);

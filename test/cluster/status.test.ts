@@ -1,4 +1,4 @@
-/** How a member stands to its cluster, and what it answers to those who probe it. */
+/** The status of a member, and its responses to health probes. */
 import { expect, test } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { json } from '../../src/codec/json.js';
@@ -18,7 +18,7 @@ function statuses(cluster: Cluster): string[] {
   return seen;
 }
 
-test('the first member is connected, one whose seeds do not answer is connecting and says why', async () => {
+test('is connected when first, and connecting while seeds are silent', async () => {
   const [h, first] = await alone();
   const second = await h.member();
   const seen = statuses(second);
@@ -41,7 +41,7 @@ test('a silent seed is no longer a reason after joining', async () => {
   expect(early.health().reasons).toEqual([]);
 });
 
-test('with the option join a member is connecting until its seeds lead to somebody, if only to itself', async () => {
+test('is connecting until a seed responds, even itself', async () => {
   const [h, first] = await alone({ join: 'm0' });
   const early = await h.member({ join: 'm2' });
   const seen = [statuses(first), statuses(early)];
@@ -127,7 +127,7 @@ test.each([1, 2])('the last of %i correct members stays ready beside a wrong one
   expect([seen, last.health().ready, wrong.health().ready]).toEqual([['connected'], true, false]);
 });
 
-test('a member that loses all others is isolated and stays ready, one whom all have left is connected', async () => {
+test('is isolated but ready after crashes, and connected after leaves', async () => {
   const h = new Harness();
   const [a, b, c] = (await h.members(3)) as [Cluster, Cluster, Cluster];
   const seen = statuses(a);
@@ -149,7 +149,7 @@ test('a member that loses all others is isolated and stays ready, one whom all h
   expect(seen).toEqual(['connected', 'isolated', 'connected']);
 });
 
-test('a leaf is connecting until a gateway admits it, and isolated without one', async () => {
+test('a leaf is connecting until admitted, and isolated without gateways', async () => {
   const [h, member] = await alone();
   const gateways = new Map<string, Awaited<ReturnType<typeof createGateway>>>();
   gateways.set('wss://a/', await createGateway(member, { url: 'wss://a/' }));
@@ -164,7 +164,7 @@ test('a leaf is connecting until a gateway admits it, and isolated without one',
   expect(seen).toEqual(['connecting', 'connected', 'isolated']);
 });
 
-test('a leaf whose gateway does not answer says why, and one that may see nobody is connected', async () => {
+test('a leaf explains a silent gateway, and needs no visible members', async () => {
   const [h, member] = await alone();
   const gateways = new Map<string, Awaited<ReturnType<typeof createGateway>>>();
   gateways.set(
@@ -188,7 +188,7 @@ test('a leaf whose gateway does not answer says why, and one that may see nobody
   expect([leaf.health(), leaf.members()]).toMatchObject([{ status: 'connected', ready: true }, [{ id: leaf.id }]]);
 });
 
-test('health tells the warnings of the last ten minutes, since the default logger says nothing', async () => {
+test('health lists the warnings of the last ten minutes', async () => {
   const h = new Harness();
   const key = (byte: number) => aesGcm([new Uint8Array(32).fill(byte)]);
   const a = await h.member({ cipher: key(1) });
@@ -200,7 +200,7 @@ test('health tells the warnings of the last ten minutes, since the default logge
   expect(a.health().reasons).toEqual([]);
 });
 
-test('probes are answered: 200 or 503, whether it is ready and whether it lives', async () => {
+test('readiness and liveness probes return 200 or 503', async () => {
   const [, member] = await alone();
   const probe = healthHandler(member);
   const ask = async (path: string) => {

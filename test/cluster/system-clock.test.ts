@@ -1,4 +1,4 @@
-/** The platform's clock, on a platform that is only played, and its timers on the real one. */
+/** The system clock on a mock platform, and its timers on the real one. */
 import os from 'node:os';
 import { afterEach, expect, test, vi } from 'vitest';
 import { systemClock } from '../../src/cluster/system-clock.js';
@@ -6,7 +6,7 @@ import { platformClock } from '../../src/modules/quorum/clock.js';
 
 afterEach(() => vi.restoreAllMocks());
 
-/** Clocks that show what a test says: monotonic, on the wall, and since the machine was started. */
+/** Mocks of the monotonic clock, the wall clock and the uptime. */
 function playedClocks() {
   const [monotonic, wall, uptime] = [vi.spyOn(performance, 'now'), vi.spyOn(Date, 'now'), vi.spyOn(os, 'uptime')];
   return (monotonicMs: number, wallMs: number, uptimeMs: number) => {
@@ -16,7 +16,7 @@ function playedClocks() {
   };
 }
 
-test('time goes on while the machine sleeps, although its monotonic clock stands still', () => {
+test('time advances while the machine sleeps', () => {
   const at = playedClocks();
   at(100, 1_000_100, 5100);
   const clock = systemClock();
@@ -28,7 +28,7 @@ test('time goes on while the machine sleeps, although its monotonic clock stands
   expect([clock.epochMs, clock.now()]).toEqual([1_000_000, 3_660_300]);
 });
 
-test('no setting of the wall clock moves the monotonic time: it is only shown', () => {
+test('setting the wall clock does not move monotonic time', () => {
   const at = playedClocks();
   at(100, 1_000_100, 5100);
   const clock = systemClock();
@@ -38,13 +38,13 @@ test('no setting of the wall clock moves the monotonic time: it is only shown', 
     at(nowMs, 1_000_000 + nowMs + setMs, 5000 + nowMs);
     expect([clock.now(), clock.epochMs]).toEqual([nowMs, 1_000_000 + setMs]);
   }
-  // It slept while the wall clock was an hour ahead, and that one is put right.
+  // It slept while the wall clock was an hour ahead, and the wall clock is then corrected.
   at(nowMs, 1_000_000 + nowMs + 60_000, 5000 + nowMs + 60_000);
   expect(Math.round(clock.now())).toBe(nowMs + 60_000);
   expect(Math.round(clock.epochMs)).toBe(1_000_000);
 });
 
-test('a lease ends with a sleep, and not with a wall clock that is set', () => {
+test('a lease expires by sleep, not by wall clock changes', () => {
   const at = playedClocks();
   at(100, 1_000_100, 5100);
   const clock = platformClock();
@@ -54,14 +54,14 @@ test('a lease ends with a sleep, and not with a wall clock that is set', () => {
     at(nowMs, 1_000_000 + nowMs + setMs, 5000 + nowMs);
     expect(clock.aheadMs?.()).toBe(0);
   }
-  // It sleeps for a minute, and then for as long as an uptime in whole seconds would not show.
+  // It sleeps for a minute, and then too briefly for an uptime in whole seconds to show.
   at(nowMs, 1_060_000 + nowMs + 86_400_000, 65_000 + nowMs);
   expect(Math.round(clock.aheadMs?.() ?? 0)).toBe(60_000);
   at(nowMs, 1_060_300 + nowMs + 86_400_000, 65_300 + nowMs);
   expect(Math.round(clock.aheadMs?.() ?? 0)).toBe(60_300);
 });
 
-test('a timer never runs before its time, by the same clock', async () => {
+test('a timer never fires early', async () => {
   const clock = systemClock();
   const earlyMs: number[] = [];
   for (let i = 0; i < 60; i++) {

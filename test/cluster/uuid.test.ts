@@ -1,11 +1,11 @@
-/** Identities nobody chose. */
+/** Random ids and seeds. */
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { isMemberId } from '../../src/base/member-id.js';
 import { sha256 } from '../../src/cluster/sha256.js';
 import { idOfProof, provableId, randomSeed, uuidV7 } from '../../src/cluster/uuid.js';
 
-test('a UUIDv7 carries its time, version and variant, and never comes twice', () => {
+test('a UUIDv7 is unique, with its time, version and variant', () => {
   const before = Date.now();
   const ids = Array.from({ length: 10_000 }, uuidV7);
   const after = Date.now();

@@ -1,7 +1,4 @@
-/**
- * Frames that are answered on the connection by which they came. Only Go peers ask for such answers, so this is a part
- * of the plug-in `isogossip/v1`.
- */
+/** Requests whose response uses the same connection. Only Go peers use them, so this file belongs to the plug-in `isogossip/v1`. */
 
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import { NOBODY } from '../../base/member-id.js';
@@ -31,8 +28,8 @@ export class GoExchanges implements Exchanges {
   }
 
   /**
-   * Sends a v1 packet and decodes the frame that answers it. A peer behind a carrier without v1 speaks only the native
-   * dialect, and is not asked. Rejects with a GossipError only.
+   * Sends a v1 request and decodes the response. Nothing is sent over a transport without v1, whose peers are all native. Rejects only with a
+   * GossipError.
    */
   async ask(to: string, packet: Packet, timeoutMs: number): Promise<Packet> {
     const { wire, transport } = this.link;
@@ -51,7 +48,7 @@ export class GoExchanges implements Exchanges {
     }
   }
 
-  /** Takes a frame whose sender waits on the connection. @returns the frame that answers it, if one does. */
+  /** Handles a frame whose sender waits on the connection. @returns the response frame, if any. */
   async receive(
     frame: Uint8Array,
     source: PacketSource & Pick<FrameSource, 'unanswered'>,

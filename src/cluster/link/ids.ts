@@ -1,12 +1,9 @@
-/**
- * Member ids, each made once. Maps find a string faster when it is the same object, and one string for all packets
- * saves memory.
- */
+/** Interns member ids. Maps find a string faster when it is the same object, and sharing it between packets saves memory. */
 import { type MemberId, memberIdFromBytes } from '../../base/member-id.js';
 
 /**
- * Makes a reader of ids that keeps the latest ones.
- * @param slots - how many it keeps, a power of two. Each takes 16 bytes and the string.
+ * Creates an id decoder that caches recent ids.
+ * @param slots - the cache size, a power of two. Each slot takes 16 bytes and the string.
  */
 export function idReader(slots: number): (bytes: Uint8Array, at?: number) => MemberId {
   const ids: MemberId[] = [];

@@ -1,10 +1,10 @@
-/** Warns before a key has sealed more packets than its cipher allows. */
+/** Warns before a key has encrypted more packets than its cipher allows. */
 import { errorMessage } from '../../base/errors.js';
 import type { Cluster } from '../cluster.js';
 
 /**
- * Warns when half of that limit is used up, and again when all of it is. A member knows only what it has sealed itself.
- * It assumes that each other member has sealed as much.
+ * Warns when half of that limit is used up, and again when all of it is. A member knows only its own count, and assumes that each other member has
+ * encrypted as many.
  */
 export function watchKey(cluster: Cluster): void {
   /**
@@ -19,7 +19,7 @@ export function watchKey(cluster: Cluster): void {
   let halvesTold = 0;
   let cancel = () => {};
   const check = () => {
-    // Leaves do not seal; their gateways do.
+    // Leaves do not encrypt; their gateways do.
     const sealers = [...core.members.all()].filter(({ state, via }) => state === 'alive' && !via).length;
     const sealed = (cipher.keyring.sealed ?? 0) * sealers;
     const halves = Math.min(2, Math.floor((2 * sealed) / sealsMax));

@@ -1,7 +1,4 @@
-/**
- * Carries out the effects that only full members have: answers on the same connection, new connections, and name
- * lookups.
- */
+/** Performs the effects that only full members have: responses on the same connection, new connections, and name lookups. */
 
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import { afterTurn } from '../../base/turns.js';
@@ -12,7 +9,7 @@ import { APPLICATION_LANE } from '../../protocol/stream/lanes.js';
 import type { Extension, Shell } from '../shell.js';
 import type { Link } from './link.js';
 
-/** Turns that are closer together end with those of the event loop. Source: guess, several turns. */
+/** Turns that are closer together than this end with the turn of the event loop. Source: guess, several turns. */
 const TURNS_APART_MS = 1;
 
 /** Performs these effects for one member. */
@@ -64,10 +61,10 @@ export function networkOf(shell: Shell): Extension {
       subscribers.call('stream-reset', { id: effect.id, direction: 'from', lane: effect.lane });
     } else if (effect.type === 'turn') {
       const nowMs = clock.now();
-      // After a pause it is enough to wait for the present code of the application: the event loop would take 0.1 ms more.
+      // After a pause it is enough to wait until the running application code returns: the event loop would take 0.1 ms more.
       const isAfterPause = nowMs - turnedMs >= TURNS_APART_MS;
       const isStream = 'needsNoTimer' in effect;
-      // A test's clock stands still, and its timers and ticks may never run.
+      // A test's clock is paused, and its timers and ticks may never run.
       const isTest = isStream && (nowMs === shell.core.nowMs || !clock.afterTurn || clock.hasMicrotaskTurns);
       if (isStream && isAfterPause && !isTest) void Promise.resolve().then(afterMicrotasks);
       else if (isAfterPause || isTest) void Promise.resolve().then(turnOver);

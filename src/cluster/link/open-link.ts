@@ -32,16 +32,16 @@ export interface LinkOwner {
 export class OpenLink {
   /** At a leaf: the connection of its latest attempt, while it lasts. */
   gateway: { readonly url: string; isAdmitted?: true } | undefined;
-  /** Sees each frame first. @returns whether it has taken it: the channels of a leaf have their own. */
+  /** Sees each frame first, because a leaf's channels have frames of their own. @returns whether it consumed the frame. */
   divert: ((frame: Uint8Array, source: FrameSource) => boolean) | undefined;
-  /** Frames that the carrier has not taken yet. A leaving member waits for them. */
+  /** Frames that the transport has not accepted yet. A leaving member waits for them. */
   #unsettled = 0;
   #onSettled = () => {};
 
   constructor(
     readonly wire: FrameMaker,
     readonly transport: Transport,
-    /** Set when the member has been made. What arrives before is dropped. */
+    /** Set once the member is created. Frames that arrive earlier are dropped. */
     public owner?: LinkOwner,
   ) {}
 
@@ -62,7 +62,7 @@ export class OpenLink {
 
   /**
    * Sends one packet to each address.
-   * @param done - called once for each address: without an error when the carrier has taken the frame.
+   * @param done - called once for each address, without an error if the transport accepted the frame.
    */
   send(
     to: readonly string[],
@@ -120,7 +120,7 @@ export class OpenLink {
     );
   }
 
-  /** Tells the owner, and then the caller, that a frame was not sent. */
+  /** Reports to the owner, and then to the caller, that a frame was not sent. */
   protected notSent(
     address: string,
     { reliable }: SendOptions,
@@ -150,7 +150,7 @@ export class OpenLink {
     return addressParts(address).find((part) => this.transport.carriage(part)) ?? address;
   }
 
-  /** Resolves when the carriers have taken or refused every frame. */
+  /** Resolves when the transport has accepted or rejected every frame. */
   flush(): Promise<void> {
     return new Promise((resolve) => {
       this.#onSettled = resolve;
@@ -158,7 +158,7 @@ export class OpenLink {
     });
   }
 
-  /** Takes an arriving frame. @returns the frame that answers it, if there is one. */
+  /** Handles a received frame. @returns the response frame, if any. */
   protected receive(frame: Uint8Array, source: FrameSource): undefined | Promise<Uint8Array | undefined> {
     this.owner?.count('framesReceived');
     let packet: Packet;
@@ -174,7 +174,7 @@ export class OpenLink {
     return this.deliver(packet, source);
   }
 
-  /** Hands a packet to the owner. An error in our own code is counted, and does not reach the carrier. */
+  /** Passes a packet to the owner. An error in our own code is counted, and does not reach the transport. */
   protected deliver(packet: Packet, source: PacketSource, refused?: () => void): Promise<undefined> | undefined {
     try {
       return this.owner?.input({ type: 'packet', packet, source });

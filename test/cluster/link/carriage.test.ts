@@ -1,6 +1,6 @@
 /**
- * Between the core and transports that do not all carry the same: v1 frames sealed or plain by the address they go to
- * and the way they came, none over a carrier of native frames alone, and lists of addresses.
+ * The link over transports with different wire formats. A v1 frame is encrypted, plain or rejected depending on its destination or source. Also
+ * covers lists of addresses.
  */
 import { expect, test } from 'vitest';
 import { NOBODY } from '../../../src/base/member-id.js';
@@ -29,7 +29,7 @@ function linked() {
   return { ...linkWith({ cipher: secretbox([new Uint8Array(32).fill(7)]) }, { v1: true, transport }), isPlain };
 }
 
-test('a v1 packet is sealed or not by where it goes, one packet to many too', async () => {
+test('v1 encryption depends on each destination', async () => {
   const { link, sent, isPlain } = linked();
   link.send(['socket:a', 'http:b', 'http:c', 'socket:d'], V1_PING, true);
   await link.flush();
@@ -37,7 +37,7 @@ test('a v1 packet is sealed or not by where it goes, one packet to many too', as
   expect(found).toEqual(['socket:a false', 'http:b true', 'http:c true', 'socket:d false']);
 });
 
-test('a native packet is sealed everywhere', async () => {
+test('a native packet is always encrypted', async () => {
   const { link, sent, isPlain } = linked();
   link.send(['socket:a', 'http:b', 'ws:c'], nack(1), true);
   await link.flush();
@@ -45,14 +45,14 @@ test('a native packet is sealed everywhere', async () => {
   expect(sent.map(({ frame }) => isPlain(frame))).toEqual([false, false, false]);
 });
 
-test('each frame goes to the first part of a list that can be dialled', async () => {
+test('sends to the first dialable address of a list', async () => {
   const { link, sent } = linked();
   link.send(['udp:x ws:y http:z', 'ws:only', 'udp:x'], nack(1), true);
   await link.flush();
   expect(sent.map(({ address }) => address)).toEqual(['ws:y', 'ws:only', 'udp:x']);
 });
 
-test('whoever is behind a carrier of native frames is not asked in v1', async () => {
+test('sends no v1 request over a native-only transport', async () => {
   const { exchanges } = linked();
   const native = { type: 'native-only', from: NOBODY };
   expect(await exchanges.ask('ws:a', V1_PING, 100)).toEqual(native);
@@ -60,7 +60,7 @@ test('whoever is behind a carrier of native frames is not asked in v1', async ()
   await expect(exchanges.ask('socket:b ws:a', V1_PING, 100)).rejects.toThrow('socket:b was asked');
 });
 
-test('a v1 frame is opened by the rule of the way it came, and refused where none may come', async () => {
+test('decrypts or rejects a v1 frame by its source', async () => {
   const { host, wire, packets, dropped } = linked();
   const plain = await wire.encode(V1_PING, true);
   const sealed = await wire.encode(V1_PING, false);

@@ -1,9 +1,9 @@
-/** Ids that are read again are the same, and never another member's. */
+/** The id cache never returns another member's id. */
 import { expect, test } from 'vitest';
 import { memberIdFromBytes } from '../../../src/base/member-id.js';
 import { idReader } from '../../../src/cluster/link/ids.js';
 
-test('each id is its own, however many share a slot', () => {
+test('ids that share a slot stay distinct', () => {
   const readId = idReader(4);
   // They differ in the last four bytes alone.
   const ids = Array.from({ length: 300 }, (_, i) =>

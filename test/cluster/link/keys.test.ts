@@ -1,4 +1,4 @@
-/** Sealed clusters: who has no key stays outside, and a key that has sealed too much is to be replaced. */
+/** Encrypted clusters: peers without the key are kept out, and an overused key causes a warning. */
 import { describe, expect, test } from 'vitest';
 import { aesGcm as aesGcmNode } from '../../../src/cipher/aes-gcm.node.js';
 import type { Cipher } from '../../../src/cipher/cipher.js';
@@ -21,7 +21,7 @@ describe.each(ciphers)('%s', (_, make) => {
     ['another key', () => make([key(9)])],
     ['another cipher', () => (make === secretbox ? aesGcmNode([key(1)]) : secretbox([key(1)]))],
     ['no cipher', () => undefined],
-  ])('with %s nobody gets in, and it is counted and told once', async (__, other) => {
+  ])('a peer with %s is rejected, counted and logged once', async (__, other) => {
     const logger = recorder();
     const [h, a] = await alone({ cipher: make([key(1)]), logger });
     const cipher = other();
@@ -34,7 +34,7 @@ describe.each(ciphers)('%s', (_, make) => {
     expect(b.members()).toHaveLength(1);
     expect(a.stats().framesNotOpened).toBeGreaterThan(1);
     expect(logger.lines.filter((line) => line.includes('framesNotOpened'))).toHaveLength(1);
-    // And the other way round: what the sealed one says is not understood.
+    // The reverse: the encrypted member's frames cannot be read either.
     const c = await h.member({ cipher: make([key(1)]) });
     await expect(h.within(c.join('m1'), 10_000)).rejects.toEqual(code('ERR_JOIN_FAILED'));
     const { framesNotOpened, packetsMalformed } = b.stats();
@@ -74,7 +74,7 @@ test('a keyring that throws is logged by the periodic check', async () => {
   expect(logger.lines.filter((line) => line.includes("could not read the cipher's keyring"))).toHaveLength(2);
 });
 
-test('a member warns when half of what its key may seal is used up, and when all is', async () => {
+test("warns at half and all of a key's usage limit", async () => {
   let sealed = 0;
   const keyring = {
     size: 1,
@@ -93,7 +93,7 @@ test('a member warns when half of what its key may seal is used up, and when all
     await h.clock.advance(600_000);
     return log.lines.filter((line) => line.includes("rotate the cluster's key")).length;
   };
-  // Two members, which have sealed as much each.
+  // Two members, which have each encrypted this many packets.
   const told = [];
   for (const now of [249, 250, 260, 400, 500, 900, 0, 249, 251]) told.push(await warnings(now));
   expect(told).toEqual([0, 1, 1, 1, 2, 2, 2, 2, 3]);
@@ -103,7 +103,7 @@ test('a member warns when half of what its key may seal is used up, and when all
   expect(member.stats()).toMatchObject({ keys: 1, packetsSealed: 251 });
 });
 
-test('leaves and the dead do not count for the use of a key', async () => {
+test('key usage excludes leaves and dead members', async () => {
   const clock = new VirtualClock();
   const lines = recorder();
   const rows = [{ state: 'alive' }, { state: 'alive', via: 'a gateway' }, { state: 'dead' }];
@@ -122,7 +122,7 @@ test('leaves and the dead do not count for the use of a key', async () => {
   expect(lines.lines).toHaveLength(1);
 });
 
-test('a cipher without a key, or a key that is no cipher, is an error at the start', async () => {
+test('a keyless cipher or a bare key fails the start', async () => {
   const transport = createMemoryNetwork().transport();
   const wrong = { code: 'ERR_KEY', message: expect.stringContaining('option cipher') };
   const empty = { ...secretbox([key(1)]), keyring: { size: 0, add() {}, use() {}, remove() {} } };

@@ -1,4 +1,4 @@
-/** The link between core and transport: order is kept whatever the cipher, a packet is encoded once, what fails is counted. */
+/** The link between core and transport: it keeps order with any cipher, encodes a packet once, and counts failures. */
 
 import { describe, expect, test, vi } from 'vitest';
 import { GossipError } from '../../../src/base/errors.js';
@@ -18,7 +18,7 @@ import { code, failing, settled } from '../../support/cluster-harness.js';
 import { recordOf } from '../../support/fake-context.js';
 import { linkWith, ME, nack, V1_PING } from '../../support/noted-link.js';
 
-/** Seals nothing, but answers when it is told to: at once, or by promises that settle in any order. */
+/** A cipher that encrypts nothing. It returns at once, or by promises that the test settles in any order. */
 class SlowCipher implements Cipher {
   readonly name = 'slow';
   readonly overheadBytes = 0;
@@ -26,7 +26,7 @@ class SlowCipher implements Cipher {
   seals = 0;
   readonly #waiting: (() => void)[] = [];
 
-  /** @param sync - whether the next call answers at once. */
+  /** @param sync - whether the next call is synchronous. */
   constructor(readonly sync: () => boolean = () => false) {}
 
   seal(plaintext: Uint8Array): Uint8Array | Promise<Uint8Array> {
@@ -107,7 +107,7 @@ describe('order', () => {
     expect(counted.get('framesReceived')).toBe(69);
   });
 
-  test('is kept behind a packet that could not be sealed', async () => {
+  test('is kept behind a packet that fails to encrypt', async () => {
     const cipher = new SlowCipher();
     const { link, sent, counted } = linkWith({ cipher });
     const outcomes: string[] = [];
@@ -141,7 +141,7 @@ describe('order', () => {
 });
 
 describe('sending', () => {
-  test('encodes, compresses and seals once however many it goes to', async () => {
+  test('encodes, compresses and encrypts once for all recipients', async () => {
     const cipher = new SlowCipher(() => true);
     const encode = vi.fn(msgpack().encode);
     const compress = vi.fn(snappy().compress);
@@ -156,7 +156,7 @@ describe('sending', () => {
     expect(counted.get('framesSent')).toBe(50);
   });
 
-  test('tells the transport what the core wants, and that a v1 peer takes one packet a connection', () => {
+  test('passes send options, with single connections for v1 peers', () => {
     const { link, sent } = linkWith({}, { v1: true });
     link.send(['a'], nack(1), false);
     link.send(['a'], nack(2), true);
@@ -169,7 +169,7 @@ describe('sending', () => {
     ]);
   });
 
-  test('that fails is told to the core and to who waits, with the code of the carrier', async () => {
+  test('reports a transport error to the core and the caller', async () => {
     const error = new GossipError('ERR_OVERLOADED', 'full');
     const fails: [Transport['send'], string][] = [
       [() => Promise.reject(error), 'ERR_OVERLOADED'],
@@ -187,7 +187,7 @@ describe('sending', () => {
     }
   });
 
-  test('a packet without an encoding is counted and told, and goes nowhere', () => {
+  test('counts and reports a packet that cannot be encoded', () => {
     const { link, sent, counted } = linkWith({ limits: { ...DEFAULT_LIMITS, decompressedBytesMax: 10 } });
     const told: unknown[] = [];
     link.send(['a'], { type: 'native-only', from: ME }, true, (failure) => told.push(failure?.code));
@@ -196,7 +196,7 @@ describe('sending', () => {
     expect(counted.get('packetsNotEncoded')).toBe(1);
   });
 
-  test('flush() waits for all that is being sealed or taken, and for what fails', async () => {
+  test('flush() waits for all pending frames, also failing ones', async () => {
     const cipher = new SlowCipher();
     const take: ((value: undefined) => void)[] = [];
     const send = (address: string) =>
@@ -219,8 +219,8 @@ describe('sending', () => {
   });
 });
 
-describe('opening', () => {
-  test('has a limit; what is beyond is dropped, counted and not answered', async () => {
+describe('decoding', () => {
+  test('drops and counts frames above the limit', async () => {
     const cipher = new SlowCipher();
     const { host, seqs, counted } = linkWith({ cipher });
     const frame = frameOf(nack(0));
@@ -235,7 +235,7 @@ describe('opening', () => {
     expect(seqs()).toHaveLength(4097);
   });
 
-  test('every way to fail has its own name, and none throws', async () => {
+  test('each failure has its own counter and never throws', async () => {
     const throwing = (what: string) => failing(what);
     const cipher = new SlowCipher(() => true);
     const plain = linkWith();
@@ -271,7 +271,7 @@ describe('opening', () => {
     expect(plain.packets).toEqual([]);
   });
 
-  test('a leaf takes open frames and no others, and what it makes every gateway reads', () => {
+  test('a leaf reads and writes only plain frames', () => {
     const { wire } = linkWith();
     const env = { codec: msgpack(), compressBytesMin: 256, limits: DEFAULT_LIMITS, packets: MEMBER_PACKETS };
     const leaf = openWire(env);
@@ -298,7 +298,7 @@ describe('opening', () => {
     }
   });
 
-  test('a packet that our own code fails on is counted, and the next one is taken', async () => {
+  test('counts an internal error and handles the next packet', async () => {
     const { host, link, packets, dropped } = linkWith();
     const owner = link.owner as LinkOwner;
     link.owner = { ...owner, input: failing('a bug') };
@@ -309,7 +309,7 @@ describe('opening', () => {
     expect(packets.map(({ packet }) => packet)).toEqual([nack(2)]);
   });
 
-  test('tells the core what the transport knows of the source, and what it counts', () => {
+  test("passes the transport's source and counters to the core", () => {
     const { host, packets, failures, counted, dropped } = linkWith();
     void host.receive(frameOf(nack(1)), { reliable: false, address: 'there' });
     void host.receive(frameOf(nack(2)), { reliable: true });
@@ -324,8 +324,8 @@ describe('opening', () => {
   });
 });
 
-describe('a sender that is to wait', () => {
-  test('is told so with the frame, where it is opened at once', async () => {
+describe('backpressure', () => {
+  test('reaches the sender with a synchronously decoded frame', async () => {
     const room: (() => void)[] = [];
     const { host, link, packets } = linkWith();
     const owner = link.owner as LinkOwner;
@@ -339,14 +339,14 @@ describe('a sender that is to wait', () => {
     let taken = 0;
     for (const seq of [1, 2]) void host.receive(frameOf(nack(seq)), { reliable: true })?.then(() => taken++);
     await settled();
-    // The second is opened although the first one's sender waits.
+    // The second frame is decoded although the sender of the first is waiting.
     expect([packets.length, taken]).toEqual([2, 0]);
     for (const go of room) go();
     await settled();
     expect(taken).toBe(2);
   });
 
-  test('does not wait for a cipher, nor where there is room', () => {
+  test('is not applied for a cipher, or with spare capacity', () => {
     const cipher = new SlowCipher(() => false);
     for (const { host } of [linkWith({ cipher }), linkWith()]) {
       expect(host.receive(frameOf(nack(1)), { reliable: true })).toBeUndefined();
@@ -354,10 +354,10 @@ describe('a sender that is to wait', () => {
   });
 });
 
-describe('the other dialect', () => {
+describe('v1 frames', () => {
   const head = (flags: number) => Uint8Array.of(flags & 0xff, flags >> 8, 1, 2, 3);
 
-  test('without its plug-in is refused, and who waits is told to speak natively', async () => {
+  test('without the plug-in get a native-only response', async () => {
     const { host, packets, counted, wire } = linkWith();
     expect(host.receive(head(200), { reliable: true })).toBeUndefined();
     const answer = await host.receive(head(200 | 0x4000), { reliable: true });
@@ -366,7 +366,7 @@ describe('the other dialect', () => {
     expect(counted.get('v1FramesRefused')).toBe(2);
   });
 
-  test('the answer is sealed as everything else, and a failing cipher leaves it out', async () => {
+  test('the response is encrypted, or omitted if encryption fails', async () => {
     const cipher = new SlowCipher(() => true);
     const { host, counted } = linkWith({ cipher });
     expect(await host.receive(head(200 | 0x4000), { reliable: true })).toBeInstanceOf(Uint8Array);
@@ -376,14 +376,14 @@ describe('the other dialect', () => {
     expect(counted.get('packetsNotEncoded')).toBe(1);
   });
 
-  test('a frame that wants an answer and cannot be opened gets none', async () => {
+  test('an undecodable request gets no response', async () => {
     const { host, counted, packets } = linkWith({}, { v1: true });
     expect(await host.receive(head(200 | 0x4000), { reliable: true })).toBeUndefined();
     expect(packets).toEqual([]);
     expect([...counted.keys()]).toEqual(['framesReceived', 'framesMalformed']);
   });
 
-  test('an exchange rejects with a code whatever happens to it', async () => {
+  test('a failed exchange always rejects with a code', async () => {
     const join = { type: 'join', seq: 1, from: ME } as unknown as Packet;
     const lost = linkWith({}, { v1: true, transport: { request: () => Promise.reject(new Error('reset')) } });
     await expect(lost.exchanges.ask('a', nack(1), 100)).rejects.toEqual(code('ERR_UNREACHABLE', 'reset'));
