@@ -14,13 +14,13 @@ const AHEAD_BYTES_MAX = 256 * 1024;
 export class CallWindow<Call> {
   /** The calls that were sent on this connection, with their number on it, counted from 1. */
   readonly sent = new Map<Call, { readonly place: number; readonly bytes: number }>();
-  /** The calls that wait for a connection or for room, with their sizes. */
+  /** The calls that wait for a connection or for capacity, with their sizes. */
   readonly waiting = new Map<Call, number>();
   /** How many calls were sent on this connection. */
   count = 0;
   waitingBytes = 0;
   #sentBytes = 0;
-  /** The calls up to this place have reached the gateway. The later ones in `sent` have so many bytes. */
+  /** The last place that has reached the gateway, and the total size of the later calls in `sent`. */
   #arrived = 0;
   #aheadBytes = 0;
 

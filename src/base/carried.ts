@@ -1,12 +1,12 @@
 /**
- * Values as every codec carries them: what a value is to whoever reads it, whatever the codec. Stores keep such values and voters' logs
- * hold them, so that they are the same where they are written and where they are told.
+ * Normalizes a value to what every codec would decode. Stores and voters' logs hold normalized values, so that a value is the same at the member that
+ * writes it and at those that receive it.
  */
 import { GossipError } from './errors.js';
 
-/** What becomes of a value on its way. */
+/** Options of {@link carried}. */
 export interface CarriedOptions {
-  /** Deepest nesting of lists and maps; also what ends a cycle. */
+  /** The deepest nesting of arrays and maps. It also stops cycles. */
   readonly depthMax: number;
   /** Called with the approximate encoded size and memory of each part before it is copied. May throw. */
   readonly measure?: (bytes: number, memory: number) => void;
@@ -27,9 +27,9 @@ const MEMORY = {
 const RECORD_KEYS_MAX = 16;
 
 /**
- * Copies a value as others will read it: nothing is shared with whoever gave it, keys of `undefined` and the sign of a zero are left
- * out, and an integer is a number where that is exact.
- * @throws GossipError `ERR_CODEC`: not every codec carries it (a function, a cycle, NaN).
+ * Returns a deep copy of a value as other members will decode it. Properties that are `undefined` are omitted, `-0` becomes `0`, and a bigint becomes
+ * a number where that is exact.
+ * @throws GossipError `ERR_CODEC` if not every codec can encode it (a function, a cycle, NaN).
  */
 export function carried(value: unknown, options: CarriedOptions): unknown {
   const { depthMax, measure = () => {} } = options;
@@ -49,7 +49,7 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
       case 'number':
         measure(9, one === (one | 0) ? MEMORY.slot : MEMORY.number);
         if (!Number.isFinite(one)) throw refuse(String(one));
-        // A zero without a sign, as those get it whom it is told.
+        // Turns -0 into 0, as receivers decode it.
         return one + 0;
       case 'bigint':
         measure(9, MEMORY.number);
@@ -69,7 +69,7 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
     }
     if (one instanceof Uint8Array) {
       measure(5 + one.length, MEMORY.bytes + one.length);
-      // Not `slice`, which of a Node `Buffer` is no copy.
+      // Not `slice`, which does not copy a Node `Buffer`.
       return new Uint8Array(one);
     }
     const name = Object.prototype.toString.call(one).slice(8, -1);
@@ -78,7 +78,7 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
       const at = new Date(Number(one));
       const year = at.getUTCFullYear();
       if (!(year >= 0 && year <= 9999)) throw refuse('an invalid Date, or one outside the years 0 to 9999');
-      // Of a codec that has more than a Date can tell.
+      // A codec may add precision below a millisecond.
       const { nanoseconds } = one as { nanoseconds?: unknown };
       if (typeof nanoseconds !== 'number' || nanoseconds === 0) return at;
       if (!(Number.isInteger(nanoseconds) && nanoseconds > 0 && nanoseconds < 1e6)) {
@@ -90,8 +90,7 @@ export function carried(value: unknown, options: CarriedOptions): unknown {
     if (!isList && name !== 'Object') throw refuse(`a ${name}`);
     if (levels === 0) throw refuse(`more than ${depthMax} levels of nesting`);
     measure(5, isList ? MEMORY.array : MEMORY.object);
-    // Not `map`, which leaves out what is not there, and so would not measure it.
-    // `slice` drops the spare capacity.
+    // Not `map`, which skips holes and so would not measure them. `slice` drops the spare capacity.
     if (isList) return Array.from(one, (item) => copy(item, levels - 1)).slice();
     const entries = Object.entries(one).filter(([, item]) => item !== undefined);
     // Records share their property names. A larger object is a dictionary, which has its own.
@@ -116,7 +115,7 @@ export function detached(text: string): string {
   return text.length < 13 ? text : [text[0], text.slice(1)].join('');
 }
 
-/** Whether a text stays what it is in UTF-8: half of a surrogate pair does not. */
+/** Whether a string survives UTF-8 encoding. An unpaired surrogate does not. */
 export function isWhole(text: string): boolean {
   return !/[\ud800-\udfff]/u.test(text);
 }

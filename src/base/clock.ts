@@ -20,13 +20,13 @@ export interface Clock {
   readonly hasMicrotaskTurns?: boolean;
 }
 
-/** The longest delay that platforms' timers take. Whoever is woken early sets another timer. */
+/** The longest delay that platform timers support. A caller that is woken early sets another timer. */
 export const DELAY_MS_MAX = 2_000_000_000;
 
 /**
- * A clock of `setTimeout` and `performance.now`, which do not change when somebody sets the wall clock.
+ * A clock based on `setTimeout` and `performance.now`, which are not affected by changes of the wall clock.
  * @param now - monotonic milliseconds, for a platform that has a better source.
- * @param epochMs - what the clock's `epochMs` is, likewise.
+ * @param epochMs - likewise, the source of the clock's `epochMs`.
  */
 export function plainClock(now = () => performance.now(), epochMs = () => Date.now() - now()): Clock {
   return {

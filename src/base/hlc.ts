@@ -25,7 +25,7 @@ export class Hlc {
     return ++this.last;
   }
 
-  /** Learns a time minted elsewhere. */
+  /** Advances the clock to a time from another member. */
   observe(time: HlcTime): void {
     if (time > this.last) this.last = time;
   }
@@ -38,7 +38,7 @@ export class Hlc {
 
   /** Wall time as an HLC time with counter 0; does not advance the clock. */
   physical(nowMs: number): HlcTime {
-    // Exact: to multiply by a power of two costs no digits.
+    // Exact, because multiplying by a power of two loses no precision.
     return BigInt(Math.max(0, Math.floor((this.epochMs + nowMs - EPOCH_MS) * 1000)) * COUNTS_PER_US);
   }
 

@@ -57,7 +57,7 @@ export function resolveLogger(
       const method = logger[level] as ((...line: unknown[]) => void) | undefined;
       quietly(() => method?.apply(logger, empty ? [line] : 'bindings' in logger ? [all, line] : [line, all]));
     };
-  /** What the application's logger makes of it, or the same logger with more in each line. */
+  /** Uses the child logger that the application's logger returns, or else adds the prefix and fields to each line. */
   const child = (own: Logger | Nothing | undefined, ...inLine: [string, Record<string, unknown>]) =>
     own ? resolveLogger(own, group, fields) : resolveLogger(logger, ...inLine);
   return {
@@ -81,7 +81,7 @@ export function resolveLogger(
   };
 }
 
-/** Calls a logger, which is the application's code: its failure, at once or later, must not become ours. */
+/** Calls the application's logger, and ignores its exceptions and rejections. */
 function quietly<T>(call: () => T): T | undefined {
   try {
     const result = call();

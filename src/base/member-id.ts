@@ -3,7 +3,7 @@ export type MemberId = string;
 
 const PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
-/** The id of nobody: all zeros, which the Go library uses as the target of a join. */
+/** The all-zero id, which the Go library uses as the target of a join. */
 export const NOBODY: MemberId = '00000000-0000-0000-0000-000000000000';
 
 /** Tells whether a string is a member id in canonical form. */
@@ -22,7 +22,7 @@ export function memberIdFromBytes(b: Uint8Array, at = 0): MemberId {
     if (i > 3 && i < 11 && i % 2 === 0) codes.push(45);
     codes.push(code(byte >> 4), code(byte & 15));
   }
-  // In one piece: what is put together from parts is kept as its parts.
+  // Built in one call, because a concatenated string would be stored as its parts.
   return String.fromCharCode(...codes);
 }
 

@@ -1,19 +1,19 @@
 /**
- * Values that an application gets and may not change, since others rely on them. Lists and maps are frozen, in depth. Bytes and dates cannot
- * be frozen: who asks for a value that has some gets a copy, and a new one after having changed it.
+ * Protects shared values from changes by the application. Arrays and maps are deeply frozen. Bytes and dates cannot be frozen, so the reader of a
+ * value that contains them gets a copy, and a fresh one after modifying it.
  */
 
-/** A copy, and each part of it that can be changed with what it is a copy of. */
+/** A copy, and each of its mutable parts paired with the original. */
 type Copy = readonly [value: unknown, parts: (readonly [copy: Changeable, original: Changeable])[]];
 type Changeable = Uint8Array | Date;
 
-/** What maps of codecs have for a prototype. */
+/** The prototypes of the maps that codecs decode. */
 const PLAIN = [Object.prototype, null];
 
 export class ReadOnly {
   readonly #copies = new WeakMap<object, Copy>();
 
-  /** A value that cannot be changed for anybody else: the same object each time, unless the application has changed bytes or dates in it. */
+  /** Returns a read-only view of a value. It is the same object each time, unless the application has modified bytes or dates in it. */
   of<T>(value: T): T {
     const known = this.#copies.get(value as object);
     if (known?.[1].every(isSame)) return known[0] as T;
@@ -29,12 +29,11 @@ function isSame([copy, original]: readonly [Changeable, Changeable]): boolean {
   return copy.length === original.length && copy.every((byte, at) => byte === original[at]);
 }
 
-/** Freezes what can be frozen as it is, and copies what has bytes or dates in it. Objects of an application's own codec stay as they are. */
+/** Freezes a value in place, and copies the parts that contain bytes or dates. Class instances from a custom codec are left as they are. */
 function frozen(value: unknown, parts: Copy[1]): unknown {
   if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value;
   if (value instanceof Uint8Array || value instanceof Date) {
-    // Not `slice`, which of a Node `Buffer` is no copy.
-    // A codec may have more to tell of a time.
+    // Not `slice`, which does not copy a Node `Buffer`. A codec may have added properties to a date.
     const copy = value instanceof Date ? Object.assign(new Date(value), value) : new Uint8Array(value);
     parts.push([copy, value]);
     return copy;

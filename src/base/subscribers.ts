@@ -1,10 +1,10 @@
-/** Who wants to hear what: handlers by name or message type, and iterators with a bounded memory. */
+/** Event delivery: handlers by name or message type, and async iterators with bounded memory. */
 
 type Handler = (value: never) => unknown;
 
 /** Handlers in the order they were added. A failure of one is reported and does not reach the others. */
 export class Subscribers {
-  /** Each call of `add` has an entry of its own, so that the same function may be added twice and removed once; lists never change. */
+  /** Each `add` creates its own entry, so a function can be added twice and removed once. The arrays are replaced, never modified. */
   readonly #entries = new Map<string | number, readonly { handler?: Handler | undefined }[]>();
 
   /** @param owner - gets the handler's index among those of its key. */
@@ -19,7 +19,7 @@ export class Subscribers {
     const entry: { handler?: Handler | undefined } = { handler };
     this.#entries.set(key, [...this.#of(key), entry]);
     return () => {
-      // Also for a call that is under way.
+      // Also removes it from a dispatch that is in progress.
       entry.handler = undefined;
       this.#entries.set(
         key,
@@ -97,7 +97,7 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
     return first?.item;
   }
 
-  /** No more will come; what is queued can still be read. */
+  /** Ends the queue. Queued items can still be read. */
   end(): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -112,7 +112,7 @@ export class AsyncQueue<T> implements AsyncIterableIterator<T> {
     });
   }
 
-  /** Gives those who wait what there is, in their order. */
+  /** Passes queued items to the waiting readers, in order. */
   #serve(): void {
     const items = this.#items;
     while (this.#waiting.length > 0 && (this.#ended || items.length > 0)) {

@@ -1,9 +1,9 @@
-/** How long the machine has run, sleep included: the one clock that tells a sleep from a wall clock that somebody set. */
+/** The machine's uptime, including sleep. It is the only clock that distinguishes a sleep from a change of the wall clock. */
 
 /**
  * Finds that clock. Source: CLOCK_BOOTTIME, clock_gettime(2), which Node and Bun read.
- * @returns reads it, in milliseconds, which some platforms round to seconds; `undefined` where there is none, as in browsers, or
- *   where the user would be asked first, as in Deno.
+ * @returns a function that reads it in milliseconds (some platforms round to seconds). `undefined` if there is none, as in browsers, or if reading it
+ * would prompt the user, as in Deno.
  */
 export function uptimeClock(): (() => number) | undefined {
   interface Platform {

@@ -1,4 +1,4 @@
-/** The loop that runs pure machines, with a machine that answers each input with the effects written in it. */
+/** The state machine driver, with a machine that returns the effects listed in each input. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import { Driver, End, TurnDriver, whenAborted } from '../../src/base/drive.js';
@@ -47,7 +47,7 @@ function machine<D extends typeof Driver | typeof TurnDriver>(Kind: D, options: 
 const say = (...types: string[]): Input => ({ type: 'say', effects: types.map((type) => ({ type })) });
 const fail = failing('broken');
 
-test('an effect that fails is reported by its name, and those behind it are carried out', () => {
+test('reports a failed effect and performs the rest', () => {
   const { driver, done, failed } = machine(Driver);
   const effects = [{ type: 'a', run: fail }, { type: 'b' }, { type: 'c', run: fail }, { type: 'd' }];
   driver.tell({ type: 'all', effects });
@@ -56,7 +56,7 @@ test('an effect that fails is reported by its name, and those behind it are carr
   expect(failed).toEqual(['a: broken', 'c: broken']);
 });
 
-test('what comes while effects are carried out is heard at once, and its effects are the last', () => {
+test('handles a nested input at once, and queues its effects', () => {
   const { driver, heard, done } = machine(Driver);
   const run = () => {
     driver.ask(say('c'));
@@ -66,7 +66,7 @@ test('what comes while effects are carried out is heard at once, and its effects
   expect(done).toEqual(['a', 'b', 'c']);
 });
 
-test('whoever asks gets what the machine throws; what is told is reported', () => {
+test("ask throws the machine's error, and tell reports it", () => {
   const { driver, done, failed } = machine(Driver);
   expect(() => driver.ask({ type: 'bad' })).toThrow('no');
   expect(failed).toEqual([]);
@@ -79,8 +79,8 @@ test('whoever asks gets what the machine throws; what is told is reported', () =
   expect(done).toEqual(['a', 'b']);
 });
 
-describe('a machine that takes its turns', () => {
-  test('hears nothing while an effect takes its time, and of what waits there is a limit', async () => {
+describe('a machine with asynchronous effects', () => {
+  test('queues a limited number of inputs during an effect', async () => {
     const { driver, heard, done } = machine(TurnDriver);
     let saved = () => {};
     const run = () => {
@@ -103,7 +103,7 @@ describe('a machine that takes its turns', () => {
     expect((driver as TurnDriver<Input, Effect>).waiting).toBe(0);
   });
 
-  test('is told of failures, at once or later, and goes on', async () => {
+  test('reports synchronous and asynchronous failures, and continues', async () => {
     const { driver, done, failed } = machine(TurnDriver);
     const effects = [{ type: 'a', run: async () => fail() }, { type: 'b', run: fail }, { type: 'c' }];
     driver.tell({ type: 'all', effects });
@@ -114,7 +114,7 @@ describe('a machine that takes its turns', () => {
     expect(failed).toEqual(['a: broken', 'b: broken', 'bad: no']);
   });
 
-  test('finishes first when what it calls hands it another input', () => {
+  test('finishes an input before handling a nested one', () => {
     const log: string[] = [];
     const { driver, heard, done } = machine(TurnDriver, {
       within(type) {
@@ -131,8 +131,8 @@ describe('a machine that takes its turns', () => {
   });
 });
 
-test('a machine is woken when it wants, however far off that is, and by one timer', async () => {
-  /** Beyond what platforms' timers take: they would fire at once. */
+test('one timer wakes a machine, however long the delay', async () => {
+  /** Longer than platform timers support: they would fire at once. */
   const farMs = 2 ** 32;
   let atMs = 50;
   const { driver, clock, heard } = machine(Driver, { wakeAtMs: () => atMs });
@@ -171,19 +171,16 @@ test.each([Driver, TurnDriver])(
   },
 );
 
-test.each([Driver, TurnDriver])(
-  '%o: once stopped it takes nothing, and still carries out what was taken',
-  async (Kind) => {
-    const { driver, clock, heard, done } = machine(Kind, { wakeAtMs: () => 100 });
-    const run = () => driver.stop();
-    driver.tell({ type: 'all', effects: [{ type: 'a', run }, { type: 'b' }] });
-    expect(driver.tell(say('c'))).toBe(false);
-    await clock.advance(1000);
-    expect([heard, done.slice(0, 2), clock.pending]).toEqual([['all'], ['a', 'b'], 0]);
-  },
-);
+test.each([Driver, TurnDriver])('%o: once stopped, it rejects inputs but finishes accepted ones', async (Kind) => {
+  const { driver, clock, heard, done } = machine(Kind, { wakeAtMs: () => 100 });
+  const run = () => driver.stop();
+  driver.tell({ type: 'all', effects: [{ type: 'a', run }, { type: 'b' }] });
+  expect(driver.tell(say('c'))).toBe(false);
+  await clock.advance(1000);
+  expect([heard, done.slice(0, 2), clock.pending]).toEqual([['all'], ['a', 'b'], 0]);
+});
 
-test('an end comes once, and a call from within gets the promise of the first', async () => {
+test('a shutdown runs once, even when called from within', async () => {
   const end = new End();
   let runs = 0;
   let within: Promise<void> | undefined;
@@ -202,7 +199,7 @@ test('an end comes once, and a call from within gets the promise of the first', 
   await expect(broken.begin(async () => fail())).rejects.toThrow('broken');
 });
 
-test('however much ends with a signal, the signal has one listener', async () => {
+test('all abort callbacks of a signal share one listener', async () => {
   const controller = new AbortController();
   const { signal } = controller;
   const ended: number[] = [];
@@ -214,7 +211,7 @@ test('however much ends with a signal, the signal has one listener', async () =>
   stops.forEach((stop, i) => void (i % 2 && stop()));
   controller.abort();
   expect(ended).toEqual([0, 2, 4, 6, 8, 10, 12, 14, 16, 18]);
-  // Afterwards it is soon, never within the call.
+  // After the abort, the callback runs soon, but never synchronously.
   whenAborted(signal, () => void ended.push(20));
   whenAborted(signal, () => void ended.push(21))();
   expect(ended).toHaveLength(10);

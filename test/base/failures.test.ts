@@ -1,4 +1,4 @@
-/** What fails behind a call of the application, and what is left when a member is closed: nothing is lost in silence. */
+/** Background failures, and calls that are pending when a member closes, are always reported. */
 import { describe, expect, test } from 'vitest';
 import { Failures } from '../../src/base/failures.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
@@ -139,7 +139,7 @@ test('logs two channel handlers that fail in the same function', async () => {
 });
 
 describe('a member', () => {
-  test('does what is behind something that fails, and counts and logs that by its name', async () => {
+  test('counts and logs a failed effect, and continues', async () => {
     const logger = recorder();
     const [h, a, b] = await pair({ logger }, {});
     a.shell.extend({ perform: failing('a carrier of our own') });
@@ -159,7 +159,7 @@ describe('a member', () => {
     expect(heard).toEqual(['still here']);
   });
 
-  test('whose state machine fails at a wish tells whoever has it', async () => {
+  test('passes a state machine error to the caller', async () => {
     const [, a, b] = await pair();
     const { core } = a.shell;
     core.requests.send = failing('a fault of ours');
@@ -169,12 +169,12 @@ describe('a member', () => {
     expect(a.shell.core.counted('effectsFailed')).toBe(1);
   });
 
-  test('counts and logs a message that could not be sent, though nobody waits for it', async () => {
+  test('counts and logs a failed send that nobody awaits', async () => {
     const logger = recorder();
     const [h, a, b] = await pair({ logger }, {});
     await b.leave();
     await h.clock.advance(100);
-    // The harness fails a test that leaves a rejection to nobody.
+    // The harness fails a test that leaves a rejection unhandled.
     a.send(b.id, note, 'too late');
     a.send(b.id, note, (() => {}) as never);
     await settled();
@@ -187,7 +187,7 @@ describe('a member', () => {
     expect(logger.lines.at(-1)).toBe('info: isogossip: a message was not sent');
   });
 
-  test('that is closed while its carriers are behind tells those who wait to broadcast more', async () => {
+  test('rejects waiting broadcasts when it closes under backpressure', async () => {
     const [h, a] = await pair({ limits: { broadcastQueueBytesMax: 10_000 } }, {});
     a.shell.link.transport.send = () => new Promise(() => {});
     a.broadcast(note, 'x'.repeat(5000));
@@ -215,7 +215,7 @@ describe('the signal of a member that is closed', () => {
     expect(fired).toBe(1);
   });
 
-  test('lets its listeners say the last word of a member that leaves, and none of one that is closed', async () => {
+  test('lets listeners send during leave(), but not during close()', async () => {
     for (const end of ['leave', 'close'] as const) {
       const [h, a, b] = await pair();
       const heard: string[] = [];
@@ -236,7 +236,7 @@ describe('the signal of a member that is closed', () => {
     }
   });
 
-  test('may end the member again, as may whoever hears that it leaves', async () => {
+  test('may end the member again, as may a leave listener', async () => {
     const [h, a, b] = await pair();
     const work = defineRequest<null, string>(130);
     a.handle(work, async () => {
@@ -258,7 +258,7 @@ describe('the signal of a member that is closed', () => {
   });
 });
 
-test('a leaf without a gateway keeps 256 calls, and says so of those above', async () => {
+test('a leaf without a gateway queues 256 calls, and rejects more', async () => {
   const h = new Harness();
   const leaf = await h.leaf(new Map([['wss://a/', undefined as never]]));
   const outcomes = Array.from({ length: 260 }, (_, i) =>
@@ -271,12 +271,12 @@ test('a leaf without a gateway keeps 256 calls, and says so of those above', asy
   leaf.broadcast(note, 'x');
   expect(await Promise.all(outcomes.slice(256))).toEqual(Array(4).fill('ERR_OVERLOADED'));
   expect(leaf.stats()).toMatchObject({ waiting: 256, waitingOverLimit: 5 });
-  // What had nowhere to go ends with the leaf.
+  // The queued calls end when the leaf closes.
   await leaf.close();
   expect(new Set(await Promise.all(outcomes.slice(0, 256)))).toEqual(new Set(['ERR_CLOSED']));
 });
 
-test('a page’s broadcast that its gateway refuses is counted and logged, though nobody awaits it', async () => {
+test('counts and logs a refused leaf broadcast that nobody awaits', async () => {
   const harness = new Harness();
   const [member] = (await harness.members(1)) as [Cluster];
   const logger = recorder();

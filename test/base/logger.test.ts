@@ -1,4 +1,4 @@
-/** Loggers: silence by default, whatever an application has fits, and none can do harm. */
+/** Loggers: silent by default, compatible with common libraries, and harmless when they fail. */
 import { describe, expect, test, vi } from 'vitest';
 import { resolveLogger } from '../../src/base/logger.js';
 import { createCluster, defineMessage, type Logger } from '../../src/index.js';
@@ -38,7 +38,7 @@ test('without a logger nothing is written, not even by the platform', async () =
   }
 });
 
-test('every level arrives with its message, its fields when there are any, and the logger as `this`', () => {
+test('each level gets its message, fields and `this`', () => {
   const { calls, logger } = methods(LEVELS);
   const log = resolveLogger(logger);
   for (const level of LEVELS) log[level](`at ${level}`);
@@ -57,7 +57,7 @@ test('trace may be missing: then it is silent', () => {
   expect(calls).toEqual([]);
 });
 
-test('a logger without with and withGroup, such as console, gets names and fields in the line', () => {
+test('without with and withGroup, each line gets names and fields', () => {
   const { calls, logger } = methods(LEVELS);
   const log = resolveLogger(logger).withGroup('iso').with({ id: 1 }).withGroup('tcp').with({ port: 2 });
   log.warn('closed', { port: 3, why: 'idle' });
@@ -68,7 +68,7 @@ test('a logger without with and withGroup, such as console, gets names and field
   ]);
 });
 
-test('a logger with them is asked, and what it returns is used', () => {
+test('uses the child loggers that with and withGroup return', () => {
   const lines: unknown[][] = [];
   const structured = (group: string, fields: object): Logger => ({
     debug: (...line) => lines.push([group, fields, ...line]),
@@ -102,14 +102,14 @@ test('pino, which has bindings, gets the fields first', () => {
 });
 
 describe('in a cluster', () => {
-  test('what starts is told', async () => {
+  test('logs the start', async () => {
     const logger = recorder();
     const [, a] = await alone({ logger });
     expect(logger.lines[0]).toBe('info: isogossip: member started');
     expect(logger.fields[0]).toEqual({ id: a.id, address: 'm0' });
   });
 
-  test('a logger that throws harms nobody', async () => {
+  test('a throwing logger is harmless', async () => {
     const h = new Harness();
     let calls = 0;
     const throwing = () => {

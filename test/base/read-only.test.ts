@@ -1,4 +1,4 @@
-/** What an application gets of others it cannot change for anybody: not in depth, and not by bytes or dates, which nobody can freeze. */
+/** An application cannot modify shared values, not even nested ones, or bytes and dates, which cannot be frozen. */
 import { describe, expect, test } from 'vitest';
 import { ReadOnly } from '../../src/base/read-only.js';
 import { createStore } from '../../src/modules/store/store.js';
@@ -22,7 +22,7 @@ function slip(value: Told): void {
 }
 
 describe('metadata', () => {
-  test('of another member cannot be changed: neither what we tell a newcomer nor what we read again', async () => {
+  test('of another member cannot be modified locally or for newcomers', async () => {
     const [harness, a, b] = await pair({ metadata: told() }, {});
     for (const own of [b, a]) slip(own.member(a.id)?.metadata as unknown as Told);
     slip(a.self.metadata as unknown as Told);
@@ -50,7 +50,7 @@ describe('metadata', () => {
     expect(a.self.metadata).toEqual({ ...told(), more: told() });
   });
 
-  test('is the same object until it changes, also with bytes and dates in it', async () => {
+  test('keeps its identity until it changes, even with bytes and dates', async () => {
     const [a, b] = await new Harness().pair({ metadata: told() }, {});
     const seen = b.member(a.id);
     expect(b.member(a.id)).toBe(seen);
@@ -59,7 +59,7 @@ describe('metadata', () => {
 });
 
 describe('values of a store', () => {
-  test('cannot be changed but by writing, wherever they come from', async () => {
+  test('from any source change only by writing', async () => {
     const [harness, a, b] = await pair();
     const [here, there] = [
       await createStore(a, { clock: harness.clock }),
@@ -92,7 +92,7 @@ describe('values of a store', () => {
     }
   });
 
-  test('are the same object until they are written, as a framework that compares needs it', async () => {
+  test('keep their identity until they are written', async () => {
     const harness = new Harness();
     const store = await createStore(await harness.member(), { clock: harness.clock });
     store.set('k', told());
@@ -103,7 +103,7 @@ describe('values of a store', () => {
   });
 });
 
-test('what a codec of an application’s own makes is given as it is, in a frozen map', () => {
+test('objects of a custom codec pass unchanged in a frozen map', () => {
   class Money {
     constructor(public cents: number) {}
   }

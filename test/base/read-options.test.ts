@@ -1,4 +1,4 @@
-/** What an application passes, as people type and paste it: the same as clean input, or an error that names option, value and way out. */
+/** Options as people type and paste them. They work like clean input, or give an error that names the option, the value and the fix. */
 import { describe, expect, test } from 'vitest';
 import { checkPath, type Kinds, readAddresses, readOptions } from '../../src/base/read-options.js';
 
@@ -26,7 +26,7 @@ const KINDS: Kinds<Options> = {
 
 const read = (options: unknown, group?: string) => readOptions(options as Options, KINDS, group);
 
-test('what is given is read; undefined and null count as not given, whatever the name', () => {
+test('reads given options, and ignores undefined and null', () => {
   const { signal } = new AbortController();
   const listen = () => {};
   const all = {
@@ -50,13 +50,13 @@ test('what is given is read; undefined and null count as not given, whatever the
   expect(read(new Settings())).toEqual({ tag: 'web' });
 });
 
-test('an address loses the white space and the byte-order mark around it; a URL is its text', () => {
+test('trims an address, and converts a URL to text', () => {
   for (const typed of [' a:1', 'a:1\r\n', '\uFEFFa:1', 'a:1\u00A0'])
     expect(read({ advertise: typed })).toEqual({ advertise: 'a:1' });
   expect(read({ advertise: new URL('wss://a/b') })).toEqual({ advertise: 'wss://a/b' });
 });
 
-describe('a mistake names the option, the value and the way out', () => {
+describe('an error names the option, the value and the fix', () => {
   test.each([
     [{ timeout: 5 }, 'option timeout is unknown; did you mean timeoutMs? Valid names: tag, tags, reliable, timeoutMs'],
     [{ token: 'x' }, 'option token is unknown; did you mean bearerToken?'],
@@ -78,7 +78,7 @@ describe('a mistake names the option, the value and the way out', () => {
     expect(() => read(options)).toThrow(expect.objectContaining(error));
   });
 
-  test('a group stands before the name', () => {
+  test('the group prefixes the name', () => {
     expect(() => read({ timeoutMs: '1' }, 'limits.')).toThrow('option limits.timeoutMs is the string "1"');
     expect(() => read(1, 'limits.')).toThrow('option limits is 1; it must be an object');
   });
@@ -103,7 +103,7 @@ test.each([
   ['http://a/gossip, b:2', ['http://a/gossip', 'b:2']],
   ['http://a/gossip,b:2', ['http://a/gossip', 'b:2']],
   ['https://a/b,c/d,e', ['https://a/b,c/d,e']],
-  // Members that are on several carriers call this their address.
+  // A member with several transports has an address of this form.
   ['10.0.0.1:8000 https://a/gossip wss://a/gossip', ['10.0.0.1:8000 https://a/gossip wss://a/gossip']],
   ['10.0.0.1:8000 wss://a/,10.0.0.2:8000 wss://b/', ['10.0.0.1:8000 wss://a/', '10.0.0.2:8000 wss://b/']],
   [new URL('wss://a/b'), ['wss://a/b']],
@@ -111,7 +111,7 @@ test.each([
   expect(readAddresses(given)).toEqual(wanted);
 });
 
-test('a path as only a shell reads it is refused, and others are not', () => {
+test('rejects only paths that need shell expansion', () => {
   for (const path of ['~/a', '~ada/a', '$HOME/a', `\${HOME}/a`, '%APPDATA%\\a', 'file:///a'])
     expect(() => checkPath('option path', path), path).toThrow(`pass the full path, or ./${path}`);
   for (const path of ['a', '/a/~/b', './~/a', '~a', '$a', 'C:\\a', 'a file: b/c']) checkPath('option path', path);

@@ -1,10 +1,10 @@
-/** Handlers and queues by themselves. What a cluster makes of them is tried in cluster*.test.ts. */
+/** Handlers and queues in isolation. test/cluster covers their use in a cluster. */
 import { describe, expect, test } from 'vitest';
 import { AsyncQueue, Subscribers } from '../../src/base/subscribers.js';
 import { settled } from '../support/cluster-harness.js';
 
 describe('subscribers', () => {
-  test('a failure is told with its key, and reaches nobody else', async () => {
+  test('reports a failure with its key, and calls the others', async () => {
     const failed: unknown[] = [];
     const subscribers = new Subscribers({ failed: (error, key) => failed.push([key, error]) });
     const heard: unknown[] = [];
@@ -25,7 +25,7 @@ describe('subscribers', () => {
     ]);
   });
 
-  test('one that is added while the others are called hears the next', () => {
+  test('a handler added during a dispatch gets the next one', () => {
     const subscribers = new Subscribers({ failed() {} });
     const heard: unknown[] = [];
     const stop = subscribers.add('a', () => {
@@ -50,7 +50,7 @@ describe('a queue', () => {
     return { items, ended, dropped: () => dropped };
   }
 
-  test('gives to those that wait first, in their order, then keeps up to its limit', async () => {
+  test('serves waiting readers in order, then queues up to its limit', async () => {
     const { items, dropped } = queue(2);
     const waiting = [items.next(), items.next()];
     for (const n of [1, 2, 3, 4, 5]) items.push(n);
@@ -59,7 +59,7 @@ describe('a queue', () => {
     expect([await items.next(), await items.next()].map(({ value }) => value)).toEqual([4, 5]);
   });
 
-  test('ends once: those that wait are told, what is there can be read, nothing more is taken', async () => {
+  test('ending releases readers, keeps queued items, and ignores new ones', async () => {
     const { items, ended } = queue(5);
     items.push(1);
     items.end();
@@ -71,7 +71,7 @@ describe('a queue', () => {
     expect(all).toEqual([1]);
   });
 
-  test('leaving a loop early lets go of it', async () => {
+  test('leaving a loop early releases it', async () => {
     const { items, ended } = queue(5);
     items.push(1);
     items.push(2);

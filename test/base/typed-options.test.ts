@@ -1,4 +1,4 @@
-/** Options of members' calls, stores, locks, elections, groups and gateways as people type them: each mistake names the option and the way out. */
+/** Options of members' calls, stores, locks, elections, groups and gateways as people type them. Each error names the option and the fix. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { readArgs } from '../../src/cli/args.js';
 import { json } from '../../src/codec/json.js';
@@ -35,7 +35,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-/** Whatever it is given: as JavaScript passes it, where no compiler looks. */
+/** Bypasses the type check, as a JavaScript caller does. */
 const any = (value: unknown) => value as never;
 const startWith = (rememberPeers: string) =>
   createCluster({ transport: createMemoryNetwork().transport(), rememberPeers });
@@ -44,7 +44,7 @@ const notASignal = 'option signal is an object (AbortController); it must be an 
 const note = defineMessage(129);
 const question = defineRequest(130);
 
-describe('a mistake names the option and the way out', () => {
+describe('an error names the option and the fix', () => {
   const cases: [message: string, call: () => unknown][] = [
     [
       'option tags is unknown; did you mean tag? Valid names: tag, reliable',
@@ -74,7 +74,7 @@ describe('a mistake names the option and the way out', () => {
     ['option prefx is unknown; did you mean prefix?', () => store.watch(any({ prefx: 'a' }), () => {})],
     ['option prefix is undefined; it must be a string', () => store.watch(any({}), () => {})],
     ['option schema is an object (Object); it must be a Standard Schema', () => defineMessage(129, any({ a: 1 }))],
-    // Without the error questions would not be checked.
+    // Without this error, requests would go unvalidated.
     ['pass { request: schema }', () => defineRequest(130, any({ def: {}, '~standard': {} }))],
     ['pass { request: schema }', () => defineRequest(130, any(Object.assign(() => {}, { '~standard': {} })))],
     ['option reqest is unknown; did you mean request?', () => defineRequest(130, any({ reqest: {} }))],
@@ -139,7 +139,7 @@ describe('a mistake names the option and the way out', () => {
   });
 });
 
-test('origins are as browsers write them, whatever way they were typed', () => {
+test('normalizes origins to the form that browsers send', () => {
   const allowed = (origins: string[], origin: string) => allowsOrigin(readOrigins(origins), origin, 'gateway');
   for (const typed of ['https://a.test/', 'https://A.Test', ' https://a.test ', 'https://a.test:443', '*'])
     expect(allowed([typed], 'https://a.test'), typed).toBe(true);
