@@ -1,13 +1,13 @@
 /**
- * A JSON reader that keeps what `JSON.parse` loses: integers beyond 2^53, and the difference between a key given once and
- * twice. Depth is limited on the way, so that no input can exhaust the stack.
+ * A JSON parser that keeps integers beyond 2^53 exact and detects duplicate keys, which `JSON.parse` cannot. It limits the depth while parsing, so
+ * that no input can exhaust the stack.
  */
 import { type Budget, COST, isDigit, makeSparse, mix } from './budget.js';
 import { exactInteger, malformed, tooDeep } from './value.js';
 
 const NUMBER = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
 const INTEGER = /^-?[0-9]+$/;
-/** Digits of an integer that a number surely holds. */
+/** An integer with up to this many digits always fits a number exactly. */
 const SAFE_DIGITS = 15;
 /** Digits of the largest 64-bit integer; beyond it a Go peer can only mean a float. */
 const INTEGER_DIGITS_MAX = 20;
@@ -105,7 +105,7 @@ class Parser {
     do list.push(this.value(depth + 1));
     while (this.#take(','));
     this.#expect(']');
-    // An array that has grown has room for at least 17 items. Its copy has none to spare.
+    // An array that has grown has capacity for at least 17 items. Its copy has none to spare.
     return list.slice();
   }
 

@@ -1,6 +1,6 @@
 /**
- * The msgpack codec for all values. `msgpack.ts` puts a fast path for common values before it. The library does the
- * encoding; around it stands what makes 64-bit integers exact and hostile bytes harmless.
+ * The msgpack codec for all values. `msgpack.ts` adds a fast path for common ones. The library does the encoding, and this wrapper keeps 64-bit
+ * integers exact and guards against hostile input.
  */
 import { Encoder, ExtData } from '@msgpack/msgpack';
 import { attempt } from '../base/errors.js';
@@ -28,7 +28,7 @@ export function encodeString(this: EncoderParts, text: string): void {
 export function uncheckedMsgpack(limits: CodecLimits): Codec {
   const name = 'msgpack';
   const { depthMax } = limits;
-  /** Small results share memory of this size: one of its own for each takes ten times as long as to encode it. Source: Node's Buffer.poolSize. */
+  /** Small results share a buffer of this size, because allocating one for each takes ten times as long as encoding. Source: Node's Buffer.poolSize. */
   const POOL_BYTES = 8192;
   const createEncoder = (): Encoder => {
     const fresh = new Encoder({ useBigInt64: true, maxDepth: depthMax + 1 });

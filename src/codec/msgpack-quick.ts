@@ -15,15 +15,15 @@ import { KEPT_BYTES_MAX, kindOf } from './value.js';
 const BYTES = 0xc4;
 
 /**
- * Makes the encoder.
+ * Creates the encoder.
  *
- * Why it is quick: the library asks for each object whether it is to be encoded otherwise, and there each is checked. So nothing is copied before. The library
- * then knows no bigints: what has one is for the base codec.
+ * It is fast because values are validated in the library's extension hook, which is called for each object, so nothing is copied first. The library
+ * runs without bigint support here, so a value with a bigint goes to the base codec.
  */
 export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Array | undefined {
-  /** Small results share memory of this size. Source: as of the base codec. */
+  /** Small results share a buffer of this size. Source: the same as in the base codec. */
   const POOL_BYTES = 8192;
-  // One level less than is allowed: an empty list at the last one would not be counted.
+  // One level below the limit, because the library would not count an empty array at the last level.
   const createEncoder = () => {
     const encoder = new Encoder({
       ignoreUndefined: true,
@@ -34,7 +34,7 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
     return encoder;
   };
   let encoder = createEncoder();
-  /** To leave the library by an error takes as long as to encode a message. So after an unusual value these many go straight to the base codec: who sends one sends more. */
+  /** A throw costs as much as encoding a message, and unusual values come in runs. So this many after one go straight to the base codec. */
   const SKIPPED = 31;
   let skip = 0;
   let pool = new Uint8Array(0);
@@ -66,11 +66,11 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
     let bytes: Uint8Array;
     try {
       bytes = encoder.encodeSharedRef(value);
-      // The library counts the keys of a map and reads their values again afterwards: a getter may answer `undefined` only once.
+      // The library counts the keys of a map and then reads their values again, and a getter may return `undefined` only once.
       scan(bytes, depthMax);
     } catch {
       skip = SKIPPED;
-      // Its buffer may have grown by what came before the unusual value.
+      // Its buffer may have grown before the unusual value was reached.
       encoder = createEncoder();
       return undefined;
     }
@@ -85,8 +85,8 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
 const UTF8 = new TextEncoder();
 
 /**
- * In place of the library's own method, which goes over each text twice, as it counts the bytes before it writes them: with it a usual message takes a sixth longer.
- * Here a text is taken to be ASCII; one that is not is left to the library.
+ * Replaces the library's method, which passes over each string twice, to count and then to write, and makes a typical message take a sixth longer.
+ * This one assumes ASCII, and falls back to the library for other strings.
  */
 function encodeString(this: EncoderParts, text: string): void {
   // As a key it would be lost at the receiver.
@@ -111,13 +111,13 @@ function encodeString(this: EncoderParts, text: string): void {
   encodeAnyString.call(this, text);
 }
 
-/** Thrown where the base codec is to take over; made once, as an error that knows its place takes microseconds to make. */
+/** Thrown to fall back to the base codec. Created once, because capturing a stack trace takes microseconds. */
 const UNUSUAL = new Error('unusual');
 
-/** The library asks it for every value that is no text, number, boolean or nil. */
+/** The library calls this for every value that is not a string, number, boolean or nil. */
 const CHECKED: Pick<ExtensionCodecType<undefined>, 'tryToEncode'> = {
   tryToEncode(value) {
-    // These two are nearly all, and to find it out by `kindOf` takes 4 % of a message's time.
+    // A fast path for nearly all values: `kindOf` would take 4 % of a message's time.
     if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) return null;
     switch (kindOf(value)) {
       case 'date':

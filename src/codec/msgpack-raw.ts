@@ -56,7 +56,7 @@ export function msgpackRaw(options: CodecOptions = {}): Codec {
 
 const FROM_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The text that raw bytes are, if they are UTF-8. */
+/** Decodes raw bytes as a string, if they are valid UTF-8. */
 function textOf(bytes: Uint8Array): string | undefined {
   try {
     return FROM_UTF8.decode(bytes);
@@ -84,7 +84,7 @@ export function timeOfRaw(value: unknown): Date | undefined {
   return Number.isNaN(time.getTime()) ? undefined : time;
 }
 
-/** Bytes a writer starts with. Source: guess; most packets fit. */
+/** The initial buffer size of a writer. Source: guess; most packets fit. */
 const START_BYTES = 256;
 
 class Writer {
@@ -224,7 +224,7 @@ class Writer {
     this.#bytes.set(bytes, at);
   }
 
-  /** Makes room; returns where it begins. What was fetched from `#bytes` or `#view` before is stale. */
+  /** Reserves bytes and returns their offset. It may replace `#bytes` and `#view`, so earlier references to them are stale. */
   #reserve(size: number): number {
     const at = this.#length;
     this.#length += size;

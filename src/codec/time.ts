@@ -1,10 +1,10 @@
 /**
- * Times as msgpack has them, to the nanosecond. A `Date` counts milliseconds: what is beyond them is its property `nanoseconds`, so that a
- * time that passes through stays what it was.
+ * MessagePack timestamps, which have nanosecond precision. A `Date` counts only milliseconds, so the rest is kept in its property `nanoseconds`, and
+ * a forwarded time stays unchanged.
  */
 import { malformed } from './value.js';
 
-/** The type of their extension. */
+/** The extension type of timestamps. */
 export const TIME = -1;
 
 /** A `Date` with precision below a millisecond, as Go peers send it. */

@@ -27,7 +27,7 @@ const code = (call: () => unknown): unknown => {
 const inPages = { name: 'msgpack in pages', create: leafMsgpack, bytes: true, dates: true };
 
 for (const kind of [...codecKinds, inPages]) {
-  test(`${kind.name}: what was encoded stays as it was, however much is encoded after it`, () => {
+  test(`${kind.name}: later encoding never changes earlier results`, () => {
     const codec = kind.create();
     const values = Array.from({ length: 2000 }, (_, i) => `message ${i} ${'x'.repeat(i % 1500)}`);
     const encoded = values.map((value) => codec.encode(value));
@@ -86,12 +86,12 @@ for (const kind of [...codecKinds, inPages]) {
   });
 }
 
-/** A bomb is refused before anything of its declared size exists. */
+/** A bomb is rejected before its declared size is allocated. */
 function refusedAtOnce(codec: Codec, bytes: Uint8Array): void {
   const before = process.memoryUsage();
   const cpu = process.cpuUsage();
   expect(code(() => codec.decode(bytes))).toBe('ERR_CODEC');
-  // A second of the processor, however long others have it meanwhile.
+  // Measures CPU time, so that a busy machine does not matter.
   expect(process.cpuUsage(cpu).user).toBeLessThan(1_000_000);
   const after = process.memoryUsage();
   expect(after.heapUsed + after.arrayBuffers - before.heapUsed - before.arrayBuffers).toBeLessThan(16 * 1024 * 1024);
@@ -121,7 +121,7 @@ describe.each([
     refusedAtOnce(codec, hex('81a161'.repeat(10_000)));
   });
 
-  test('a duplicate key is refused, also when its value is equal or it comes in another width', () => {
+  test('rejects a duplicate key, even if equal or another width', () => {
     expect(code(() => codec.decode(hex('82 a161 01 a161 01')))).toBe('ERR_CODEC');
     expect(code(() => codec.decode(hex('82 a161 01 d90161 02')))).toBe('ERR_CODEC');
     expect(code(() => codec.decode(hex('81 a178 82 a161 01 a161 02')))).toBe('ERR_CODEC');
@@ -152,7 +152,7 @@ describe.each([
     expect(toHex(codec.encode(1.5))).toBe('cb3ff8000000000000');
   });
 
-  test('a time keeps what a Date does not count, also through a store, and as text in JSON', () => {
+  test('nanoseconds survive a round trip, a store and JSON', () => {
     const bytes = codec.encode(new Date(1_767_323_045_678)).slice();
     expect(toHex(bytes)).toBe('d7ffa1a5d600695735a5');
     // 123,456 ns more.
@@ -165,7 +165,7 @@ describe.each([
     }
   });
 
-  test('a timestamp outside Date, a malformed one, and other extensions are refused', () => {
+  test('rejects out-of-range or malformed timestamps, and other extensions', () => {
     expect(codec.decode(hex('d6ff 00000001'))).toEqual(new Date(1000));
     expect(code(() => codec.decode(hex('c70cff 00000000 7fffffffffffffff')))).toBe('ERR_CODEC');
     expect(code(() => codec.decode(hex('d5ff 0000')))).toBe('ERR_CODEC');
@@ -178,7 +178,7 @@ describe.each([
     expect(toHex(codec.encode(bytes))).toBe(toHex(codec.encode([bytes]).subarray(1)));
   });
 
-  test('a Buffer is taken as bytes, and none is handed out', () => {
+  test('encodes a Buffer as bytes, and never returns one', () => {
     const decoded = codec.decode(Buffer.from(codec.encode({ b: Buffer.from([0xff, 1]) }))) as { b: Uint8Array };
     expect(Object.getPrototypeOf(decoded.b)).toBe(Uint8Array.prototype);
     expect(decoded.b).toEqual(new Uint8Array([0xff, 1]));
@@ -196,7 +196,7 @@ describe('msgpack-raw', () => {
     expect(toHex(codec.encode({ b: 1, a: 2 }))).toBe('82a16102a16201');
   });
 
-  test('raw that is UTF-8 becomes a string, other raw bytes; the new types are read too', () => {
+  test('decodes raw as string or bytes, and reads newer types', () => {
     expect(codec.decode(hex('a26162'))).toBe('ab');
     expect(codec.decode(hex('a2fffe'))).toEqual(new Uint8Array([0xff, 0xfe]));
     expect(codec.decode(hex('a3efbbbf'))).toBe('\ufeff');

@@ -1,4 +1,4 @@
-/** The quick way of the msgpack codec changes no byte and no value: a leaf's codec is the reference. */
+/** The fast path of the msgpack codec changes no byte and no value. A leaf's codec is the reference. */
 import { Encoder } from '@msgpack/msgpack';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
@@ -22,7 +22,7 @@ const leaf = fc.oneof(
   fc.constantFrom(null, undefined, true, false, -0, 2 ** 53, -(2 ** 53), 2 ** 32, -(2 ** 31) - 1, 1.5, Number.NaN),
   fc.maxSafeInteger(),
   fc.bigInt(-(2n ** 64n), 2n ** 65n),
-  // Half a surrogate pair is a text too.
+  // Strings may contain unpaired surrogates.
   fc.constantFrom(
     '',
     'héllo ✓ 🎉',
@@ -49,10 +49,10 @@ const { value: values } = fc.letrec((tie) => ({
   ),
 }));
 
-test('values have the same bytes, or are refused in the same words', () => {
+test('values give the same bytes or the same error', () => {
   fc.assert(
     fc.property(values, (value) => {
-      // After an unusual value the quick way rests for a while.
+      // After an unusual value, the fast path is skipped for a while.
       const fresh = createQuickEncode(64)(value);
       const expected = outcome(() => base.encode(value));
       expect(outcome(() => quick.encode(value))).toEqual(expected);
@@ -62,7 +62,7 @@ test('values have the same bytes, or are refused in the same words', () => {
   );
 });
 
-test('usual messages do take the quick way', () => {
+test('typical messages take the fast path', () => {
   const message = {
     room: 'general',
     text: 'x'.repeat(100),
@@ -75,12 +75,12 @@ test('usual messages do take the quick way', () => {
   expect(bytes).toEqual(base.encode(message));
 });
 
-test('the library leaves texts to our methods', () => {
+test('the library uses our string methods', () => {
   const [encodeInto, decode] = [
     vi.spyOn(TextEncoder.prototype, 'encodeInto'),
     vi.spyOn(TextDecoder.prototype, 'decode'),
   ];
-  // By itself it would go over so short a text character by character.
+  // The library's own method would process such a short string character by character.
   const text = 'x'.repeat(40);
   expect(quick.decode(createQuickEncode(64)(text) as Uint8Array)).toBe(text);
   expect([encodeInto.mock.calls.length, decode.mock.calls.length]).toEqual([1, 1]);
@@ -88,7 +88,7 @@ test('the library leaves texts to our methods', () => {
   decode.mockRestore();
 });
 
-test('a getter that changes its mind does not spoil the bytes', () => {
+test('a getter with changing results does not corrupt the bytes', () => {
   for (const answers of [
     [undefined, 'now'],
     ['before', undefined],
@@ -105,7 +105,7 @@ test('a getter that changes its mind does not spoil the bytes', () => {
   }
 });
 
-test('a large value that takes the slow way leaves no large buffer behind', () => {
+test('a large fallback value leaves no large buffer behind', () => {
   const encode = createQuickEncode(64);
   expect(encode([new Uint8Array(1_000_000), 1n])).toBeUndefined();
   const encodeSharedRef = vi.spyOn(Encoder.prototype, 'encodeSharedRef');
@@ -115,7 +115,7 @@ test('a large value that takes the slow way leaves no large buffer behind', () =
   expect(buffers).toEqual([2048]);
 });
 
-test('an empty list is refused at the level at which a full one is', () => {
+test('empty and full arrays have the same depth limit', () => {
   let value: unknown = [];
   for (let levels = 1; levels < 64; levels++) value = [value];
   expect(quick.decode(quick.encode(value))).toEqual(value);
@@ -123,7 +123,7 @@ test('an empty list is refused at the level at which a full one is', () => {
   expect(outcome(() => quick.encode([value]))).toEqual({ refused: expect.stringContaining('64 levels') });
 });
 
-test('a short text is never taken for another one that has the same place', () => {
+test('the string cache never confuses colliding strings', () => {
   const { decode } = quick;
   for (let i = 0; i < 5000; i++) {
     const text = String.fromCodePoint(0x800 + 9 * i);
