@@ -1,7 +1,4 @@
-/**
- * The interface for people: one line for each event. On a terminal, a table of the members stands below the lines and
- * is redrawn in place.
- */
+/** The interface for people: one line for each event. On a terminal, a table of the members is shown below the lines and redrawn in place. */
 
 import type { Writable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
@@ -15,7 +12,7 @@ import { toJson } from './values.js';
 /** Many changes often come together. Source: guess, too short to notice. */
 const REDRAW_MS = 50;
 
-/** Makes the interface on standard output. When that is no terminal, log lines go to `errors`. */
+/** Creates the interface on standard output. If that is not a terminal, log lines go to `errorStream`. */
 export function createPersonFront(stream: WriteStream, errorStream: Writable): Front {
   const output = new Output(stream, (count) => render(`dropped   ${count} lines, because output was read too slowly`));
   const errors = errorOutput(errorStream);

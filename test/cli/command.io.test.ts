@@ -1,4 +1,4 @@
-/** The built command as processes: two members that talk, ways to end, and everything that must end with 2 and one line. */
+/** The built CLI as processes: two members that communicate, ways to exit, and errors that exit with 2 and one line. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -23,7 +23,7 @@ interface Running {
   exited: Promise<{ code: number | null; stderr: string; stdout: string }>;
   child: ChildProcess;
   waitFor(holds: (line: Line) => boolean): Promise<Line>;
-  /** Sends a command with a ref of its own and waits for its answer. */
+  /** Sends a command with a unique ref and waits for its response. */
   call(command: Line): Promise<Line>;
 }
 
@@ -105,7 +105,7 @@ async function start(...args: string[]): Promise<Running> {
 const sees = (other: Running, state: string) => (line: Line) =>
   line.event === 'member' && line.id === other.id && line.state === state;
 
-/** Everything a codec can carry, as it stands in JSON lines. */
+/** Every kind of value that a codec supports, in its JSON-lines form. */
 const VALUES = {
   nothing: null,
   yes: true,
@@ -119,7 +119,7 @@ const VALUES = {
 };
 
 describe('two members', () => {
-  test('join, tell, ask, change and leave', async () => {
+  test('join, send, request, change metadata and leave', async () => {
     const seed = await start('--echo', '130', '--meta', 'zone="eu"', '--meta', 'note=not json', '--tag', 'red');
     const joiner = await start('--join', seed.address, '--tag', 'blue', '--tag', 'fast');
     expect(await joiner.waitFor(sees(seed, 'alive'))).toEqual({
@@ -232,7 +232,7 @@ describe('two members', () => {
     await joiner.waitFor(sees(seed, 'alive'));
   });
 
-  test('a version that is not wanted is told why, by option and by command', async () => {
+  test('a rejected version gets the reason, by option and command', async () => {
     const seed = await start('--app-version', '1.4.0', '--accept-app-version', '^1.2.0');
     const refused = await start('--app-version', '2.0.0', '--join', seed.address);
     const error = await refused.waitFor((line) => line.event === 'error');
@@ -268,13 +268,13 @@ describe('ends', () => {
     });
   }
 
-  test('by a second signal: at once, whoever is still waited for', async () => {
+  test('at once on a second signal', async () => {
     const running = await start('--gateway', '127.0.0.1:0');
     const guest = new Client(running.lines[0]?.gateway as string);
     await once(guest, 'open');
     needsPosix('SIGTERM');
     const again = setInterval(() => running.child.kill('SIGTERM'), 100);
-    // Killed by the signal; who leaves to the end ends with 0.
+    // Killed by the signal. A completed leave would exit with 0.
     expect((await running.exited).code).toBe(null);
     clearInterval(again);
     guest.terminate();
@@ -289,7 +289,7 @@ describe('ends', () => {
     expect(running.lines.at(-1)).toEqual({ event: 'stopped' });
   });
 
-  test('without a terminal a person reads lines, and the end of the input means nothing', async () => {
+  test('without a terminal, prints lines and ignores end of input', async () => {
     const person = run(['member', '--bind', '127.0.0.1:0', '--preset', 'local', '--tag', 'web']);
     person.child.stdin?.end();
     const address = await new Promise<string>((resolve) => {
@@ -313,7 +313,7 @@ describe('ends', () => {
     expect(stdout).not.toContain('\u001b');
   });
 
-  test('with --gateway it takes leaves, which are members like others', async () => {
+  test('with --gateway, accepts leaves as members', async () => {
     const person = run(['member', '--bind', '127.0.0.1:0', '--preset', 'local', '--gateway', '127.0.0.1:0']);
     const [address, url] = await new Promise<[string, string]>((resolve) => {
       let text = '';
@@ -346,7 +346,7 @@ describe('ends', () => {
   });
 });
 
-test('a wrong command is answered with its ref, and harms nothing', async () => {
+test('an invalid command gets an error with its ref', async () => {
   const running = await start();
   const wrong: Line[] = [
     { cmd: 'sing' },
@@ -381,7 +381,7 @@ test('a wrong command is answered with its ref, and harms nothing', async () => 
 });
 
 describe('ends with 2 and one line', () => {
-  // Every way to be wrong is tried in parts.io.test.ts; these go all the way, one for each place that refuses.
+  // parts.io.test.ts covers every invalid input. These run end to end, one for each place that rejects input.
   const wrong: [string, RegExp][] = [
     ['', /no command/],
     ['member --colour red', /--colour/],

@@ -136,19 +136,19 @@ describe('keys', () => {
     expect(read(content)).toMatchObject({ cipher: 'aes-gcm', keys: [bytesOf(first)] });
   });
 
-  test('several, one a line: the first seals; those of --key come before', () => {
+  test('one key a line, the first encrypts, --key comes first', () => {
     expect(read(`${first}\n${second}\n`).keys).toEqual([bytesOf(first), bytesOf(second)]);
     expect(read(first, '--key', second).keys).toEqual([bytesOf(second), bytesOf(first)]);
   });
 
-  test('the environment has one for when no option has', () => {
+  test('the environment is used only without key options', () => {
     const environment = { ISOGOSSIP_KEY: `${first}\n` };
     expect(readArgs(['member'], environment)).toMatchObject({ cipher: 'aes-gcm', keys: [bytesOf(first)] });
     expect(readArgs(['member', '--key', second], environment)).toMatchObject({ keys: [bytesOf(second)] });
     expect(readArgs(['member'], {})).toMatchObject({ keys: [] });
   });
 
-  test('what is wrong is told with its place, and without the key', () => {
+  test('an error names the place, but not the key', () => {
     const says = (content: string) => {
       try {
         return read(content).keys.length;
@@ -164,7 +164,7 @@ describe('keys', () => {
   });
 });
 
-test('errors of the library speak of the options of the command', () => {
+test("library errors use the CLI's option names", () => {
   for (const [message, here] of [
     ['option applicationVersion has a value', '--app-version has a value'],
     ['advertise: nobody can dial a wildcard', '--advertise: nobody can dial a wildcard'],
@@ -213,7 +213,7 @@ describe('version ranges', () => {
     expect(words(outside).filter((version) => accepts(version))).toEqual([]);
   });
 
-  test('no version is in no range but the one of all', () => {
+  test('a missing version matches only the wildcard', () => {
     expect(versionRange('>=0')('')).toBe(false);
     expect(versionRange('*')('')).toBe(true);
   });
@@ -247,7 +247,7 @@ describe('values', () => {
       expect(toJson(fromJson({ $time }))).toEqual({ $time });
   });
 
-  test('a view of larger memory is only its own bytes', () => {
+  test('a buffer view encodes only its own bytes', () => {
     expect(toJson(new Uint8Array([1, 2, 3]).subarray(1, 2))).toEqual({ $bytes: 'Ag==' });
   });
 
@@ -277,7 +277,7 @@ const member = (more: Partial<Member>): Member => ({
 describe('the table', () => {
   const wide = { columns: 120, rows: 20, colour: false };
 
-  test('ourselves first, then by state; a sign for each state', () => {
+  test('lists this member first, then by state, with signs', () => {
     const members = [
       member({ id: 'dead', state: 'dead' }),
       member({ id: 'suspect', state: 'suspect', tags: ['web'], metadata: { n: 1n } }),
@@ -294,7 +294,7 @@ describe('the table', () => {
     ]);
   });
 
-  test('it fits its space, and says how many it does not show', () => {
+  test('fits its space, and counts the hidden rows', () => {
     const members = Array.from({ length: 50 }, (_, i) => member({ id: `${i}`, metadata: { long: 'x'.repeat(200) } }));
     for (const space of [wide, { ...wide, columns: 40, rows: 6 }]) {
       const lines = renderTable(members, '0', space);
@@ -339,7 +339,7 @@ describe('the screen of a person', () => {
     return { output: output as unknown as WriteStream, lines, all: () => written.join('') };
   }
 
-  test.each([true, false])('the table stands once, below what happened; colour: %s', async (colour) => {
+  test.each([true, false])('the table appears once, below the events; colour: %s', async (colour) => {
     const network = createMemoryNetwork();
     const terminal = createTerminal(colour);
     const front = createPersonFront(terminal.output, new PassThrough());

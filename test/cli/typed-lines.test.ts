@@ -32,7 +32,7 @@ describe('--meta', () => {
   });
 });
 
-test('addresses to join may be in one text; an empty variable joins nobody', () => {
+test('one text may list several seeds, or none', () => {
   const joins = (...words: string[]) =>
     (readArgs(['member', ...words.flatMap((word) => ['--join', word])]) as MemberArgs).join;
   expect(joins('a:1, b:2', ' c:3\n')).toEqual(['a:1', 'b:2', 'c:3']);
@@ -77,7 +77,7 @@ describe('JSON lines', () => {
   });
   afterAll(() => Promise.all([cluster.close(), peer.close()]));
 
-  /** Writes bytes to the input of a front and gives the lines that answer, once the input has ended. */
+  /** Writes bytes to the input of a front, and returns the response lines once the input has ended. */
   async function answers(written: Uint8Array | string): Promise<string[]> {
     heard = [];
     const [input, output, errors] = [new PassThrough(), new PassThrough(), new PassThrough()];
@@ -126,7 +126,7 @@ describe('JSON lines', () => {
     expect(JSON.parse(answer as string)).toMatchObject({ event: 'error', message: expect.stringContaining(message) });
   });
 
-  test('large integers stay what they are, also in ref', async () => {
+  test('large integers stay exact, also in ref', async () => {
     const digits = '1234567890123456789';
     const command = `{"cmd":"broadcast","type":129,"data":{"id":${digits},"f":0.${digits},"t":"\\"${digits}"},"ref":${digits}}`;
     expect(await answers(`${command}\n`)).toEqual([`{"event":"ok","ref":${digits}}`]);

@@ -50,7 +50,7 @@ test.each(['socket', 'http', 'ws'])('three workers are three members: %s', async
   }
 });
 
-test.each(['socket', 'http', 'ws'])('a worker whose port another one has is told what to do: %s', async (transport) => {
+test.each(['socket', 'http', 'ws'])('a worker with a taken port gets advice: %s', async (transport) => {
   const options = ['--transport', transport, '--bind', `127.0.0.1:${await freePort()}`];
   expect((await start(...options))()).toContain('"started"');
   expect((await start(...options))()).toMatch(
