@@ -1,17 +1,28 @@
 /** Packets that arrive in one read of a socket. */
 import { expect, test, vi } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
+import type { Cluster } from '../../src/index.js';
 import { TYPES } from '../../src/messages/message-types.js';
 import { ask, clientWorld, range } from '../client/world.js';
 import type { PairSocket } from '../support/socket-pair.js';
 
+/** Each handled request advances the member's clock, and delays its next turn, while the network goes on. */
+function blockFor30MsEach(cluster: Cluster, handled: () => number) {
+  const { clock } = cluster.shell.options;
+  const now = clock.now.bind(clock);
+  vi.spyOn(clock, 'now').mockImplementation(() => now() + 30 * handled());
+  const afterTurn = (run: () => void) => {
+    const before = handled();
+    clock.schedule(0, () => clock.schedule(30 * (handled() - before), run));
+  };
+  Object.assign(clock, { afterTurn });
+}
+
 test.each(['client', 'leaf'])('a %s has each slow handler timed before the next', async (kind) => {
   const w = await clientWorld(1);
   const [{ cluster }] = w.servers;
-  const { clock } = cluster.shell.options;
-  const now = clock.now.bind(clock);
   let handled = 0;
-  vi.spyOn(clock, 'now').mockImplementation(() => now() + 30 * handled);
+  blockFor30MsEach(cluster, () => handled);
   cluster.handle(ask, () => ++handled);
   const eve = kind === 'leaf' ? await w.leaf('eve') : w.client('eve');
   const request = () => ('leaf' in eve ? eve.leaf.request(cluster.id, ask, 0) : eve.request(ask, 0));
@@ -28,10 +39,8 @@ test.each(['client', 'leaf'])('a %s has each slow handler timed before the next'
 test("a leaf's lock request overtakes its slow requests", async () => {
   const w = await clientWorld(1, { expose: [ask, { locks: 'tabs' }] });
   const [{ cluster }] = w.servers;
-  const { clock } = cluster.shell.options;
-  const now = clock.now.bind(clock);
   let handled = 0;
-  vi.spyOn(clock, 'now').mockImplementation(() => now() + 30 * handled);
+  blockFor30MsEach(cluster, () => handled);
   cluster.handle(ask, () => ++handled);
   const quorum = { type: TYPES.quorumRequest.type, schema: undefined };
   cluster.handle(quorum as typeof ask, () => handled);
