@@ -100,10 +100,7 @@ export function checkChannelName(name: string, what = 'channel name'): void {
   checkKind(what, name, 'text');
   if (name === '' || !isWhole(name)) throw new GossipError('ERR_OPTION', `${what} must be non-empty, valid Unicode`);
   if (utf8Bytes(name) > NAME_BYTES_MAX) {
-    throw new GossipError(
-      'ERR_TOO_LARGE',
-      `${what} of ${utf8Bytes(name)} bytes exceeds the limit of ${NAME_BYTES_MAX}`,
-    );
+    throw new GossipError('ERR_TOO_LARGE', `${what} has ${utf8Bytes(name)} bytes; the limit is ${NAME_BYTES_MAX}`);
   }
 }
 
