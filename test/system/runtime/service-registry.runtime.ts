@@ -40,8 +40,8 @@ test('services in Node, Deno and Bun find and call each other; one killed under 
   }
 
   node.type('load 4');
-  // The next answers come under load.
-  await node.answers('call owl.png', /small-owl/);
+  // Bun responds in order, so it has then responded to calls of the load too.
+  await node.answers('call owl.png', /small-owl.png by Bun/);
   bun.kill();
   const told = await node.prints(/^\{.*$/m);
   expect(told).toMatch(/^\{.*"Deno":\d+.*\}, 0 failed/);
