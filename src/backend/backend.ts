@@ -1,0 +1,72 @@
+/**
+ * The interface between a member and the database that replicas share. An adapter only translates calls.
+ * Timeouts, retries and reconnects are in `connection.ts`, where simulations run them.
+ */
+
+/** A database for the option `backend`. Created by `postgresBackend` or `redisBackend`; its members are internal. */
+export interface Backend {
+  /** Names the database in logs and errors, such as `postgres://db.example.com:5432/shop`. It contains no credentials. */
+  readonly label: string;
+  /** @internal Whether its `Database` has `listen` and `publish`. */
+  readonly hasRelay: boolean;
+  /** @internal Opens the connection for commands. */
+  connect(options: ConnectOptions): Promise<Database>;
+}
+
+/** @internal */
+export interface ConnectOptions {
+  /** Separates the entries and records of clusters. Any string, also an empty one. */
+  readonly clusterName: string;
+  /** Closes all sockets when it aborts, also silent ones and those that are still connecting. */
+  readonly signal: AbortSignal;
+  /** Reports that a socket has failed or closed. */
+  lost(error: Error): void;
+}
+
+/** @internal A member's entry in the registry. */
+export interface Registration {
+  readonly id: string;
+  readonly address: string;
+}
+
+/** @internal The result of reading a record. */
+export interface Stored {
+  /** The backend's wall clock, in Unix milliseconds. */
+  readonly nowMs: number;
+  /** Absent if there is no record. */
+  readonly version?: string | undefined;
+  /** Absent if there is no record, or if it still has the known version. */
+  readonly value?: string | undefined;
+}
+
+/** @internal Bytes for the listener with a name. */
+export type RelayMessage = readonly [name: string, bytes: Uint8Array];
+
+/**
+ * @internal One connection, which never reconnects or repeats a command. Calls may overlap. After a rejection it is
+ * closed and not used again. The message of an error names the cause and the fix, and never contains the password.
+ */
+export interface Database {
+  /** Adds or renews an entry, which expires by the backend's clock. A `ttlMs` of 0 removes it. */
+  register(entry: Registration, ttlMs: number): Promise<void>;
+  /** The entries that have not expired, at most {@link REGISTERED_MAX}. It creates nothing, because the CLI calls it. */
+  registered(): Promise<Registration[]>;
+  /** @param known - a version whose value the caller has. */
+  read(name: string, known: string | undefined): Promise<Stored>;
+  /**
+   * Replaces a record if it has the expected version, or creates it if none is expected and it is missing.
+   * @returns its new version, which no write has had before. `undefined`: nothing was written, or that is unknown.
+   */
+  write(name: string, expected: string | undefined, value: string): Promise<string | undefined>;
+  /**
+   * Opens a second connection, which receives the messages for a name. Called at most once.
+   * @param name - 32 hexadecimal digits.
+   * @param bytesMax - larger messages are dropped.
+   */
+  listen?(name: string, bytesMax: number, receive: (bytes: Uint8Array) => void): Promise<void>;
+  /** Sends messages in their order, on the connection for commands. Those without a listener are lost. */
+  publish?(messages: readonly RelayMessage[]): Promise<void>;
+}
+
+/** @internal The most members that a registry lists. It is the default of `limits.seedAddressesMax`. */
+export const REGISTERED_MAX = 256;
