@@ -98,6 +98,7 @@ const LAYERS = [
   ['.'],
   ['gateway'],
   ['modules'],
+  ['backend'],
   ['server', 'adapters', 'dashboard', 'testing'],
   ['cli'],
 ];
@@ -266,7 +267,11 @@ describe('further rules for imports', () => {
 
   test('adapters import their own folder and package entries', () => {
     const allowed = ({ target, own }: Import, from: Source) =>
-      !own || dirname(target) === dirname(from.path) || importable.includes(target);
+      !own ||
+      dirname(target) === dirname(from.path) ||
+      importable.includes(target) ||
+      // These entries only add a driver's import.
+      (dirname(from.path) === 'src/adapters/backend' && dirname(target) === 'src/backend');
     expect(refused(/^src\/adapters\//, allowed)).toEqual([]);
   });
 

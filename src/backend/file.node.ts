@@ -1,0 +1,150 @@
+/**
+ * The adapter for a directory on a local disk, which the processes of one host share. Its files are a stored format:
+ *
+ * - `cluster-NAME/members/ID.json` is an entry with its expiry.
+ * - `cluster-NAME/record-NAME/NUMBER` is a record: a line with a random UUID, then the value. The highest number counts.
+ *
+ * A version is the number and the UUID, so none repeats after the directory is emptied.
+ */
+import { Buffer } from 'node:buffer';
+import { randomUUID } from 'node:crypto';
+import { link, mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { errorMessage, GossipError } from '../base/errors.js';
+import { renameWithRetries, syncFolder } from '../modules/files.node.js';
+import { codeOf, oneAtATime, storedName } from './adapter.node.js';
+import { type Backend, type Database, REGISTERED_MAX, type Registration, type Stored } from './backend.js';
+
+const PRIVATE_FOLDER = { recursive: true, mode: 0o700 };
+const PRIVATE_FILE = 0o600;
+/** A UUID and a line break. */
+const HEADER_BYTES = 37;
+/** A read starts again when a writer has replaced the file that it was about to open. */
+const READ_ATTEMPTS_MAX = 100;
+
+/** @internal @param directory - an absolute path. It is created by the first write. */
+export function fileBackend(directory: string): Backend {
+  return {
+    label: `file:${directory}`,
+    hasRelay: false,
+    connect: async ({ clusterName }) => openCluster(join(directory, `cluster-${storedName(clusterName)}`)),
+  };
+}
+
+function openCluster(root: string): Database {
+  const members = join(root, 'members');
+  const folderOf = (name: string) => join(root, `record-${storedName(name)}`);
+  // A removal must not overtake a renewal.
+  const inOrder = oneAtATime();
+  return {
+    register: (entry, ttlMs) => inOrder(() => register(members, entry, ttlMs)).catch(fail),
+    registered: async () => (await liveEntries(members, false).catch(fail)).slice(0, REGISTERED_MAX),
+    read: (name, known) => read(folderOf(name), (version) => version !== known).catch(fail),
+    write: (name, expected, value) => write(folderOf(name), expected, value).catch(ifMissing).catch(fail),
+  };
+}
+
+function fail(cause: unknown): never {
+  const fix = 'file: needs a directory that this user may write to, on a local disk with free space and hard links';
+  throw cause instanceof GossipError
+    ? cause
+    : new GossipError('ERR_STORAGE', `${errorMessage(cause)}. ${fix}`, { cause });
+}
+
+function ifMissing(error: unknown): undefined {
+  if (codeOf(error) !== 'ENOENT') throw error;
+}
+
+const list = async (folder: string): Promise<string[]> => (await readdir(folder).catch(ifMissing)) ?? [];
+
+async function register(folder: string, { id, address }: Registration, ttlMs: number): Promise<void> {
+  const path = join(folder, `${storedName(id)}.json`);
+  if (ttlMs === 0) return rm(path, { force: true });
+  await mkdir(folder, PRIVATE_FOLDER);
+  await writeFile(`${path}.tmp`, JSON.stringify({ id, address, expiresMs: Date.now() + ttlMs }), {
+    mode: PRIVATE_FILE,
+  });
+  await renameWithRetries(`${path}.tmp`, path);
+  await liveEntries(folder, true);
+}
+
+async function liveEntries(folder: string, deletesOthers: boolean): Promise<Registration[]> {
+  const live: Registration[] = [];
+  for (const name of await list(folder)) {
+    if (!name.endsWith('.json')) continue;
+    const text = await readFile(join(folder, name), 'utf8').catch(ifMissing);
+    if (text === undefined) continue;
+    const entry = parseEntry(text);
+    if (entry) live.push(entry);
+    else if (deletesOthers) await rm(join(folder, name), { force: true });
+  }
+  return live;
+}
+
+/** Returns nothing for an entry that has expired, or that a power failure has cut short. */
+function parseEntry(text: string): Registration | undefined {
+  try {
+    const { id, address, expiresMs } = JSON.parse(text);
+    return expiresMs > Date.now() ? { id: String(id), address: String(address) } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+const highest = (names: string[]): number => Math.max(0, ...names.filter((name) => /^\d+$/.test(name)).map(Number));
+
+async function read(folder: string, needsValue: (version: string) => boolean): Promise<Stored> {
+  for (let attempt = 0; attempt < READ_ATTEMPTS_MAX; attempt++) {
+    const number = highest(await list(folder));
+    if (number === 0) return { nowMs: Date.now() };
+    const path = join(folder, String(number));
+    const file = await open(path, 'r').catch(ifMissing);
+    if (!file) continue;
+    const { buffer } = await file.read(Buffer.alloc(HEADER_BYTES), 0, HEADER_BYTES, 0).finally(() => file.close());
+    const header = buffer.toString();
+    if (!/^[\da-f-]{36}\n$/.test(header)) {
+      throw new GossipError('ERR_STORAGE', `${path} is damaged. Delete its directory, and the record is created again`);
+    }
+    const version = `${number} ${header.trim()}`;
+    if (!needsValue(version)) return { nowMs: Date.now(), version };
+    const text = await readFile(path, 'utf8').catch(ifMissing);
+    if (text?.startsWith(header)) return { nowMs: Date.now(), version, value: text.slice(HEADER_BYTES) };
+  }
+  throw new Error(`the newest file in ${folder} cannot be opened`);
+}
+
+/**
+ * `link` fails if its target exists, so one writer gets each number. A writer that pauses must not get a number that was
+ * deleted meanwhile. So its draft exists before it compares versions, and whatever deletes that number deletes the draft.
+ */
+async function write(folder: string, expected: string | undefined, value: string): Promise<string | undefined> {
+  const number = (Number.parseInt(expected ?? '', 10) || 0) + 1;
+  const uuid = randomUUID();
+  const draft = join(folder, `${number}.${uuid}.tmp`);
+  await mkdir(folder, PRIVATE_FOLDER);
+  try {
+    const file = await open(draft, 'wx', PRIVATE_FILE);
+    try {
+      await file.writeFile(`${uuid}\n${value}`);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    if ((await read(folder, () => false)).version !== expected) return undefined;
+    await link(draft, join(folder, String(number)));
+  } catch (error) {
+    if (codeOf(error) === 'EEXIST') return undefined;
+    throw error;
+  } finally {
+    await rm(draft, { force: true });
+  }
+  await syncFolder(draft);
+
+  const names = await list(folder);
+  if (highest(names) !== number) return undefined;
+  const drafts = names.filter((name) => name.endsWith('.tmp') && Number.parseInt(name, 10) <= number);
+  for (const name of [...drafts, ...names.filter((name) => Number(name) < number)]) {
+    await rm(join(folder, name), { force: true });
+  }
+  return `${number} ${uuid}`;
+}

@@ -1,0 +1,158 @@
+/**
+ * The Redis adapter. A cluster's entries are one hash, and each record is another; the keys are a stored format.
+ * Commands are Lua scripts, which are atomic and read Redis's clock. Hosted servers often forbid `INFO`, `CONFIG`,
+ * `CLIENT` and `KEYS`, so none is sent.
+ */
+import { Buffer } from 'node:buffer';
+import { randomUUID } from 'node:crypto';
+import { isIP } from 'node:net';
+import type { Redis, RedisOptions } from 'ioredis';
+import { driverError, type Fix, PASSWORD_FIX, storedName } from './adapter.node.js';
+import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX } from './backend.js';
+import type { ServerUrl } from './url.node.js';
+
+/** @internal The default export of `ioredis`. */
+export type RedisDriver = new (options: RedisOptions) => Redis;
+
+const NOW = "local time = redis.call('time') local now = time[1] * 1000 + math.floor(time[2] / 1000)";
+
+/** A field is a member's id, and its value is `EXPIRY ADDRESS`. The hash expires with its last entry. */
+const REGISTER = `${NOW}
+redis.call('hset', KEYS[1], ARGV[1], string.format('%.0f ', now + ARGV[3]) .. ARGV[2])
+local all, last = redis.call('hgetall', KEYS[1]), 0
+for i = 1, #all, 2 do
+  local expiry = tonumber(string.match(all[i + 1], '^%d+')) or 0
+  if expiry <= now then redis.call('hdel', KEYS[1], all[i]) else last = math.max(last, expiry) end
+end
+redis.call('pexpireat', KEYS[1], string.format('%.0f', last))`;
+
+const REGISTERED = `${NOW}
+local all, live = redis.call('hgetall', KEYS[1]), {}
+for i = 1, #all, 2 do
+  local expiry, address = string.match(all[i + 1], '^(%d+) (.*)')
+  if expiry and tonumber(expiry) > now and #live < ${REGISTERED_MAX} then live[#live + 1] = {all[i], address} end
+end
+return live`;
+
+const READ = `${NOW}
+local version = redis.call('hget', KEYS[1], 'version')
+return {now, version, version and version ~= ARGV[1] and redis.call('hget', KEYS[1], 'value')}`;
+
+const WRITE = `if (redis.call('hget', KEYS[1], 'version') or '') ~= ARGV[1] then return false end
+redis.call('hset', KEYS[1], 'version', ARGV[2], 'value', ARGV[3])
+return ARGV[2]`;
+
+const RIGHTS =
+  '~isogossip:* &isogossip:* +select +del +eval +time +hget +hgetall +hset +hdel +pexpireat +publish +subscribe';
+
+/** How a first command fails when only one side uses TLS. */
+const WRONG_SCHEME = /ECONNRESET|Connection is closed|Protocol error|wrong version number/;
+
+const fixesFor = (url: ServerUrl): Fix[] => [
+  [/WRONGPASS|NOAUTH|invalid password/, PASSWORD_FIX],
+  [/NOPERM|ACL|user executing the script/, `As an administrator, run: ACL SETUSER ${url.user || 'default'} ${RIGHTS}`],
+  [/CROSSSLOT|CLUSTERDOWN|MOVED|cluster mode/, 'Redis Cluster is not supported. Use a server with cluster mode off'],
+  [/READONLY|MASTERDOWN/, 'This server is a replica. Use the URL of the primary'],
+  [/DB index/, 'Correct the database number in the URL, or remove it'],
+  [/unknown command/, 'Use the URL of a Redis server with scripting, version 5 or newer, and not that of a Sentinel'],
+  [/\bOOM\b/, 'Free memory in Redis, or raise its maxmemory'],
+];
+
+/** @internal */
+export function createRedisBackend(url: ServerUrl, driver: RedisDriver): Backend {
+  return { label: url.label, hasRelay: true, connect: (options) => connect(url, driver, options) };
+}
+
+function clientOptions(url: ServerUrl): RedisOptions {
+  return {
+    ...(url.host.startsWith('/') ? { path: url.host } : { host: url.host, port: url.port, family: 0 }),
+    ...(url.sslmode !== 'disable' && { tls: { ...url.tls(), ...(!isIP(url.host) && { servername: url.host }) } }),
+    // Redis 5 takes no user name.
+    ...(url.user && url.user !== 'default' && { username: url.user }),
+    password: url.password,
+    lazyConnect: true,
+    connectTimeout: 0,
+    disconnectTimeout: 0,
+    retryStrategy: () => null,
+    enableOfflineQueue: false,
+    autoResendUnfulfilledCommands: false,
+    enableReadyCheck: false,
+    disableClientInfo: true,
+    // With version 3, the driver sends HELLO and may move to another connection by itself.
+    protocol: 2,
+  };
+}
+
+async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOptions): Promise<Database> {
+  const { signal } = options;
+  const prefix = `isogossip:${storedName(options.clusterName)}`;
+  /** The driver rejects calls with "Connection is closed", and emits the reason as an event. */
+  let reason: unknown;
+  const convert = (error: unknown) => driverError(reason ?? error, url.password, fixesFor(url));
+  const fail = (error: unknown): never => {
+    throw convert(error);
+  };
+
+  const failAtStart = (error: unknown): never => {
+    const hint = `Check that the server runs, and whether it needs ${url.sslmode === 'disable' ? 'rediss' : 'redis'}://`;
+    throw driverError(reason ?? error, url.password, [...fixesFor(url), [WRONG_SCHEME, hint]]);
+  };
+
+  async function open(): Promise<Redis> {
+    signal.throwIfAborted();
+    const client = new Driver(clientOptions(url));
+    signal.addEventListener('abort', () => {
+      client.disconnect();
+      client.stream?.destroy();
+    });
+    client.on('error', (error) => {
+      reason ??= error;
+    });
+    // The driver listens only for a socket's first error.
+    client.on('connect', () => client.stream.on('error', () => {}));
+    await client.connect();
+    return client;
+  }
+  const watch = (client: Redis) =>
+    client.on('end', () => signal.aborted || options.lost(convert(new Error('the connection was closed'))));
+
+  const client = await open().catch(failAtStart);
+  // The driver's own option would go on with database 0 after an error.
+  if (Number(url.database) > 0) await client.select(url.database).catch(failAtStart);
+  // These keys do not exist. A replica refuses any write, and Redis Cluster refuses keys of two slots.
+  await client.del('isogossip:probe-a', 'isogossip:probe-b').catch(failAtStart);
+  watch(client);
+
+  const run = <Result>(script: string, key: string, ...values: (string | number)[]) =>
+    client.eval(script, 1, `${prefix}:${key}`, ...values).catch(fail) as Promise<Result>;
+
+  return {
+    async register({ id, address }, ttlMs) {
+      await run(REGISTER, 'members', id, address, ttlMs);
+    },
+    async registered() {
+      return (await run<[string, string][]>(REGISTERED, 'members')).map(([id, address]) => ({ id, address }));
+    },
+    async read(name, known) {
+      type Reply = [nowMs: number, version: string | null, value: string | null];
+      const [nowMs, version, value] = await run<Reply>(READ, `record:${storedName(name)}`, known ?? '');
+      return { nowMs, version: version ?? undefined, value: value ?? undefined };
+    },
+    async write(name, expected, value) {
+      const key = `record:${storedName(name)}`;
+      return (await run<string | null>(WRITE, key, expected ?? '', randomUUID(), value)) ?? undefined;
+    },
+    async listen(name, bytesMax, receive) {
+      const listener = await open().catch(fail);
+      listener.on('messageBuffer', (_channel, bytes) => bytes.length <= bytesMax && receive(new Uint8Array(bytes)));
+      await listener.subscribe(`isogossip:relay:${name}`).catch(fail);
+      watch(listener);
+    },
+    async publish(messages) {
+      const sent = messages.map(([name, bytes]) =>
+        client.publish(`isogossip:relay:${name}`, Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)),
+      );
+      await Promise.all(sent).catch(fail);
+    },
+  };
+}

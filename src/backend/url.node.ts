@@ -1,0 +1,164 @@
+/**
+ * Reads a backend's URL. `new URL` does not suit: it splits a password at `/`, `?` or `#`, and its errors contain their
+ * input. No error here repeats a part of the URL that could be a password.
+ */
+import { readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { resolve } from 'node:path';
+import type { ConnectionOptions } from 'node:tls';
+import { GossipError } from '../base/errors.js';
+
+/** The address and credentials of a Postgres or Redis server. Keep it in closures, where inspection does not reach. */
+export interface ServerUrl {
+  readonly label: string;
+  /** A name, an IP address without brackets, or the path of a Unix socket. */
+  readonly host: string;
+  readonly port: number;
+  readonly user: string;
+  readonly password: string;
+  readonly database: string;
+  /** Adapters ignore unknown parameters, which are meant for the application's own client. */
+  readonly parameters: ReadonlyMap<string, string>;
+  readonly sslmode: string;
+  /** Reads the certificate files again, because they may be replaced while the process runs. */
+  tls(): ConnectionOptions;
+}
+
+const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
+const VARIABLE = /^(\$[{(]{0,2} ?[A-Za-z_][\w.]* ?[)}]{0,2}|%[A-Z_]{3,}%)([/\\]|$)/;
+const UNEXPANDED = 'contains a variable that was not expanded. Set it to the value itself, or set it in a shell';
+
+const invalid = (source: string, text: string): GossipError => new GossipError('ERR_OPTION', `${source} ${text}`);
+
+/** Removes spaces, and the quotes that `docker run --env-file` keeps. */
+const clean = (text: string): string => text.trim().replace(/^(["'])\s*(.*?)\s*\1$/s, '$2');
+
+/** Text that is not valid percent-encoding is taken literally. */
+function decode(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}
+
+/** Returns the kind of backend that a value names. @throws GossipError `ERR_OPTION` */
+export function schemeOf(value: unknown, source: string): 'postgres' | 'redis' | 'file' {
+  const text = typeof value === 'string' ? clean(value) : '';
+  if (/^postgres(ql)?:\/\//i.test(text)) return 'postgres';
+  if (/^rediss?:\/\//i.test(text)) return 'redis';
+  if (/^file:/i.test(text)) return 'file';
+  if (VARIABLE.test(text)) throw invalid(source, UNEXPANDED);
+  const forms = 'postgres://USER:PASSWORD@HOST/DATABASE, redis://:PASSWORD@HOST, rediss://… or file:DIRECTORY';
+  const hint = /^(https?|prisma(\+postgres)?):/i.test(text) ? ". Use the provider's TCP URL, not its HTTP API" : '';
+  throw invalid(source, `must be a string of the form ${forms}${hint}`);
+}
+
+/** Returns the absolute path of a `file:` URL. @throws GossipError `ERR_OPTION` */
+export function readDirectory(value: string, source: string): string {
+  let path = clean(value).slice('file:'.length).trim();
+  if (path.startsWith('//')) {
+    path = decode(path.slice(2).replace(/^localhost(?=\/)/i, '')).replace(/^\/(?=[a-z]:[/\\])/i, '');
+    if (!/^([/.~$]|[a-z]:|$)/i.test(path)) {
+      throw invalid(source, 'names a host after file://. Write file:relative/path or file:///absolute/path');
+    }
+  }
+  if (path === '') throw invalid(source, 'needs a directory after file:, such as file:.isogossip');
+  if (VARIABLE.test(path)) throw invalid(source, UNEXPANDED);
+  if (/^[a-z]:[/\\]/i.test(path) && process.platform !== 'win32') {
+    throw invalid(source, 'is a Windows path. Name a directory of this system, such as file:.isogossip');
+  }
+  return resolve(path.replace(/^~(?=[/\\]|$)/, () => homedir()));
+}
+
+/** Parses the URL of a server of one kind. @throws GossipError `ERR_OPTION` */
+export function readServerUrl(value: string, source: string, kind: 'postgres' | 'redis'): ServerUrl {
+  if (schemeOf(value, source) !== kind) throw invalid(source, `must start with ${kind}://`);
+  // The credentials end at the last @, so a password needs no escapes.
+  const [, scheme = '', credentials = '', server = '', path = '', query = ''] =
+    /^(\w+):\/\/(?:(.*)@)?([^/?]*)\/?([^?]*)\??(.*)$/s.exec(clean(value)) ?? [];
+  if (/\?[\w.-]+=/.test(credentials)) {
+    throw invalid(source, 'is ambiguous. Write ? in a password as %3F, and @ in a parameter as %40');
+  }
+  const parameters = new Map<string, string>();
+  for (const [, name = '', text = ''] of query.matchAll(/([^&=]+)=([^&]*)/g)) {
+    parameters.set(name.trim().toLowerCase(), decode(text.trim()));
+  }
+
+  const [, bracketed, plain = '', portText] = /^(?:\[([\w:.%]+)\]|([^:]*))(?::(\d*))?$/.exec(server.trim()) ?? [];
+  const host = parameters.get('host') || decode(bracketed ?? plain);
+  const port = Number(parameters.get('port') || portText || (kind === 'postgres' ? 5432 : 6379));
+  if (server.includes('$')) throw invalid(source, UNEXPANDED);
+  if (!/^(\/.*|[\p{L}\w.:%-]+)$/u.test(host) || !Number.isInteger(port) || port < 1 || port > 65_535) {
+    const form = `${kind}://USER:PASSWORD@HOST:PORT`;
+    const fix = 'Put an IPv6 address in brackets. If a shell or .env file cut the URL short, quote it';
+    throw invalid(source, `needs exactly one host and a valid port, as in ${form}. ${fix}`);
+  }
+
+  // As in redis-cli, a single word before the @ is the password.
+  const pair = kind === 'redis' && !credentials.includes(':') ? `:${credentials}` : credentials;
+  const [user = '', ...password] = pair.split(':');
+  const database = parameters.get(kind === 'redis' ? 'db' : 'dbname') ?? decode(path.replace(/\/$/, '').trim());
+  if (kind === 'redis' && !/^\d*$/.test(database)) {
+    throw invalid(source, 'must have a database number or nothing after the host, as in redis://HOST:6379/0');
+  }
+  // An `&` in place of the `?` would put the parameters, and perhaps a password, into the label.
+  if (database.includes('=')) throw invalid(source, 'needs a ? between the database and its parameters');
+  if (kind === 'postgres' && !/^[\w-]{1,63}$/.test(parameters.get('schema') || 'public')) {
+    throw invalid(source, 'has a schema with characters other than letters, digits, _ and -. Choose another schema');
+  }
+
+  const name = kind === 'redis' ? scheme.toLowerCase() : kind;
+  const sslmode = readSslMode(name, parameters, source);
+  const tls = () => tlsOptions(sslmode, parameters, source);
+  tls();
+  const shown = host.startsWith('/') ? encodeURIComponent(host) : host.includes(':') ? `[${host}]` : host;
+  return {
+    label: `${name}://${shown}:${port}${database && `/${database}`}`,
+    host,
+    port,
+    user: parameters.get('user') ?? parameters.get('username') ?? decode(user),
+    password: parameters.get('password') ?? decode(password.join(':')),
+    database,
+    parameters,
+    sslmode: host.startsWith('/') ? 'disable' : sslmode,
+    tls,
+  };
+}
+
+function readSslMode(scheme: string, parameters: ReadonlyMap<string, string>, source: string): string {
+  let mode = scheme === 'postgres' ? process.env.PGSSLMODE || 'prefer' : scheme === 'redis' ? 'disable' : 'verify-full';
+  // `ssl`, `no-verify` and `sslaccept` are the spellings of pg and Prisma.
+  if (scheme === 'postgres' && /^(true|1|no-verify)$/i.test(parameters.get('ssl') ?? '')) mode = 'require';
+  if (parameters.get('sslrootcert') === 'system') mode = 'verify-full';
+  mode = (parameters.get('sslmode') || mode).toLowerCase().replace('no-verify', 'require');
+  if (parameters.get('sslaccept') === 'strict' && mode !== 'disable') mode = 'verify-full';
+
+  // Redis cannot negotiate TLS.
+  const modes = scheme === 'postgres' ? SSL_MODES : [...(scheme === 'redis' ? ['disable'] : []), ...SSL_MODES.slice(3)];
+  if (!modes.includes(mode)) throw invalid(source, `has an invalid sslmode. Use one of ${modes.join(', ')}`);
+  if (mode === 'verify-ca' && (parameters.get('sslrootcert') || 'system') === 'system') {
+    throw invalid(source, 'has sslmode=verify-ca, which needs sslrootcert=FILE. For a public CA, use verify-full');
+  }
+  return mode;
+}
+
+/** As in libpq, a root certificate turns verification on, and only `verify-full` checks the host's name. */
+function tlsOptions(mode: string, parameters: ReadonlyMap<string, string>, source: string): ConnectionOptions {
+  const read = (name: string): string | undefined => {
+    const path = parameters.get(name);
+    try {
+      return path && path !== 'system' && mode !== 'disable' ? readFileSync(path, 'utf8') : undefined;
+    } catch (error) {
+      throw invalid(source, `has an ${name} that cannot be read (${(error as { code?: string }).code}): ${path}`);
+    }
+  };
+  const ca = read('sslrootcert');
+  const key = read('sslkey');
+  return {
+    rejectUnauthorized: mode === 'verify-full' || ca !== undefined,
+    ...(ca !== undefined && { ca }),
+    ...(key !== undefined && { key, cert: read('sslcert') }),
+    ...(mode !== 'verify-full' && { checkServerIdentity: () => undefined }),
+  };
+}
