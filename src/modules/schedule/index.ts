@@ -10,13 +10,13 @@ export type { Schedule };
 /**
  * Runs a function at the times of a cron expression. Call it on every replica: each firing starts at
  * most once in the cluster, even if clocks differ or the runner exits right afterwards. A firing needs
- * a majority of the voters of `locks`. An exception of `run` is logged and emitted as `failed`.
+ * the backend or a majority of the voters of `locks`. An exception of `run` is logged and emitted as `failed`.
  *
  * @param name - identifies the job in the cluster: 1 to 64 characters, without control characters.
  * @param expression - five fields, six with seconds first, or a nickname such as `@daily`.
  * @throws GossipError `ERR_OPTION` for an invalid expression, time zone or option, or if this member
  *   already has a schedule of this name. `ERR_OVERLOADED` if it already has 10,000 schedules on these
- *   locks. `ERR_CLOSED` if the locks are closed.
+ *   locks, or 2,000 with a backend. `ERR_CLOSED` if the locks are closed.
  * @example
  * ```ts
  * import { once } from 'isogossip/schedule';

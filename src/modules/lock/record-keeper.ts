@@ -1,0 +1,261 @@
+/**
+ * Keeps the lock table in one record of a backend, in place of the voters' log. Each member reads the record, applies
+ * its waiting commands, and writes it back if its version is unchanged. Each also expires sessions, by its own clock.
+ * All commands can be applied twice, so a write with an unknown outcome is simply repeated on the latest record.
+ */
+import { sleep } from '../../base/deadline.js';
+import { abortError, errorMessage, GossipError } from '../../base/errors.js';
+import type { MemberId } from '../../index.js';
+import { termAt } from '../quorum/clock.js';
+import type { ProposeOptions } from '../quorum/index.js';
+import type { Answer, Command, Question } from './commands.js';
+import type { LocksHost } from './locks.js';
+import { decodeRecord, encodeRecord, type Records } from './record.js';
+import { SessionExpiry } from './session-expiry.js';
+import { LockTable } from './table.js';
+import type { LockKeeper } from './table-client.js';
+import { answerQuestion, isGone } from './voter.js';
+
+/** Polls in each session TTL. With the default TTL, that is one a second. */
+const POLLS = 15;
+/** Commands and queries that may wait. Source: guess, far above what locks and schedules have in flight. */
+const CALLS_MAX = 4096;
+/**
+ * A member that writes without a pause would make every write of a more distant member conflict. So after this many
+ * writes in one second of the backend's clock, it leaves the end of that second to the others. Source: guess.
+ */
+const BUSY_WRITES = 20;
+const QUIET_MS = 250;
+
+interface Call {
+  readonly command?: Command;
+  readonly question?: Question;
+  resolve(result: { readonly value: unknown }): void;
+}
+
+interface KeeperOptions {
+  readonly name: string;
+  readonly sessionTtlMs: number;
+  readonly random: () => number;
+  /** Notifies a member that its session was granted a lock. */
+  tell(member: MemberId, answer: Answer): void;
+}
+
+export class RecordKeeper implements LockKeeper {
+  readonly voters = [];
+  readonly #table = new LockTable();
+  readonly #expiry = new SessionExpiry(this.#table);
+  readonly #calls = new Set<Call>();
+  /** By session. A verdict has no effect once the session has made another call, so it can wait for a write. */
+  readonly #verdicts = new Map<number, Command>();
+  readonly #sleepers = new Set<() => void>();
+  readonly #closing = new AbortController();
+  /** The record that the table equals. It is absent while the table has changes that may not be stored. */
+  #stored: { readonly version: string; readonly value: string } | undefined;
+  #head = { term: 0, longestMs: 0 };
+  /** The longest session that this member knows. */
+  #longestMs: number;
+  /** The latest closed record, and since when this member has seen it. */
+  #closed: { readonly version: string; readonly sinceMs: number } | undefined;
+  #failure: string | undefined;
+  /** When a round last failed. */
+  #failedMs: number;
+  #writes = { second: 0, count: 0 };
+  #hasWork = false;
+
+  constructor(
+    private readonly host: LocksHost,
+    private readonly records: Records,
+    private readonly options: KeeperOptions,
+  ) {
+    this.#longestMs = options.sessionTtlMs;
+    this.#failedMs = host.clock.now();
+    // The member itself reports a backend that it cannot use.
+    const problems = () => (this.#failure && !records.problem ? [this.#failure] : []);
+    const shown = { backend: records.label, automatic: false, leader: null, token: null, leads: true, voters: [] };
+    host.operate({ problems, describe: () => ({ ...shown, problems: problems(), held: this.#table.held() }) });
+    void this.#run();
+  }
+
+  get silence(): string {
+    const { label, problem } = this.records;
+    const waits = `grants no lock for the first ${this.#longestMs / 1000} s, because its record is new`;
+    return problem ?? this.#failure ?? `the backend ${label} ${this.#closed ? waits : 'did not respond in time'}`;
+  }
+
+  propose(command: Command, options?: ProposeOptions): Promise<Answer> {
+    return this.#submit({ command }, options) as Promise<Answer>;
+  }
+
+  query(question: Question, options?: ProposeOptions): Promise<unknown> {
+    return this.#submit({ question }, options);
+  }
+
+  /** There is no majority to lose. */
+  async recover(): Promise<boolean> {
+    return false;
+  }
+
+  stats(): Record<string, number> {
+    return { ...this.#table.stats(), sessionsWatched: this.#expiry.size };
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+  }
+
+  async #submit(what: Omit<Call, 'resolve'>, { timeoutMs = 10_000, signal }: ProposeOptions = {}): Promise<unknown> {
+    if (this.#calls.size >= CALLS_MAX) throw new GossipError('ERR_OVERLOADED', 'too many calls wait for the backend');
+    const call: Call = { ...what, resolve() {} };
+    const work = new Promise<{ value: unknown }>((resolve) => {
+      call.resolve = resolve;
+    });
+    const signals = [signal, this.#closing.signal];
+    this.#calls.add(call);
+    this.#hasWork = true;
+    for (const wake of this.#sleepers) wake();
+    try {
+      do {
+        const result = await sleep(this.host.clock, timeoutMs, { work, signals });
+        if (result) return result.value;
+        if (signal?.aborted) throw abortError(signal);
+        if (this.#closing.signal.aborted) throw new GossipError('ERR_CLOSED', 'the locks were closed');
+        // The wait for a new record is no failure, so it must not fail `acquire()`.
+      } while (call.command?.type === 'open' && this.#closed && !this.#failure && !this.records.problem);
+      throw new GossipError('ERR_NO_QUORUM', this.silence);
+    } finally {
+      this.#calls.delete(call);
+    }
+  }
+
+  async #run(): Promise<void> {
+    const { clock, closed } = this.host;
+    const signals = [this.#closing.signal, closed];
+    const pollMs = this.options.sessionTtlMs / POLLS;
+    while (!signals.some(({ aborted }) => aborted)) {
+      this.#hasWork = false;
+      try {
+        const retryMs = await this.#round();
+        this.#failure = undefined;
+        if (retryMs !== undefined) await sleep(clock, retryMs, { signals });
+        else if (!this.#hasWork) await sleep(clock, pollMs, { signals, sleepers: this.#sleepers });
+      } catch (error) {
+        const failure = errorMessage(error);
+        if (failure !== this.#failure && (error as GossipError).code === 'ERR_STORAGE') this.host.log('error', failure);
+        this.#failure = failure;
+        this.#failedMs = clock.now();
+        // The connection paces its own retries.
+        await sleep(clock, this.records.problem ? 0 : pollMs, { signals });
+      }
+    }
+  }
+
+  /** Reads the record, and serves the calls that were made before. @returns when to try again, if it has to. */
+  async #round(): Promise<number | undefined> {
+    const { clock } = this.host;
+    const startMs = clock.now();
+    const waiting = [...this.#calls];
+    const { nowMs, version, value } = await this.records.read(this.#recordName, this.#stored?.version);
+    const retry = () => this.options.random() * (clock.now() - startMs);
+    // A missing record may have had holders. It is never rebuilt from memory, which may be out of date.
+    if (version === undefined) return this.#replace(undefined, 0).then(retry);
+    if (value !== undefined) this.#load(version, value);
+    const calls = waiting.filter((call) => this.#calls.has(call));
+    const { term, longestMs } = this.#head;
+    if (term === 0) {
+      // The others must also wait for a session that only this member knows.
+      if (longestMs < this.#longestMs) return this.#replace(version, 0).then(retry);
+      if (this.#closed?.version !== version) this.#closed = { version, sinceMs: clock.now() };
+      if (startMs - this.#closed.sinceMs >= longestMs) return this.#replace(version, termAt(nowMs)).then(retry);
+      for (const call of calls) this.#refuse(call, nowMs);
+      return undefined;
+    }
+    this.#closed = undefined;
+    for (const verdict of this.#expiry.judge(clock.now(), (id) => isGone(this.host.cluster, id)).verdicts)
+      if ('session' in verdict) this.#verdicts.set(verdict.session, verdict);
+    const hasCommands = this.#verdicts.size > 0 || calls.some(({ command }) => command);
+    const pauseMs = hasCommands ? this.#pauseMs(nowMs) : 0;
+    if (pauseMs > 0) return pauseMs;
+    if (hasCommands && !(await this.#commit(calls))) return retry();
+    for (const call of calls) if (call.question) this.#answer(call, term);
+    return undefined;
+  }
+
+  get #recordName(): string {
+    return `locks/${this.options.name}`;
+  }
+
+  /** @throws GossipError `ERR_STORAGE` */
+  #load(version: string, value: string): void {
+    this.#stored = undefined;
+    const { term, longestMs, table } = decodeRecord(value);
+    this.#table.restore(table);
+    this.#stored = { version, value };
+    this.#head = { term, longestMs };
+    this.#longestMs = Math.max(
+      this.#longestMs,
+      term === 0 ? longestMs : 0,
+      ...table.sessions.map(({ ttlMs }) => ttlMs),
+    );
+    // The member that wrote a grant may not have reached this one.
+    for (const { number, member, grants } of table.sessions)
+      if (member === this.host.cluster.id && grants.length > 0) this.#tell(number);
+  }
+
+  /** Writes an empty table. The next round reads the outcome. */
+  async #replace(version: string | undefined, term: number): Promise<void> {
+    this.#stored = undefined;
+    const value = encodeRecord({ term, longestMs: this.#longestMs, table: new LockTable().snapshot() });
+    await this.records.write(this.#recordName, version, value);
+  }
+
+  /** Responds for a closed record, which has no session and skips each firing. New sessions go on waiting. */
+  #refuse(call: Call, nowMs: number): void {
+    const type = call.command?.type;
+    if (call.question) this.#answer(call, termAt(nowMs + this.#longestMs));
+    else if (type === 'fire') this.#resolve(call, { type: 'fired', outcome: 'skipped' });
+    else if (type === 'run') this.#resolve(call, { type: 'ran', wasOpen: false });
+    else if (type === 'turn') this.#resolve(call, { type: 'gone' });
+  }
+
+  #answer(call: Call, term: number): void {
+    this.#resolve(call, answerQuestion(this.#table, call.question, term, this.host.clock.now() - this.#failedMs));
+  }
+
+  #resolve(call: Call, value: unknown): void {
+    this.#calls.delete(call);
+    call.resolve({ value });
+  }
+
+  /** Counts a write. @returns how long it must wait for the sake of other members. */
+  #pauseMs(nowMs: number): number {
+    const second = Math.floor(nowMs / 1000);
+    if (second !== this.#writes.second) this.#writes = { second, count: 0 };
+    const leftMs = (second + 1) * 1000 - nowMs;
+    return ++this.#writes.count > BUSY_WRITES && leftMs <= QUIET_MS ? leftMs : 0;
+  }
+
+  /** Applies the verdicts and commands in one write. @returns false if another write came first. */
+  async #commit(calls: readonly Call[]): Promise<boolean> {
+    const before = this.#stored as { version: string; value: string };
+    const table = this.#table;
+    this.#stored = undefined;
+    const { term } = this.#head;
+    const verdicts = [...this.#verdicts.values()].map((verdict) => table.apply(verdict, term));
+    const commands = calls.flatMap((call) => (call.command ? { call, ...table.apply(call.command, term) } : []));
+    const value = encodeRecord({ ...this.#head, table: table.snapshot() });
+    const isSame = value === before.value;
+    const version = isSame ? before.version : await this.records.write(this.#recordName, before.version, value);
+    if (version === undefined) return false;
+    this.#stored = { version, value };
+    this.#verdicts.clear();
+    for (const { call, answer } of commands) this.#resolve(call, answer);
+    for (const session of new Set([...verdicts, ...commands].flatMap(({ granted }) => granted))) this.#tell(session);
+    return true;
+  }
+
+  #tell(session: number): void {
+    const told = this.#table.view(session);
+    if (told) this.options.tell(told.member as MemberId, told.view);
+  }
+}

@@ -1,0 +1,54 @@
+/** The record in which a backend keeps one set of locks. Its format is stored data: later releases must read it. */
+import { GossipError } from '../../base/errors.js';
+import { perMember } from '../../cluster/module-host.js';
+import type { Cluster } from '../../index.js';
+import { LOCK_LIMITS, readState, type TableState } from './commands.js';
+
+const FORMAT = 1;
+
+/** The records of a member's backend. `Database` in `backend/` describes the two calls. */
+export interface Records {
+  readonly label: string;
+  /** Why the latest call failed, if it did. */
+  readonly problem: string | undefined;
+  read(
+    name: string,
+    known: string | undefined,
+  ): Promise<{ readonly nowMs: number; readonly version?: string | undefined; readonly value?: string | undefined }>;
+  write(name: string, expected: string | undefined, value: string): Promise<string | undefined>;
+}
+
+export interface LockRecord {
+  /** All tokens are above it. It is 0 while the record is closed, and grants no lock. */
+  readonly term: number;
+  /** How long the record stays closed: the longest `sessionTtlMs` that its writer knew. */
+  readonly longestMs: number;
+  readonly table: TableState;
+}
+
+/** @returns `undefined` if the member has no backend. */
+export function recordsOf(cluster: Cluster): Records | undefined {
+  return perMember<Records | undefined>(cluster, 'records', () => undefined);
+}
+
+export function setRecords(cluster: Cluster, records: Records): void {
+  perMember(cluster, 'records', () => records);
+}
+
+export function encodeRecord({ term, longestMs, table }: LockRecord): string {
+  return JSON.stringify({ format: FORMAT, term, longestMs, table });
+}
+
+/** @throws GossipError `ERR_STORAGE` */
+export function decodeRecord(value: string): LockRecord {
+  let why = 'is damaged; delete it, and the replicas create a new one';
+  try {
+    const { format, term, longestMs, table } = JSON.parse(value);
+    const isValid = Number.isSafeInteger(term) && term >= 0 && longestMs > 0 && longestMs <= LOCK_LIMITS.ttlMsMax;
+    if (format === FORMAT && isValid) return { term, longestMs, table: readState(table) };
+    if (format > FORMAT) why = 'was written by a newer release of isogossip; upgrade this replica';
+  } catch {
+    // Reported below.
+  }
+  throw new GossipError('ERR_STORAGE', `its record in the backend ${why}`);
+}
