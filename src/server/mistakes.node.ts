@@ -22,7 +22,7 @@ export function findMistakes(settings: { join?: unknown; bind?: unknown }, envir
 /** The warning for a server that expects other replicas, and has no way to find them. */
 export function findReplicaMistake(replicas: number | undefined, seeds: readonly string[]): string | undefined {
   if (seeds.length > 0 || (replicas ?? 1) === 1) return undefined;
-  return `${replicas} replicas are expected, but this one has no seeds and stays alone; set ${VARIABLES.join} or option join`;
+  return `${replicas} replicas are expected, but this one has no seeds and stays alone; set ${VARIABLES.join} or option join, or use a backend`;
 }
 
 /** The warning for a worker process that neither has seeds, nor a fixed port at which the others could join it. */
@@ -32,7 +32,7 @@ export async function findWorkerMistake(seeds: readonly string[], bind: string):
   if (!(await import('node:cluster')).default.isWorker) return undefined;
   return (
     'this is a worker of node:cluster or PM2 without seeds, so each worker is a cluster of its own, runs every job, ' +
-    `and reaches only its own browsers; run one worker, or separate processes with their own ports and ${VARIABLES.join}`
+    `and reaches only its own browsers; set ${VARIABLES.backend} to file:DIRECTORY, so that the workers form one cluster`
   );
 }
 

@@ -26,7 +26,7 @@ export interface StartServerOptions<Entry extends Exposed = Exposed>
   connectionLimits?: GatewayOptions['limits'] | undefined;
   /**
    * How many replicas must run before `cron` and `whileLeader` first start. With `join` they require it.
-   * Default: `ISOGOSSIP_REPLICAS`.
+   * A backend ignores it and `autoRecover`. Default: `ISOGOSSIP_REPLICAS`.
    */
   replicas?: number | undefined;
   /** The option of automatic voters with this name, for `cron` and `whileLeader`. Default: `false`. */
@@ -67,8 +67,8 @@ export interface Server extends AsyncDisposable {
    * Runs a function on a cron schedule, on one replica at each firing. Call it on every replica. The
    * arguments are those of `once` in `isogossip/schedule`.
    * @returns the schedule. Awaiting it is optional: a failure is also logged.
-   * @throws GossipError synchronously: `ERR_OPTION` for an invalid argument, or if `join` is set and
-   *   `replicas` is not; `ERR_CLOSED`.
+   * @throws GossipError synchronously: `ERR_OPTION` for an invalid argument, or if `join` is set
+   *   without `replicas` or a backend; `ERR_CLOSED`.
    */
   cron(
     name: string,
@@ -77,8 +77,8 @@ export interface Server extends AsyncDisposable {
     options?: ScheduleOptions,
   ): Promise<Schedule>;
   /**
-   * Calls a function on one replica. When that replica leaves or loses the majority, the function's signal
-   * aborts, and another replica calls it. A function that returns stays the leader. One that throws is
+   * Calls a function on one replica. When that replica leaves, or loses the majority or the backend, the
+   * function's signal aborts, and another replica calls it. A function that returns stays the leader. One that throws is
    * logged, and called again on any replica. Call this on every replica.
    * @param name - 1 to 64 characters.
    * @throws GossipError the same errors as {@link cron}.

@@ -20,7 +20,7 @@ interface Peer {
 
 /** Whether calls to an address use the connection that also carries the cluster's traffic. */
 export function sharesConnection(address: string): boolean {
-  return /^(srv\+)?wss?:/i.test(address);
+  return /^((srv\+)?wss?|relay):/i.test(address);
 }
 
 export class Caller {

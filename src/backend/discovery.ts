@@ -1,0 +1,165 @@
+/**
+ * Discovery: a member registers its address at the backend, and joins the addresses that are registered there.
+ * They are only seeds. Whether a member is alive is still decided by the protocol.
+ */
+import { sleep } from '../base/deadline.js';
+import { type GossipError, toGossipError } from '../base/errors.js';
+import type { MemberId } from '../base/member-id.js';
+import { isActive } from '../cluster/module-host.js';
+import { adminHello } from '../cluster/serve-admin.js';
+import type { Cluster, Transport } from '../index.js';
+import type { Registration } from './backend.js';
+import { CALL_MS, type Connection } from './connection.js';
+
+/** The seed that stands for all registered members. */
+export const BACKEND_SEED = 'backend://members';
+/** An entry survives two failed renewals. Source: guess, as for a lock session. */
+const RENEW_MS = 5000;
+const ENTRY_MS = 15_000;
+/** The connection also waits between its own attempts. */
+const RETRY_MS = 100;
+const CLOSE_MS = 1000;
+
+/**
+ * Makes a transport resolve {@link BACKEND_SEED}.
+ * @param close - runs after the transport has closed.
+ */
+export function addSeed(
+  transport: Transport,
+  list: () => Promise<readonly Registration[]>,
+  close: () => unknown,
+): void {
+  const own = {
+    check: transport.check?.bind(transport),
+    lookup: transport.lookup?.bind(transport),
+    close: transport.close.bind(transport),
+  };
+  transport.check = (address) => (address === BACKEND_SEED ? undefined : own.check?.(address));
+  transport.lookup = async (seed) => {
+    if (seed !== BACKEND_SEED) return (await own.lookup?.(seed)) ?? [seed];
+    const addresses = (await list()).map(({ address }) => address);
+    return [...new Set(addresses)].filter((address) => transport.carriage(address));
+  };
+  transport.close = () => own.close().finally(close);
+}
+
+/** A registered member that is not in the cluster. */
+interface Missing {
+  readonly address: string;
+  readonly sinceMs: number;
+  isChecked?: boolean;
+  /** What `health()` says about it. */
+  problem?: string;
+}
+
+export class Discovery {
+  #cluster: Cluster | undefined;
+  /** The entries at the latest renewal that succeeded. */
+  #entries: readonly Registration[] | undefined;
+  #failure: GossipError | undefined;
+  #missing = new Map<string, Missing>();
+  #onRenewed = () => {};
+  readonly #firstRenewal = new Promise<void>((resolve) => {
+    this.#onRenewed = resolve;
+  });
+  #closing: Promise<void> | undefined;
+
+  /** @param alsoCheck - runs with each renewal. */
+  constructor(
+    private readonly connection: Connection,
+    private readonly alsoCheck: () => unknown,
+  ) {}
+
+  start(cluster: Cluster): void {
+    const { connection } = this;
+    this.#cluster = cluster;
+    const waiting = () => [connection.problem ?? `connecting to the backend ${connection.label}`];
+    cluster.shell.extend({ notReady: () => (this.#entries ? [] : waiting()) });
+    cluster.shell.status.include(() => (this.#entries ? this.#problems(cluster) : []));
+    void this.#run(cluster);
+  }
+
+  /** The entries as of the latest renewal, so that retries of the seed cost the backend nothing. */
+  async list(): Promise<readonly Registration[]> {
+    await this.#firstRenewal;
+    if (!this.#entries) throw this.#failure;
+    return this.#entries;
+  }
+
+  /** Removes the entry, and closes the connection. */
+  close(): Promise<void> {
+    const { connection } = this;
+    const remove = async (cluster: Cluster | undefined) => {
+      if (cluster && this.#entries && !connection.problem) {
+        const work = connection.use((database) => database.register(entryOf(cluster), 0));
+        // After a failure, the entry expires.
+        await sleep(connection.clock, CLOSE_MS, { work }).catch(() => {});
+      }
+      connection.close();
+    };
+    this.#closing ??= remove(this.#cluster);
+    return this.#closing;
+  }
+
+  async #run(cluster: Cluster): Promise<void> {
+    const { connection } = this;
+    const { closed } = cluster.shell;
+    while (!closed.aborted) {
+      try {
+        // In this order, one of two members that start together sees the other.
+        await connection.use((database) => database.register(entryOf(cluster), ENTRY_MS));
+        const entries = await connection.use((database) => database.registered());
+        this.#entries = [entryOf(cluster), ...entries.filter(({ id }) => id !== cluster.id)];
+        this.#findMissing(cluster, entries);
+        this.#onRenewed();
+        await this.alsoCheck();
+        // A backend that has closed the connection may have restarted without the entry.
+        await sleep(connection.clock, RENEW_MS, { signals: [closed, connection.ended] });
+      } catch (error) {
+        this.#failure = toGossipError(error, 'ERR_UNREACHABLE');
+        this.#onRenewed();
+        await sleep(connection.clock, RETRY_MS, { signals: [closed] });
+      }
+    }
+  }
+
+  #findMissing(cluster: Cluster, entries: readonly Registration[]): void {
+    const nowMs = this.connection.clock.now();
+    const before = this.#missing;
+    this.#missing = new Map();
+    for (const { id, address } of entries) {
+      if (id === cluster.id || isActive(cluster.member(id as MemberId))) continue;
+      const missing = before.get(id) ?? { address, sinceMs: nowMs };
+      this.#missing.set(id, missing);
+      if (before.has(id) && !missing.isChecked) void this.#checkKey(cluster, missing);
+      // The entry of a crashed member would have expired by now.
+      if (nowMs - missing.sinceMs < ENTRY_MS) continue;
+      const fix = 'give all replicas the same settings, and let them reach each other';
+      missing.problem ??= `the member at ${address} is registered at the backend, but cannot be reached; ${fix}`;
+    }
+  }
+
+  async #checkKey(cluster: Cluster, missing: Missing): Promise<void> {
+    missing.isChecked = true;
+    try {
+      await adminHello(cluster, missing.address, CALL_MS);
+    } catch (error) {
+      if ((error as GossipError).code !== 'ERR_KEY' || cluster.shell.closed.aborted) return;
+      missing.problem =
+        `the member at ${missing.address} uses this backend with the same cluster name and another key; ` +
+        'give all replicas the same ISOGOSSIP_KEY, and each application its own ISOGOSSIP_CLUSTER_NAME';
+      cluster.logger.error(missing.problem);
+    }
+  }
+
+  #problems(cluster: Cluster): string[] {
+    const { problem } = this.connection;
+    if (problem) return [problem];
+    const missing = [...this.#missing].filter(([id]) => !isActive(cluster.member(id as MemberId)));
+    return missing.flatMap(([, { problem }]) => problem ?? []).slice(0, 10);
+  }
+}
+
+function entryOf({ id, address }: Cluster): Registration {
+  return { id, address };
+}

@@ -1,0 +1,37 @@
+/** Starts a member on a backend, which gives it seeds, lock records and, if it has no transport, the relay. */
+import { isolate } from '../base/async-context.js';
+import { readAddresses } from '../base/read-options.js';
+import { systemClock } from '../cluster/system-clock.js';
+import type { Cluster, ClusterOptions, Transport } from '../index.js';
+import { setRecords } from '../modules/lock/record.js';
+import type { Backend } from './backend.js';
+import { Connection } from './connection.js';
+import { addSeed, BACKEND_SEED, Discovery } from './discovery.js';
+import { Relay } from './relay.js';
+
+/** The options of `createCluster`. Without a transport, frames travel through the backend. */
+export type BackendMemberOptions = Omit<ClusterOptions, 'transport'> & { transport?: Transport | undefined };
+
+/**
+ * Resolves without waiting for the backend. The member is not ready until it has reached it.
+ * @param create - the `createCluster` of the platform.
+ */
+export async function createBackendMember(
+  backend: Backend,
+  options: BackendMemberOptions,
+  create: (options: ClusterOptions) => Promise<Cluster>,
+): Promise<Cluster> {
+  const connection = new Connection(backend, options.clusterName ?? '', options.clock ?? systemClock());
+  const transport = options.transport ?? new Relay(connection);
+  const discovery = new Discovery(connection, () => transport instanceof Relay && transport.checkListener());
+  addSeed(
+    transport,
+    () => discovery.list(),
+    () => discovery.close(),
+  );
+  const cluster = await create({ ...options, transport, join: [...readAddresses(options.join), BACKEND_SEED] });
+  connection.log = (problem) => cluster.logger.error(`${problem}; retrying`);
+  setRecords(cluster, connection);
+  isolate(() => discovery.start(cluster));
+  return cluster;
+}

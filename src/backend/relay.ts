@@ -1,0 +1,171 @@
+/**
+ * The relay: a transport for members without an address of their own. Each listens on a random name at the backend.
+ * A message is `[1][the sender's name: 16 bytes]`, followed by frames that each start with their length in 4 bytes.
+ * Messages are lost without notice while their receiver reconnects. The layers above repeat them.
+ */
+import { sleep, within } from '../base/deadline.js';
+import { checkBytes, GossipError } from '../base/errors.js';
+import { QueuedBytes, unpinned } from '../transport/send-queues.js';
+import type { Carriage, Own, SendOptions, Transport, TransportHost } from '../transport/transport.js';
+import type { Database, RelayMessage } from './backend.js';
+import { CALL_MS, type Connection } from './connection.js';
+
+const FORMAT = 1;
+const HEAD_BYTES = 17;
+const LENGTH_BYTES = 4;
+const SCHEME = 'relay://';
+/** One call sends this much, or one larger frame. Lock commands wait behind it. Source: guess. */
+const BATCH_BYTES = 256 * 1024;
+/** How long a test message may take. It is below the timeout of a call, so that its own error is reported. */
+const TEST_MS = CALL_MS - 1000;
+const CLOSE_MS = 1000;
+const NOT_DELIVERED =
+  'a test message of the relay did not arrive. A pooler in transaction mode, such as PgBouncer, does not deliver them: ' +
+  'use the direct URL of the database (Neon: without "-pooler"; Supabase: port 5432, not 6543)';
+
+/** The frames of one call, by the name of their receiver. */
+interface Batch {
+  readonly frames: Map<string, Uint8Array[]>;
+  bytes: number;
+  readonly sent: Promise<void>;
+}
+
+export function isRelayAddress(address: string): boolean {
+  return /^relay:\/\/[0-9a-f]{32}$/.test(address);
+}
+
+export class Relay implements Transport {
+  readonly name = 'relay';
+  readonly datagramBytesMax = 0;
+  readonly #own = crypto.getRandomValues(new Uint8Array(HEAD_BYTES - 1));
+  readonly #ownName = toName(this.#own);
+  /** The batches that wait. One more may be in flight. */
+  readonly #batches: Batch[] = [];
+  readonly #queued = new QueuedBytes();
+  /** Resolves when all batches have been sent or have failed. */
+  #tail: Promise<unknown> = Promise.resolve();
+  #host: Own<TransportHost> | undefined;
+  #hasReceived = false;
+  #onReceived = () => {};
+
+  constructor(private readonly connection: Connection) {}
+
+  carriage(address: string): Carriage | undefined {
+    return isRelayAddress(address) ? 'native' : undefined;
+  }
+
+  async start(host: TransportHost): Promise<string> {
+    this.#host = host;
+    this.connection.prepare = async (database) => {
+      // Small urgent frames are added to a full batch.
+      const bytesMax = host.limits.frameBytesMax + 2 * BATCH_BYTES;
+      await database.listen?.(this.#ownName, bytesMax, (bytes) => this.#receive(bytes));
+      await this.#test(database);
+    };
+    return SCHEME + this.#ownName;
+  }
+
+  /** Tests the listener unless it has received something since the last check. A failure replaces the connection. */
+  async checkListener(): Promise<void> {
+    if (!this.#hasReceived) await this.connection.use((database) => this.#test(database));
+    this.#hasReceived = false;
+  }
+
+  /** Uses the connection for commands, because a listener gets its own message even through a pooler. */
+  async #test(database: Database): Promise<void> {
+    const work = new Promise<void>((resolve) => {
+      this.#onReceived = resolve;
+    });
+    await database.publish?.([[this.#ownName, this.#encode([])]]);
+    await within(this.connection.clock, TEST_MS, { work, signals: [this.connection.ended] }, NOT_DELIVERED);
+  }
+
+  async send(address: string, frame: Uint8Array, { urgent }: Pick<SendOptions, 'urgent'>): Promise<void> {
+    const host = this.#host;
+    if (!host) throw new GossipError('ERR_CLOSED', 'the relay is closed');
+    if (!isRelayAddress(address)) throw new GossipError('ERR_ADDRESS', `the relay cannot reach ${address}`);
+    checkBytes('a frame', frame.length, host.limits.frameBytesMax, 'frameBytesMax');
+    if (this.#queued.bytes + frame.length > host.limits.sendQueueBytesMax) {
+      host.count('sendQueueFull', address);
+      throw new GossipError('ERR_OVERLOADED', 'the send queue of the relay is full (limits.sendQueueBytesMax)');
+    }
+    const bytes = LENGTH_BYTES + frame.length;
+    let batch = this.#batches.at(urgent ? 0 : -1);
+    if (!batch || batch.bytes + bytes > (urgent ? 2 : 1) * BATCH_BYTES) batch = this.#addBatch();
+    const name = address.slice(SCHEME.length);
+    const kept = unpinned(frame);
+    if (!batch.frames.get(name)?.push(kept)) batch.frames.set(name, [kept]);
+    batch.bytes += bytes;
+    this.#queued.add(frame.length);
+    return batch.sent;
+  }
+
+  #addBatch(): Batch {
+    const frames: Batch['frames'] = new Map();
+    const sent = this.#tail.then(() => {
+      this.#batches.shift();
+      const messages: RelayMessage[] = [];
+      for (const [name, list] of frames) {
+        messages.push([name, this.#encode(list)]);
+        for (const { length } of list) this.#queued.remove(length);
+      }
+      return this.connection.use(async (database) => database.publish?.(messages));
+    });
+    this.#tail = sent.catch(() => {});
+    const batch = { frames, bytes: 0, sent };
+    this.#batches.push(batch);
+    return batch;
+  }
+
+  #encode(frames: readonly Uint8Array[]): Uint8Array {
+    const message = new Uint8Array(frames.reduce((sum, { length }) => sum + LENGTH_BYTES + length, HEAD_BYTES));
+    const view = new DataView(message.buffer);
+    message[0] = FORMAT;
+    message.set(this.#own, 1);
+    let at = HEAD_BYTES;
+    for (const frame of frames) {
+      view.setUint32(at, frame.length);
+      message.set(frame, at + LENGTH_BYTES);
+      at += LENGTH_BYTES + frame.length;
+    }
+    return message;
+  }
+
+  /** Anyone with access to the database can send a message. The member authenticates each frame. */
+  #receive({ buffer, byteOffset, length }: Uint8Array): void {
+    const host = this.#host;
+    if (!host) return;
+    this.#hasReceived = true;
+    this.#onReceived();
+    const view = new DataView(buffer, byteOffset, length);
+    if (length < HEAD_BYTES || view.getUint8(0) !== FORMAT) return void host.count('badFrames');
+    const address = SCHEME + toName(new Uint8Array(buffer, byteOffset + 1, HEAD_BYTES - 1));
+    // A caller that gets no response tries again.
+    const respond = (frame: Uint8Array) => void this.send(address, frame, {}).catch(() => {});
+    for (let at = HEAD_BYTES; at < length; ) {
+      const bytes = at + LENGTH_BYTES <= length ? view.getUint32(at) : 0;
+      at += LENGTH_BYTES + bytes;
+      if (bytes === 0 || at > length) return void host.count('badFrames');
+      if (bytes > host.limits.frameBytesMax) return void host.count('oversizedFrames');
+      const frame = new Uint8Array(buffer, byteOffset + at - bytes, bytes);
+      void host.receive(frame, { address, reliable: true, carriage: 'native', respond });
+    }
+  }
+
+  async request(): Promise<Uint8Array> {
+    throw new GossipError('ERR_ADDRESS', 'the relay does not reach Go peers');
+  }
+
+  async close(): Promise<void> {
+    this.#host = undefined;
+    await sleep(this.connection.clock, CLOSE_MS, { work: this.#tail });
+  }
+}
+
+const DIGITS = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+
+function toName(bytes: Uint8Array): string {
+  let name = '';
+  for (const byte of bytes) name += DIGITS[byte];
+  return name;
+}

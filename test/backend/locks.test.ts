@@ -1,0 +1,174 @@
+import { expect, test } from 'vitest';
+import { createCluster } from '../../src/index.js';
+import { type BackendLocksOptions, createLocks, type Lock, type Locks } from '../../src/modules/lock/index.js';
+import { once } from '../../src/modules/schedule/index.js';
+import { Jobs, SERVER_TAG } from '../../src/server/jobs.js';
+import { Reloads } from '../../src/server/reloads.js';
+import { createMemoryNetwork } from '../../src/transport/memory.js';
+import { pass, withBackend } from './memory-backend.js';
+
+const world = withBackend();
+const open = async (options: BackendLocksOptions = {}, latencyMs = 1) =>
+  createLocks(await world.start({ latencyMs }), options);
+
+/** Starts to acquire a lock. The result appears in the returned object. */
+function acquire(locks: Locks, name = 'job') {
+  const result: { lock?: Lock; error?: Error } = {};
+  locks.acquire(name).then(
+    (lock) => Object.assign(result, { lock }),
+    (error) => Object.assign(result, { error }),
+  );
+  return result;
+}
+
+async function holderAndWaiter(first: BackendLocksOptions = {}) {
+  const [a, b] = await Promise.all([open(first), open()]);
+  const held = acquire(a);
+  while (!held.lock) await pass(1000);
+  const next = acquire(b);
+  await pass(100);
+  return { a, b, lock: held.lock, next };
+}
+
+test('an empty backend delays the first lock by one session', async () => {
+  const locks = await open();
+  const first = acquire(locks);
+  await pass(14_900);
+  expect([first, locks.cluster.health().ready]).toEqual([{}, true]);
+  await pass(1500);
+  expect(first.lock?.token).toBeGreaterThan((Date.now() - 2000) * 1000);
+});
+
+test('a waiting member gets a released lock at once', async () => {
+  const { b, lock, next } = await holderAndWaiter();
+  expect(next).toEqual({});
+  void lock.release();
+  await pass(20);
+  expect(next.lock?.token).toBeGreaterThan(lock.token);
+  const listed = b.list();
+  await pass(20);
+  expect(await listed).toMatchObject([{ name: 'job', holder: b.cluster.id }]);
+});
+
+test('a grant arrives although members cannot reach each other', async () => {
+  const apart = async (address: string) =>
+    createLocks(await world.start({ transport: createMemoryNetwork().transport({ address }) }));
+  const [a, b] = await Promise.all([apart('a'), apart('b')]);
+  const held = acquire(a);
+  await pass(17_000);
+  const next = acquire(b);
+  await pass(100);
+  void held.lock?.release();
+  await pass(1100);
+  expect(next.lock).toBeDefined();
+});
+
+test("a new member frees a crashed one's lock after a session", async () => {
+  const { a, b, lock } = await holderAndWaiter();
+  for (const { cluster } of [a, b]) void cluster.close();
+  const next = acquire(await open());
+  await pass(14_900);
+  expect(next).toEqual({});
+  await pass(1500);
+  expect(next.lock?.token).toBeGreaterThan(lock.token);
+});
+
+test('a lost record stays closed for the longest session', async () => {
+  const { a, lock, next } = await holderAndWaiter({ sessionTtlMs: 60_000 });
+  void a.cluster.close();
+  world.backend.records.clear();
+  await pass(59_000);
+  expect(next).toEqual({});
+  await pass(5000);
+  expect(next.lock?.token).toBeGreaterThan(lock.token);
+});
+
+test('a holder gives up its lock when the record is lost', async () => {
+  const { lock, next } = await holderAndWaiter();
+  world.backend.records.clear();
+  await pass(6000);
+  expect([lock.signal.aborted, next]).toEqual([true, {}]);
+  await pass(12_000);
+  expect(next.lock?.token).toBeGreaterThan(lock.token);
+});
+
+test('an outage ends locks, and its errors name the backend', async () => {
+  const { b, lock, next } = await holderAndWaiter();
+  world.backend.fault = 'silent';
+  await pass(12_100);
+  expect([lock.signal.aborted, next]).toEqual([true, {}]);
+  await pass(20_000);
+  expect(next.error).toMatchObject({ code: 'ERR_NO_QUORUM', message: expect.stringMatching(/backend memory:/) });
+  world.backend.fault = undefined;
+  const again = acquire(b);
+  await pass(10_000);
+  expect(again.lock?.token).toBeGreaterThan(lock.token);
+});
+
+test('a write without a response takes effect once', async () => {
+  const { a } = await holderAndWaiter();
+  world.backend.lostResponses = 1;
+  const other = acquire(a, 'other');
+  await pass(6000);
+  const holder = a.holder('other');
+  await pass(20);
+  expect(await holder).toMatchObject({ token: other.lock?.token, waiting: 0 });
+});
+
+test('a busy member leaves a distant one its turns', async () => {
+  const [near, far] = await Promise.all([open(), open({}, 40)]);
+  const held = acquire(far);
+  await pass(18_000);
+  let isOver = false;
+  const busy = (async () => {
+    while (!isOver) await near.withLock('busy', () => {});
+  })();
+  await pass(20_000);
+  isOver = true;
+  await pass(1000);
+  await busy;
+  expect(held.lock?.signal.aborted).toBe(false);
+});
+
+test('a damaged record grants nothing until it is deleted', async () => {
+  world.backend.records.set('locks/locks', { version: 'x', value: '{"format":1' });
+  const locks = await open();
+  const refused = acquire(locks);
+  await pass(30_000);
+  expect(refused.error?.message).toMatch(/is damaged; delete it/);
+  expect(locks.cluster.health().reasons).toEqual([expect.stringMatching(/is damaged/)]);
+  expect(world.errors).toHaveLength(1);
+  world.backend.records.clear();
+  await pass(1100);
+  const granted = acquire(locks);
+  await pass(18_000);
+  expect(granted.lock).toBeDefined();
+});
+
+test('a backend refuses more than 2,000 schedules', async () => {
+  const locks = await open();
+  for (let n = 0; n < 2000; n++) once(locks, `job-${n}`, '@yearly', () => {});
+  expect(() => once(locks, 'more', '@yearly', () => {})).toThrow(/already have 2000 schedules/);
+});
+
+test('no job starts while replicas use voters and a backend', async () => {
+  const network = createMemoryNetwork();
+  const ours = await world.start({ transport: network.transport(), tags: [SERVER_TAG], cipher: undefined });
+  const theirs = await createCluster({ transport: network.transport(), tags: [SERVER_TAG], join: ours.address });
+  await pass(100);
+  const started: string[] = [];
+  for (const cluster of [ours, theirs]) {
+    const jobs = new Jobs(cluster, new Reloads(), { replicas: 1, autoRecover: false });
+    jobs.whileLeader('main', () => started.push(`leader ${cluster.id}`));
+    void jobs.cron('tick', '* * * * * *', () => started.push(`tick ${cluster.id}`));
+  }
+  await pass(1000);
+  started.length = 0;
+  await pass(40_000);
+  expect(started).toEqual([]);
+  expect(world.errors[0]).toMatch(/starts no job, because it uses a backend and \S+ uses voters/);
+  const left = theirs.leave();
+  await pass(10_000);
+  await left;
+  expect(new Set(started)).toEqual(new Set([`leader ${ours.id}`, `tick ${ours.id}`]));
+});

@@ -1,0 +1,144 @@
+import { expect, test, vi } from 'vitest';
+import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
+import { type Cluster, defineMessage } from '../../src/index.js';
+import { createElection } from '../../src/modules/election/index.js';
+import { createMemoryNetwork } from '../../src/transport/memory.js';
+import { pass, withBackend } from './memory-backend.js';
+
+const world = withBackend();
+const NOTE = defineMessage<number>('note');
+const alive = (cluster: Cluster) => cluster.members({ state: 'alive' }).length;
+const reasons = (cluster: Cluster) => cluster.health().reasons.join('\n');
+
+test('members that start together meet over the relay', async () => {
+  const members = await Promise.all([world.start(), world.start(), world.start()]);
+  await pass(200);
+  expect(members.map(alive)).toEqual([3, 3, 3]);
+  expect(members.map((one) => one.health())).toMatchObject(Array(3).fill({ ready: true, reasons: [] }));
+});
+
+test('members with addresses find each other without seeds', async () => {
+  const network = createMemoryNetwork();
+  const members = await Promise.all([1, 2].map(() => world.start({ transport: network.transport() })));
+  await pass(200);
+  expect(members.map(alive)).toEqual([2, 2]);
+  expect(world.backend.listeners.size).toBe(0);
+});
+
+test('a leaving member removes its entry, connection and timers', async () => {
+  const member = await world.start();
+  await pass(200);
+  const left = member.leave();
+  await pass(2000);
+  await left;
+  expect([...world.backend.entries.values()].filter(({ untilMs }) => untilMs > Date.now())).toEqual([]);
+  expect([world.backend.connections.size, vi.getTimerCount()]).toEqual([0, 0]);
+});
+
+test('a member is not ready until it reaches the backend', async () => {
+  const network = createMemoryNetwork();
+  const seed = await world.start({ transport: network.transport() });
+  await pass(200);
+  world.backend.stop();
+  const late = await world.start({ transport: network.transport(), join: seed.address });
+  await pass(30_000);
+  expect([seed, late].map((one) => [alive(one), one.health().ready])).toEqual([
+    [2, true],
+    [2, false],
+  ]);
+  for (const one of [seed, late]) expect(reasons(one)).toMatch(/backend memory:\/\/test: ECONNREFUSED/);
+  expect(world.errors).toHaveLength(2);
+  world.backend.fault = undefined;
+  await pass(2000);
+  expect(late.health().ready).toBe(true);
+  expect(reasons(seed)).not.toMatch(/ECONNREFUSED/);
+});
+
+test.each(['down', 'silent'] as const)('the relay heals within 10 s after being %s', async (fault) => {
+  const [a, b] = await Promise.all([world.start(), world.start()]);
+  await pass(200);
+  if (fault === 'down') world.backend.stop();
+  else world.backend.fault = fault;
+  await pass(60_000);
+  expect([a, b].map((one) => [alive(one), one.health().ready])).toEqual(Array(2).fill([1, true]));
+  world.backend.fault = undefined;
+  await pass(10_000);
+  expect([a, b].map(alive)).toEqual([2, 2]);
+});
+
+test('messages lost while the receiver reconnects are repeated', async () => {
+  const [a, b] = await Promise.all([world.start(), world.start()]);
+  const received: number[] = [];
+  b.on(NOTE, ({ data }) => void received.push(data));
+  await pass(2000);
+  for (let n = 0; n < 50; n++) {
+    if (n === 10) for (const { lost } of [...world.backend.connections].slice(1)) lost(new Error('reset'));
+    void a.send(b.id, NOTE, n, { reliable: true });
+    await pass(1);
+  }
+  await pass(10_000);
+  expect(received).toEqual(Array.from({ length: 50 }, (_, n) => n));
+});
+
+test('a listener that goes silent is replaced', async () => {
+  const member = await world.start();
+  await pass(200);
+  world.backend.listeners.clear();
+  await pass(10_000);
+  const other = await world.start();
+  await pass(200);
+  expect([member, other].map(alive)).toEqual([2, 2]);
+});
+
+test('behind a pooler, the error names the right URL', async () => {
+  world.backend.fault = 'pooler';
+  const member = await world.start();
+  await pass(20_000);
+  expect(member.health().ready).toBe(false);
+  expect(world.errors).toEqual([expect.stringMatching(/PgBouncer.*direct URL/)]);
+});
+
+test('malformed relay messages are counted and dropped', async () => {
+  const member = await world.start();
+  await pass(200);
+  const [receive] = world.backend.listeners.values();
+  const head = [1, ...Array(16).fill(7)];
+  for (const bytes of [[], [2, ...head], [...head, 0], [...head, 0, 0, 0, 9, 1], [...head, 0, 0, 0, 0]])
+    receive?.(Uint8Array.from(bytes));
+  expect(member.stats()).toMatchObject({ 'transport.badFrames': 5 });
+});
+
+test('health names a registered member that cannot be reached', async () => {
+  const [a, b] = await Promise.all(
+    [1, 2].map((n) => world.start({ transport: createMemoryNetwork().transport({ address: `host-${n}` }) })),
+  );
+  await pass(21_000);
+  expect(reasons(a as Cluster)).toMatch(/member at host-2 is registered at the backend, but cannot be reached/);
+  void b?.close();
+  await pass(6000);
+  expect(reasons(a as Cluster)).not.toMatch(/is registered/);
+});
+
+test('the entry of a crashed member is not reported', async () => {
+  const member = await world.start();
+  world.backend.entries.set('gone', { id: 'gone', address: `relay://${'a'.repeat(32)}`, untilMs: Date.now() + 15_000 });
+  for (let second = 0; second < 30; second++) {
+    await pass(1000);
+    expect(reasons(member)).not.toMatch(/is registered/);
+  }
+  expect(member.health().ready).toBe(true);
+});
+
+test('equal cluster names with different keys are reported', async () => {
+  const first = await world.start();
+  await pass(200);
+  await world.start({ cipher: aesGcm([new Uint8Array(32).fill(2)]) });
+  for (let second = 0; second < 12; second++) await pass(1000).then(() => vi.dynamicImportSettled());
+  expect(reasons(first)).toMatch(/same cluster name and another key.*ISOGOSSIP_CLUSTER_NAME/);
+});
+
+test('automatic voters are refused over the relay', async () => {
+  const member = await world.start({ tags: ['api'] });
+  const opened = createElection(member, { name: 'main', voters: { tag: 'api', expect: 1 } });
+  await expect(opened).rejects.toMatchObject({ code: 'ERR_OPTION', message: expect.stringMatching(/relay/) });
+});
