@@ -1,4 +1,5 @@
 /** Connects the operator's commands to a cluster. They open no port, so they work inside a running pod. */
+import { BACKEND_SEED } from '../backend/discovery.js';
 import { readAddresses } from '../base/read-options.js';
 import type { Transport } from '../index.js';
 import { connectAdmin, type Operator, TIMEOUT_MS } from '../modules/admin/admin.js';
@@ -14,7 +15,10 @@ import { readKeys } from './keys.js';
 import { completeUrls, isGateway } from './web-addresses.js';
 
 export const CONNECTION_OPTIONS = {
-  join: { ...OPTIONS.join, help: `address of any member; repeatable (default: ${VARIABLES.join})` },
+  join: {
+    ...OPTIONS.join,
+    help: `address of any member; repeatable (default: ${VARIABLES.join}, or the members at ${VARIABLES.backend})`,
+  },
   key: { ...OPTIONS.key, help: `the cluster key; repeatable (default: ${VARIABLES.key})` },
   'key-file': { ...OPTIONS['key-file'], help: `file with one key per line (default: ${VARIABLES.keyFile})` },
   cipher: OPTIONS.cipher,
@@ -40,23 +44,39 @@ export type ConnectionValues = { join?: string[]; key?: string[] } & {
 /** @throws GossipError `ERR_OPTION`, `ERR_KEY`, `ERR_ADDRESS` */
 export async function connect(values: ConnectionValues, environment: Environment): Promise<Operator> {
   const join = readAddresses(values.join ?? readVariable(environment, 'join'));
-  if (join.length === 0) throw bad(`pass --join HOST:PORT with the address of any member, or set ${VARIABLES.join}`);
+  const backend = join.length === 0 ? readVariable(environment, 'backend') : undefined;
+  if (join.length === 0 && !backend)
+    throw bad(`pass --join HOST:PORT with the address of any member, or set ${VARIABLES.join} or ${VARIABLES.backend}`);
   const name = oneOf('cipher', values.cipher, ['aes-gcm', 'secretbox'] as const) ?? 'aes-gcm';
   const { keys } = readKeys(name, values, environment);
   const createCipher = await CIPHERS[name]();
   const timeoutMs = integer('timeout', values.timeout);
   if (timeoutMs === 0) throw bad('--timeout must be at least 1');
   const path = values.path ?? '/gossip';
-  const transport = transportFor(join, values, environment);
-  const complete = await completeUrls(join, transport, timeoutMs ?? TIMEOUT_MS);
+  const clusterName = values['cluster-name'] ?? readVariable(environment, 'clusterName');
+  const direct = (address: string) => transportFor([address], values, environment);
+  const transport = backend
+    ? await throughBackend(backend, clusterName, direct)
+    : transportFor(join, values, environment);
+  const complete = backend ? [BACKEND_SEED] : await completeUrls(join, transport, timeoutMs ?? TIMEOUT_MS);
   return connectAdmin({
     transport,
     isGateway,
     join: complete.map((one) => one.replace(/^((?:srv\+)?https?:\/\/[^/]+)\/?$/i, (_, origin) => origin + path)),
     ciphers: keys.map((key) => createCipher([key, ...keys])),
-    clusterName: values['cluster-name'] ?? readVariable(environment, 'clusterName'),
+    clusterName,
     timeoutMs,
   });
+}
+
+async function throughBackend(
+  url: string,
+  clusterName: string | undefined,
+  direct: (address: string) => Transport,
+): Promise<Transport> {
+  const { readBackend } = await import('../backend/open.node.js');
+  const { operatorTransport } = await import('../backend/operator.js');
+  return operatorTransport(await readBackend(url, VARIABLES.backend), clusterName ?? '', direct);
 }
 
 function transportFor(join: readonly string[], values: ConnectionValues, environment: Environment): Transport {

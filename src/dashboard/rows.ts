@@ -81,7 +81,7 @@ export function toOverview(members: readonly MemberInfo[], report: ClusterReport
     leaders: first(quorums, ROWS_MAX, (quorum) => ({
       kind: quorum.kind,
       name: text(quorum.name),
-      leader: quorum.leader === null ? null : name(quorum.leader),
+      leader: quorum.leader === null ? (quorum.backend ? text(quorum.backend) : null) : name(quorum.leader),
       token: quorum.token,
       voters: quorum.voters.map(name),
     })),

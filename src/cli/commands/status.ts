@@ -37,7 +37,7 @@ function tables({ members, unanswered, quorums, stores, gateways }: ClusterRepor
       quorums.map((one) => [
         one.name,
         one.kind,
-        one.leader ? name(one.leader) : 'none',
+        one.leader ? name(one.leader) : (one.backend ?? 'none'),
         one.token,
         one.voters.map(name).join(', '),
       ]),

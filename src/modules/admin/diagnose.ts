@@ -256,6 +256,8 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
   );
   return quorumsOf(reports).flatMap((all): Finding[] => {
     const [{ kind, name, automatic }] = all;
+    // Its problems are reported with the members' health.
+    if (all.every(({ backend }) => backend)) return [];
     const label = `the ${quorumLabel(kind, name)}`;
     const troubled = all.filter(({ problems }) => problems.length > 0);
     const problem = troubled[0]?.problems[0];

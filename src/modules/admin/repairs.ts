@@ -81,9 +81,10 @@ export async function planRecovery(session: Session, name: string, wantedKind?: 
     const open = all.map(([one]) => `${one.kind} "${one.name}"`).join(', ') || 'none';
     throw new GossipError('ERR_REFUSED', `no member has a quorum named "${name}" open; open ones: ${open}`);
   }
-  const [{ kind, automatic }] = views;
+  const [{ kind, automatic, backend }] = views;
   if (other) throw new GossipError('ERR_OPTION', `pass --kind ${kind} or --kind ${other[0].kind}: both have this name`);
   const label = `the ${quorumLabel(kind, name)}`;
+  if (backend) throw new GossipError('ERR_REFUSED', `${label} needs no recovery: the backend ${backend} keeps it`);
   if (!automatic) throw new GossipError('ERR_REFUSED', `${label} has a fixed voter list; use recoverQuorum() for it`);
   const leader = views.find(({ leads }) => leads)?.member;
   if (leader) throw new GossipError('ERR_REFUSED', `${label} needs no recovery: ${leader.address} leads it`);

@@ -40,9 +40,9 @@ export function quorumsOf(reports: readonly Report[]): Group<QuorumReport & { re
 function summarizeQuorum(views: Group<QuorumReport>): QuorumStatus {
   const rank = ({ leads, token }: QuorumReport) => (token ?? 0) + (leads ? 0.5 : 0);
   const best = views.reduce((a, b) => (rank(b) > rank(a) ? b : a));
-  const { kind, name, automatic, leader, token, voters, held, heldCount } = best;
+  const { kind, name, automatic, leader, token, voters, held, heldCount, backend } = best;
   const problems = [...new Set(views.flatMap((view) => view.problems))].slice(0, 10);
-  return { kind, name, automatic, leader, token, voters, problems, held, heldCount };
+  return { kind, name, automatic, leader, token, voters, problems, held, heldCount, ...(backend && { backend }) };
 }
 
 function summarizeStore(replicas: Group<StoreReport>): StoreStatus {

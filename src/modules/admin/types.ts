@@ -59,6 +59,8 @@ export interface HeldLock {
 export interface QuorumStatus {
   readonly kind: 'election' | 'locks' | 'quorum';
   readonly name: string;
+  /** The backend that keeps a set of locks. It then has no leader and no voters. */
+  readonly backend?: string;
   /** Whether the voters are chosen automatically. */
   readonly automatic: boolean;
   /** A member id, or an entry of a fixed voter list. */
