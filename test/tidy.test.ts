@@ -243,6 +243,7 @@ describe('further rules for imports', () => {
       (/^src\/modules\/(election|lock)\//.test(from.path) && target.startsWith('src/modules/quorum/'));
     expect(refused(IN_MODULE, allowed)).toEqual([]);
     const shared = [
+      'src/backend/operator.node.ts',
       'src/server/environment.node.ts',
       'src/server/members-path.ts',
       'src/transport/websocket/client.ts',

@@ -5,7 +5,6 @@
 import { sleep } from '../base/deadline.js';
 import { type GossipError, toGossipError } from '../base/errors.js';
 import type { MemberId } from '../base/member-id.js';
-import { isActive } from '../cluster/module-host.js';
 import { adminHello } from '../cluster/serve-admin.js';
 import type { Cluster, Transport } from '../index.js';
 import type { Registration } from './backend.js';
@@ -128,7 +127,7 @@ export class Discovery {
     const before = this.#missing;
     this.#missing = new Map();
     for (const { id, address } of entries) {
-      if (id === cluster.id || isActive(cluster.member(id as MemberId))) continue;
+      if (id === cluster.id || isMember(cluster, id)) continue;
       const missing = before.get(id) ?? { address, sinceMs: nowMs };
       this.#missing.set(id, missing);
       if (before.has(id) && !missing.isChecked) void this.#checkKey(cluster, missing);
@@ -155,11 +154,16 @@ export class Discovery {
   #problems(cluster: Cluster): string[] {
     const { problem } = this.connection;
     if (problem) return [problem];
-    const missing = [...this.#missing].filter(([id]) => !isActive(cluster.member(id as MemberId)));
+    const missing = [...this.#missing].filter(([id]) => !isMember(cluster, id));
     return missing.flatMap(([, { problem }]) => problem ?? []).slice(0, 10);
   }
 }
 
 function entryOf({ id, address }: Cluster): Registration {
   return { id, address };
+}
+
+function isMember(cluster: Cluster, id: string): boolean {
+  const state = cluster.member(id as MemberId)?.state;
+  return state === 'alive' || state === 'suspect';
 }

@@ -1,5 +1,4 @@
 /** Connects the operator's commands to a cluster. They open no port, so they work inside a running pod. */
-import { BACKEND_SEED } from '../backend/discovery.js';
 import { readAddresses } from '../base/read-options.js';
 import type { Transport } from '../index.js';
 import { connectAdmin, type Operator, TIMEOUT_MS } from '../modules/admin/admin.js';
@@ -55,10 +54,13 @@ export async function connect(values: ConnectionValues, environment: Environment
   const path = values.path ?? '/gossip';
   const clusterName = values['cluster-name'] ?? readVariable(environment, 'clusterName');
   const direct = (address: string) => transportFor([address], values, environment);
-  const transport = backend
-    ? await throughBackend(backend, clusterName, direct)
-    : transportFor(join, values, environment);
-  const complete = backend ? [BACKEND_SEED] : await completeUrls(join, transport, timeoutMs ?? TIMEOUT_MS);
+  const found =
+    backend &&
+    (await (
+      await import('../backend/operator.node.js')
+    ).findMembers(backend, VARIABLES.backend, clusterName ?? '', direct));
+  const transport = found ? found.transport : transportFor(join, values, environment);
+  const complete = found ? found.join : await completeUrls(join, transport, timeoutMs ?? TIMEOUT_MS);
   return connectAdmin({
     transport,
     isGateway,
@@ -67,16 +69,6 @@ export async function connect(values: ConnectionValues, environment: Environment
     clusterName,
     timeoutMs,
   });
-}
-
-async function throughBackend(
-  url: string,
-  clusterName: string | undefined,
-  direct: (address: string) => Transport,
-): Promise<Transport> {
-  const { readBackend } = await import('../backend/open.node.js');
-  const { operatorTransport } = await import('../backend/operator.js');
-  return operatorTransport(await readBackend(url, VARIABLES.backend), clusterName ?? '', direct);
 }
 
 function transportFor(join: readonly string[], values: ConnectionValues, environment: Environment): Transport {

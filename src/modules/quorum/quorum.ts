@@ -60,7 +60,7 @@ export async function startQuorum<C, R, Q = never, A = never>(
 ): Promise<HostedQuorum<C, R, Q, A>> {
   const options = readQuorumOptions(given as unknown as AnyOptions);
   // A replica that has lost the backend cannot be told from a stopped one, so two quorums could form.
-  if (!Array.isArray(options.voters) && cluster.shell.options.transport.name === 'relay') {
+  if (!Array.isArray(options.voters) && cluster.address.startsWith('relay://')) {
     const fix = 'use whileLeader, or createLocks without voters, which rest on the backend';
     throw new GossipError('ERR_OPTION', `automatic voters are not safe over the relay of a backend; ${fix}`);
   }

@@ -2,21 +2,24 @@
 import { GossipError } from '../base/errors.js';
 import { systemClock } from '../cluster/system-clock.js';
 import type { Transport } from '../index.js';
-import type { Backend } from './backend.js';
 import { Connection } from './connection.js';
-import { addSeed } from './discovery.js';
+import { addSeed, BACKEND_SEED } from './discovery.js';
+import { readBackend } from './open.node.js';
 import { isRelayAddress, Relay } from './relay.js';
 
 /**
+ * @param source - the name of the variable with the URL, for errors.
  * @param direct - creates the transport for a member that has an address of its own.
- * @returns a transport that resolves `BACKEND_SEED`.
- * @throws GossipError `ERR_UNREACHABLE`, and `ERR_RESOLVE` if no member is registered.
+ * @returns a transport, and the seed that it resolves to the members.
+ * @throws GossipError `ERR_OPTION`, `ERR_UNREACHABLE`, and `ERR_RESOLVE` if no member is registered.
  */
-export async function operatorTransport(
-  backend: Backend,
+export async function findMembers(
+  url: string,
+  source: string,
   clusterName: string,
   direct: (address: string) => Transport,
-): Promise<Transport> {
+): Promise<{ transport: Transport; join: string[] }> {
+  const backend = await readBackend(url, source);
   const open = () => new Connection(backend, clusterName, systemClock());
   const list = async (connection: Connection) => {
     const entries = await connection.use((database) => database.registered());
@@ -37,5 +40,5 @@ export async function operatorTransport(
     return list(connection);
   };
   addSeed(transport, lookUp, () => connection.close());
-  return transport;
+  return { transport, join: [BACKEND_SEED] };
 }
