@@ -42,6 +42,8 @@ const WRITE = `if (redis.call('hget', KEYS[1], 'version') or '') ~= ARGV[1] then
 redis.call('hset', KEYS[1], 'version', ARGV[2], 'value', ARGV[3])
 return ARGV[2]`;
 
+/** Redis refuses a pattern for a user who already has all keys or all channels. */
+const RUN_ACL = 'Run this as an administrator, without the ~ or & pattern if the user has ~* or &*: ACL SETUSER';
 const RIGHTS =
   '~isogossip:* &isogossip:* +select +del +eval +time +hget +hgetall +hset +hdel +pexpireat +publish +subscribe';
 
@@ -50,7 +52,7 @@ const WRONG_SCHEME = /ECONNRESET|Connection is closed|Protocol error|wrong versi
 
 const fixesFor = (url: ServerUrl): Fix[] => [
   [/WRONGPASS|NOAUTH|invalid password/, PASSWORD_FIX],
-  [/NOPERM|ACL|user executing the script/, `As an administrator, run: ACL SETUSER ${url.user || 'default'} ${RIGHTS}`],
+  [/NOPERM|ACL|user executing the script/, `${RUN_ACL} ${url.user || 'default'} ${RIGHTS}`],
   [/CROSSSLOT|CLUSTERDOWN|MOVED|cluster mode/, 'Redis Cluster is not supported. Use a server with cluster mode off'],
   [/READONLY|MASTERDOWN/, 'This server is a replica. Use the URL of the primary'],
   [/DB index/, 'Correct the database number in the URL, or remove it'],

@@ -1,0 +1,114 @@
+/** URLs as people type them, and as providers hand them out. */
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { inspect } from 'node:util';
+import { afterEach, expect, test, vi } from 'vitest';
+import { postgresBackend } from '../../src/adapters/backend/postgres.node.js';
+import { redisBackend } from '../../src/adapters/backend/redis.node.js';
+import { readBackend } from '../../src/backend/open.node.js';
+import { readServerUrl } from '../../src/backend/url.node.js';
+
+const parse = (url: string) => readServerUrl(url, 'the URL', /redis/i.test(url) ? 'redis' : 'postgres');
+const everything = (value: unknown) => inspect(value, { depth: 10, showHidden: true });
+
+afterEach(() => void vi.unstubAllEnvs());
+
+test.each([
+  ['postgres://app:hunter2@db/shop', 'postgres://db:5432/shop'],
+  [' "PostgreSQL://app:hunter2@db:6543/shop/"\r\n', 'postgres://db:6543/shop'],
+  ['postgres://app:hunter2@[::1]:5433', 'postgres://[::1]:5433'],
+  ['postgres://db/shop?user=app&password=hunter2', 'postgres://db:5432/shop'],
+  ['postgres://app:hunter2@/shop?host=/cloudsql/a:b:c', 'postgres://%2Fcloudsql%2Fa%3Ab%3Ac:5432/shop'],
+  ['postgres://app:hunter2@%2Frun%2Fpg/shop', 'postgres://%2Frun%2Fpg:5432/shop'],
+  ['redis://:hunter2@cache', 'redis://cache:6379'],
+  ['redis://hunter2@cache/', 'redis://cache:6379'],
+  ['REDISS://app:hunter2@cache:6380/2?family=6', 'rediss://cache:6380/2'],
+])('%j has a label without its password', async (url, label) => {
+  const backend = await readBackend(url, 'option backend');
+  expect(backend.label).toBe(label);
+  expect(parse(url).password).toBe('hunter2');
+  expect(everything(backend)).not.toContain('hunter2');
+});
+
+test.each(['a@b', 'a/b', '12/b', 'a#b', 'a?b', 'a:b', 'a b', '100%', 'a+b=', '$a', '[ä]'])(
+  'the password %j works with and without escapes',
+  (password) => {
+    for (const written of [password, encodeURIComponent(password)]) {
+      expect(parse(`postgres://app:${written}@db/shop?a=b`)).toMatchObject({ user: 'app', password, host: 'db' });
+    }
+  },
+);
+
+test.each([
+  ['postgres://db', 'prefer'],
+  ['postgres://db?SSLMODE=Require', 'require'],
+  ['postgres://db?ssl=true', 'require'],
+  ['postgres://db?sslmode=no-verify', 'require'],
+  ['postgres://db?sslrootcert=system', 'verify-full'],
+  ['postgres://db?sslmode=require&sslaccept=strict', 'verify-full'],
+  ['redis://db', 'disable'],
+  ['rediss://db', 'verify-full'],
+])('%s has the TLS mode %s', (url, sslmode) => {
+  vi.stubEnv('PGSSLMODE', '');
+  expect(parse(url).sslmode).toBe(sslmode);
+});
+
+test.each([
+  ['file:data', resolve('data')],
+  ['FILE: ./my data ', resolve('my data')],
+  ['file://./data', resolve('data')],
+  ['file:/srv/100%25', resolve('/srv/100%25')],
+  ['file:///srv/my%20data', resolve('/srv/my data')],
+  ['file://localhost/srv', resolve('/srv')],
+  ['file:~/data', join(homedir(), 'data')],
+])('%j names a directory', async (url, path) => {
+  expect(await readBackend(url, 'option backend')).toMatchObject({ label: `file:${path}`, hasRelay: false });
+});
+
+test.each(['file:C:\\data', 'file:///C:/data', 'file://C:\\data'])('%s works only on Windows', async (url) => {
+  const result = await readBackend(url, 'option backend').then(({ label }) => label, String);
+  expect(result).toMatch(process.platform === 'win32' ? 'file:C:\\data' : 'is a Windows path');
+});
+
+test.each<[unknown, string]>([
+  ['$DATABASE_URL', 'not expanded'],
+  [`$\{{Postgres.DATABASE_URL}}`, 'not expanded'],
+  ['%DATABASE_URL%', 'not expanded'],
+  ['postgres://app:hunter2@$HOST/shop', 'not expanded'],
+  ['file:$HOME/data', 'not expanded'],
+  ['', 'of the form'],
+  [null, 'of the form'],
+  [{ password: 'hunter2', connect() {} }, 'of the form'],
+  ['mysql://app:hunter2@db', 'of the form'],
+  ['host=db password=hunter2', 'of the form'],
+  ['prisma+postgres://db/?api_key=hunter2', 'TCP URL'],
+  ['postgres://app:hunter2', 'cut the URL short'],
+  ['postgres://app:hunter2@', 'one host'],
+  ['postgres://app:hunter2@a,b/shop', 'one host'],
+  ['postgres://app:hunter2@::1/shop', 'brackets'],
+  ['postgres://app:hunter2@db:70000', 'valid port'],
+  ['postgres://app:1?a=hunter2@db', '%3F'],
+  ['postgres://db?password=a@hunter2', '%40'],
+  ['postgres://db/shop&password=hunter2', 'needs a ?'],
+  ['postgres://app:hunter2@db?schema=a"b', 'schema'],
+  ['postgres://app:hunter2@db?sslmode=on', 'verify-full'],
+  ['postgres://app:hunter2@db?sslmode=verify-ca', 'needs sslrootcert'],
+  ['postgres://app:hunter2@db?sslrootcert=missing.pem', 'ENOENT'],
+  ['rediss://:hunter2@db?sslmode=disable', 'invalid sslmode'],
+  ['redis://:hunter2@db/shop', 'database number'],
+  ['file:', 'needs a directory'],
+  ['file://data/x', 'file:///absolute'],
+])('%j is refused with a fix', async (value, fix) => {
+  const error = await readBackend(value as string, 'ISOGOSSIP_BACKEND').catch((thrown) => thrown);
+  expect(error).toMatchObject({ code: 'ERR_OPTION', message: expect.stringMatching(/^ISOGOSSIP_BACKEND /) });
+  expect(error.message).toContain(fix);
+  expect(everything(error)).not.toContain('hunter2');
+});
+
+test('imported adapters check their URL and pass unchanged', async () => {
+  for (const backend of [postgresBackend('postgres://db'), redisBackend('redis://db')]) {
+    expect(await readBackend(backend, 'option backend')).toBe(backend);
+  }
+  expect(() => postgresBackend('redis://db')).toThrow('must start with postgres://');
+  expect(() => redisBackend(undefined)).toThrow('the URL of redisBackend must be');
+});

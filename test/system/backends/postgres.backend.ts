@@ -1,0 +1,107 @@
+/** What is particular to Postgres: the table, rights, standbys and TLS modes. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { rootCertificates } from 'node:tls';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { CERTIFICATE, PASSWORD, type Postgres, startPostgres } from '../../support/io/databases.js';
+import { connect, failure, newName, useAll } from './kinds.js';
+
+let plain: Postgres;
+let secure: Postgres;
+beforeAll(async () => {
+  [plain, secure] = await Promise.all([startPostgres(), startPostgres({ tls: true })]);
+});
+afterAll(() => Promise.all([plain.close(), secure.close()]));
+
+/** A new database, and a role without rights in it. */
+async function createDatabase() {
+  const name = `App-${newName()}`;
+  await plain.sql(`create database "${name}"`);
+  await plain.sql(`create role "${name}" login password '${PASSWORD}'`);
+  const sql = (text: string) => plain.sql(text, name);
+  await sql('revoke all on schema public from public');
+  return { role: `"${name}"`, sql, url: plain.urlOf(name, name), adminUrl: plain.urlOf('postgres', name) };
+}
+
+const fixOf = (message: string) => /As an administrator, run: (.*)/.exec(message)?.[1] ?? expect.unreachable(message);
+
+test.each(['read committed', 'serializable'])('ten replicas create one protected table: %s', async (level) => {
+  const { sql, role, adminUrl } = await createDatabase();
+  await sql(`alter database ${role} set default_transaction_isolation = '${level}'`);
+  const clients = await Promise.all(Array.from({ length: 10 }, () => connect(adminUrl, 'shop')));
+  expect(await clients[0]?.registered()).toEqual([]);
+  const tables = "select rowsecurity from pg_tables where tablename like 'isogossip%'";
+  expect(await sql(tables)).toEqual([]);
+  await Promise.all(clients.map((client, i) => client.register({ id: `m${i}`, address: 'here' }, 60_000)));
+  expect(await sql(tables)).toEqual([{ rowsecurity: true }]);
+  expect(await clients[0]?.registered()).toHaveLength(10);
+});
+
+test('a renewal deletes expired entries', async () => {
+  const database = await connect(plain.url, 'sweep');
+  await database.register({ id: 'dead', address: 'here' }, 0.001);
+  await database.register({ id: 'live', address: 'here' }, 60_000);
+  expect(await plain.sql("select name from isogossip where cluster = 'sweep'")).toEqual([{ name: 'live' }]);
+});
+
+test.each(['', '?schema=My-app'])('the SQL in the error gives a role its rights: %j', async (query) => {
+  const { sql, url } = await createDatabase();
+  await sql(fixOf(await failure(useAll(url + query))));
+  await useAll(url + query);
+});
+
+test('rows that a policy hides are an error, not a missing record', async () => {
+  const { sql, role, url, adminUrl } = await createDatabase();
+  await (await connect(adminUrl, 'shop')).write('locks', undefined, 'held');
+  await sql(`grant usage on schema public to ${role}; grant all on isogossip to ${role}`);
+  const database = await connect(url, 'shop');
+  expect(await failure(database.registered())).toMatch(/row-level security hides/);
+  await sql("create policy members on isogossip using (kind = 'member')");
+  await sql(fixOf(await failure(database.read('locks', undefined))));
+  expect((await database.read('locks', undefined)).value).toBe('held');
+  await sql('create policy nothing on isogossip as restrictive using (false)');
+  expect(await failure(database.read('locks', undefined))).toMatch(/row-level security hides/);
+});
+
+test('a role that may create tables needs no more', async () => {
+  const { sql, role, url } = await createDatabase();
+  await sql(`grant usage, create on schema public to ${role}`);
+  await useAll(url);
+});
+
+test("URLs with providers' parameters or a Unix socket work", async () => {
+  await useAll(`${plain.url}?schema=public&pgbouncer=true&connection_limit=1&supa=base-pooler.x`);
+  await useAll(`${secure.url}?sslmode=require&channel_binding=require&options=-c%20search_path%3Dother`);
+  await useAll(` POSTGRESQL://postgres:${PASSWORD}@localhost:${plain.port}/postgres\n`);
+  await useAll(`postgres://postgres:${PASSWORD}@/postgres?host=${plain.folder}&port=${plain.port}&sslmode=require`);
+});
+
+test('a missing database names the fix', async () => {
+  expect(await failure(connect(plain.urlOf('postgres', 'shop')))).toMatch(/"shop" does not exist. Create the database/);
+});
+
+test('sslmode follows libpq', async () => {
+  const otherCa = join(secure.folder, 'other.pem');
+  writeFileSync(otherCa, rootCertificates[0] as string);
+  for (const mode of ['disable', 'allow', 'prefer']) await connect(`${plain.url}?sslmode=${mode}`);
+  for (const mode of ['allow', 'prefer', 'require']) await connect(`${secure.url}?sslmode=${mode}`);
+  for (const mode of ['require', 'verify-ca', 'verify-full']) {
+    await connect(`${secure.url}?sslmode=${mode}&sslrootcert=${CERTIFICATE}`);
+    expect(await failure(connect(`${secure.url}?sslmode=${mode}&sslrootcert=${otherCa}`))).toMatch(/certificate/);
+  }
+  expect(await failure(connect(`${plain.url}?sslmode=require`))).toMatch(/does not support SSL.*sslmode=prefer/);
+  expect(await failure(connect(`${secure.url}?sslmode=disable`))).toMatch(/no encryption.*sslmode/);
+  expect(await failure(connect(`${secure.url}?sslmode=verify-full`))).toMatch(/self.signed.*skips verification/);
+
+  // This spelling of the address is not in the certificate.
+  const otherName = `${secure.url.replace('127.0.0.1', '127.1')}?sslrootcert=${CERTIFICATE}`;
+  await connect(`${otherName}&sslmode=verify-ca`);
+  expect(await failure(connect(`${otherName}&sslmode=verify-full`))).toMatch(/altnames/);
+});
+
+test('a standby is refused', async () => {
+  await plain.stop();
+  writeFileSync(join(plain.folder, 'data/standby.signal'), '');
+  await plain.start();
+  expect(await failure(connect(plain.url))).toMatch(/standby.*Use the URL of the primary/);
+});

@@ -1,0 +1,73 @@
+/** What is particular to Redis: rights, replicas, Redis Cluster, database numbers and TLS. */
+import { expect, onTestFinished, test } from 'vitest';
+import { CERTIFICATE, PASSWORD, startRedis } from '../../support/io/databases.js';
+import { freePort } from '../../support/io/free-port.js';
+import { connect, failure, useAll } from './kinds.js';
+
+async function start(options?: Parameters<typeof startRedis>[0]) {
+  const server = await startRedis(options);
+  onTestFinished(() => server.close());
+  return server;
+}
+
+test.each(['-@all', '+@all', '+@all ~*', '+@all ~* &* -time'])('the command in the error fixes %s', async (rights) => {
+  const server = await start();
+  await server.call('acl', 'setuser', 'shop', 'on', `>${PASSWORD}`, 'resetchannels', ...rights.split(' '));
+  const url = `${server.url.replace('//', '//shop')}/2`;
+  const message = await failure(useAll(url));
+  const words = (/: ACL (SETUSER.*)/.exec(message)?.[1] ?? expect.unreachable(message)).split(' ');
+  await server.call('acl', ...words.filter((word) => !rights.includes(`${word[0]}*`)));
+  await useAll(url);
+});
+
+test('Redis Cluster is refused, also with all slots on one server', async () => {
+  const server = await start({ args: ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())] });
+  expect(await failure(connect(server.url))).toMatch(/Redis Cluster is not supported/);
+  await server.call('cluster', 'addslotsrange', '0', '16383');
+  expect(await failure(connect(server.url))).toMatch(/Redis Cluster is not supported/);
+  expect(await failure(connect(`${server.url}/1`))).toMatch(/Redis Cluster is not supported/);
+});
+
+test('a replica is refused, also after a failover', async () => {
+  const server = await start();
+  const database = await connect(server.url);
+  await server.call('replicaof', '127.0.0.1', String(await freePort()));
+  expect(await failure(database.write('locks', undefined, 'x'))).toMatch(/is a replica/);
+  expect(await failure(connect(server.url))).toMatch(/is a replica/);
+});
+
+test('database numbers separate data, and a wrong one fails', async () => {
+  const server = await start();
+  await (await connect(`${server.url}/3`, 'shop')).write('locks', undefined, 'x');
+  expect(await server.call('keys', '*')).toEqual([]);
+  const bySocket = await connect(
+    `redis://${PASSWORD.replace(':', '%3A')}@?host=${server.folder}/redis.sock&db=3`,
+    'shop',
+  );
+  expect((await bySocket.read('locks', undefined)).value).toBe('x');
+  expect(await failure(connect(`${server.url}/99`))).toMatch(/Correct the database number/);
+});
+
+test('expired entries are deleted, and then their key', async () => {
+  const server = await start();
+  const database = await connect(server.url, 'shop');
+  await database.register({ id: 'live', address: 'here' }, 60_000);
+  await database.register({ id: 'dead', address: 'here' }, 1);
+  await expect.poll(() => database.registered()).toHaveLength(1);
+  await database.register({ id: 'live', address: 'here' }, 1000);
+  expect(await server.call('hkeys', 'isogossip:shop:members')).toEqual(['live']);
+  await expect.poll(() => server.call('keys', '*'), { timeout: 10_000 }).toEqual([]);
+});
+
+test('a certificate is verified unless sslmode=require', async () => {
+  const server = await start({ tls: true });
+  const url = server.url.replace('?sslmode=require', '');
+  expect(await failure(connect(url))).toMatch(/self.signed.*sslmode=require.*skips verification/);
+  await useAll(`${url}?sslrootcert=${CERTIFICATE}`);
+  expect(await failure(connect(url.replace('rediss', 'redis')))).toMatch(/needs rediss:/);
+});
+
+test('an error that repeats the login omits the password', async () => {
+  const server = await start({ args: ['--rename-command', 'AUTH', ''] });
+  expect(await failure(connect(server.url))).toMatch(/unknown command|NOAUTH/);
+});
