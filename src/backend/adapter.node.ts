@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto';
 import { errorMessage, GossipError } from '../base/errors.js';
 
 /**
- * The form of a name in a row, a key or a path. It is a stored format. Short lower-case names stay as they are. Others
+ * The form of a name in a row or a key. It is a stored format. Short lower-case names stay as they are. Others
  * get a hash, because of file systems that ignore case, the size limit of an index, and NUL, which Postgres refuses.
  */
 export function storedName(name: string): string {
-  if (/^[a-z0-9_.-]{0,64}$/.test(name) && !name.endsWith('.')) return name;
+  if (/^[a-z0-9_./-]{0,64}$/.test(name) && !name.endsWith('.')) return name;
   const hash = createHash('sha256').update(name, 'utf16le').digest('hex').slice(0, 32);
   return `${name.slice(0, 31).replace(/[^\w.-]/g, '_')}~${hash}`;
 }

@@ -22,18 +22,20 @@ const HEADER_BYTES = 37;
 /** A read starts again when a writer has replaced the file that it was about to open. */
 const READ_ATTEMPTS_MAX = 100;
 
+const fileName = (name: string): string => storedName(name).replaceAll('/', '+');
+
 /** @internal @param directory - an absolute path. It is created by the first write. */
 export function fileBackend(directory: string): Backend {
   return {
     label: `file:${directory}`,
     hasRelay: false,
-    connect: async ({ clusterName }) => openCluster(join(directory, `cluster-${storedName(clusterName)}`)),
+    connect: async ({ clusterName }) => openCluster(join(directory, `cluster-${fileName(clusterName)}`)),
   };
 }
 
 function openCluster(root: string): Database {
   const members = join(root, 'members');
-  const folderOf = (name: string) => join(root, `record-${storedName(name)}`);
+  const folderOf = (name: string) => join(root, `record-${fileName(name)}`);
   // A removal must not overtake a renewal.
   const inOrder = oneAtATime();
   return {
@@ -58,7 +60,7 @@ function ifMissing(error: unknown): undefined {
 const list = async (folder: string): Promise<string[]> => (await readdir(folder).catch(ifMissing)) ?? [];
 
 async function register(folder: string, { id, address }: Registration, ttlMs: number): Promise<void> {
-  const path = join(folder, `${storedName(id)}.json`);
+  const path = join(folder, `${fileName(id)}.json`);
   if (ttlMs === 0) return rm(path, { force: true });
   await mkdir(folder, PRIVATE_FOLDER);
   await writeFile(`${path}.tmp`, JSON.stringify({ id, address, expiresMs: Date.now() + ttlMs }), {

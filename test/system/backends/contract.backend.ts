@@ -9,7 +9,25 @@ import { SECRET } from '../../support/io/databases.js';
 import { connect, failure, KINDS, newName, type Running, VARIANTS } from './kinds.js';
 
 const SOON = { timeout: 10_000 };
-const ODD_NAMES = ['', '.', '..', '../a', 'a', 'A', 'a.', 'con', 'a:record:b', "'; --", '\0', '\ud800', '\ud801', '锁'];
+const ODD_NAMES = [
+  '',
+  '.',
+  '..',
+  '../a',
+  '/../../a',
+  'a/b',
+  'a+b',
+  'a',
+  'A',
+  'a.',
+  'con',
+  'a:record:b',
+  "'; --",
+  '\0',
+  '\ud800',
+  '\ud801',
+  '锁',
+];
 const times = <T>(length: number, make: (i: number) => Promise<T>) =>
   Promise.all(Array.from({ length }, (_, i) => make(i)));
 
