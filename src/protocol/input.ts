@@ -43,6 +43,8 @@ export type Input =
   | { type: 'send-failed'; address: string; reliable: boolean; error: GossipError; ping?: number | undefined }
   /** The other side closed a connection, or it broke. */
   | { type: 'disconnected'; address: string }
+  /** Direct packets to a member have got no ack. */
+  | { type: 'overdue'; id: MemberId }
   /** Our address has changed. */
   | { type: 'moved'; address: string }
   /** The result of a `lookup` effect. */
@@ -57,16 +59,7 @@ export type Input =
   /** Only leaves have a `ref`: their gateway confirms a broadcast. */
   | ({ type: 'broadcast'; tag: string; reliable: boolean; ref?: number } & Outgoing)
   /** `reliable: undefined` uses a stream if the receiver supports one, and best effort otherwise. */
-  | ({
-      type: 'send';
-      to: MemberId;
-      reliable: boolean | undefined;
-      ref: number;
-      /** Returned in a `confirmed` effect when the receiver has consumed the message. */
-      confirm?: (() => void) | undefined;
-      /** The receiver must not delay that confirmation. */
-      wantsAck?: boolean | undefined;
-    } & Outgoing)
+  | ({ type: 'send'; to: MemberId; reliable: boolean | undefined; ref: number } & Outgoing)
   | ({ type: 'request'; to: MemberId; timeoutMs: number; ref: number } & Outgoing)
   | { type: 'cancel'; ref: number }
   /** The handlers of messages and requests from streams were called. */

@@ -1,4 +1,4 @@
-/** Bytes between the instances of a module, and the acks that confirm them. */
+/** Bytes between the instances of a module, and their acks. */
 import { expect, test } from 'vitest';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { json } from '../../src/codec/json.js';
@@ -23,7 +23,7 @@ function open(cluster: Cluster) {
     }
     original(to, packet, ...rest);
   };
-  return { id: cluster.id, host, send, received, packets };
+  return { id: cluster.id, host, send, received, packets, waiting: () => cluster.stats().streamItems };
 }
 
 /** Two instances whose streams are established in both directions. */
@@ -40,43 +40,53 @@ async function established() {
   return { h, a, b };
 }
 
-test('urgent bytes cost one packet out and one back', async () => {
+test('bytes cost one packet out and one back', async () => {
   const { h, a, b } = await established();
-  let receivedWhenConfirmed: number[][] | undefined;
-  a.send(b.id, Uint8Array.of(1, 2, 3), () => (receivedWhenConfirmed = [...b.received]), true);
-  await h.clock.advance(20);
-  expect(receivedWhenConfirmed).toEqual([[1, 2, 3]]);
+  a.send(b.id, Uint8Array.of(1, 2, 3));
   await h.clock.advance(3000);
+  expect(b.received).toEqual([[1, 2, 3]]);
   expect(a.packets).toEqual({ batches: 1, bareAcks: 0, payloadBytes: 3 });
   expect(b.packets).toEqual({ batches: 0, bareAcks: 1, payloadBytes: 0 });
 });
 
-test('one lazy ack confirms many, and rides on a batch', async () => {
+test('one lazy ack covers many, and travels with a batch', async () => {
   const { h, a, b } = await established();
-  const confirmed: number[] = [];
   for (const n of [1, 2, 3]) {
-    a.send(b.id, Uint8Array.of(n), () => confirmed.push(n));
+    a.send(b.id, Uint8Array.of(n));
     await h.clock.advance(20);
   }
-  expect(confirmed).toEqual([]);
+  expect(a.waiting()).toBe(3);
   b.send(a.id, Uint8Array.of(9));
   await h.clock.advance(20);
-  expect(confirmed).toEqual([1, 2, 3]);
+  expect(a.waiting()).toBe(0);
   expect(b.packets).toMatchObject({ batches: 1, bareAcks: 0 });
 });
 
-test('bytes that a busy receiver has not handled stay unconfirmed', async () => {
+test('bytes that version 0.3.0 marks are acknowledged at once', async () => {
+  const { h, a, b } = await established();
+  const { link } = a.host.cluster.shell;
+  const send = link.send.bind(link);
+  link.send = (to, packet, ...rest) => {
+    if (packet.type === 'stream')
+      for (const one of packet.batch?.segments ?? []) Object.assign(one, { wantsAck: true });
+    send(to, packet, ...rest);
+  };
+  a.send(b.id, Uint8Array.of(1));
+  await h.clock.advance(20);
+  expect([b.received, a.waiting()]).toEqual([[[1]], 0]);
+});
+
+test('bytes that a busy receiver has not handled get no credit', async () => {
   const [h, a, b] = await pair();
   const [sender, receiver] = [open(a), open(b)];
   const waiting: (() => unknown)[] = [];
   b.shell.backlog.add = (_, run) => void waiting.push(run);
-  let confirmed = 0;
-  sender.send(b.id, Uint8Array.of(1), () => confirmed++, true);
+  sender.send(b.id, Uint8Array.of(1));
   await h.clock.advance(500);
-  expect([confirmed, receiver.received]).toEqual([0, []]);
+  expect([sender.waiting(), receiver.received]).toEqual([1, []]);
   for (const run of waiting) run();
-  await h.clock.advance(20);
-  expect([confirmed, receiver.received]).toEqual([1, [[1]]]);
+  await h.clock.advance(120);
+  expect([sender.waiting(), receiver.received]).toEqual([0, [[1]]]);
 });
 
 test('a member of revision 2 gets the bytes through the codec', async () => {
@@ -92,15 +102,14 @@ test('a member of revision 2 gets the bytes through the codec', async () => {
   expect(sender.packets.payloadBytes).toBe('{"c":"one","f":"Af8="}'.length + 1);
 });
 
-test('bytes that cannot be sent are counted and never confirmed', async () => {
+test('bytes that cannot be sent are counted', async () => {
   const [h, a, b] = await pair();
   const { send } = open(a);
-  let confirmed = 0;
   await b.leave();
   await h.clock.advance(500);
-  send(b.id, Uint8Array.of(1), () => confirmed++);
+  send(b.id, Uint8Array.of(1));
   await h.clock.advance(500);
-  expect([a.stats().messagesNotSent, confirmed]).toEqual([1, 0]);
+  expect(a.stats().messagesNotSent).toBe(1);
 });
 
 test('delayed acks to several peers each leave after 100 ms', async () => {
@@ -109,14 +118,16 @@ test('delayed acks to several peers each leave after 100 ms', async () => {
   const to = receiver?.id as MemberId;
   for (const { send } of senders) send(to, Uint8Array.of(0));
   await h.clock.advance(300);
-  const waitedMs: number[] = [];
   for (const { send } of senders) {
-    const sentMs = h.clock.now();
-    send(to, Uint8Array.of(1), () => waitedMs.push(h.clock.now() - sentMs));
+    send(to, Uint8Array.of(1));
     await h.clock.advance(30);
   }
-  await h.clock.advance(300);
-  expect(waitedMs).toEqual([expect.closeTo(100, -1), expect.closeTo(100, -1)]);
+  const waiting: number[][] = [];
+  for (let i = 0; i < 3; i++) {
+    await h.clock.advance(30);
+    waiting.push(senders.map((one) => one.waiting()));
+  }
+  expect(waiting.map(String)).toEqual(['1,1', '0,1', '0,0']);
 });
 
 test('small bytes never overtake large ones sent through the codec', async () => {

@@ -44,8 +44,7 @@ export function networkOf(shell: Shell): Extension {
   const afterMicrotasks = () => (platform?.nextTick ? platform.nextTick(turnOver) : turnOver());
 
   const perform = (effect: NetworkEffect | LeafEffect): void => {
-    if (effect.type === 'confirmed') effect.confirm();
-    else if (effect.type === 'renew') {
+    if (effect.type === 'renew') {
       const { transport } = link;
       if (effect.close && transport.disconnect) transport.disconnect(link.part(effect.address));
       else transport.renew?.(link.part(effect.address));

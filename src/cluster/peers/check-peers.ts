@@ -53,6 +53,7 @@ export function checkPeers(cluster: Cluster): void {
         const source = input.source as FrameSource;
         source.opened?.();
         if (look(input.packet, source)) return undefined;
+        if (input.packet.type === 'direct' && link.direct) return void link.direct.receive(input.packet);
       }
       return cluster.shell.input(input);
     },

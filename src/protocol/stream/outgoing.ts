@@ -38,10 +38,6 @@ export class Item {
   ref: number | undefined;
   /** Called when the receiver has consumed the item, or when the stream has given it up. */
   done: ((isConsumed: boolean) => void) | undefined;
-  /** Passed to the owner when the receiver has consumed the item. */
-  confirm: (() => void) | undefined;
-  /** The receiver must not delay that ack. */
-  wantsAck: boolean | undefined;
   /** A datagram may replace it if connections to the receiver fail. */
   allowsDatagram = false;
   /** A datagram has replaced it. */
@@ -117,8 +113,6 @@ export interface OutgoingOwner {
   mint(): bigint;
   /** The item has credit. */
   accepted(item: Item): void;
-  /** The receiver has consumed an item that has a `confirm`. */
-  confirmed(confirm: () => void): void;
   /** False for a request that has ended, and for a message that a datagram has replaced. */
   isWanted(item: Item): boolean;
 }
@@ -382,7 +376,7 @@ export class Outgoing {
   }
 
   #cut(item: Item, bytes: number): Piece {
-    const { lane, offset, route, wantsAck } = item;
+    const { lane, offset, route } = item;
     let { packet } = item;
     const isFirst = item.firstSeq < 0;
     if (isFirst) item.firstSeq = this.#nextSeq;
@@ -401,7 +395,7 @@ export class Outgoing {
     }
     const code = packet.type === 'reply' ? packet.status : packet.messageType;
     const { type: kind, messageId } = packet;
-    return { item, segment: { kind, lane, route, messageId, code, total, payload, wantsAck }, isLast };
+    return { item, segment: { kind, lane, route, messageId, code, total, payload }, isLast };
   }
 
   #remove(lane: Lane, queue: Queue<Item>): void {
@@ -409,7 +403,6 @@ export class Outgoing {
     lane.acceptedBytes -= item.bytes;
     this.size--;
     item.done?.(true);
-    if (item.confirm && !item.isDiverted) this.owner.confirmed(item.confirm);
   }
 
   /** Handles an ack whose status is `ok` or `missing`. @returns whether it acknowledges a batch or an item. */

@@ -51,9 +51,7 @@ export interface StreamContext
   send(to: KnownMember, packet: StreamPacket | AddressedPacket, reliable: boolean, ref?: number): void;
   /** Handles a packet that a stream has delivered. @returns whether an effect will return the credit. */
   streamed(packet: AddressedPacket, credit: OpenItem): boolean;
-  emit(
-    effect: Extract<Effect, { type: 'turn' | 'settled' | 'stream-lost' | 'stream-gap' | 'confirmed' | 'log' }>,
-  ): void;
+  emit(effect: Extract<Effect, { type: 'turn' | 'settled' | 'stream-lost' | 'stream-gap' | 'log' }>): void;
 }
 
 /** Both streams with one member. */
@@ -107,7 +105,6 @@ export class Streams {
       },
       mint: () => context.mint(),
       accepted: ({ ref = NO_CALL }) => ref !== NO_CALL && context.emit({ type: 'settled', ref }),
-      confirmed: (confirm) => context.emit({ type: 'confirmed', confirm }),
       isWanted: ({ packet, isDiverted }) =>
         packet?.type === 'request' && packet.from === context.self.id ? context.requests.isOpen(packet) : !isDiverted,
     };
@@ -147,7 +144,7 @@ export class Streams {
   add(
     hop: MemberRow,
     packet: AddressedPacket,
-    options?: Partial<Pick<Item, 'ref' | 'done' | 'confirm' | 'wantsAck' | 'allowsDatagram'> & { requestType: number }>,
+    options?: Partial<Pick<Item, 'ref' | 'done' | 'allowsDatagram'> & { requestType: number }>,
   ): boolean {
     // A relayed response may end the transfer of a leaf's inbox, and must stay behind its messages.
     let lane = packet.type === 'reply' ? APPLICATION_LANE : laneOf(packet.messageType);
@@ -162,8 +159,6 @@ export class Streams {
     if (queued > 0 && queued + item.bytes > bytesMax) return false;
     item.ref = options?.ref;
     item.done = options?.done;
-    item.confirm = options?.confirm;
-    item.wantsAck = options?.wantsAck;
     item.allowsDatagram = options?.allowsDatagram === true;
     this.#add(peer, item);
     return true;

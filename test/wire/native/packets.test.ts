@@ -185,6 +185,7 @@ const packet: fc.Arbitrary<NativePacket> = fc.oneof(
   }),
   fc.record({ type: type('receipt'), from: id, isRequest: fc.boolean(), number: u32, packets: u32 }),
   fc.record({ type: type('gone'), from: id, messages: fc.array(fc.record(name), { maxLength: 50 }) }),
+  fc.record({ type: type('direct'), from: id, isBare: fc.boolean(), frames: fc.uint8Array({ maxLength: 200 }) }),
   fc.record({ type: type('gap'), from: id, origin: id }),
   fc.record({ type: type('broadcast'), from: id, ...broadcast }),
   fc.record({

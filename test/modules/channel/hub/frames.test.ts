@@ -37,10 +37,10 @@ const OPS: Op[] = [
 ];
 const HEADER = { session: 1, echo: 0xfedc_ba98, epoch: 7, offset: 2 ** 33, ack: 128, time: TIME };
 const encoder = new FrameCodec();
-const { inboxes: _, ...LAYOUTS_0_2 } = LAYOUTS;
+const { inboxes: _, direct: __, ...LAYOUTS_0_2 } = LAYOUTS;
 const hex = (value: Uint8Array) => Buffer.from(value).toString('hex');
 const frameOf = (ops: Uint8Array[], isCurrent = true, wantsAck = false, codec = encoder) =>
-  codec.frame({ ...HEADER, isCurrent, wantsAck }, ops);
+  codec.frame({ ...HEADER, isCurrent, wantsAck, isLoose: false, isMissing: false }, ops);
 
 test('encodes each operation as version 0.2.0 does', () => {
   expect(OPS.map((op) => `${op.op} ${hex(encoder.op(op))}`)).toMatchInlineSnapshot(`

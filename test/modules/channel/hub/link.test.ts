@@ -1,162 +1,46 @@
-/** When hubs send frames, and how they confirm messages. Frames arrive only when a test delivers them. */
+/** When hubs send frames, and how they confirm messages. */
 import { describe, expect, test } from 'vitest';
-import { FrameCodec } from '../../../../src/modules/channel/hub/frames.js';
-import { Hub } from '../../../../src/modules/channel/hub/hub.js';
-import { Random } from '../../../../src/protocol/random.js';
+import { Hubs, type Sent } from './hubs.js';
 
-interface Sent {
-  readonly from: number;
-  readonly to: number;
-  readonly frame: Uint8Array;
-  readonly consumed: (() => void) | undefined;
-  readonly isUrgent: boolean;
-}
+describe.each([
+  ['a present hub', 0],
+  ['a hub of version 0.3.0', 1],
+])('confirmations by %s', (_, oldCount) => {
+  const isFromFirst = ({ from }: Sent) => from === 0;
 
-const decode = ({ frame }: Sent) => new FrameCodec().decode(frame);
-
-/** Linked hubs, each with one subscriber in `room`. */
-class Hubs {
-  readonly all: Hub[];
-  readonly subscribers;
-  /** The frames in flight. */
-  readonly sent: Sent[] = [];
-  /** What each subscriber has got, apart from messages. */
-  readonly gaps: number[];
-  readonly presence: number[][];
-  nowMs = 0;
-  #seq = 0;
-
-  constructor(count: number) {
-    const random = new Random(1);
-    const ignore = () => {};
-    this.all = Array.from({ length: count }, (_, from) => {
-      return new Hub({
-        ...{ self: `${from}`, epochMs: 1.8e12, messageBytesMax: 2000, queueBytesMax: 2 ** 24 },
-        ...{ probe: ignore, wake: ignore, afterTurn: ignore, count: ignore },
-        now: () => this.nowMs,
-        random: () => random.uint32() || 1,
-        send: (to, frame, consumed, isUrgent) => this.sent.push({ from, to: Number(to), frame, consumed, isUrgent }),
-      });
-    });
-    this.gaps = this.all.map(() => 0);
-    this.presence = this.all.map(() => []);
-    this.subscribers = this.all.map(({ mesh }, index) => {
-      mesh.isJoined = true;
-      for (let other = 0; other < index; other++) {
-        mesh.found(`${other}`);
-        mesh.probed(`${other}`, 'hub');
-      }
-      return this.subscribe(index, `s${index}`);
-    });
-    this.advance(1000, 50);
-  }
-
-  subscribe(index: number, sender: string, channel = 'room') {
-    const ignore = () => {};
-    const isFirst = sender === `s${index}`;
-    const subscriber = {
-      ...{ channel, sender, user: undefined, reads: true, watches: isFirst },
-      ...{ ready: ignore, message: ignore, ended: ignore },
-      gap: () => {
-        this.gaps[index] = (this.gaps[index] ?? 0) + 1;
-      },
-      presence: (changes: readonly { state?: Uint8Array | undefined }[]) =>
-        void this.presence[index]?.push(changes.at(-1)?.state?.[0] ?? -1),
-    };
-    this.all[index]?.attach(subscriber);
-    return subscriber;
-  }
-
-  /** @returns a function that tells whether the message is confirmed. */
-  publish(index: number, sender: string, channel = 'room'): () => boolean {
-    let isConfirmed = false;
-    const draft = { channel, type: 'chat', payload: new Uint8Array(1), sender, seq: ++this.#seq };
-    this.all[index]?.publish(draft, 'processed', () => (isConfirmed = true));
-    this.all[index]?.run();
-    return () => isConfirmed;
-  }
-
-  /** Delivers the frames in flight, and those that they cause. @returns all of them. */
-  deliver({ reports = true, passes = (_: Sent): boolean => true } = {}): Sent[] {
-    const all: Sent[] = [];
-    do {
-      for (const one of this.sent.splice(0).filter(passes)) {
-        all.push(one);
-        this.all[one.to]?.receive(`${one.from}`, one.frame);
-        if (reports) one.consumed?.();
-      }
-      for (const hub of this.all) hub.run();
-    } while (this.sent.length > 0);
-    return all;
-  }
-
-  advance(ms: number, stepMs = ms, options?: Parameters<Hubs['deliver']>[0]): Sent[] {
-    return Array.from({ length: ms / stepMs }, () => {
-      this.nowMs += stepMs;
-      return this.deliver(options);
-    }).flat();
-  }
-
-  /** Lets hub 0 learn that the stream reports consumed frames. */
-  warm(): this {
-    this.publish(0, 'first');
-    this.advance(100);
-    return this;
-  }
-}
-
-describe('confirmations', () => {
-  test('are requested soon when a busy peer stops sending', () => {
-    const hubs = new Hubs(2).warm();
+  function busyPeer(gapMs: number, senders: number): Hubs {
+    const hubs = new Hubs(2, oldCount);
     for (let i = 0; i < 60; i++) {
-      hubs.publish(1, 'bot');
-      hubs.advance(5);
+      hubs.publish(1, `other${i % senders}`);
+      hubs.advance(gapMs);
     }
-    hubs.publish(0, 'ada');
-    expect(hubs.deliver({ reports: false }).map(({ isUrgent }) => isUrgent)).toEqual([false]);
-    const later = hubs.advance(25, 5, { reports: false });
-    expect(later.map(({ from, isUrgent }) => [from, isUrgent])).toEqual([[0, true]]);
+    return hubs;
+  }
+
+  test('are requested soon when a busy peer stops sending', () => {
+    const hubs = busyPeer(5, 1);
+    const isConfirmed = hubs.publish(0, 'ada');
+    expect([hubs.deliver().map(({ wantsAck }) => wantsAck), isConfirmed()]).toEqual([[false], false]);
+    const later = hubs.advance(25, 5).map(({ from, wantsAck }) => `${from} ${wantsAck}`);
+    expect([later, isConfirmed()]).toEqual([['0 true', '1 false'], true]);
   });
 
-  test('need every hub, but no frame in response', () => {
-    const hubs = new Hubs(3).warm();
+  test('need every hub, and one frame from each', () => {
+    const hubs = new Hubs(3, oldCount);
     const isConfirmed = hubs.publish(0, 'ada');
-    const frames = hubs.deliver({ reports: false });
-    expect(frames.map(({ from, isUrgent }) => [from, isUrgent])).toEqual(Array(2).fill([0, true]));
-    const states = frames.map(({ consumed }) => {
-      consumed?.();
-      return isConfirmed();
-    });
-    expect(states).toEqual([false, true]);
-  });
-
-  test('come at once by frame if the stream never reports', () => {
-    const hubs = new Hubs(2);
-    const isConfirmed = hubs.publish(0, 'ada');
-    expect(isConfirmed()).toBe(false);
-    hubs.deliver({ reports: false });
-    expect(isConfirmed()).toBe(true);
-  });
-
-  test('come by frame after the stream has stopped reporting', () => {
-    const hubs = new Hubs(2).warm();
-    const isConfirmed = hubs.publish(0, 'ada');
-    hubs.advance(1000, 50, { reports: false });
-    expect(isConfirmed()).toBe(true);
-    const isNextConfirmed = hubs.publish(0, 'ada');
-    hubs.deliver({ reports: false });
-    expect(isNextConfirmed()).toBe(true);
+    const held: Sent[] = [];
+    const frames = hubs.deliver({ passes: (one) => one.from !== 2 || held.push(one) < 0 });
+    expect([frames.map(({ from }) => from), isConfirmed()]).toEqual([[0, 0, 1], false]);
+    hubs.sent.push(...held);
+    expect([hubs.deliver().length, isConfirmed()]).toEqual([1, true]);
+    expect(hubs.advance(900, 50)).toEqual([]);
   });
 
   test('wait for a busy peer, unless the user has just published', () => {
-    const hubs = new Hubs(2).warm();
-    for (let i = 0; i < 50; i++) {
-      hubs.publish(1, `other${i}`);
-      hubs.advance(10);
-    }
+    const hubs = busyPeer(10, 60);
     const isUrgent = (user: string) => {
       hubs.publish(0, user);
-      return hubs.advance(5)[0]?.isUrgent;
+      return hubs.advance(5)[0]?.wantsAck;
     };
     expect([isUrgent('ada'), isUrgent('ada')]).toEqual([false, true]);
     hubs.advance(200);
@@ -164,46 +48,45 @@ describe('confirmations', () => {
   });
 
   test('are requested after 24 ms when a busy peer stops', () => {
-    const hubs = new Hubs(2).warm();
+    const hubs = new Hubs(2, oldCount);
     const frames = Array.from({ length: 300 }, (_, i) => {
       for (const index of [0, 1]) hubs.publish(index, `user${index}${i % 5}`);
       return hubs.advance(1);
     }).flat();
-    expect(frames.slice(-20).map(({ isUrgent }) => isUrgent)).not.toContain(true);
+    expect(frames.slice(-20).map(({ wantsAck }) => wantsAck)).not.toContain(true);
+    hubs.advance(8, 1);
     const isConfirmed = hubs.publish(0, 'user00');
-    const last = hubs.advance(32, 1, { reports: false }).filter(({ from }) => from === 0);
-    expect([last.map(({ isUrgent }) => isUrgent), isConfirmed()]).toEqual([[false, true], false]);
-    last[1]?.consumed?.();
-    expect(isConfirmed()).toBe(true);
+    const last = hubs.advance(32, 1).filter((one) => isFromFirst(one) && one.ops.length > 0);
+    expect([last.map(({ wantsAck }) => wantsAck), isConfirmed()]).toEqual([[false], true]);
   });
 });
 
 describe('batching', () => {
   test('a quiet channel never waits on a busy link', () => {
-    const hubs = new Hubs(2).warm();
+    const hubs = new Hubs(2);
     for (const index of [0, 1]) hubs.subscribe(index, 'reader', 'quiet');
     hubs.advance(100);
     for (let i = 0; i < 20; i++) hubs.publish(0, `user${i}`);
-    const sentOps = () => hubs.sent.flatMap((one) => decode(one).ops).length;
+    const sentOps = () => hubs.sent.flatMap(({ ops }) => ops).length;
     expect(sentOps()).toBeLessThan(20);
     hubs.publish(0, 'ada', 'quiet');
     expect(sentOps()).toBe(21);
   });
 
   test('a busy link sends one frame per tick', () => {
-    const hubs = new Hubs(2).warm();
+    const hubs = new Hubs(2);
     const frames = Array.from({ length: 100 }, (_, i) => {
       hubs.publish(0, `user${i % 7}`);
       return hubs.advance(1);
     }).flat();
     frames.push(...hubs.advance(8));
     // 13 ticks, and the bursts that the channel and the link allow.
-    expect(frames.length).toBeLessThanOrEqual(13 + 8);
-    expect(frames.flatMap((one) => decode(one).ops)).toHaveLength(100);
+    expect(frames.filter(({ from }) => from === 0).length).toBeLessThanOrEqual(13 + 8);
+    expect(frames.flatMap(({ ops }) => ops)).toHaveLength(100);
   });
 
   test('a single sender never waits for a tick', () => {
-    const hubs = new Hubs(2).warm();
+    const hubs = new Hubs(2);
     for (let i = 0; i < 20; i++) {
       const isConfirmed = hubs.publish(0, 'ada');
       hubs.deliver();
@@ -265,8 +148,9 @@ describe('ten idle hubs', () => {
     expect(hubs.gaps).toEqual(Array(10).fill(0));
   });
 
-  test('report a lost last message after 2 s', () => {
+  test('report a last message that the stream has lost after 2 s', () => {
     const hubs = idle();
+    hubs.reaches = false;
     hubs.publish(0, 'ada');
     hubs.deliver({ passes: ({ to }) => to !== 1 });
     hubs.advance(2000, 500);

@@ -121,7 +121,7 @@ export class Server {
   readonly hub: Hub;
   readonly startMs: number;
   state: 'serving' | 'leaving' | 'stopped' = 'serving';
-  /** Drops the next frame that has operations. */
+  /** Drops the next frame with operations that takes the stream. */
   losesFrame = false;
   readonly #members = new Map<string, 'alive' | 'dead' | 'left'>();
   readonly #streams = new Map<Server, { pipe: ReturnType<World['pipe']>; queue: (() => void)[] }>();
@@ -144,9 +144,16 @@ export class Server {
       queueBytesMax: 2 ** 24,
       now: () => world.nowMs * rate,
       random: () => random.uint32() || 1,
-      send: (to, frame, consumed) => this.#send(named(to), frame, consumed),
+      send: (to, frame) => this.#send(named(to), frame),
+      direct: {
+        reaches: () => true,
+        send: (ids, packet) => {
+          for (const id of ids) this.#sendDirect(named(id), packet);
+        },
+        overdue: () => {},
+      },
       probe: (id) => this.#probe(named(id)),
-      wake: () => this.#wake(),
+      wake: (atMs) => (atMs === undefined ? this.#wake() : this.#arm(atMs)),
       afterTurn: (run) => world.after(0, run),
       count: () => {},
     });
@@ -155,8 +162,8 @@ export class Server {
       this.#timerMs = Number.POSITIVE_INFINITY;
       this.#wake();
     };
-    this.#arm = () => {
-      const atMs = this.hub.wakeAtMs / rate + 0.01;
+    this.#arm = (hubMs) => {
+      const atMs = hubMs / rate + 0.01;
       if (atMs >= this.#timerMs) return;
       this.#timerMs = atMs;
       world.after(atMs - world.nowMs, () => this.#timerMs === atMs && run());
@@ -164,7 +171,7 @@ export class Server {
     this.#wake();
   }
 
-  readonly #arm: () => void;
+  readonly #arm: (hubMs: number) => void;
 
   #wake(): void {
     if (this.#isAwake) return;
@@ -173,7 +180,7 @@ export class Server {
       this.#isAwake = false;
       if (this.state === 'stopped') return;
       this.hub.run();
-      this.#arm();
+      this.#arm(this.hub.wakeAtMs);
     });
   }
 
@@ -196,7 +203,7 @@ export class Server {
     world.after(result === 'failed' ? 2000 : world.latency(), () => this.hub.mesh.probed(other.name, result));
   }
 
-  #send(to: Server, frame: Uint8Array, consumed: (() => void) | undefined): void {
+  #send(to: Server, frame: Uint8Array): void {
     const { world } = this;
     if (this.#members.get(to.name) === 'dead') return;
     if (this.losesFrame && frame.length > 50) {
@@ -210,18 +217,24 @@ export class Server {
       if (world.isCut(this, to)) world.after(200, flush);
       else for (const arrive of stream.queue.splice(0)) stream.pipe(arrive);
     };
-    const arrive = () => {
-      to.#receive(this, frame);
-      // Some reports are lost, as when the stream falls back to datagrams.
-      if (!consumed || to.state === 'stopped' || world.isCut(this, to) || world.random.below(10) === 0) return;
-      world.after(world.latency(), () => this.state !== 'stopped' && consumed());
-    };
-    if (stream.queue.push(arrive) === 1) flush();
+    if (stream.queue.push(() => to.#receive(this, frame)) === 1) flush();
   }
 
-  #receive(from: Server, frame: Uint8Array): void {
+  /** Most packets keep their order with the stream. Some are lost, late, or replayed to any server. */
+  #sendDirect(to: Server, packet: Uint8Array): void {
+    const { world } = this;
+    const dice = world.random.below(100);
+    const arrive = (at = to) => at.#receive(this, packet, true);
+    if (dice < 3) world.after(world.random.below(3000), () => arrive(world.pick(world.servers)));
+    if (dice === 3) world.after(world.latency(), () => this.hub.mesh.interrupted(to.name));
+    if (world.isCut(this, to) || dice === 3 || dice === 4) return;
+    if (dice === 5 || dice === 6) world.after(world.random.below(50), arrive);
+    else this.#streams.get(to)?.pipe(arrive);
+  }
+
+  #receive(from: Server, frame: Uint8Array, isDirect = false): void {
     if (this.state !== 'stopped' && (this.#members.get(from.name) ?? 'alive') === 'alive')
-      this.hub.receive(from.name, frame);
+      this.hub.receive(from.name, frame, isDirect);
   }
 
   publish(channel: string): void {
