@@ -1,6 +1,7 @@
 /** A gateway's session, driven packet by packet. */
 import { expect, test, vi } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
+import { Clients } from '../../src/gateway/channels/clients.js';
 import { TO_CLIENT } from '../../src/wire/client-packets.js';
 import { ScriptedClient } from './scripted.js';
 import { chat, clientWorld, range, record } from './world.js';
@@ -20,7 +21,7 @@ test('a message is encoded once for all its receivers', async () => {
   const w = await clientWorld(1);
   const clients: ScriptedClient[] = [];
   for (const at of range(5)) clients.push(await subscribed(w, `user${at}`));
-  const encode = vi.spyOn(TO_CLIENT, 'encode');
+  const encode = vi.spyOn(Clients.prototype, 'encode');
   await w.wait(w.servers[0].channels.publish('room', chat, 'hello'));
   expect(encode).toHaveBeenCalledTimes(1);
   expect(clients.map(({ frame }) => frame === encode.mock.results[0]?.value)).toEqual(clients.map(() => true));

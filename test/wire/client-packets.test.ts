@@ -1,6 +1,14 @@
 /** The bytes of every packet between a client and its gateway, as version 0.2.0 writes them. */
 import { expect, test } from 'vitest';
-import { isClientFrame, TO_CLIENT, TO_GATEWAY, type ToClient, type ToGateway } from '../../src/wire/client-packets.js';
+import {
+  decodeFromClient,
+  encodeForClient,
+  isClientFrame,
+  TO_CLIENT,
+  TO_GATEWAY,
+  type ToClient,
+  type ToGateway,
+} from '../../src/wire/client-packets.js';
 import { Writer } from '../../src/wire/native/bytes.js';
 
 const payload = Uint8Array.of(1, 2, 3);
@@ -72,11 +80,14 @@ const bytesOf = (hex: string) => new Uint8Array(Buffer.from(hex, 'hex'));
 test.each(FROM_CLIENT)('client packet %# keeps its bytes', (packet, hex) => {
   expect(Buffer.from(TO_GATEWAY.encode(packet, new Writer())).toString('hex')).toBe(hex);
   expect([isClientFrame(bytesOf(hex)), TO_GATEWAY.decode(bytesOf(hex))]).toEqual([true, packet]);
+  expect(decodeFromClient(bytesOf(hex))).toEqual(packet);
+  expect(() => decodeFromClient(bytesOf(hex.slice(0, -2)))).toThrow('truncated');
 });
 
 test.each(FROM_GATEWAY)('gateway packet %# keeps its bytes', (packet, hex) => {
   expect(Buffer.from(TO_CLIENT.encode(packet, new Writer())).toString('hex')).toBe(hex);
   expect([isClientFrame(bytesOf(hex)), TO_CLIENT.decode(bytesOf(hex))]).toEqual([true, packet]);
+  expect(encodeForClient(packet, new Writer())).toEqual(bytesOf(hex));
 });
 
 test('hello and welcome append the revision, and later fields are ignored', () => {

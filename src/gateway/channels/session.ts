@@ -12,7 +12,7 @@ import { TokenBucket } from '../../base/token-bucket.js';
 import { sha256 } from '../../cluster/sha256.js';
 import type { TypeKey } from '../../messages/message-types.js';
 import { checkChannelName, PRESENCE_BYTES_MAX } from '../../subscriptions/port.js';
-import { type CallPacket, TO_GATEWAY, type ToClient, type ToGateway } from '../../wire/client-packets.js';
+import { type CallPacket, decodeFromClient, type ToClient, type ToGateway } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
 import { type LeafPolicy, tooLarge } from '../admission.js';
 import type { Connection } from '../connection.js';
@@ -59,7 +59,7 @@ function payloadBytes(packet: ToGateway): number {
 
 /** Decodes the first channel frame of a connection. @throws GossipError `ERR_PACKET` */
 export function readHello(frame: Uint8Array): Hello {
-  const packet = TO_GATEWAY.decode(frame);
+  const packet = decodeFromClient(frame);
   if (packet.kind === 'hello' && packet.secret.length === SECRET_BYTES) return packet;
   throw new GossipError('ERR_PACKET', 'expected a hello packet');
 }
@@ -143,7 +143,7 @@ export class ChannelSession implements SubscriberSession {
     if (this.#phase === 'ended' || this.#phase === 'leaving') return;
     let packet: ToGateway;
     try {
-      packet = TO_GATEWAY.decode(frame);
+      packet = decodeFromClient(frame);
       const state = packet.kind === 'subscribe' ? packet.presence : packet.kind === 'presence' && packet.state;
       if (packet.kind === 'hello') throw new Error('a second hello was sent');
       if (packet.kind === 'publish' && packet.seq < 1) throw new Error('messages are numbered from 1');
