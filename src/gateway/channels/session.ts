@@ -76,7 +76,6 @@ export class ChannelSession implements SubscriberSession {
   readonly #limits: Connection['limits'];
   readonly #types: Types;
   readonly #allowance: Allowance;
-  readonly #termBytes: number;
   readonly #subscribers = new Map<number, ClientSubscriber>();
   readonly #intake: Intake;
   /** Requests wait apart, so that they hold up no other packet. */
@@ -124,7 +123,6 @@ export class ChannelSession implements SubscriberSession {
     connection.channels = this;
     const { pingIntervalMs } = clients.options;
     const { terms } = this.#allowance;
-    this.#termBytes = terms.bytes;
     this.#send({ kind: 'welcome', id: from.id, user: from.user, pingIntervalMs, terms, revision: CLIENT_REVISION });
     if (clients.isHandingOver) this.handOver();
   }
@@ -329,8 +327,9 @@ export class ChannelSession implements SubscriberSession {
       payload:
         'payload' in packet && packet.payload.length <= this.#limits.payloadBytesMax ? packet.payload : undefined,
       holds: kind === 'request' ? kind : kind === 'publish' ? 'message' : undefined,
+      isLight: kind === 'publish' || kind === 'presence',
       receivers: isSent ? receivers : undefined,
-      take: () => this.#allowance.take(Math.min(bytes, this.#termBytes), this.clients.clock.now()),
+      take: () => this.#allowance.take(Math.min(bytes, this.#allowance.terms.bytes), this.clients.clock.now()),
       start: (release) => {
         if (!this.#start(packet, release)) release();
       },

@@ -23,6 +23,8 @@ const PACKET_WORK = 16;
 /** The work that one user may start in a turn of the event loop, and what a measured millisecond counts. */
 const USER_TURN_WORK = 2048;
 const WORK_PER_MS = 400;
+/** Small channel packets start a time slice only once they add up to this work, because a slice costs more than one of them. */
+const UNSLICED_WORK = 8 * PACKET_WORK;
 /** After a value has blocked the thread this long, its user rests as long. Others need several turns for a message. */
 const BLOCK_MS = 20;
 const REST_MS_MAX = 250;
@@ -76,6 +78,8 @@ export interface Job {
   readonly reservedBytes?: number;
   /** The number of its receivers, as far as it is known before. A job that has this waits for `deliveriesPerS`. */
   readonly receivers?: (() => number) | undefined;
+  /** It runs no handler: a message or a presence state of a channel. */
+  readonly isLight?: boolean;
   /** Takes it from the rate limit of its connection. @returns false if it must wait. */
   take?(): boolean;
   /** Called when it is the first of its intake. @returns true if it has moved elsewhere, and holds up no others. */
@@ -155,6 +159,9 @@ export class Account {
   /** The part of that which channel messages hold. */
   #messageBytes = 0;
   #responseBytes = 0;
+  /** What the user counts against the gateway's limit, and the responses in that. It always leaves a part to the others. */
+  #chargedBytes = 0;
+  #chargedResponseBytes = 0;
   #frames: SharedFrames | undefined;
   #requests = 0;
   #queuedBytes = 0;
@@ -193,16 +200,6 @@ export class Account {
   get frames(): SharedFrames {
     this.#frames ??= new SharedFrames();
     return this.#frames;
-  }
-
-  get #chargedResponseBytes(): number {
-    return Math.min(this.#responseBytes, Math.floor(RESPONSES_SHARE * this.all.options.memoryBytesMax));
-  }
-
-  /** What the user counts against the gateway's limit. It always leaves a part to the others. */
-  get #chargedBytes(): number {
-    const bytes = this.#heldBytes - this.#responseBytes + this.#chargedResponseBytes;
-    return Math.floor(Math.min(bytes, USER_SHARE * this.all.options.memoryBytesMax));
   }
 
   /** Whether a large snapshot must wait for memory, of the user or of the gateway. */
@@ -265,17 +262,18 @@ export class Account {
     const { bytes, payload, holds, reservedBytes = 0 } = job;
     const length = payload?.length ?? 0;
     const measured = length > SMALL_PAYLOAD_BYTES ? payload : undefined;
-    slice.begin();
-    this.timed(() => {
-      const decodedBytes = measured ? options.sizes.measure(measured) : length * EXPANSION;
-      // Building objects takes longer than copying bytes, so what a value grows by counts twice.
-      const decoding = measured ? (2 * decodedBytes - length) / DECODE_BYTES : 0;
-      this.#restMsMax = Math.min(decoding / WORK_PER_MS, REST_MS_MAX);
-      this.#work(PACKET_WORK + decoding);
-      this.spend(decoding + deliveriesOf(job.receivers?.() ?? 0, bytes));
-      job.start(holds ? this.#hold(PACKET_BYTES + bytes + decodedBytes + reservedBytes, holds, measured) : () => {});
-      if (measured && !holds) options.sizes.forget(measured);
-    });
+    if (measured || !job.isLight) slice.begin();
+    const sinceMs = options.clock.now();
+    const decodedBytes = measured ? options.sizes.measure(measured) : length * EXPANSION;
+    // Building objects takes longer than copying bytes, so what a value grows by counts twice.
+    const decoding = measured ? (2 * decodedBytes - length) / DECODE_BYTES : 0;
+    this.#restMsMax = Math.min(decoding / WORK_PER_MS, REST_MS_MAX);
+    this.#work(PACKET_WORK + decoding);
+    this.spend(decoding + deliveriesOf(job.receivers?.() ?? 0, bytes));
+    job.start(holds ? this.#hold(PACKET_BYTES + bytes + decodedBytes + reservedBytes, holds, measured) : () => {});
+    if (measured && !holds) options.sizes.forget(measured);
+    this.blocked(sinceMs);
+    if (this.all.work >= UNSLICED_WORK) slice.begin(sinceMs);
   }
 
   /** Runs work for the user, and counts the time for which it blocks the thread. */
@@ -412,7 +410,8 @@ export class Account {
     const { number } = this.all.slice;
     this.#turnWork = work + (this.#turn === number ? this.#turnWork : 0);
     this.#turn = number;
-    this.all.slice.wake();
+    this.all.work += work;
+    if (this.all.work >= UNSLICED_WORK) this.all.slice.wake();
   }
 
   #count(connection: UserConnection): void {
@@ -423,31 +422,40 @@ export class Account {
 
   #hold(bytes: number, kind: Job['holds'], measured?: Uint8Array): () => void {
     const { all } = this;
-    const count = (sign: number) => {
-      all.heldBytes -= this.#chargedBytes;
-      all.excessResponseBytes -= this.#chargedResponseBytes;
-      this.#heldBytes += sign * bytes;
-      if (kind === 'request') this.#requests += sign;
-      else if (kind === 'message') this.#messageBytes += sign * bytes;
-      else this.#responseBytes += sign * bytes;
-      all.heldBytes += this.#chargedBytes;
-      all.excessResponseBytes += this.#chargedResponseBytes;
-    };
     let isHeld = true;
-    count(1);
+    this.#charge(1, bytes, kind);
     return () => {
       if (!isHeld) return;
       isHeld = false;
-      count(-1);
+      this.#charge(-1, bytes, kind);
       if (measured) all.options.sizes.forget(measured);
       if (all.waiting.size > 0) all.slice.wake();
     };
+  }
+
+  #charge(sign: number, bytes: number, kind: Job['holds']): void {
+    const { all } = this;
+    const { memoryBytesMax } = all.options;
+    this.#heldBytes += sign * bytes;
+    if (kind === 'request') this.#requests += sign;
+    else if (kind === 'message') this.#messageBytes += sign * bytes;
+    else this.#responseBytes += sign * bytes;
+    const responses = Math.min(this.#responseBytes, Math.floor(RESPONSES_SHARE * memoryBytesMax));
+    const charged = Math.floor(
+      Math.min(this.#heldBytes - this.#responseBytes + responses, USER_SHARE * memoryBytesMax),
+    );
+    all.heldBytes += charged - this.#chargedBytes;
+    all.excessResponseBytes += responses - this.#chargedResponseBytes;
+    this.#chargedBytes = charged;
+    this.#chargedResponseBytes = responses;
   }
 }
 
 /** The accounts of one gateway. */
 export class Accounts {
   heldBytes = 0;
+  /** The work of all users since the last time slice ended. */
+  work = 0;
   /** Responses above their part of the memory, which leaves one user's share of them to calls. */
   excessResponseBytes: number;
   /** The accounts that have jobs, in the order of their turns. */
@@ -482,6 +490,7 @@ export class Accounts {
   }
 
   async #run(): Promise<void> {
+    this.work = 0;
     for (const account of this.waiting) {
       if (this.slice.isOver) return;
       const sinceMs = this.options.clock.now();

@@ -12,23 +12,20 @@ const BURST_S = 2;
 const UINT32_MAX = 0xffff_ffff;
 
 export class Allowance {
-  readonly #messages: TokenBucket;
-  readonly #bytes: TokenBucket;
-
-  constructor(private readonly limits: ConnectionLimits) {
-    // At least one, or a very low rate would let nothing pass.
-    this.#messages = new TokenBucket(limits.messagesPerS, Math.max(1, limits.messagesPerS * BURST_S));
-    this.#bytes = new TokenBucket(limits.bytesPerS, limits.bytesPerS * BURST_S);
-  }
-
   /**
    * The terms that the gateway tells the leaf. The leaf may send half of a burst, and must then wait until the gateway confirms it. The gateway
    * confirms when the leaf may send as much again. So a leaf that keeps to the terms never exceeds its limits, however long its packets take.
    */
-  get terms(): LeafTerms {
-    const { messagesPerS, bytesPerS, payloadBytesMax, metadataBytesMax } = this.limits;
+  readonly terms: LeafTerms;
+  readonly #messages: TokenBucket;
+  readonly #bytes: TokenBucket;
+
+  constructor({ messagesPerS, bytesPerS, payloadBytesMax, metadataBytesMax }: ConnectionLimits) {
+    // At least one, or a very low rate would let nothing pass.
+    this.#messages = new TokenBucket(messagesPerS, Math.max(1, messagesPerS * BURST_S));
+    this.#bytes = new TokenBucket(bytesPerS, bytesPerS * BURST_S);
     const bytes = Math.max(bytesPerS, Math.min(payloadBytesMax + HEAD_BYTES, bytesPerS * BURST_S));
-    return {
+    this.terms = {
       messages: whole(messagesPerS),
       bytes: whole(bytes),
       payloadBytesMax: whole(Math.min(payloadBytesMax, bytes - HEAD_BYTES)),

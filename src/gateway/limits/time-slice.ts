@@ -28,9 +28,9 @@ export class TimeSlice {
     return this.usedMs >= SLICE_MS;
   }
 
-  /** Call it before any work. */
-  begin(): void {
-    this.#sinceMs ??= this.clock.now();
+  /** Call it before any work, or afterwards with the time of its start. */
+  begin(sinceMs?: number): void {
+    this.#sinceMs ??= sinceMs ?? this.clock.now();
     this.wake();
   }
 
