@@ -2,23 +2,26 @@
  * The frames on their way to one browser. The queue may hold `limits.queueBytesMax` plus its largest frame, so that
  * one large message disconnects nobody. Above that the connection ends, and no later frame is sent.
  */
+import { Cadence } from '../base/cadence.js';
 import type { Clock } from '../base/clock.js';
 import { supports } from '../base/features.js';
 import { BUFFER_BYTES } from '../base/memory-costs.js';
 import { type WebSocketConnection, type WebSocketLike, WRITTEN } from '../transport/websocket/connection.js';
-import { Batch, type Batches } from './batches.js';
+import type { Batches } from './batches.js';
 import type { Account } from './limits/accounts.js';
 import { type Frame, QueuedFrames } from './limits/shared-frames.js';
 
 /**
  * - `plain` is written at once, after the batch.
  * - `batched` may wait for one tick while the connection is busy.
- * - `following` joins a batch, but starts none. So a loop of awaited publishes is not held to one per tick.
+ * - `following` joins a batch, but never begins one that waits. So a loop of awaited publishes is not held to one per tick.
  * - `response` was asked for, so it counts as memory of the user, and not as falling behind.
  * - `bye` says why the connection ends. No other frame is sent after the end of access.
  */
 type FrameKind = 'plain' | 'batched' | 'following' | 'response' | 'bye';
 
+/** A batch of this size is sent without waiting. Source: measured, the write is then a small part of its cost. */
+const BATCH_BYTES = 16_384;
 /** A send queue is long above this share of `queueBytesMax`. Source: guess. */
 const SLOW_SHARE = 16;
 /** A shorter send queue is not counted against its user. */
@@ -35,10 +38,12 @@ interface Connection {
   end(why: 'slow', reason: string): void;
 }
 
-export class SendQueue {
+export class SendQueue extends Cadence {
   /** From the admission on. */
   account: Account | undefined;
   countedBytes = 0;
+  /** {@link Batches} will flush it. */
+  isScheduled = false;
   /** The largest frame since the queue was short. */
   #largestBytes = 0;
   /** Responses that wait beside `limits.queueBytesMax`. */
@@ -49,14 +54,18 @@ export class SendQueue {
   #drained: Promise<void> | undefined;
   #releaseShort: (() => void) | undefined;
   #hasOverflowed = false;
-  #batch: Batch | undefined;
+  /** The frames that will be written together. */
+  #batch: Frame[] | undefined;
+  #batchBytes = 0;
 
   /** @param source - the socket that is paused when its user sends too much; for a tab, the shared one. */
   constructor(
     private readonly connection: Connection,
+    private readonly own: WebSocketLike,
     private readonly source: WebSocketLike,
     private readonly socketOptions: { highWaterBytes?: number; readonly limits: { sendQueueBytesMax: number } },
   ) {
+    super();
     this.applyLimits();
   }
 
@@ -76,20 +85,19 @@ export class SendQueue {
     return this.#frames?.bytes ?? 0;
   }
 
-  /** A queue that holds frames keeps them apart, so that the queues of one user can share them. */
-  get mayMerge(): boolean {
-    return supports(this.connection.channels, 'batches') && this.connection.socket.retainedBytes === 0;
-  }
-
   /**
    * Queues a frame, which must not be changed afterwards.
    * @param isUrgent - a small frame may overtake those that wait for a slow link.
    * @returns a promise that resolves when the queue is short, or `undefined` if the frame was batched or dropped.
    */
   send(frame: Frame, kind: FrameKind = 'plain', isUrgent = false): Promise<void> | undefined {
-    if (kind === 'batched' || (kind === 'following' && this.#batch?.isScheduled)) {
-      this.#batch ??= new Batch(this.connection.host.batches, this);
-      return void this.#batch.add(frame);
+    if (kind === 'batched' || kind === 'following') {
+      if (this.#batch) this.#batch.push(frame);
+      else this.#batch = [frame];
+      this.#batchBytes += frame.length;
+      if (this.#batchBytes >= BATCH_BYTES) this.flush();
+      else if (!this.isScheduled) this.connection.host.batches.schedule(this, kind === 'batched');
+      return undefined;
     }
     this.flush();
     return kind === 'response' ? this.#respond(frame, isUrgent) : this.#write(frame, kind, isUrgent);
@@ -97,14 +105,25 @@ export class SendQueue {
 
   /** Writes the batch now. */
   flush(): void {
-    this.#batch?.flush();
-  }
-
-  writeBatch(frames: readonly Frame[]): void {
+    const { connection, own, source } = this;
+    const { socket } = connection;
+    const batch = this.#batch;
+    if (!batch) return;
+    this.#batch = undefined;
+    this.#batchBytes = 0;
+    // A queue that holds frames keeps them apart, so that the queues of one user can share them.
+    const merges = batch.length > 1 && supports(connection.channels, 'batches') && socket.retainedBytes === 0;
+    const frames = merges ? connection.host.batches.merge(batch) : batch;
+    let bytes = 0;
+    for (const frame of frames) bytes += frame.length;
     const write = () => {
       for (const frame of frames) this.#write(frame, 'batched');
     };
-    if (frames.length > 1 && this.source.cork) this.source.cork(write);
+    // A short batch for an empty queue concerns no limit.
+    const isClear =
+      own.sendNow && own.bufferedAmount === 0 && socket.usable && connection.isOpen && !this.#hasOverflowed;
+    if (isClear && socket.passes(bytes)) own.sendNow?.(frames);
+    else if (frames.length > 1 && source.cork) source.cork(write);
     else write();
   }
 

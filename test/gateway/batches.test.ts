@@ -1,6 +1,8 @@
 /** Deliveries to browsers: at once when quiet, and once per tick when busy. */
 import { expect, test } from 'vitest';
-import { Batch, Batches } from '../../src/gateway/batches.js';
+import { Batches } from '../../src/gateway/batches.js';
+import { SendQueue } from '../../src/gateway/send-queue.js';
+import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
 import { TO_CLIENT, type ToClient } from '../../src/wire/client-packets.js';
 import { Writer } from '../../src/wire/native/bytes.js';
 import { chat, clientWorld, range, record } from '../client/world.js';
@@ -16,12 +18,66 @@ const fields = (seq: number, bytes = 1) => ({
 const encode = (packet: ToClient) => TO_CLIENT.encode(packet, new Writer());
 const message = (seq: number, bytes?: number) => encode({ kind: 'message', ...fields(seq, bytes) });
 
-function connection(all: Batches, now: () => number, mayMerge = false) {
+/** A send queue on a socket that takes everything at once. */
+function connection(batches: Batches, now: () => number, mayMerge = false) {
   const writes: { atMs: number; packets: ToClient[] }[] = [];
-  const writeBatch = (frames: readonly Uint8Array[]) =>
+  const sendNow = (frames: readonly Uint8Array[]) =>
     writes.push({ atMs: now(), packets: frames.map(TO_CLIENT.decode) });
-  return { writes, batch: new Batch(all, { mayMerge, writeBatch }) };
+  const own = { bufferedAmount: 0, sendNow } as unknown as WebSocketLike;
+  const owner = {
+    socket: { usable: true, retainedBytes: 0, passes: () => true },
+    limits: { queueBytesMax: 1_000_000 },
+    channels: { revision: mayMerge ? 3 : undefined },
+    host: { batches },
+    isOpen: true,
+  };
+  const queue = new SendQueue(owner as never, own, own, { limits: { sendQueueBytesMax: 0 } });
+  return { writes, queue, batch: { add: (frame: Uint8Array<ArrayBuffer>) => queue.send(frame, 'batched') } };
 }
+
+async function microtasks(): Promise<void> {
+  for (const _ of range(5)) await undefined;
+}
+
+/** Batches whose clock stands still, and whose turns end when the test says so. */
+function stopped() {
+  const turns: (() => void)[] = [];
+  const all = new Batches({ epochMs: 0, now: () => 0, schedule: () => () => {}, afterTurn: (run) => turns.push(run) });
+  return { all, turns };
+}
+
+test('only the first batch of a turn is written at once', async () => {
+  const { all, turns } = stopped();
+  const { batch, writes } = connection(all, () => 0);
+  batch.add(message(0));
+  for (const seq of range(8)) {
+    batch.add(message(seq));
+    await microtasks();
+  }
+  const sizes = () => writes.map(({ packets }) => packets.length);
+  expect(sizes()).toEqual([2]);
+  turns.shift()?.();
+  expect(sizes()).toEqual([2, 7]);
+});
+
+test('many small rooms in one turn collect after 32 writes', async () => {
+  const { all } = stopped();
+  const connections = range(100).map(() => connection(all, () => 0));
+  for (const { batch } of connections) {
+    batch.add(message(1));
+    await microtasks();
+  }
+  expect(connections.filter(({ writes }) => writes.length > 0)).toHaveLength(32);
+});
+
+test('a confirmation does not wait for a large room', async () => {
+  const { all } = stopped();
+  for (const _ of range(1000)) connection(all, () => 0).batch.add(message(1));
+  const { queue, writes } = connection(all, () => 0);
+  for (const call of [1, 2]) queue.send(encode({ kind: 'done', call, payload: undefined }), 'following');
+  await microtasks();
+  expect(writes.map(({ packets }) => packets.length)).toEqual([2]);
+});
 
 test.each([
   ['quiet', 20, 50, 0],
@@ -43,11 +99,11 @@ test.each([
 });
 
 test('connections beyond one turn keep collecting', async () => {
-  const turns: (() => void)[] = [];
-  const all = new Batches({ epochMs: 0, now: () => 0, schedule: () => () => {}, afterTurn: (run) => turns.push(run) });
+  const { all, turns } = stopped();
   const connections = range(300).map(() => connection(all, () => 0));
   for (const seq of [1, 2]) {
     for (const { batch } of connections) batch.add(message(seq));
+    await microtasks();
     await turns.shift()?.();
   }
   while (turns.length > 0) await turns.shift()?.();
@@ -55,7 +111,7 @@ test('connections beyond one turn keep collecting', async () => {
   expect([sizes[0], sizes[255], sizes[256], sizes[299]]).toEqual([[1, 1], [1, 1], [2], [2]]);
 });
 
-test('a long turn writes to all of a large room', () => {
+test('a long turn writes to all of a large room', async () => {
   const turns: (() => void)[] = [];
   let nowMs = 0;
   const all = new Batches({
@@ -67,6 +123,7 @@ test('a long turn writes to all of a large room', () => {
   const connections = range(5000).map(() => connection(all, () => nowMs));
   for (const { batch } of connections) batch.add(message(1));
   nowMs = 450;
+  await microtasks();
   turns.shift()?.();
   expect(connections.filter(({ writes }) => writes.length === 0)).toHaveLength(0);
 });
@@ -78,6 +135,7 @@ test('slow writes do not raise the limit of the next turn', async () => {
   const all = new Batches({ ...clock, afterTurn: (run) => turns.push(run) });
   const connections = range(5000).map(() => connection(all, () => nowMs));
   for (const { batch } of connections) batch.add(message(1));
+  await microtasks();
   for (let turn = 0; turn < 3; turn++) {
     turns.shift()?.();
     // Node.js writes in the tick that follows.

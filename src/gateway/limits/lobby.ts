@@ -63,10 +63,10 @@ export class Lobby {
     const guest = new Guest(socket, performance.now(), shared);
     this.#guests.add(guest);
     this.#bare.add(guest);
-    socket.onPartial?.((_total, read) => {
+    socket.onPartial?.((read) => {
       guest.frameBytes += BUFFER_BYTES;
       this.#change(guest, BUFFER_BYTES, guest.partialBytes + read);
-    });
+    }, 1);
     this.hold(guest, bytes);
     return guest;
   }

@@ -98,3 +98,11 @@ test('a received message never retains its neighbors', async () => {
   for (const { buffer, length } of received) assert.ok(buffer.byteLength <= length + 14);
   await listening.close();
 });
+
+test('sendNow writes at once, behind what is gathered', () => {
+  const { writes, settle, socket } = counted();
+  socket.send(new Uint8Array(5));
+  socket.sendNow([new Uint8Array(10), new Uint8Array(200)]);
+  settle();
+  assert.deepEqual(writes, [7, 12 + 204]);
+});
