@@ -6,7 +6,7 @@ import type { Cipher, Cluster, Transport } from '../../index.js';
 import { agentOf } from './agent.js';
 import { Caller } from './caller.js';
 import type { Result } from './calls.js';
-import { confirmed, diagnose } from './diagnose.js';
+import { confirmed, deadReplicaNotes, diagnose } from './diagnose.js';
 import { examine } from './examine.js';
 import { addReported, refusals } from './reported.js';
 import { type Entry, Session, withoutRestarted } from './session.js';
@@ -106,6 +106,9 @@ async function explain(error: GossipError, address: string, options: AdminOption
     return new GossipError('ERR_REFUSED', `${address} is a gateway, which serves only browsers; ${fix}`);
   }
   if (error.code !== 'ERR_TIMEOUT') return error;
+  if (transport.name === 'relay') {
+    return new GossipError('ERR_TIMEOUT', `no response from ${address}: it has just crashed, or is paused`);
+  }
   /** The start of a Go peer's request. Every release responds to it or closes the connection at once. */
   const GO_REQUEST = Uint8Array.of(0x10, 0x40, 0, 0, 0, 0);
   const reacts = await transport.request(address, GO_REQUEST, { timeoutMs: 1000 }).then(
@@ -148,7 +151,7 @@ function operate(session: Session, close: () => Promise<void>): Operator {
         findings = addReported(confirmed(found, diagnose(facts)), [earlier, facts], Date.now());
       }
       const { reports, unanswered } = facts;
-      const notes = refusals(facts, findings);
+      const notes = [...refusals(facts, findings), ...deadReplicaNotes(facts)];
       return {
         findings,
         checked: reports.length,

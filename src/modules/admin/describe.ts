@@ -1,7 +1,7 @@
 /** Reads a member's state for admin calls: its member table, and its report. */
 import { fnv1a } from '../../base/hash.js';
 import type { Journal } from '../../cluster/journal.js';
-import type { ModuleHost } from '../../cluster/module-host.js';
+import { type ModuleHost, perMember } from '../../cluster/module-host.js';
 import { isActive, type KnownMember } from '../../protocol/membership/row.js';
 import type { Arguments, QuorumReport, Report, Result, StoreReport } from './calls.js';
 import { toJson } from './json.js';
@@ -81,6 +81,8 @@ export async function describeSelf(
     view: `${active.length}:${active.reduce((sum, { id }) => sum + (fnv1a(id) >>> 0), 0)}`,
     keys,
     allowsChanges: allowsChanges(host),
+    // A backend gives its member the records for locks.
+    hasBackend: perMember<unknown>(host.cluster, 'records', () => undefined) !== undefined,
     gateway: stat('gateway.running')
       ? {
           connections: stat('gateway.connections'),

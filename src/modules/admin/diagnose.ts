@@ -290,13 +290,28 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
   });
 }
 
-function absent({ reports, unanswered, members, paths }: Examination, explained: Set<string>): Finding[] {
-  const counted = new Set(reports.flatMap(({ stores }) => stores.flatMap(({ missing }) => missing)));
+/** With a backend, a crashed replica is replaced at a new address. `health()` names a dead member that still runs. */
+const replacesDead = ({ reports }: Examination): boolean =>
+  reports.length > 0 && reports.every((one) => one.hasBackend);
+
+const countedByStores = ({ reports }: Examination): Set<string> =>
+  new Set(reports.flatMap(({ stores }) => stores.flatMap(({ missing }) => missing)));
+
+/** Names the only effect that dead members have on a cluster with a backend. */
+export function deadReplicaNotes(facts: Examination): string[] {
+  const counted = replacesDead(facts) ? [...countedByStores(facts)] : [];
+  const effect = "still counts toward writes with acks: 'majority'; if you use those, pass a number instead, or run";
+  return counted.slice(0, 10).map((id) => `a dead replica ${effect} "isogossip forget ${id}"`);
+}
+
+function absent(facts: Examination, explained: Set<string>): Finding[] {
+  const { reports, unanswered, members, paths } = facts;
+  const counted = countedByStores(facts);
   const taken = new Set(reports.map(({ address }) => address));
   const alive = new Set(ids(members.filter(({ state }) => state === 'alive')));
   const blocked = new Set(paths.filter(({ to, tcp }) => tcp === 'failed' && alive.has(to)).map(({ to }) => to));
   return unanswered.flatMap(({ id, address, reason, message }): Finding[] => {
-    if (reason === 'dead' && (counted.has(id) || !taken.has(address))) {
+    if (reason === 'dead' && !replacesDead(facts) && (counted.has(id) || !taken.has(address))) {
       const effect = counted.has(id) ? ', and still counts toward store majorities' : '';
       const fix = `restart it or repair its network; if it is stopped for good, run "isogossip forget ${id}"`;
       return [{ code: 'member-dead', members: [id], message: `${address} is dead${effect}`, fix }];

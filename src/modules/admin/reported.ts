@@ -193,8 +193,9 @@ function journalNotes(examinations: Group<Examination>, nowMs: number, names: Na
         `the event loop of ${names(members)} stalled ${times(stalls)}, for as long as ${longest}`,
       );
     }
+    const hint = names(members).startsWith('relay:') ? ', which an outage of the backend also causes' : '';
     if (deaths.length > 0)
-      add('member-flapping', false, `${names(members)} runs, but was declared dead ${times(deaths)}`);
+      add('member-flapping', false, `${names(members)} runs, but was declared dead ${times(deaths)}${hint}`);
     else if (suspicions.length >= SUSPICIONS_MIN)
       add('member-flapping', false, `${names(members)} runs, but was suspected ${times(suspicions)}`);
     return notes;

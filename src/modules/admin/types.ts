@@ -137,7 +137,10 @@ export interface Diagnosis {
   readonly findings: readonly Finding[];
   /** The number of members that responded. */
   readonly checked: number;
-  /** Warnings that a visitor may have caused: input that was dropped, or that made a gateway's callback throw. */
+  /**
+   * What needs no repair: input of a visitor that was dropped or made a gateway's callback throw, and dead members of
+   * a cluster with a backend.
+   */
   readonly notes?: readonly string[];
   readonly unanswered: readonly Unanswered[];
 }
