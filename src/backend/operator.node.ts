@@ -22,7 +22,7 @@ export async function findMembers(
   const backend = await readBackend(url, source);
   const open = () => new Connection(backend, clusterName, systemClock());
   const list = async (connection: Connection) => {
-    const entries = await connection.use((database) => database.registered());
+    const entries = await connection.use((database) => database.registered()).catch(explain);
     if (entries.length > 0) return entries;
     const name = clusterName ? `the cluster "${clusterName}"` : 'a cluster without a name';
     const fix = 'start a replica, or set ISOGOSSIP_CLUSTER_NAME as the replicas do';
@@ -36,9 +36,16 @@ export async function findMembers(
   const transport = relay ?? direct(addresses[0] as string);
   const lookUp = async () => {
     // The dashboard looks the members up again when they do not respond, which may be due to its own listener.
-    await relay?.checkListener();
+    await relay?.checkListener().catch(explain);
     return list(connection);
   };
   addSeed(transport, lookUp, () => connection.close());
   return { transport, join: [BACKEND_SEED] };
+}
+
+/** The adapters name no fix for an outage, because members only wait for its end. */
+function explain(error: GossipError): never {
+  if (!/ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|no response in/.test(error.message)) throw error;
+  const fix = 'Check that it runs and that this host can reach it, or pass --join with a member that has a port';
+  throw new GossipError(error.code, `${error.message}. ${fix}`);
 }

@@ -9,6 +9,7 @@ import process from 'node:process';
 import { printable } from '../base/line-logger.js';
 import { createGateway } from '../gateway/gateway.js';
 import { createCluster, defineRequest, GossipError } from '../index.js';
+import { readVariable, VARIABLES } from '../server/environment.node.js';
 import { forShell, helpText, type MemberArgs, readArgs } from './args.js';
 import { clusterOptions, gatewayOptions } from './cluster-options.js';
 import { commandList, runCommand } from './command.js';
@@ -62,6 +63,10 @@ async function member(args: MemberArgs): Promise<void> {
   if (args.keyFile && options.cipher) {
     const read = () => (readArgs(process.argv.slice(2), process.env) as MemberArgs).keys;
     followKeys(args.keyFile, args.cipher, read, options.cipher.keyring, front.logger);
+  }
+  if (args.join.length === 0 && readVariable(process.env, 'backend')) {
+    const fix = 'pass --join with a member that has a port, or run "isogossip members" to list the replicas';
+    front.logger.warn(`this command ignores ${VARIABLES.backend}, so it starts a cluster of its own; ${fix}`);
   }
   const gateway = leaves && (await createGateway(cluster, leaves));
   cluster.on('message', (message) => front.message(message));
