@@ -9,38 +9,29 @@ const TEXT = /^got (\d{1,16})$/;
 
 /** The counts of one connection. */
 export class Window {
-  #sentBytes = 0;
+  /** The connection adds each message to these. */
+  sentBytes = 0;
+  receivedBytes = 0;
   /** The count that the peer last reported. */
   #takenBytes = 0;
-  #receivedBytes = 0;
   #toldBytes = 0;
 
   /** The bytes in flight, less those that the peer may have received without reporting them yet. */
   get underWayBytes(): number {
-    return Math.max(0, this.#sentBytes - this.#takenBytes - TELL_EVERY_BYTES);
-  }
-
-  /** Counts a sent message. */
-  sent(bytes: number): void {
-    this.#sentBytes += bytes;
-  }
-
-  /** Counts a received message. */
-  received(bytes: number): void {
-    this.#receivedBytes += bytes;
+    return Math.max(0, this.sentBytes - this.#takenBytes - TELL_EVERY_BYTES);
   }
 
   /** The report to send to the peer, if one is due. */
   due(): string | undefined {
-    if (this.#receivedBytes - this.#toldBytes < TELL_EVERY_BYTES) return undefined;
-    this.#toldBytes = this.#receivedBytes;
-    return `got ${this.#receivedBytes}`;
+    if (this.receivedBytes - this.#toldBytes < TELL_EVERY_BYTES) return undefined;
+    this.#toldBytes = this.receivedBytes;
+    return `got ${this.receivedBytes}`;
   }
 
   /** Applies the peer's report. @returns `false` if it is malformed, shows no progress, or exceeds what was sent. */
   told(text: string): boolean {
     const bytes = Number(TEXT.exec(text)?.[1]);
-    if (!(bytes > this.#takenBytes && bytes <= this.#sentBytes)) return false;
+    if (!(bytes > this.#takenBytes && bytes <= this.sentBytes)) return false;
     this.#takenBytes = bytes;
     return true;
   }
