@@ -95,6 +95,7 @@ test('doctor and dashboard follow an update, a crash and an outage', SLOW, async
     await expect.poll(alive, SOON).toEqual(replicas.map(({ id }) => id).sort());
   };
   await showsReplicas();
+  expect(await (await connect(database.url, site.variables.ISOGOSSIP_CLUSTER_NAME)).registered()).toHaveLength(2);
 
   for (const at of [0, 1] as const) {
     const old = replicas[at].program;
