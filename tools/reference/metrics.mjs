@@ -6,7 +6,7 @@ const INTRO = `# Metrics
 
 \`cluster.stats()\` returns the numbers on this page. Counters start at 0 and only increase, while gauges are current values.
 
-A member drops invalid network input, has a separate counter for each kind of invalid input, and logs the first occurrence of each kind. Each
+Each kind of invalid network input has its own counter. Each
 \`transport.NAME\` counter has a \`leaf.NAME\` counterpart, which counts the same events on a gateway's connections to browser tabs and other leaves.
 
 The metrics of modules start with \`channels.\`, \`goElection.\`, \`group.\`, \`locks.\`, \`quorum.\`, \`ring.\`, \`schedule.\` or \`store.\`. They
@@ -33,9 +33,9 @@ export function metricsPage(metrics) {
     '',
     `## ${title}`,
     '',
-    '| name | unit | description |',
-    '|---|---|---|',
-    ...rows.map(([name, { unit, help }]) => `| \`${name}\` | ${unit.replace(/[{}]/g, '')} | ${help} |`),
+    '| name | description |',
+    '|---|---|',
+    ...rows.map(([name, { help }]) => `| \`${name}\` | ${help} |`),
   ];
   // What `leaf.*` counts is what `transport.*` counts.
   const rows = Object.entries(metrics).filter(([name]) => !name.startsWith('leaf.'));
