@@ -18,6 +18,8 @@ const SCHEME = 'relay://';
 const BATCH_BYTES = 256 * 1024;
 /** How long a test message may take. It is below the timeout of a call, so that its own error is reported. */
 const TEST_MS = CALL_MS - 1000;
+/** The listener is tested if nothing arrives for this long after a send. Source: simulation, to heal within 10 s. */
+const QUIET_MS = 1000;
 const CLOSE_MS = 1000;
 const NOT_DELIVERED =
   'a test message of the relay did not arrive. A pooler in transaction mode, such as PgBouncer, does not deliver them: ' +
@@ -46,7 +48,10 @@ export class Relay implements Transport {
   #tail: Promise<unknown> = Promise.resolve();
   #host: Own<TransportHost> | undefined;
   #hasReceived = false;
+  /** Tests that overlap share it. */
+  #nextMessage: Promise<void> | undefined;
   #onReceived = () => {};
+  #cancelWatch: (() => void) | undefined;
 
   constructor(private readonly connection: Connection) {}
 
@@ -65,17 +70,26 @@ export class Relay implements Transport {
     return SCHEME + this.#ownName;
   }
 
-  /** Tests the listener unless it has received something since the last check. A failure replaces the connection. */
-  async checkListener(): Promise<void> {
-    if (!this.#hasReceived) await this.connection.use((database) => this.#test(database));
+  /** Tests the listener. A failure replaces the connection. */
+  checkListener(): Promise<void> {
+    return this.connection.use((database) => this.#test(database));
+  }
+
+  #watch(): () => void {
     this.#hasReceived = false;
+    return this.connection.clock.schedule(QUIET_MS, () => {
+      this.#cancelWatch = undefined;
+      // The connection logs a failure.
+      if (!this.#hasReceived) this.checkListener().catch(() => {});
+    });
   }
 
   /** Uses the connection for commands, because a listener gets its own message even through a pooler. */
   async #test(database: Database): Promise<void> {
-    const work = new Promise<void>((resolve) => {
+    this.#nextMessage ??= new Promise<void>((resolve) => {
       this.#onReceived = resolve;
     });
+    const work = this.#nextMessage;
     await database.publish?.([[this.#ownName, this.#encode([])]]);
     await within(this.connection.clock, TEST_MS, { work, signals: [this.connection.ended] }, NOT_DELIVERED);
   }
@@ -97,6 +111,7 @@ export class Relay implements Transport {
     if (!batch.frames.get(name)?.push(kept)) batch.frames.set(name, [kept]);
     batch.bytes += bytes;
     this.#queued.add(frame.length);
+    this.#cancelWatch ??= this.#watch();
     return batch.sent;
   }
 
@@ -136,6 +151,7 @@ export class Relay implements Transport {
     const host = this.#host;
     if (!host) return;
     this.#hasReceived = true;
+    this.#nextMessage = undefined;
     this.#onReceived();
     const view = new DataView(buffer, byteOffset, length);
     if (length < HEAD_BYTES || view.getUint8(0) !== FORMAT) return void host.count('badFrames');
@@ -158,6 +174,7 @@ export class Relay implements Transport {
 
   async close(): Promise<void> {
     this.#host = undefined;
+    this.#cancelWatch?.();
     await sleep(this.connection.clock, CLOSE_MS, { work: this.#tail });
   }
 }

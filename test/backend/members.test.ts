@@ -90,6 +90,14 @@ test('a listener that goes silent is replaced', async () => {
   expect([member, other].map(alive)).toEqual([2, 2]);
 });
 
+test('a silent listener is replaced soon after a send', async () => {
+  await Promise.all([world.start(), world.start()]);
+  await pass(5500);
+  world.backend.listeners.clear();
+  await pass(6500);
+  expect(world.backend.listeners.size).toBe(2);
+});
+
 test('behind a pooler, the error names the right URL', async () => {
   world.backend.fault = 'pooler';
   const member = await world.start();

@@ -168,7 +168,8 @@ export class RecordKeeper implements LockKeeper {
       if (this.#closed?.version !== version) this.#closed = { version, sinceMs: clock.now() };
       if (startMs - this.#closed.sinceMs >= longestMs) return this.#replace(version, termAt(nowMs)).then(retry);
       for (const call of calls) this.#refuse(call, nowMs);
-      return undefined;
+      const leftMs = Math.max(1, Math.ceil(this.#closed.sinceMs + longestMs - clock.now()));
+      return leftMs < this.options.sessionTtlMs / POLLS ? leftMs : undefined;
     }
     this.#closed = undefined;
     for (const verdict of this.#expiry.judge(clock.now(), (id) => isGone(this.host.cluster, id)).verdicts)
