@@ -17,6 +17,7 @@ const steps = [
   { env: { FROM: seed }, command: 'npx vitest run --project unit --project sim' },
   { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
   { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
+  { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },
   { env: { FROM: seed }, command: 'npm run test:field' },
   // `test:field` has built `dist/`.
   { env: {}, command: 'npx vitest run --project browsers-idle' },

@@ -1,0 +1,126 @@
+/** What each replica on a backend runs: jobs, a lock, and messages that show whom it reaches. */
+import { defineMessage, GossipError } from '../../../../src/index.js';
+import { createLocks } from '../../../../src/modules/lock/index.js';
+import { Jobs } from '../../../../src/server/jobs.js';
+import { Reloads } from '../../../../src/server/reloads.js';
+import { type Application, type Server, sleep, type Workload } from '../application.js';
+import { Exclusive } from '../workloads/voters.js';
+
+const EVERY_MS = 2000;
+/** How late a firing or a grant may be while everything works. A distant replica needs several round trips. */
+const LATE_MS = 2000;
+/** A process that was paused needs one turn of its event loop to abort a signal. */
+const TURN_MS = 20;
+
+/** `whileLeader`, `cron` and a lock. It checks their safety at all times. */
+export class BackendJobs implements Workload {
+  /** When the latest pause of each process ends. */
+  readonly pausedUntilMs = new Map<Server, number>();
+  #leader: { server: Server; signal: AbortSignal } | undefined;
+  #grantedMs = Number.NEGATIVE_INFINITY;
+  readonly #runs: { atMs: number; token: number; startMs: number }[] = [];
+  readonly #leadership: Exclusive;
+  readonly #lock: Exclusive;
+
+  constructor(private readonly app: Application) {
+    this.#leadership = new Exclusive(app, 'leadership');
+    this.#lock = new Exclusive(app, 'lock');
+  }
+
+  get leader(): Server | undefined {
+    return this.#leader?.server.isActive && !this.#leader.signal.aborted ? this.#leader.server : undefined;
+  }
+
+  /** What does not work at this moment. */
+  problems(): string[] {
+    const sinceMs = this.app.nowMs - EVERY_MS - LATE_MS;
+    return [
+      ...(this.leader ? [] : ['there is no leader']),
+      ...(this.#grantedMs > sinceMs ? [] : ['the lock is not granted']),
+      ...(this.#runs.some(({ startMs }) => startMs > sinceMs) ? [] : ['the job does not run']),
+    ];
+  }
+
+  async server(server: Server): Promise<void> {
+    const { app } = this;
+    const jobs = new Jobs(server.cluster, new Reloads(), { replicas: undefined, autoRecover: false });
+    jobs.whileLeader('main', ({ signal, token }) => {
+      app.log(`${server.name} leads`);
+      signal.addEventListener('abort', () => app.log(`${server.name} stops leading`));
+      this.#leader = { server, signal };
+      const isPaused = () => app.nowMs < (this.pausedUntilMs.get(server) ?? 0) + TURN_MS;
+      this.#leadership.taken(server, token, () => !signal.aborted && !isPaused());
+    });
+    await jobs.cron('job', `*/${EVERY_MS / 1000} * * * * *`, ({ at, token }) => {
+      this.#started(server, at, token);
+      return sleep(500);
+    });
+    const locks = await createLocks(server.cluster);
+    while (server.isActive && !app.isStopping) {
+      const lock = await locks.acquire('resource').catch((error) => {
+        if (error.code !== 'ERR_NO_QUORUM') throw error;
+      });
+      if (!lock) continue;
+      app.log(`${server.name} has the lock`);
+      this.#grantedMs = server.nowMs;
+      this.#lock.taken(server, lock.token, () => lock.remainingMs > 0);
+      await sleep(EVERY_MS);
+      this.#lock.check();
+      this.#leadership.check();
+      await lock.release();
+    }
+  }
+
+  #started(server: Server, at: Date, token: number): void {
+    const { app } = this;
+    const [atMs, firing] = [at.getTime(), `the firing of ${at.toISOString()}`];
+    app.log(`${server.name} runs ${firing}`);
+    for (const before of this.#runs) {
+      if (before.atMs === atMs) app.fail(`${firing} ran twice`);
+      else if (Math.sign(atMs - before.atMs) !== Math.sign(token - before.token))
+        app.fail(`${firing} has token ${token}, out of order with ${before.token}`);
+    }
+    this.#runs.push({ atMs, token, startMs: server.nowMs });
+  }
+}
+
+const beat = defineMessage<{ from: string; atMs: number }>('beat');
+/** How long a message may take while everything works. */
+const ARRIVAL_MS = 1000;
+
+/** Each server sends the time to all others: regularly, so that faults find messages in flight, and for each check. */
+export class Reach implements Workload {
+  /** By pair: when the latest message that has arrived was sent. */
+  readonly #sentMs = new Map<string, number>();
+
+  constructor(private readonly app: Application) {}
+
+  /** The pairs between which a message that is sent now does not arrive. */
+  async problems(): Promise<string[]> {
+    const { app } = this;
+    const [startMs, servers] = [app.nowMs, app.servers.filter(({ isActive }) => isActive)];
+    for (const server of servers) server.spawn(() => this.#send(server));
+    await app.sleep(ARRIVAL_MS);
+    const names = servers.map(({ name }) => name);
+    const isCut = (from: string, to: string) => from !== to && (this.#sentMs.get(`${from} ${to}`) ?? -1) < startMs;
+    return names.flatMap((from) => names.filter((to) => isCut(from, to)).map((to) => `${from} does not reach ${to}`));
+  }
+
+  async server(server: Server): Promise<void> {
+    const { app } = this;
+    const { cluster, name } = server;
+    cluster.on(beat, ({ data }) => void this.#sentMs.set(`${data.from} ${name}`, data.atMs));
+    cluster.on('state', ({ member }) => app.log(`${name} sees ${app.memberOf(member.id)?.name} as ${member.state}`));
+    for (; server.isActive && !app.isStopping; await sleep(4000)) this.#send(server);
+  }
+
+  #send({ cluster, name, nowMs }: Server): void {
+    const { app } = this;
+    for (const { id, state, via } of cluster.members()) {
+      if (id === cluster.id || via || (state !== 'alive' && state !== 'suspect')) continue;
+      cluster.send(id, beat, { from: name, atMs: nowMs }).catch((error) => {
+        if (!(error instanceof GossipError)) app.fail(`${name} threw ${error?.stack}`);
+      });
+    }
+  }
+}
