@@ -9,7 +9,7 @@ export const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 const wait = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 const never = () => new Promise<never>(() => {});
 
-export class MemoryBackend {
+class MemoryBackend {
   readonly records = new Map<string, { version: string; value: string }>();
   readonly entries = new Map<string, { id: string; address: string; untilMs: number }>();
   readonly listeners = new Map<string, (bytes: Uint8Array) => void>();

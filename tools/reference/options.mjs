@@ -58,11 +58,14 @@ function* callsOf({ checker, entries }) {
       )
       .filter(({ symbol }) => symbol.flags & ts.SymbolFlags.Method);
     for (const { name, symbol } of [...functions, ...methods]) {
-      const options = checker
+      // Of several overloads, the one with the most options.
+      const size = (parameter) => checker.getTypeOfSymbol(parameter).getNonNullableType().getProperties().length;
+      const [options] = checker
         .getTypeOfSymbol(symbol)
         .getCallSignatures()
         .flatMap(({ parameters }) => parameters)
-        .find(({ valueDeclaration }) => /options|criteria|^\{/i.test(valueDeclaration.getText()));
+        .filter(({ valueDeclaration }) => /options|criteria|^\{/i.test(valueDeclaration.getText()))
+        .sort((a, b) => size(b) - size(a));
       const fields = options ? fieldsOf(checker, checker.getTypeOfSymbol(options).getNonNullableType()) : [];
       // A method may describe its few options in one tag.
       const tag = options && ts.getJSDocParameterTags(options.valueDeclaration)[0];
