@@ -16,10 +16,10 @@ let project: Project;
 beforeAll(async () => {
   project = await installPacked(['@types/node', '@types/ws', 'undici-types']);
   await writeFile(join(project.folder, 'package.json'), '{ "type": "module" }');
-  // The frameworks suite compiles the adapters.
+  // The frameworks suite compiles the adapters. The types of the backends must not need their drivers.
   const all = (some: typeof entries) =>
     some
-      .filter(({ needsFramework }) => !needsFramework)
+      .filter(({ needsFramework, subpath }) => !needsFramework || subpath.startsWith('./backend/'))
       .map(({ subpath }, i) => `export * as entry${i} from '${subpath.replace('.', 'isogossip')}';`)
       .join('\n');
   await writeFile(join(project.folder, 'anywhere.ts'), all(entries.filter(({ isomorphic }) => isomorphic)));

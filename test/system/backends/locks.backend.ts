@@ -1,0 +1,85 @@
+/** Locks and schedules on each real backend, through the public API. */
+import { once as onceEvent } from 'node:events';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { Cluster } from '../../../src/index.node.js';
+import { createLocks, type Lock } from '../../../src/modules/lock/index.js';
+import { once } from '../../../src/modules/schedule/index.js';
+import { KINDS, newName, type Running } from './kinds.js';
+import { echo, formed, SHORT, SOON, start, startPair } from './members.js';
+
+/** Takes a lock whenever it is free, and records whether another holder was still valid then. */
+async function contend(clusters: Cluster[]) {
+  const grants: Lock[] = [];
+  let overlaps = 0;
+  for (const cluster of clusters) {
+    const locks = await createLocks(cluster, SHORT);
+    void (async () => {
+      while (!cluster.closed.aborted) {
+        const lock = await locks.acquire('job').catch(() => undefined);
+        if (!lock) continue;
+        if (grants.some(({ signal }) => !signal.aborted)) overlaps++;
+        grants.push(lock);
+        await onceEvent(lock.signal, 'abort');
+      }
+    })();
+  }
+  /** Waits for a valid grant after the present ones. */
+  return async function nextGrant(): Promise<Lock> {
+    const { length } = grants;
+    await expect.poll(() => grants.slice(length).some(({ signal }) => !signal.aborted), SOON).toBe(true);
+    const tokens = grants.map(({ token }) => token);
+    expect([overlaps, tokens]).toEqual([0, [...new Set(tokens)].sort((a, b) => a - b)]);
+    return grants.at(-1) as Lock;
+  };
+}
+
+describe.each(KINDS)('$name', (kind) => {
+  let server: Running;
+  beforeAll(async () => {
+    server = await kind.start();
+  });
+  afterAll(() => server.close());
+
+  test('a lock has one holder through a flush and a restart', async () => {
+    const [a, b] = await startPair(server.url);
+    const nextGrant = await contend([a, b]);
+    await nextGrant();
+    await server.empty();
+    const held = await nextGrant();
+    if (!kind.isServer) return;
+
+    await server.stop();
+    await expect.poll(() => held.signal.aborted, SOON).toBe(true);
+    expect(a.health()).toMatchObject({
+      ready: true,
+      reasons: expect.arrayContaining([expect.stringMatching(/backend \w+:\/\/127/)]),
+    });
+    await Promise.all([nextGrant(), server.start()]);
+    await formed([a, b]);
+    expect(await a.request(b.id, echo, 'again')).toBe('again');
+  });
+
+  test('a member holds 1,000 locks, and is refused more', async () => {
+    const locks = await createLocks(await start(server.url, newName()), SHORT);
+    const held = await Promise.all(Array.from({ length: 1000 }, (_, i) => locks.acquire(`lock-${i}`)));
+    expect(new Set(held.map(({ token }) => token)).size).toBe(1000);
+    await expect(locks.acquire('more')).rejects.toMatchObject({ code: 'ERR_OVERLOADED' });
+    expect(await locks.list()).toHaveLength(1000);
+  });
+
+  test('1,000 schedules on two members fire once each', async () => {
+    const sets = await Promise.all((await startPair(server.url)).map((cluster) => createLocks(cluster, SHORT)));
+    await sets[0]?.withLock('opened', () => {});
+    const at = new Date(Date.now() + 4000);
+    const expression = `${at.getUTCSeconds()} ${at.getUTCMinutes()} * * * *`;
+    const runs: number[] = [];
+    const schedules = sets.flatMap((locks) =>
+      Array.from({ length: 1000 }, (_, i) =>
+        once(locks, `job-${i}`, expression, () => runs.push(i), { timezone: 'UTC' }),
+      ),
+    );
+    await expect.poll(() => new Set(runs).size, SOON).toBe(1000);
+    await Promise.all(schedules.map((schedule) => schedule.close()));
+    expect(runs).toHaveLength(1000);
+  });
+});
