@@ -1,6 +1,6 @@
 /** Locks and schedules on each real backend, through the public API. */
 import { once as onceEvent } from 'node:events';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../../src/index.node.js';
 import { createLocks, type Lock } from '../../../src/modules/lock/index.js';
 import { once } from '../../../src/modules/schedule/index.js';
@@ -33,6 +33,14 @@ async function contend(clusters: Cluster[]) {
   };
 }
 
+/** Waits for a new record with a short session, so that the test itself can have the default one. */
+async function openRecord(cluster: Cluster): Promise<Cluster> {
+  const locks = await createLocks(cluster, SHORT);
+  await vi.waitFor(() => locks.withLock('opened', () => {}), SOON);
+  await locks.close();
+  return cluster;
+}
+
 describe.each(KINDS)('$name', (kind) => {
   let server: Running;
   beforeAll(async () => {
@@ -60,7 +68,7 @@ describe.each(KINDS)('$name', (kind) => {
   });
 
   test('a member holds 1,000 locks, and is refused more', async () => {
-    const locks = await createLocks(await start(server.url, newName()), SHORT);
+    const locks = await createLocks(await openRecord(await start(server.url, newName())));
     const held = await Promise.all(Array.from({ length: 1000 }, (_, i) => locks.acquire(`lock-${i}`)));
     expect(new Set(held.map(({ token }) => token)).size).toBe(1000);
     await expect(locks.acquire('more')).rejects.toMatchObject({ code: 'ERR_OVERLOADED' });
@@ -68,8 +76,8 @@ describe.each(KINDS)('$name', (kind) => {
   });
 
   test('1,000 schedules on two members fire once each', async () => {
-    const sets = await Promise.all((await startPair(server.url)).map((cluster) => createLocks(cluster, SHORT)));
-    await sets[0]?.withLock('opened', () => {});
+    const [a, b] = await startPair(server.url);
+    const sets = [await createLocks(await openRecord(a)), await createLocks(b)];
     const at = new Date(Date.now() + 4000);
     const expression = `${at.getUTCSeconds()} ${at.getUTCMinutes()} * * * *`;
     const runs: number[] = [];

@@ -12,7 +12,7 @@ export async function run(backend) {
   await a.waitFor({ members: 2, timeoutMs: 20_000 });
   const text = Array.from({ length: 1000 }, () => crypto.randomUUID()).join('');
   if ((await a.request(b.id, echo, text)) !== text) process.exit(2);
-  await (await createLocks(a, { sessionTtlMs: 1000 })).withLock('job', () => {});
+  await (await createLocks(a, { sessionTtlMs: 4000 })).withLock('job', () => {});
   await Promise.all([a.leave(), b.leave()]);
   console.log('done');
 }
