@@ -34,22 +34,31 @@ export function renew(figures, report) {
     // Frames a second are a comparison with the Go library: without it there is none.
     if (rows.length === 0 || (part === 'codec' && !rows.some(({ peer }) => peer))) continue;
     const kept = (figures[part] ?? []).filter(({ kind }) => kind && !rows.some((row) => row.kind === kind));
-    renewed[part] = [...rows.map((row) => ({ ...row, taken, source })), ...kept].sort(
-      (a, b) => a.members - b.members || place(a) - place(b),
-    );
+    renewed[part] = [
+      ...rows.filter(({ isBeside }) => !isBeside).map((row) => ({ ...row, taken, source })),
+      ...kept,
+    ].sort((a, b) => a.members - b.members || place(a) - place(b));
   }
   return renewed;
 }
 
-/** Says which rows are from another day, machine or state of the code than the newest figures; empty when none is. */
+/**
+ * Says which rows are from other code, or another day or machine, than the newest figures; empty when none is.
+ * A row may name the `release` that it measured.
+ */
 export function older(rows, { taken, source }) {
-  const earlier = rows.filter((row) => row.taken !== taken || row.source !== source);
-  const list = (some) => {
-    if (some.length === rows.length) return 'These results';
-    const names = new Set(some.map(({ kind, what }) => `"${kind ?? what}"`));
-    return `The results for ${new Intl.ListFormat('en-GB').format(names)}`;
+  const origin = (row) => {
+    const [date, ...host] = row.taken.split(', ');
+    const code = row.source === source ? '' : ` with ${row.release ?? 'earlier code'}`;
+    return `on ${date}${code}${taken.endsWith(host.join(', ')) ? '' : ` (${host.join(', ')})`}`;
   };
-  return [...new Set(earlier.map((row) => row.taken))]
-    .map((when) => `${list(earlier.filter((row) => row.taken === when))} come from an earlier run (${when}).`)
-    .join(' ');
+  const earlier = rows.filter((row) => row.taken !== taken || row.source !== source);
+  const origins = [...new Set(earlier.map(origin))];
+  const sentences = origins.map((text) => {
+    const some = earlier.filter((row) => origin(row) === text);
+    if (some.length === rows.length) return `Measured ${text}.`;
+    const names = new Set(some.map(({ kind, what }) => `"${kind ?? what.split(/: |, \d[\d,]*\/s/)[0]}"`));
+    return `${new Intl.ListFormat('en-GB').format(names)}: measured ${text}.`;
+  });
+  return sentences.join(' ');
 }

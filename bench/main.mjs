@@ -1,7 +1,7 @@
 // `npm run bench`: isogossip beside other libraries and servers, all measured on this machine in one run.
 // README.md describes each part, and page.mjs makes docs/performance.md of the figures.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -11,11 +11,11 @@ import { PARTS, selectParts } from './parts.mjs';
 import { findKinds, installNpm, openNamespace, root } from './processes.mjs';
 
 const USAGE = `usage: npm run bench -- [--only PART,...] [--save | --quick] [--json] [--beside DIST ...]
-  --only    ${Object.keys(PARTS).join(', ')}; or capacity, for the first seven
+  --only    ${Object.keys(PARTS).join(', ')}; or capacity, for those up to locks
   --save    merge each part into bench/figures.json as it ends, and then write docs/performance.md
   --quick   small sizes and short windows, to check that a part runs
   --json    one JSON object on standard output instead of tables
-  --beside  another build of ours, which takes part in the requests
+  --beside  the dist folder of another build, to compare with in capacity and requests; its rows are not saved
 `;
 
 /** Each returns the reason why a part that needs it cannot run, or nothing. */
@@ -93,8 +93,9 @@ function parse() {
     const { values } = parseArgs({
       options: { quick: flag, json: flag, save: flag, help: flag, only: list, beside: list },
     });
-    if (values.save && (values.quick || values.beside.length > 0))
-      throw new Error('--save excludes --quick and --beside');
+    if (values.save && values.quick) throw new Error('--save excludes --quick');
+    const unbuilt = values.beside.find((dist) => !existsSync(join(dist, 'index.js')));
+    if (unbuilt) throw new Error(`--beside: ${unbuilt} has no index.js; name the dist folder of a built checkout`);
     return { ...values, parts: selectParts(values.only.flatMap((names) => names.split(','))) };
   } catch (error) {
     process.stderr.write(`${error.message}\n${USAGE}`);

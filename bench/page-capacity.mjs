@@ -1,80 +1,168 @@
-// The opening of docs/performance.md: what one core serves beside other systems, and where isogossip loses.
+// The first half of docs/performance.md: how many servers a load needs, what a message costs, and the relay.
 import { older } from './figures.mjs';
-import { comparison, flagged, number, paragraphs, significant, table, times } from './page-format.mjs';
+import { distinct, flagged, marked, number, paragraphs, ratio, section, significant, table } from './page-format.mjs';
 
-const OWN = 'isogossip';
+const PARTS = ['chat', 'chat8', 'cursors', 'presence', 'runtimes', 'functions', 'largeRoom', 'quiet', 'locks'];
 const PEERS = ['Socket.IO', 'NATS', 'Centrifuge'];
-const PARTS = ['cursors', 'chat', 'chat8', 'largeRoom', 'presence', 'quiet', 'locks'];
+/** By the `sizes` of a row. */
+const SIZES = {
+  chat: { load: 'chat', servers: 2 },
+  chat8: { load: 'chat', servers: 8 },
+  routed: { load: 'chat, routed', servers: 8 },
+  cursors: { load: 'live cursors', servers: 2 },
+};
+/** The share of the highest rate to plan for. */
+const HEADROOM = 0.5;
 
-const SETUP = `All servers of a system share one core with its broker, and clients connect by WebSocket from another core. There are two servers unless a row says otherwise, and CPU time is the sum over all of them. Socket.IO and Centrifuge use Redis. In this setup, only isogossip encrypts between servers and replays missed messages. NATS does not validate messages, and the others do. [bench/README.md](../bench/README.md#capacity) has the details.`;
-const SCENARIOS = `Live cursors are rooms of 20 in which everyone sends 30 messages per second. Chat and presence are rooms of ten. The adapter rows run one Socket.IO application on isogossip's adapter and on the Redis adapter. Ratios are isogossip ÷ other: higher is better for the highest rate, and lower is better everywhere else. Near a system's highest rate the core is saturated, which pushes CPU ratios toward 1. That affects the rows at 1,000/s and on 8 servers.`;
-const CAUSES = `A server encrypts and sends a message to each other server that has subscribers, and tracks its acknowledgement. With Redis it writes the message once. Batching hides that cost under load, but not at low rates or on many servers. Idle clients receive more traffic because a gateway pings them more often, to notice a dead connection sooner.`;
+const loadOf = ({ what }) => what.split(': ')[0];
+const groups = (rows) => distinct(rows.map(({ what }) => what)).map((what) => rows.filter((row) => row.what === what));
+const notes = (rows, figures) => paragraphs(flagged(rows), older(rows, figures));
 
-const amount = (value, unit) => `${significant(value)} ${unit}`;
-/** How many times worse isogossip is. */
-const disadvantage = ({ ours, theirs, isHigherBetter }) => (isHigherBetter ? theirs / ours : ours / theirs);
-
-/** Groups rows by their measurement. */
-const measurements = (rows) =>
-  [...new Set(rows.map(({ what }) => what))].map((what) => rows.filter((row) => row.what === what));
-
-/** Lists the rows in which another system is better. Comparisons of isogossip with itself do not count. */
-export function losses(rows) {
-  const lost = rows.filter((row) => !row.isBaseline && Number(disadvantage(row).toFixed(2)) > 1);
-  if (lost.length === 0) return 'No other system is better than isogossip in these rows.';
-  const items = measurements(lost).map((group) => {
-    const peers = group.map(({ peer, ours, theirs }) => `${peer} (${times(ours, theirs)})`);
-    return [group[0].what, peers.join(', ')];
+function sizing(rows) {
+  const body = groups(rows).map(([{ sizes, ours }]) => {
+    const { load, servers } = SIZES[sizes];
+    return [load, number(Number((ours * servers * HEADROOM).toPrecision(2))), servers];
   });
-  return table(['measurement', 'better than isogossip'], items);
-}
-
-function sideBySide(rows) {
-  const body = measurements(rows).map((group) => {
-    const [{ what, unit, ours }] = group;
-    const cell = (name) => {
-      const row = group.find(({ peer }) => peer === name);
-      return row ? `${amount(row.theirs, unit)} (${times(ours, row.theirs)})` : '–';
-    };
-    return [group.some(({ flag }) => flag) ? `${what} †` : what, amount(ours, unit), ...PEERS.map(cell)];
-  });
-  return paragraphs(table(['measurement', OWN, ...PEERS], body), flagged(rows));
-}
-
-/** Plots one measurement, with the best system first. */
-function plot(draw, name, group) {
-  if (!group) return '';
-  const [{ what, unit, ours, isHigherBetter }] = group;
-  const values = [[OWN, ours], ...group.map(({ peer, theirs }) => [peer, theirs])];
-  const isFlagged = (label) => group.some(({ flag }) => flag?.includes(`${label}: `));
-  const rows = values
-    .map(([label, value]) => ({
-      label,
-      value,
-      text: `${number(value)}${isFlagged(label) ? ' †' : ''}`,
-      own: label === OWN,
-    }))
-    .sort((a, b) => (isHigherBetter ? b.value - a.value : a.value - b.value));
-  const title = `${what[0].toUpperCase()}${what.slice(1)}, in ${unit} (${isHigherBetter ? 'higher' : 'lower'} is better)`;
-  return draw(name, title, { title, rows });
-}
-
-/** @param draw - saves a plot, and returns its Markdown. @returns the section, or nothing without figures. */
-export function capacity(figures, draw) {
-  const rows = PARTS.flatMap((part) => figures[part] ?? []);
-  if (rows.length === 0) return '';
-  const beside = rows.filter(({ peer }) => PEERS.includes(peer));
-  const others = rows.filter((row) => !beside.includes(row));
   return paragraphs(
-    '## What one core can serve',
-    SETUP,
-    ...['cursors', 'chat'].map((part) => plot(draw, part, measurements(figures[part] ?? [])[0])),
-    SCENARIOS,
-    beside.length > 0 && sideBySide(beside),
-    others.length > 0 && comparison(others),
+    table(['load', 'published messages per second', 'servers, one core each'], body),
+    'These are estimates for Node. They multiply the [highest rate](#highest-rate) on one shared core by the number of servers, and leave half spare. Your own handlers and TLS to browsers come on top.',
+    'In chat, each message of 100 bytes goes to a room of ten and is confirmed. Live cursors are rooms of 20 in which everyone sends 30 messages per second. A message costs time on every server that has a subscriber, so more servers help most when a load balancer sends all clients of a room to one of them ("routed").',
+  );
+}
+
+function rates(rows) {
+  const body = groups(rows).map((group) => {
+    const cell = (name) => group.filter(({ peer }) => peer === name).map(({ theirs }) => number(theirs))[0] ?? '–';
+    return [marked(loadOf(group[0]), group), number(group[0].ours), ...PEERS.map(cell)];
+  });
+  return paragraphs(
+    'The table gives the published messages per second up to which the median latency stays below 25 ms. All servers of a system, two unless a row says otherwise, share one core with their broker. Socket.IO and Centrifuge use Redis. Only isogossip encrypts between servers and replays missed messages, and NATS does not validate them. The adapter rows run a Socket.IO application on our adapter.',
+    table(['load', 'isogossip', ...PEERS], body),
+  );
+}
+
+function cpu(rows) {
+  const body = groups(rows).flatMap((group) =>
+    group.map((row, i) => [
+      ...(i === 0 ? [marked(loadOf(row), group), number(row.ours)] : ['', '']),
+      row.peer,
+      ratio(row.ours / row.theirs, row.interval),
+      row.cores?.map((used) => number(used, 2)).join('/') ?? '–',
+    ]),
+  );
+  const method = rows.some(({ interval }) => interval)
+    ? ' The systems run at once and take short turns in random order. Brackets hold the 95 % interval over those turns, but two instances of one build have differed by 17 %.'
+    : '';
+  return paragraphs(
+    `CPU time is the sum over all servers and the broker, at the rate that the row names.${method} Above 0.6 cores, queues batch the work, and ratios tend toward 1.`,
+    table(['load', 'isogossip, µs', 'compared with', 'isogossip ÷ other', 'cores, ours/theirs'], body),
+  );
+}
+
+function others(rows) {
+  const body = groups(rows).map((group) => {
+    const [{ what, unit, ours }] = group;
+    const amount = (value) => (unit === 'functions' ? number(value) : `${significant(value)} ${unit}`);
+    return [
+      marked(what, group),
+      amount(ours),
+      group.map(({ peer, theirs }) => `${peer}: ${amount(theirs)}`).join(', '),
+    ];
+  });
+  const method =
+    'The number of distinct JavaScript functions that a message runs predicts its CPU time at low rates, and does not depend on the machine.';
+  return paragraphs(
+    rows.some(({ unit }) => unit === 'functions') && method,
+    table(['measurement', 'isogossip', 'other'], body),
+  );
+}
+
+/** Names the rows in which another system is better. Comparisons of isogossip with itself do not count. */
+export function losses(rows) {
+  const isWorse = ({ ours, theirs, isHigherBetter }) =>
+    Number((isHigherBetter ? theirs / ours : ours / theirs).toFixed(2)) > 1;
+  const lost = rows.filter((row) => !row.isBaseline && isWorse(row));
+  if (lost.length === 0) return 'No other system is better than isogossip in these rows.';
+  const name = ({ what }) => what.replace(/ (per message|with p50.*)$/, '').replace(/: (.*)/, ' ($1)');
+  const of = (peer) => lost.filter((row) => row.peer === peer).map(name);
+  return distinct(lost.map(({ peer }) => peer))
+    .map((peer) => `- To ${peer}: ${of(peer).join('; ')}.`)
+    .join('\n');
+}
+
+/** The relay's rows in which Socket.IO uses the same database, in the form that `losses` takes. */
+function relayComparisons(rows) {
+  return ['Redis', 'Postgres'].flatMap((database) => {
+    const [ours, theirs] = ['isogossip', 'Socket.IO'].map((name) =>
+      rows.find(({ what }) => what === `${name}, ${database}`),
+    );
+    if (!ours || !theirs) return [];
+    const row = (what, key) => ({
+      what: `${database} relay: ${what}`,
+      ours: ours[key],
+      theirs: theirs[key],
+      peer: 'Socket.IO',
+    });
+    return [row('CPU', 'ratio'), row('p50', 'p50Ms'), { ...row('highest rate', 'highestRate'), isHigherBetter: true }];
+  });
+}
+
+function relayed(rows, figures) {
+  const body = rows.map((row, i) => [
+    marked(row.what, [row]),
+    number(row.serversUs),
+    number(row.databaseUs),
+    i === 0 ? '1' : ratio(row.ratio, row.interval),
+    number(row.cores, 2),
+    number(row.p50Ms, 1),
+    number(row.highestRate),
+  ]);
+  return paragraphs(
+    `With a backend and no address of their own, servers send their frames through the database. This is chat on two servers, in a run of its own. CPU time per message and median latency are taken at ${rows[0].rate} messages per second. The database shares the servers' core, so a real network adds two hops.`,
+    table(['system', 'servers, µs', 'database, µs', 'sum ÷ direct', 'cores', 'p50, ms', 'highest rate'], body),
+    notes(rows, figures),
+  );
+}
+
+function idleCommands(rows, figures) {
+  const setup = ({ replicas, isDirect }) => `${replicas}, ${isDirect ? 'direct' : 'relayed'}`;
+  const column = ({ database, hasJobs }) => (hasJobs ? `${database}, jobs` : database);
+  const columns = distinct(rows.map(column));
+  const cell = (line, name) => number(rows.find((row) => setup(row) === line && column(row) === name).perSecond, 1);
+  return paragraphs(
+    'Each idle replica sends this many commands per second, counted at the driver. The jobs are one `cron` and one `whileLeader`.',
+    table(
+      ['replicas', ...columns],
+      distinct(rows.map(setup)).map((line) => [line, ...columns.map((name) => cell(line, name))]),
+    ),
     older(rows, figures),
-    '### Where isogossip loses',
-    CAUSES,
-    losses(rows),
+  );
+}
+
+/** @returns the sections that have figures. */
+export function capacity(figures) {
+  const { relay = [], backendIdle = [] } = figures;
+  const rows = PARTS.flatMap((part) => figures[part] ?? []);
+  const [highest, times] = ['messages/s', 'µs'].map((unit) => rows.filter((row) => row.unit === unit));
+  const rest = rows.filter((row) => !highest.includes(row) && !times.includes(row));
+  const withNotes = (write) => (some) => paragraphs(write(some), notes(some, figures));
+  const sized = rows.filter(({ sizes }) => sizes);
+  return paragraphs(
+    section('How many servers', sized, (some) => paragraphs(sizing(some), older(some, figures))),
+    section('Highest rate', highest, withNotes(rates)),
+    section('CPU per message', times, withNotes(cpu)),
+    section('Other costs', rest, withNotes(others)),
+    section('Relay', [...relay, ...backendIdle], () =>
+      paragraphs(
+        relay.length > 0 && relayed(relay, figures),
+        backendIdle.length > 0 && idleCommands(backendIdle, figures),
+      ),
+    ),
+    section('Where isogossip loses', rows, () =>
+      paragraphs(
+        losses([...rows, ...relayComparisons(relay)]),
+        'A server sends each message to every other server with subscribers, and tracks its acknowledgement. With Redis, it writes the message once. Gateways ping idle clients more often, to notice a dead connection sooner. In the tables below, a bold figure is better than ours.',
+      ),
+    ),
   );
 }

@@ -1,13 +1,17 @@
 // The parts of `npm run bench`, in the order in which they run.
 import { measureBroadcasts } from './broadcast.mjs';
+import { measureBackendIdle } from './capacity/backend-idle.mjs';
+import { measureFunctions } from './capacity/functions.mjs';
 import { measureLocks } from './capacity/locks.mjs';
 import { measureQuiet } from './capacity/quiet.mjs';
+import { measureRelay } from './capacity/relay.mjs';
 import {
   measureChat,
   measureChatOnEight,
   measureCursors,
   measureLargeRoom,
   measurePresence,
+  measureRuntimes,
 } from './capacity/rooms.mjs';
 import { measureCodecs } from './codec.mjs';
 import { measureDetection } from './detect.mjs';
@@ -40,27 +44,40 @@ const capacity = (measure, full, quick) => ({
   full,
   quick,
 });
-const QUICK_ROOMS = { clients: 200, warmMessages: 300, turns: 1, seconds: 0.5 };
+/** Socket.IO pings every 25 s, which is the longest interval that `spreadMs` must cover. */
+const ROOMS = { clients: 1000, spreadMs: 25_000, warmMessages: 20_000, turns: 12, seconds: 0.5 };
+const QUICK_ROOMS = { clients: 200, spreadMs: 500, warmMessages: 300, turns: 2, seconds: 0.25, rateMax: 400 };
 
 /**
  * `measure` gets the settings of `full` or `quick`, and returns rows, which `table` prints. `needs` names checks in
  * main.mjs. An `isOptional` part runs only when `--only` names it.
  */
 export const PARTS = {
-  cursors: capacity(
-    measureCursors,
-    { clients: 1200, warmMessages: 20_000, turns: 3, seconds: 1.5 },
-    { ...QUICK_ROOMS, clients: 160 },
-  ),
-  chat: capacity(measureChat, { clients: 2000, warmMessages: 20_000, turns: 4, seconds: 1.5 }, QUICK_ROOMS),
+  chat: capacity(measureChat, ROOMS, QUICK_ROOMS),
   // Each server gets only an eighth of the publish calls, and V8 compiles a function after thousands of calls.
-  chat8: capacity(measureChatOnEight, { clients: 2000, warmMessages: 25_000, turns: 4, seconds: 2 }, QUICK_ROOMS),
+  chat8: capacity(measureChatOnEight, { ...ROOMS, warmMessages: 25_000 }, QUICK_ROOMS),
+  cursors: capacity(measureCursors, { ...ROOMS, clients: 1200 }, QUICK_ROOMS),
+  presence: capacity(measurePresence, ROOMS, QUICK_ROOMS),
+  runtimes: capacity(measureRuntimes, ROOMS, QUICK_ROOMS),
+  relay: { ...capacity(measureRelay, ROOMS, QUICK_ROOMS), table: tables.relayTable },
+  functions: capacity(
+    measureFunctions,
+    { clients: 400, slowdown: 20, messages: 200 },
+    { clients: 40, slowdown: 5, messages: 40 },
+  ),
+  backendIdle: {
+    ...capacity(
+      measureBackendIdle,
+      { sizes: [1, 2, 3], settleMs: 15_000, windowMs: 60_000 },
+      { sizes: [2], settleMs: 0, windowMs: 5000 },
+    ),
+    table: tables.backendIdleTable,
+  },
   largeRoom: capacity(
     measureLargeRoom,
     { clients: 5000, warmMessages: 200, turns: 3, seconds: 4 },
-    { ...QUICK_ROOMS, warmMessages: 20 },
+    { clients: 200, warmMessages: 20, turns: 1, seconds: 0.5 },
   ),
-  presence: capacity(measurePresence, { clients: 2000, warmMessages: 10_000, turns: 3, seconds: 1.5 }, QUICK_ROOMS),
   quiet: capacity(
     measureQuiet,
     // Gateways ping every 10 s, and Socket.IO every 25 s.

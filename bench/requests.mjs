@@ -27,7 +27,7 @@ export async function measureRequests(kinds, { turns, roundMs, scratch, beside, 
   const sides = [PLAIN, 'isogossip', 'isogossip aes-gcm', 'fetch'].map((kind) => ({ kind, name: kind, dist }));
   for (const other of beside) {
     for (const kind of ['isogossip', 'isogossip aes-gcm'])
-      sides.push({ kind, name: `${kind}, ${other}`, dist: resolve(other) });
+      sides.push({ kind, name: `${kind}, ${other}`, dist: resolve(other), isBeside: true });
   }
   if (kinds.some(({ name }) => name === 'moleculer')) {
     sides.push({ kind: 'moleculer', name: 'moleculer', dist });
@@ -86,6 +86,7 @@ export async function measureRequests(kinds, { turns, roundMs, scratch, beside, 
       const of = (what) => median(rounds[i].map(what));
       return {
         kind: name,
+        isBeside: sides.find((side) => side.name === name).isBeside,
         atOnce,
         perSecond: of(({ perSecond }) => perSecond),
         ratio: of(({ perSecond }, turn) => perSecond / plain.rounds[i][turn].perSecond),

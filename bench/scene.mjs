@@ -1,5 +1,6 @@
 // Processes of one comparison in a network namespace of their own, with or without a broker.
 import { execFileSync, spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -76,20 +77,38 @@ export function inScenes([item, ...rest], setUp, use, results = []) {
   return inScene(async (scene) => inScenes(rest, setUp, use, [...results, await setUp(item, scene)]));
 }
 
-/** Measures the systems in turns, so that a change in the host's speed affects all. @returns the results of each. */
+/**
+ * Measures the systems in turns, so that a change in the host's speed affects all. Each round has a random order, so
+ * that no system always follows the same one.
+ * @returns the results of each.
+ */
 export async function inTurns(systems, turns, measure) {
   const results = systems.map(() => []);
   for (let turn = 0; turn < turns; turn++) {
-    for (const [i, system] of systems.entries()) results[i].push(await measure(system));
+    const waiting = [...systems.keys()];
+    while (waiting.length > 0) {
+      const [i] = waiting.splice(randomInt(waiting.length), 1);
+      results[i].push(await measure(systems[i]));
+    }
   }
   return results;
 }
 
-/** The nanoseconds of CPU time of each thread of these processes. */
+/** A process and its children, of which Postgres has one for each connection. */
+const family = (pid) => [pid, ...(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [])];
+
+function threadsOf(pid) {
+  try {
+    return readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/schedstat`);
+  } catch {
+    // A worker of Postgres has just ended.
+    return [];
+  }
+}
+
+/** The nanoseconds of CPU time of each thread of these programs. */
 function threadTimes(programs) {
-  const threads = programs.flatMap(({ child: { pid } }) =>
-    readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/schedstat`),
-  );
+  const threads = programs.flatMap(({ child }) => family(child.pid)).flatMap(threadsOf);
   const times = new Map();
   for (const path of threads) {
     try {

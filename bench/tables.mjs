@@ -8,6 +8,8 @@ function table(head, rows) {
 
 const whole = (value) => Math.round(value).toLocaleString('en-US');
 const fixed = (value, digits) => (value === undefined ? '–' : value.toFixed(digits));
+const ratio = (value, interval) =>
+  `${fixed(value, 2)}×${interval ? ` (${interval.map((end) => fixed(end, 2)).join('–')})` : ''}`;
 
 /** Frames a second, ours beside the Go library's. */
 export function codecTable(rows) {
@@ -190,16 +192,55 @@ export function ringTable(rows) {
 
 /** One cost in each row, beside that of another system. */
 export function comparisonTable(rows) {
-  const amount = (value) => (value < 100 ? fixed(value, 2) : whole(value));
-  const body = rows.map(({ what, unit, ours, theirs, peer, flag = '' }) => [
+  const amount = (value, unit) =>
+    value === undefined ? '–' : `${value < 100 ? fixed(value, 2) : whole(value)} ${unit}`;
+  const body = rows.map(({ what, unit, ours, theirs, peer = '', interval, cores = [], flag = '' }) => [
     what,
-    `${amount(ours)} ${unit}`,
-    `${amount(theirs)} ${unit}`,
+    amount(ours, unit),
+    amount(theirs, unit),
     peer,
-    `${fixed(ours / theirs, 2)}×`,
+    peer && ratio(ours / theirs, interval),
+    cores.map((used) => fixed(used, 2)).join(', '),
     flag,
   ]);
-  return table(['measurement', 'isogossip', 'other', 'compared with', 'ratio', 'flag'], body);
+  return table(['measurement', 'isogossip', 'other', 'compared with', 'ratio (95 %)', 'cores', 'flag'], body);
+}
+
+export function relayTable(rows) {
+  const body = rows.map((row) => [
+    `${row.what}, ${row.rate}/s`,
+    `${whole(row.serversUs)} µs`,
+    `${whole(row.databaseUs)} µs`,
+    ratio(row.ratio, row.interval),
+    fixed(row.cores, 2),
+    fixed(row.p50Ms, 2),
+    fixed(row.confirmMs, 2),
+    whole(row.highestRate),
+    row.flag ?? '',
+  ]);
+  const head = [
+    'chat',
+    'servers',
+    'database',
+    '÷ direct (95 %)',
+    'cores',
+    'p50 ms',
+    'confirmed ms',
+    'highest rate',
+    'flag',
+  ];
+  return table(head, body);
+}
+
+export function backendIdleTable(rows) {
+  const body = rows.map(({ database, isDirect, replicas, hasJobs, perSecond }) => [
+    database,
+    isDirect ? 'direct' : 'relayed',
+    String(replicas),
+    hasJobs ? 'yes' : 'no',
+    fixed(perSecond, 2),
+  ]);
+  return table(['database', 'frames', 'replicas', 'jobs', 'commands/s per replica'], body);
 }
 
 /** What other users notice of one user's load. */

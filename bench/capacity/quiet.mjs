@@ -28,7 +28,7 @@ export async function measureQuiet(options) {
     const perSecond = (total) => (1000 * total) / windowMs;
     return { name, cpuUs: perSecond(usedUs()), bytes: perSecond((await sentBytes()) - beforeBytes) };
   };
-  const systems = [...clusters, ...(await findSystems(['isogossip', 'Socket.IO'], options))];
+  const systems = [...clusters, ...(await findSystems(['isogossip', 'Socket.IO'], { ...options, beside: [] }))];
   const results = await inScenes(systems, setUp, async (running) => {
     await sleep(settleMs);
     return Promise.all(running.map(observe));

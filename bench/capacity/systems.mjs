@@ -1,8 +1,9 @@
 // The systems that serve rooms: what each needs, and how it starts. All its servers and its broker share one core,
 // and its load generator has another.
 import { execFileSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { build } from 'esbuild';
 import { goBuild, missingForGo } from '../../tools/go.mjs';
@@ -10,6 +11,7 @@ import { install } from '../../tools/packages.mjs';
 import { BROKER_PORT, CLIENT_PORT, HOST, MEMBER_PORT } from '../peers/commands.mjs';
 import { root } from '../processes.mjs';
 import { cpuMeter, notInstalled, programVersion } from '../scene.mjs';
+import { DATABASES } from './databases.mjs';
 
 export const SERVER_CORE = 0;
 export const LOAD_CORE = 1;
@@ -18,48 +20,64 @@ const NATS_START_MS = 1500;
 
 export const times = (count, start) => Promise.all(Array.from({ length: count }, (_, index) => start(index)));
 
-/** Returns a function that starts the servers of peers/capacity/server.mjs. */
+/**
+ * Returns a function that starts the servers of peers/capacity/server.mjs.
+ * @param settings - `{ runtime, dist, backend, adapter }`, each optional.
+ */
 export const scripts =
-  (kind, runtime) =>
-  ({ start }, { servers }) =>
-    times(servers, (index) => start('capacity/server.mjs', { kind, index, servers }, runtime));
+  (kind, { runtime, ...settings } = {}) =>
+  ({ start }, { servers, ...scenario }) =>
+    times(servers, (index) =>
+      start('capacity/server.mjs', { kind, index, servers, ...settings }, runtime ?? scenario.runtime),
+    );
 
-const withRedis = (start) => async (scene, scenario) => [
-  await scene.broker('redis'),
-  ...(await start(scene, scenario)),
-];
+/** Adds a database to a system. @param create - gets the database's URL, and returns the system. */
+function withDatabase(name, create) {
+  const { reason, version, url, start } = DATABASES[name]();
+  if (reason) return { reason };
+  const system = create(url);
+  return { ...system, versions: { ...system.versions, [name]: version }, startDatabase: start };
+}
 
 const npmVersion = (name) =>
   JSON.parse(readFileSync(join(root, 'bench/peers/node_modules', name, 'package.json'))).version;
 
-function socketIo() {
-  const redis = programVersion('redis-server');
-  if (!redis) return { reason: notInstalled('redis-server') };
-  const versions = { 'Socket.IO': npmVersion('socket.io'), Redis: redis };
-  return { protocol: 'socket.io', versions, start: withRedis(scripts('redis')) };
+const gateway = (settings) => ({ protocol: 'isogossip', start: scripts('gateway', settings) });
+
+function relay(database, dist) {
+  if (!existsSync(join(dist, 'adapters/backend'))) return { reason: 'this build has no relay' };
+  return withDatabase(database, (backend) => gateway({ dist, backend }));
 }
 
+const socketIo = (database) =>
+  withDatabase(database, (backend) => ({
+    protocol: 'socket.io',
+    versions: { 'Socket.IO': npmVersion('socket.io') },
+    start: scripts(database.toLowerCase(), { backend }),
+  }));
+
 /** Puts the built adapter beside the packages of `peers/`, where it finds its peer dependency. */
-async function adapter() {
-  const dist = join(root, 'dist/adapters/socket.io');
-  const keep = ({ path }) => ({ path: join(dist, path), external: true });
+async function adapter(dist) {
+  const folder = join(dist, 'adapters/socket.io');
+  const keep = ({ path }) => ({ path: join(folder, path), external: true });
+  const outfile = join(root, 'bench/peers/dist.adapter', `${createHash('sha256').update(dist).digest('hex')}.mjs`);
   await build({
-    entryPoints: [join(dist, 'adapter.node.js')],
-    outfile: join(root, 'bench/peers/dist.adapter/adapter.mjs'),
+    entryPoints: [join(folder, 'adapter.node.js')],
+    outfile,
     bundle: true,
     format: 'esm',
     external: ['node:*', 'socket.io-adapter'],
     plugins: [{ name: 'keep the rest of dist', setup: ({ onResolve }) => onResolve({ filter: /^\.\.\// }, keep) }],
   });
-  return { protocol: 'socket.io', start: scripts('adapter') };
+  return { protocol: 'socket.io', start: scripts('adapter', { dist, adapter: outfile }) };
 }
 
-async function otherRuntime(name, ...flags) {
+async function otherRuntime(name, dist, ...flags) {
   try {
     const program = join(await install('bun-deno'), '.bin', name.toLowerCase());
     const version = programVersion(program);
     if (!version) return { reason: `${program} does not run` };
-    return { protocol: 'isogossip', versions: { [name]: version }, start: scripts('gateway', [program, ...flags]) };
+    return { ...gateway({ dist, runtime: [program, ...flags] }), versions: { [name]: version } };
   } catch (error) {
     return { reason: error.message };
   }
@@ -83,7 +101,7 @@ function nats(scratch) {
 
 function centrifuge(scratch) {
   const folder = join(root, 'bench/peers/centrifuge');
-  const reason = programVersion('redis-server') ? missingForGo(folder) : notInstalled('redis-server');
+  const reason = missingForGo(folder);
   if (reason) return { reason };
   const file = join(scratch, 'centrifuge');
   goBuild(file, ['.'], folder);
@@ -96,28 +114,51 @@ function centrifuge(scratch) {
       await program.line('started');
       return program;
     });
-  return { protocol: 'centrifuge', versions: { Centrifuge: version }, isCompiled: true, start: withRedis(start) };
+  return withDatabase('Redis', () => ({
+    protocol: 'centrifuge',
+    versions: { Centrifuge: version },
+    isCompiled: true,
+    start,
+  }));
 }
 
-/** Each returns `{ protocol, start, versions?, isCompiled? }`, or `{ reason }` if it cannot run here. */
-const SYSTEMS = {
-  isogossip: () => ({ protocol: 'isogossip', start: scripts('gateway') }),
-  'Socket.IO': socketIo,
+/**
+ * Each gets the folder of a build, and returns `{ protocol, start, startDatabase?, versions?, isCompiled?, isRouted? }`,
+ * or `{ reason }` if it cannot run here.
+ */
+const OURS = {
+  isogossip: (dist) => gateway({ dist }),
+  // All clients of a room use one server, as when a load balancer routes by the room.
+  routed: (dist) => ({ ...gateway({ dist }), isRouted: true }),
+  'Redis relay': (dist) => relay('Redis', dist),
+  'Postgres relay': (dist) => relay('Postgres', dist),
+  adapter,
+  Bun: (dist) => otherRuntime('Bun', dist),
+  Deno: (dist) => otherRuntime('Deno', dist, 'run', '-A'),
+};
+/** The same, but each gets a scratch folder. */
+const OTHERS = {
+  'Socket.IO': () => socketIo('Redis'),
+  'Socket.IO on Postgres': () => socketIo('Postgres'),
   NATS: nats,
   Centrifuge: centrifuge,
-  adapter,
-  Bun: () => otherRuntime('Bun'),
-  Deno: () => otherRuntime('Deno', 'run', '-A'),
 };
 
-/** Builds or installs systems, and notes their versions. Those that cannot run are left out, and added to `skipped`. */
-export async function findSystems(names, { part, scratch, skipped, versions }) {
+/**
+ * Builds or installs systems, and notes their versions. Those that cannot run are left out, and added to `skipped`.
+ * Each of ours also runs from every folder of `beside`. Such a system has the name of the original as `beside`.
+ */
+export async function findSystems(names, { part, scratch, beside, skipped, versions }) {
   const found = [];
-  for (const name of names) {
-    const system = await SYSTEMS[name](scratch);
-    if (system.reason) skipped.push(`${part}, ${name}: ${system.reason}`);
-    else found.push({ name, ...system });
+  const add = (system) => {
+    if (system.reason) skipped.push(`${part}, ${system.name}: ${system.reason}`);
+    else found.push(system);
     Object.assign(versions, system.versions);
+  };
+  for (const name of names) {
+    add({ name, ...(name in OURS ? await OURS[name](join(root, 'dist')) : OTHERS[name](scratch)) });
+    for (const dist of name in OURS ? beside : [])
+      add({ name: `${name}, ${dist}`, beside: name, ...(await OURS[name](resolve(dist))) });
   }
   return found;
 }
@@ -132,14 +173,23 @@ export async function onBothCores(programs, work) {
   pin(SERVER_CORE);
 }
 
-/** Starts a system and connects its clients. `send` runs peers/capacity/traffic.mjs, and adds the servers' `cpuUs`. */
+/**
+ * Starts a system and connects its clients. `send` runs peers/capacity/traffic.mjs, and adds `elapsedUs`, `cpuUs`
+ * and the part of it that the database used, `databaseUs`.
+ */
 export async function startSystem(system, scene, scenario) {
-  const programs = await system.start(scene.onCore(SERVER_CORE), scenario);
-  const load = await scene.onCore(LOAD_CORE).start('capacity/load.mjs', { protocol: system.protocol, scenario });
+  const { protocol, isRouted, startDatabase } = system;
+  const databases = startDatabase ? [await startDatabase(scene.onCore(SERVER_CORE))] : [];
+  const servers = await system.start(scene.onCore(SERVER_CORE), scenario);
+  const programs = [...databases, ...servers];
+  const load = await scene
+    .onCore(LOAD_CORE)
+    .start('capacity/load.mjs', { protocol, scenario: { ...scenario, isRouted } });
   const send = async (rate, seconds) => {
-    const usedUs = cpuMeter(programs);
+    const [serversUs, usedByDatabaseUs, startMs] = [cpuMeter(servers), cpuMeter(databases), performance.now()];
     const result = await Promise.race([load.call('send', rate, seconds), ...programs.map(({ gone }) => gone)]);
-    return { ...result, cpuUs: usedUs() };
+    const [elapsedUs, databaseUs] = [1000 * (performance.now() - startMs), usedByDatabaseUs()];
+    return { ...result, elapsedUs, databaseUs, cpuUs: serversUs() + databaseUs };
   };
-  return { ...system, programs, load, send };
+  return { ...system, servers, programs, load, send };
 }

@@ -7,15 +7,16 @@ export const BROKER_PORT = 7000;
 export const MEMBER_PORT = 8000;
 export const CLIENT_PORT = 8080;
 export const TEXT = 'x'.repeat(100);
+export const KEY = '07'.repeat(32);
 
-/** Imports a file of the built package. */
-export const built = (file) => import(`../../dist/${file}.js`);
+/** Imports a file of the built package, or of the build in the folder `dist`. */
+export const built = (file, dist = '../../dist') => import(`${dist}/${file}.js`);
 
-/** Starts member `index` of an encrypted cluster. */
-export async function startMember(index, count) {
-  const { startCluster } = await built('server/server.node');
+/** Starts member `index` of an encrypted cluster. With a `backend`, its frames travel through that. */
+export async function startMember(index, count, { dist, backend } = {}) {
+  const { startCluster } = await built('server/server.node', dist);
   const join = Array.from({ length: count }, (_, other) => `${HOST}:${MEMBER_PORT + other}`);
-  return startCluster({ bind: join[index], join, key: '07'.repeat(32), env: {} });
+  return startCluster({ ...(backend ? { backend } : { bind: join[index], join }), key: KEY, env: {} });
 }
 
 /** Runs the commands that the parent sends. */

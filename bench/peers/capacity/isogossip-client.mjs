@@ -31,6 +31,9 @@ export class IsogossipClient extends RawClient {
   /** `part` or `last`, if the next frame is a piece of a packet. */
   #announced;
   #pieces = [];
+  /** When each message without a confirmation was due. A gateway confirms them in order. */
+  unconfirmedUs = [];
+  onConfirmed = () => {};
 
   opened() {
     this.send('isogossip 1 -');
@@ -49,7 +52,8 @@ export class IsogossipClient extends RawClient {
   }
 
   /** The protocol has no publish without a confirmation. */
-  publish(text) {
+  publish(text, dueUs) {
+    this.unconfirmedUs.push(dueUs);
     const seq = ++this.#seq;
     this.#packet(withField([SEND.publish, ...long(seq + 1), SUBSCRIPTION, ...long(seq), ...CHAT], payload(text)));
   }
@@ -75,6 +79,8 @@ export class IsogossipClient extends RawClient {
       case RECEIVE.presence:
         return this.scan(bytes, from, to);
       case RECEIVE.done:
+        if (this.unconfirmedUs.length > 0) this.onConfirmed(this.unconfirmedUs.shift());
+        return;
       case RECEIVE.select:
         return;
       case RECEIVE.welcome: {

@@ -1,11 +1,11 @@
-// One JavaScript server of ../../capacity/: a gateway with channels, or Socket.IO with the Redis adapter or with ours.
+// One JavaScript server of ../../capacity/: a gateway with channels, or Socket.IO with one of three adapters.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import process from 'node:process';
 import { z } from 'zod';
-import { BROKER_PORT, built, CLIENT_PORT, HOST, serve, startMember } from '../commands.mjs';
+import { built, CLIENT_PORT, HOST, serve, startMember } from '../commands.mjs';
 
-const { kind, index, servers } = JSON.parse(process.argv[2]);
+const { kind, index, servers, dist, backend, adapter: adapterFile } = JSON.parse(process.argv[2]);
 const port = CLIENT_PORT + index;
 const schema = z.object({ text: z.string().max(1000) });
 
@@ -16,15 +16,15 @@ async function listen() {
 }
 
 async function member() {
-  const cluster = await startMember(index, servers);
+  const cluster = await startMember(index, servers, { dist, backend });
   await cluster.waitFor({ members: servers });
   return cluster;
 }
 
 async function gateway() {
-  const { defineMessage } = await built('index');
-  const { createGateway } = await built('gateway/gateway');
-  const { createChannels } = await built('modules/channel/index');
+  const { defineMessage } = await built('index', dist);
+  const { createGateway } = await built('gateway/gateway', dist);
+  const { createChannels } = await built('modules/channel/index', dist);
   const cluster = await member();
   const options = {
     channels: createChannels(cluster),
@@ -35,7 +35,7 @@ async function gateway() {
   const url = `ws://${HOST}:${port}/`;
   const { Bun, Deno } = globalThis;
   if (Bun) {
-    const { bunWebSockets } = await built('transport/websocket/bun');
+    const { bunWebSockets } = await built('transport/websocket/bun', dist);
     const { upgrade, websocket } = bunWebSockets(await createGateway(cluster, { url, ...options }));
     Bun.serve({ hostname: HOST, port, fetch: upgrade, websocket });
   } else if (Deno) {
@@ -47,7 +47,7 @@ async function gateway() {
       return response;
     });
   } else {
-    const { webSocketListener } = await built('transport/websocket/listener.node');
+    const { webSocketListener } = await built('transport/websocket/listener.node', dist);
     await createGateway(cluster, { listen: webSocketListener({ server: await listen() }), ...options });
   }
 }
@@ -71,21 +71,31 @@ async function socketIo(adapter) {
 async function redis() {
   const { createAdapter } = await import('@socket.io/redis-adapter');
   const { Redis } = await import('ioredis');
-  const clients = [new Redis(BROKER_PORT, HOST), new Redis(BROKER_PORT, HOST)];
+  const clients = [new Redis(backend), new Redis(backend)];
   await Promise.all(clients.map((client) => once(client, 'ready')));
   await socketIo(createAdapter(...clients));
 }
 
+/** Messages are short and have no binary parts, so the adapter never needs its table. */
+async function postgres() {
+  const { createAdapter } = await import('@socket.io/postgres-adapter');
+  const { Pool } = await import('pg');
+  // The pool would otherwise close its connections between two turns.
+  const pool = new Pool({ connectionString: backend, idleTimeoutMillis: 0 });
+  await pool.query('select');
+  await socketIo(createAdapter(pool));
+}
+
 async function adapter() {
-  const { createAdapter } = await import('../dist.adapter/adapter.mjs');
+  const { createAdapter } = await import(adapterFile);
   await socketIo(createAdapter(await member()));
 }
 
 /** A member with channels but without a gateway. */
 async function channels() {
-  const { createChannels } = await built('modules/channel/index');
+  const { createChannels } = await built('modules/channel/index', dist);
   createChannels(await member());
 }
 
-await { gateway, redis, adapter, member, channels }[kind]();
-serve({});
+await { gateway, redis, postgres, adapter, member, channels }[kind]();
+serve({ ...globalThis.countingCommands });

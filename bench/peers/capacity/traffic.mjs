@@ -31,21 +31,24 @@ class Histogram {
 
 /**
  * Sends `rate` messages per second from all clients together, whether or not the servers keep up, and waits for the
- * deliveries. It stops early when a delivery takes longer than `scenario.overloadMs`, which keeps the backlog short.
- * @returns `{ sent, missing, isOverloaded, p50Ms, lateMs }`. `missing` is negative if messages arrived twice.
+ * deliveries and confirmations. It stops early when a delivery takes longer than `scenario.overloadMs`, which keeps the backlog short.
+ * @returns `{ sent, missing, isOverloaded, p50Ms, confirmMs?, lateMs }`. `missing` is negative if messages arrived twice.
  *   `lateMs` is the 90th percentile of the time by which messages were sent after their schedule.
  */
 export async function sendTraffic(clients, scenario, rate, seconds) {
   const { roomSize, bytes, hz, presence, overloadMs = Infinity } = scenario;
   const senders = hz ? Math.ceil(rate / hz) : (scenario.senders ?? clients.length);
   const stride = senders % STRIDE === 0 ? 1 : STRIDE;
-  const [latency, lateness] = [new Histogram(), new Histogram()];
+  // Short turns would otherwise all use the same few senders.
+  const first = Math.floor(Math.random() * senders);
+  const [latency, lateness, confirmation] = [new Histogram(), new Histogram(), new Histogram()];
   const startUs = Math.floor(nowUs());
   let receivedUs = startUs;
   let isOverloaded = false;
   // Some systems also deliver to the sender, which is not counted.
   const own = clients.map(() => new Set());
   clients.forEach((client, i) => {
+    client.onConfirmed = (dueUs) => confirmation.add(nowUs() - dueUs);
     client.onMarker = (dueUs) => {
       receivedUs = nowUs();
       if (dueUs < startUs || own[i].has(dueUs)) return;
@@ -60,14 +63,23 @@ export async function sendTraffic(clients, scenario, rate, seconds) {
   let sent = 0;
   for (; sent < count && !isOverloaded; await sleep(1)) {
     for (; sent < count && due(sent) <= nowUs(); sent++) {
-      const [i, dueUs] = [(sent * stride) % senders, due(sent)];
+      const [i, dueUs] = [(first + sent * stride) % senders, due(sent)];
       lateness.add(nowUs() - dueUs);
       own[i].add(dueUs);
-      clients[i][presence ? 'setPresence' : 'publish'](marked(dueUs, bytes));
+      clients[i][presence ? 'setPresence' : 'publish'](marked(dueUs, bytes), dueUs);
     }
   }
   const missing = () => sent * (roomSize - 1) - latency.total;
   const endUs = nowUs();
-  while (missing() > 0 && nowUs() - Math.max(receivedUs, endUs) < SILENCE_US) await sleep(1);
-  return { sent, missing: missing(), isOverloaded, p50Ms: latency.quantileMs(0.5), lateMs: lateness.quantileMs(0.9) };
+  const isPending = () => missing() > 0 || clients.some(({ unconfirmedUs }) => unconfirmedUs?.length > 0);
+  while (isPending() && nowUs() - Math.max(receivedUs, endUs) < SILENCE_US) await sleep(1);
+  const confirmMs = confirmation.total > 0 ? confirmation.quantileMs(0.5) : undefined;
+  return {
+    sent,
+    missing: missing(),
+    isOverloaded,
+    p50Ms: latency.quantileMs(0.5),
+    confirmMs,
+    lateMs: lateness.quantileMs(0.9),
+  };
 }

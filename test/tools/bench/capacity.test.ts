@@ -1,9 +1,16 @@
 /** The search, the flags and the page of the capacity benchmark. */
 import { describe, expect, test } from 'vitest';
-import { compare, cpuPerMessage, highestRate, medianLatency } from '../../../bench/capacity/results.mjs';
+import {
+  compare,
+  compareTurns,
+  cpuPerMessage,
+  functionsPerMessage,
+  highestRate,
+  medianLatency,
+} from '../../../bench/capacity/results.mjs';
 import { capacity, losses } from '../../../bench/page-capacity.mjs';
 
-const good = { sent: 100, missing: 0, isOverloaded: false, p50Ms: 2, lateMs: 1, cpuUs: 5000 };
+const good = { sent: 100, missing: 0, isOverloaded: false, p50Ms: 2, lateMs: 1, cpuUs: 5000, elapsedUs: 10_000 };
 
 describe('the highest rate', () => {
   const range = { from: 2400, step: 150, max: 36_000 };
@@ -45,7 +52,25 @@ describe('the highest rate', () => {
 
 describe('figures', () => {
   test('average CPU time over all messages', () => {
-    expect(cpuPerMessage([good, { ...good, sent: 300, cpuUs: 3000 }])).toEqual({ value: 20, flag: '' });
+    expect(cpuPerMessage([good, { ...good, sent: 300, cpuUs: 3000 }])).toEqual({ value: 20, cores: 0.4, flag: '' });
+  });
+
+  test('flag a saturated core and a busy machine', () => {
+    expect(cpuPerMessage([{ ...good, cpuUs: 7000 }]).flag).toBe('above 0.6 cores');
+    expect(cpuPerMessage([{ ...good, foreignCores: 0.5 }]).flag).toBe('the machine was busy');
+  });
+
+  test('cancel a drift that affects both systems', () => {
+    const turns = (...times: number[]) => times.map((cpuUs) => ({ ...good, cpuUs }));
+    const results = { ours: turns(200, 400, 800), steady: turns(100, 200, 400), noisy: turns(400, 200, 100) };
+    const [steady, noisy] = compareTurns({}, results, cpuPerMessage, 'ours', ['steady', 'noisy']);
+    expect(steady.interval).toEqual([2, 2]);
+    expect(noisy.interval[0]).toBeLessThan(1.5);
+    expect(noisy.interval[1]).toBeGreaterThan(3);
+  });
+
+  test('count a function at most once per message', () => {
+    expect(functionsPerMessage([900, 100, 50, 0], good).value).toBe(2.5);
   });
 
   test.each([cpuPerMessage, medianLatency])('flag any loss, and lateness in half of the turns', (summarize) => {
@@ -76,16 +101,25 @@ describe('the page', () => {
       { ...rate, theirs: 500, peer: 'Socket.IO' },
       { ...rate, theirs: 2000, peer: 'Centrifuge' },
     ];
-    expect(losses(rows).split('\n').slice(2)).toEqual(['| chat | NATS (1.50 ×) |', '| rate | Centrifuge (0.50 ×) |']);
+    expect(losses(rows)).toBe('- To NATS: chat.\n- To Centrifuge: rate.');
     expect(losses(rows.slice(0, 1))).toMatch(/^No other system/);
   });
 
   test('leaves out what has no figures, and shows flags', () => {
-    const draw = (name: string) => `plot of ${name}`;
-    expect(capacity({}, draw)).toBe('');
-    const text = capacity({ chat: [{ ...chat, theirs: 200, peer: 'NATS', flag: 'NATS: late' }] }, draw);
-    expect(text).toContain('| chat † | 300 µs | – | 200 µs (1.50 ×) | – |');
-    expect(text).toContain('- † chat. NATS: late.');
-    expect(text.match(/plot of \w+/g)).toEqual(['plot of chat']);
+    expect(capacity({})).toBe('');
+    const taken = 'today';
+    const row = {
+      ...chat,
+      theirs: 200,
+      peer: 'NATS',
+      interval: [1.4, 1.6],
+      cores: [0.3, 0.2],
+      flag: 'NATS: late',
+      taken,
+    };
+    const text = capacity({ taken, chat: [row] });
+    expect(text).toContain('| chat † | 300 | NATS | 1.50 (1.40–1.60) | 0.30/0.20 |');
+    expect(text).toContain('† NATS: late.');
+    expect(text.match(/^## .*/gm)).toEqual(['## CPU per message', '## Where isogossip loses']);
   });
 });

@@ -38,9 +38,7 @@ test('rows of an unmeasured library stay, with their date', () => {
   ]);
   expect(after.kinds.map(({ version }: { version: string }) => version)).toEqual(['2', '1', '1']);
   expect(after.codec).toEqual(before.codec);
-  expect(older(after.idle, after)).toBe(
-    'The results for "gossip" come from an earlier run (2026-01-01, 2 cores (a processor), linux x64, Node v20).',
-  );
+  expect(older(after.idle, after)).toBe('"gossip": measured on 2026-01-01.');
   expect(older(before.idle, before)).toBe('');
 });
 
@@ -53,14 +51,14 @@ test('quick runs and failed measurements are not recorded', () => {
 test('marks rows of other code, even from the same day', () => {
   const report = { date: '2026-01-01', machine: { ...machine, source: 'changed' }, kinds: [] };
   const after = renew(before, { ...report, idle: [row('isogossip', 3, 11), row('memberlist', 3, 31)] });
-  expect(older(after.idle, after)).toMatch(/^The results for "gossip" come from an earlier run/);
-  expect(older(after.codec, after)).toMatch(/^These results come from an earlier run/);
+  expect(older(after.idle, after)).toBe('"gossip": measured on 2026-01-01 with earlier code.');
+  expect(older([{ ...after.codec[0], release: '0.3.0' }], after)).toBe('Measured on 2026-01-01 with 0.3.0.');
 });
 
 test('replaces a retaken part and keeps the others', () => {
   const report = { date: '2026-01-01', machine, kinds: [], skipped: ['locks: no etcd'] };
   const first = renew(before, { ...report, chat: [{ ours: 1 }, { ours: 2 }], locks: [{ ours: 3 }] });
-  const second = renew(first, { ...report, chat: [{ ours: 4 }], locks: [] });
+  const second = renew(first, { ...report, chat: [{ ours: 4 }, { ours: 5, isBeside: true }], locks: [] });
   expect(second).toMatchObject({ chat: [{ ours: 4 }], locks: [{ ours: 3 }], idle: before.idle });
   expect(second.skipped).toBeUndefined();
 });
