@@ -14,8 +14,10 @@ export const marked = (text, rows) => (rows.some(({ flag }) => flag) ? `${text} 
 /** A section is left out if it has no figures. */
 export const section = (title, rows, write) => rows?.length > 0 && `## ${title}\n\n${write(rows)}`;
 
-/** Says why the marked rows cannot be fully trusted. */
+/** Says why the marked rows cannot be fully trusted. figures.json has the reasons of each row and system. */
 export function flagged(rows) {
-  const reasons = distinct(rows.flatMap(({ flag }) => flag?.split('; ') ?? []));
-  return reasons.length > 0 && `† ${reasons.join('; ')}.`;
+  const reasons = distinct(
+    rows.flatMap(({ flag }) => flag?.split(/; |, (?!so )/) ?? []).map((text) => text.split(': ').at(-1)),
+  );
+  return reasons.length > 0 && `† For at least one system: ${reasons.join('; ')}.`;
 }

@@ -119,7 +119,7 @@ describe('the page', () => {
     };
     const text = capacity({ taken, chat: [row] });
     expect(text).toContain('| chat † | 300 | NATS | 1.50 (1.40–1.60) | 0.30/0.20 |');
-    expect(text).toContain('† NATS: late.');
+    expect(text).toContain('† For at least one system: late.');
     expect(text.match(/^## .*/gm)).toEqual(['## CPU per message', '## Where isogossip loses']);
   });
 });
