@@ -133,6 +133,7 @@ describe('a hub of a later version', () => {
   });
 
   test('fits its number of operations into the header', () => {
-    expect(encoder.decode(frameOf([])).opsKnown).toBe(Object.keys(LAYOUTS).length);
+    const { opsKnown, isLoose } = encoder.decode(frameOf([]));
+    expect([opsKnown, isLoose]).toEqual([Object.keys(LAYOUTS).length, false]);
   });
 });
