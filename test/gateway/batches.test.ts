@@ -35,9 +35,7 @@ function connection(batches: Batches, now: () => number, mayMerge = false) {
   return { writes, queue, batch: { add: (frame: Uint8Array<ArrayBuffer>) => queue.send(frame, 'batched') } };
 }
 
-async function microtasks(): Promise<void> {
-  for (const _ of range(5)) await undefined;
-}
+const ticks = () => new Promise((resolve) => setImmediate(resolve));
 
 /** Batches whose clock stands still, and whose turns end when the test says so. */
 function stopped() {
@@ -52,7 +50,7 @@ test('only the first batch of a turn is written at once', async () => {
   batch.add(message(0));
   for (const seq of range(8)) {
     batch.add(message(seq));
-    await microtasks();
+    await ticks();
   }
   const sizes = () => writes.map(({ packets }) => packets.length);
   expect(sizes()).toEqual([2]);
@@ -60,12 +58,20 @@ test('only the first batch of a turn is written at once', async () => {
   expect(sizes()).toEqual([2, 7]);
 });
 
+test('a socket that the hub writes to goes first', async () => {
+  const { batch, writes } = connection(stopped().all, () => 0);
+  batch.add(message(1));
+  const before = await new Promise((resolve) => queueMicrotask(() => process.nextTick(() => resolve(writes.length))));
+  await ticks();
+  expect([before, writes.length]).toEqual([0, 1]);
+});
+
 test('many small rooms in one turn collect after 32 writes', async () => {
   const { all } = stopped();
   const connections = range(100).map(() => connection(all, () => 0));
   for (const { batch } of connections) {
     batch.add(message(1));
-    await microtasks();
+    await ticks();
   }
   expect(connections.filter(({ writes }) => writes.length > 0)).toHaveLength(32);
 });
@@ -75,7 +81,7 @@ test('a confirmation does not wait for a large room', async () => {
   for (const _ of range(1000)) connection(all, () => 0).batch.add(message(1));
   const { queue, writes } = connection(all, () => 0);
   for (const call of [1, 2]) queue.send(encode({ kind: 'done', call, payload: undefined }), 'following');
-  await microtasks();
+  await ticks();
   expect(writes.map(({ packets }) => packets.length)).toEqual([2]);
 });
 
@@ -103,7 +109,7 @@ test('connections beyond one turn keep collecting', async () => {
   const connections = range(300).map(() => connection(all, () => 0));
   for (const seq of [1, 2]) {
     for (const { batch } of connections) batch.add(message(seq));
-    await microtasks();
+    await ticks();
     await turns.shift()?.();
   }
   while (turns.length > 0) await turns.shift()?.();
@@ -123,7 +129,7 @@ test('a long turn writes to all of a large room', async () => {
   const connections = range(5000).map(() => connection(all, () => nowMs));
   for (const { batch } of connections) batch.add(message(1));
   nowMs = 450;
-  await microtasks();
+  await ticks();
   turns.shift()?.();
   expect(connections.filter(({ writes }) => writes.length === 0)).toHaveLength(0);
 });
@@ -135,7 +141,7 @@ test('slow writes do not raise the limit of the next turn', async () => {
   const all = new Batches({ ...clock, afterTurn: (run) => turns.push(run) });
   const connections = range(5000).map(() => connection(all, () => nowMs));
   for (const { batch } of connections) batch.add(message(1));
-  await microtasks();
+  await ticks();
   for (let turn = 0; turn < 3; turn++) {
     turns.shift()?.();
     // Node.js writes in the tick that follows.
