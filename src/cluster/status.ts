@@ -157,6 +157,7 @@ export class Status {
       if ((state === 'alive' || state === 'suspect') && !row.via) {
         this.#others.add(row.id);
         this.#hasMet = true;
+        this.seeking = false;
         this.#rejection = undefined;
       } else if (this.#others.delete(row.id)) this.#lost = state === 'dead' && previous !== 'leaving';
     }
