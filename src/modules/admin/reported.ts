@@ -193,9 +193,10 @@ function journalNotes(examinations: Group<Examination>, nowMs: number, names: Na
         `the event loop of ${names(members)} stalled ${times(stalls)}, for as long as ${longest}`,
       );
     }
-    const hint = names(members).startsWith('relay:') ? ', which an outage of the backend also causes' : '';
+    // On the relay, the other cause of a false death is a failure of the backend, which `health()` reports while it lasts.
+    if (names(members).startsWith('relay:')) return notes;
     if (deaths.length > 0)
-      add('member-flapping', false, `${names(members)} runs, but was declared dead ${times(deaths)}${hint}`);
+      add('member-flapping', false, `${names(members)} runs, but was declared dead ${times(deaths)}`);
     else if (suspicions.length >= SUSPICIONS_MIN)
       add('member-flapping', false, `${names(members)} runs, but was suspected ${times(suspicions)}`);
     return notes;

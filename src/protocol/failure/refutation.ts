@@ -107,8 +107,10 @@ export class Refutation {
     const isNewDeath = state === 'dead' && incarnation > this.#died;
     if (isNewDeath) {
       // Blame our link, unless this process was paused, a partition has just healed, or we consider the sender dead. Source: simulation, 48
-      // partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one takes 40 s.
+      // partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one takes 40 s. On the relay, the link is
+      // the backend, and traffic must resume as soon as that is back.
       const wasLink =
+        !self.address.startsWith('relay:') &&
         nowMs >= Math.max(pausedUntilMs, this.#reunitedMs + timing.probeIntervalMs * REUNION) &&
         (members.get(by)?.state ?? 'dead') !== 'dead';
       const isFlapping =
