@@ -52,7 +52,7 @@ export class Connection implements Records {
     try {
       const database = await opened;
       ended.signal.throwIfAborted();
-      const result = await this.#limit(call(database), ended.signal);
+      const result = await this.limit(call(database), ended.signal);
       this.problem = undefined;
       return result;
     } catch (error) {
@@ -67,6 +67,11 @@ export class Connection implements Records {
 
   write(name: string, expected: string | undefined, value: string): Promise<string | undefined> {
     return this.use((database) => database.write(name, expected, value));
+  }
+
+  /** Puts the timeout of one call on a step of the present connection. */
+  limit<T>(work: Promise<T>, signal = this.ended): Promise<T> {
+    return within(this.clock, CALL_MS, { work, signals: [signal] }, `no response in ${CALL_MS / 1000} s`);
   }
 
   close(): void {
@@ -84,15 +89,11 @@ export class Connection implements Records {
       signal.throwIfAborted();
       this.#connectAtMs = clock.now() + RECONNECT_MS;
       const lost = (error: Error) => ended.abort(error);
-      const database = await this.#limit(backend.connect({ clusterName, signal, lost }), signal);
+      const database = await this.limit(backend.connect({ clusterName, signal, lost }), signal);
       await within(clock, 2 * CALL_MS, { work: this.prepare(database), signals: [signal] });
       return database;
     };
     return { ended, opened: open() };
-  }
-
-  #limit<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-    return within(this.clock, CALL_MS, { work, signals: [signal] }, `no response in ${CALL_MS / 1000} s`);
   }
 
   /** The error has no `cause`, because a driver's error may contain the password. */

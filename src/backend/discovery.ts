@@ -108,6 +108,8 @@ export class Discovery {
         // In this order, one of two members that start together sees the other.
         await connection.use((database) => database.register(entryOf(cluster), ENTRY_MS));
         const entries = await connection.use((database) => database.registered());
+        // The first join has failed, and the seed's own retry may be seconds away. It also follows if this fails.
+        if (this.#failure && !this.#entries) cluster.join(BACKEND_SEED).catch(() => {});
         this.#entries = [entryOf(cluster), ...entries.filter(({ id }) => id !== cluster.id)];
         this.#findMissing(cluster, entries);
         this.#onRenewed();

@@ -21,8 +21,9 @@ const TEST_MS = CALL_MS - 1000;
 /** The listener is tested if nothing arrives for this long after a send. Source: simulation, to heal within 10 s. */
 const QUIET_MS = 1000;
 const CLOSE_MS = 1000;
-const NOT_DELIVERED =
-  'a test message of the relay did not arrive. A pooler in transaction mode, such as PgBouncer, does not deliver them: ' +
+const NOT_DELIVERED = 'a test message of the relay did not arrive';
+const POOLER =
+  `${NOT_DELIVERED}. A pooler in transaction mode, such as PgBouncer, does not deliver them: ` +
   'use the direct URL of the database (Neon: without "-pooler"; Supabase: port 5432, not 6543)';
 
 /** The frames of one call, by the name of their receiver. */
@@ -48,6 +49,8 @@ export class Relay implements Transport {
   #tail: Promise<unknown> = Promise.resolve();
   #host: Own<TransportHost> | undefined;
   #hasReceived = false;
+  /** Why a test fails. A test that has passed rules out a pooler. */
+  #failure = POOLER;
   /** Tests that overlap share it. */
   #nextMessage: Promise<void> | undefined;
   #onReceived = () => {};
@@ -64,7 +67,8 @@ export class Relay implements Transport {
     this.connection.prepare = async (database) => {
       // Small urgent frames are added to a full batch.
       const bytesMax = host.limits.frameBytesMax + 2 * BATCH_BYTES;
-      await database.listen?.(this.#ownName, bytesMax, (bytes) => this.#receive(bytes));
+      const listening = database.listen?.(this.#ownName, bytesMax, (bytes) => this.#receive(bytes));
+      if (listening) await this.connection.limit(listening);
       await this.#test(database);
     };
     return SCHEME + this.#ownName;
@@ -91,7 +95,8 @@ export class Relay implements Transport {
     });
     const work = this.#nextMessage;
     await database.publish?.([[this.#ownName, this.#encode([])]]);
-    await within(this.connection.clock, TEST_MS, { work, signals: [this.connection.ended] }, NOT_DELIVERED);
+    await within(this.connection.clock, TEST_MS, { work, signals: [this.connection.ended] }, this.#failure);
+    this.#failure = NOT_DELIVERED;
   }
 
   async send(address: string, frame: Uint8Array, { urgent }: Pick<SendOptions, 'urgent'>): Promise<void> {
