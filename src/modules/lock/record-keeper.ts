@@ -26,6 +26,8 @@ const CALLS_MAX = 4096;
  */
 const BUSY_WRITES = 20;
 const QUIET_MS = 250;
+/** Commands that follow a round within this time are written without another read. Source: guess, a few turns. */
+const FOLLOWS_MS = 10;
 
 interface Call {
   readonly command?: Command;
@@ -60,6 +62,8 @@ export class RecordKeeper implements LockKeeper {
   #failure: string | undefined;
   /** When a round last failed. */
   #failedMs: number;
+  /** The previous round, if it has read. Only every second one may skip that, so that other members get to write. */
+  #previous: { readonly endMs: number; readonly aheadMs: number } | undefined;
   #writes = { second: 0, count: 0 };
   #hasWork = false;
 
@@ -155,8 +159,15 @@ export class RecordKeeper implements LockKeeper {
     const { clock } = this.host;
     const startMs = clock.now();
     const waiting = [...this.#calls];
-    const { nowMs, version, value } = await this.records.read(this.#recordName, this.#stored?.version);
-    const retry = () => this.options.random() * (clock.now() - startMs);
+    const [previous, known] = [this.#previous, this.#stored?.version];
+    this.#previous = undefined;
+    const skipsRead = previous && startMs - previous.endMs < FOLLOWS_MS && waiting.some(({ command }) => command);
+    const { nowMs, version, value } = skipsRead
+      ? { nowMs: startMs + previous.aheadMs, version: known, value: undefined }
+      : await this.records.read(this.#recordName, known);
+    // The read may have waited for a connection, so only the write tells how long a round takes.
+    const readMs = clock.now();
+    const retry = () => this.options.random() * 2 * (clock.now() - readMs);
     // A missing record may have had holders. It is never rebuilt from memory, which may be out of date.
     if (version === undefined) return this.#replace(undefined, 0).then(retry);
     if (value !== undefined) this.#load(version, value);
@@ -177,7 +188,8 @@ export class RecordKeeper implements LockKeeper {
     const hasCommands = this.#verdicts.size > 0 || calls.some(({ command }) => command);
     const pauseMs = hasCommands ? this.#pauseMs(nowMs) : 0;
     if (pauseMs > 0) return pauseMs;
-    if (hasCommands && !(await this.#commit(calls))) return retry();
+    if (hasCommands && !(await this.#commit(calls, !skipsRead))) return retry();
+    if (!skipsRead) this.#previous = { endMs: clock.now(), aheadMs: nowMs - readMs };
     for (const call of calls) if (call.question) this.#answer(call, term);
     return undefined;
   }
@@ -207,7 +219,8 @@ export class RecordKeeper implements LockKeeper {
   async #replace(version: string | undefined, term: number): Promise<void> {
     this.#stored = undefined;
     const value = encodeRecord({ term, longestMs: this.#longestMs, table: new LockTable().snapshot() });
-    await this.records.write(this.#recordName, version, value);
+    const written = await this.records.write(this.#recordName, version, value);
+    if (written !== undefined && term === 0) this.#closed = { version: written, sinceMs: this.host.clock.now() };
   }
 
   /** Responds for a closed record, which has no session and skips each firing. New sessions go on waiting. */
@@ -237,7 +250,7 @@ export class RecordKeeper implements LockKeeper {
   }
 
   /** Applies the verdicts and commands in one write. @returns false if another write came first. */
-  async #commit(calls: readonly Call[]): Promise<boolean> {
+  async #commit(calls: readonly Call[], hasRead: boolean): Promise<boolean> {
     const before = this.#stored as { version: string; value: string };
     const table = this.#table;
     this.#stored = undefined;
@@ -245,7 +258,8 @@ export class RecordKeeper implements LockKeeper {
     const verdicts = [...this.#verdicts.values()].map((verdict) => table.apply(verdict, term));
     const commands = calls.flatMap((call) => (call.command ? { call, ...table.apply(call.command, term) } : []));
     const value = encodeRecord({ ...this.#head, table: table.snapshot() });
-    const isSame = value === before.value;
+    // Without a read, only the write shows that the table is up to date.
+    const isSame = hasRead && value === before.value;
     const version = isSame ? before.version : await this.records.write(this.#recordName, before.version, value);
     if (version === undefined) return false;
     this.#stored = { version, value };

@@ -7,15 +7,14 @@ import { runJobs, runOnRelay } from './backends/scenarios.js';
 const { SEED, SEEDS } = process.env;
 const NO_TIMEOUT = 0;
 
-/** @param known - seeds that fail today. Only the default sample leaves them out. */
-function sample(name: string, seeds: number, run: (seed: number) => Promise<void>, known: number[] = []): void {
+function sample(name: string, seeds: number, run: (seed: number) => Promise<void>): void {
   test(
     name,
     async ({ task }) => {
       if (SEED) return run(RUN_SEED);
       const failures: string[] = [];
       const all = Array.from({ length: Number(SEEDS ?? seeds) }, (_, n) => RUN_SEED + n);
-      for (const seed of all.filter((one) => SEEDS || !known.includes(one)))
+      for (const seed of all)
         await run(seed).catch(({ message }) => {
           failures.push(`SEED=${seed} ${message.split('\n')[0]}`);
           console.log(failures.at(-1));
@@ -26,9 +25,14 @@ function sample(name: string, seeds: number, run: (seed: number) => Promise<void
   );
 }
 
-/** A replica that is declared dead twice in a row stays dead for more than 10 s, because of flap damping. */
-const DAMPED = [4];
-sample('jobs stay safe and resume in time', 30, (seed) => runJobs(seed, randomFaults), DAMPED);
+sample('jobs stay safe and resume in time', 30, (seed) => runJobs(seed, randomFaults));
+
+test.each([
+  ['a ready replica stays ready when its only peer leaves', 491],
+  ['a replica whose new listener is silent joins in time', 754],
+  ['a slow connect does not delay the new record', 56],
+  ['a distant replica runs jobs after a long pause', 398],
+])('%s', (_name, seed) => runJobs(seed, randomFaults));
 
 /** Stores are in memory, and majority writes count killed replicas, so their workload allows one crash. */
 const { crash, gracefulUpdate } = CHANGES;

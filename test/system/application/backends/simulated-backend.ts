@@ -142,6 +142,11 @@ export class SimulatedBackend {
     return Math.floor(EPOCH_MS + this.skewMs + this.app.nowMs);
   }
 
+  /** When a lock record was opened, in virtual time. Its term is that time in microseconds. */
+  openedMs(name: string): number {
+    return JSON.parse(this.records.get(name)?.value ?? '{}').term / 1000 - EPOCH_MS - this.skewMs;
+  }
+
   has(kind: Outage['kind'], host: Host): boolean {
     for (const outage of this.outages) if (outage.kind === kind && (outage.hosts?.includes(host) ?? true)) return true;
     return false;

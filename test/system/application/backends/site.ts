@@ -99,10 +99,14 @@ export class Site {
     app.log('=== the last fault has ended');
     // Traffic between sockets has no such promise after a partition.
     void expectReach(this.setup.usesRelay ? HEALS_MS : RESUMES_MS);
+    const endMs = app.nowMs;
     await app.sleep(RESUMES_MS);
-    for (let ms = RESUMES_MS; ms <= RESUMES_MS + STEADY_MS; ms += PROBE_MS) {
+    // A new record skips the firings up to its opening by the backend's clock, which may be ahead.
+    const aheadMs = Math.max(0, ...this.running.map(({ skewMs }) => this.backend.skewMs - skewMs));
+    const firesMs = RESUMES_MS + (this.backend.openedMs('locks/server') > endMs ? aheadMs : 0);
+    for (let ms = RESUMES_MS; ms <= firesMs + STEADY_MS; ms += PROBE_MS) {
       const unready = this.running.filter((one) => !this.#ready.has(one)).map(({ name }) => `${name} is not ready`);
-      check([...unready, ...app.workload(BackendJobs).problems()], ms);
+      check([...unready, ...app.workload(BackendJobs).problems(ms >= firesMs)], ms);
       await app.sleep(PROBE_MS);
     }
   }

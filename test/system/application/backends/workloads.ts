@@ -32,12 +32,12 @@ export class BackendJobs implements Workload {
   }
 
   /** What does not work at this moment. */
-  problems(): string[] {
+  problems(mustFire: boolean): string[] {
     const sinceMs = this.app.nowMs - EVERY_MS - LATE_MS;
     return [
       ...(this.leader ? [] : ['there is no leader']),
       ...(this.#grantedMs > sinceMs ? [] : ['the lock is not granted']),
-      ...(this.#runs.some(({ startMs }) => startMs > sinceMs) ? [] : ['the job does not run']),
+      ...(!mustFire || this.#runs.some(({ startMs }) => startMs > sinceMs) ? [] : ['the job does not run']),
     ];
   }
 
