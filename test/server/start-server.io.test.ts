@@ -272,7 +272,8 @@ describe('jobs', () => {
   test('a leaf cannot make the replicas vote', () => {
     const opens = (via: string | undefined) => {
       const member = { via, state: 'alive', tags: [SERVER_TAG], metadata: { 'isogossip.replicas': 3 } };
-      const cluster = { on() {}, members: () => [member], closed: new AbortController().signal, logger: quiet };
+      const closed = new AbortController().signal;
+      const cluster = { on() {}, members: () => [member], closed, logger: quiet, shell: { status: { include() {} } } };
       const autoRecover = vi.fn(() => false);
       // Only opening the voters reads this setting.
       const settings = Object.defineProperty({ replicas: 1, autoRecover: false }, 'autoRecover', { get: autoRecover });

@@ -8,8 +8,16 @@ import { ROOT, usesFramework } from '../../support/io/docs.js';
 import { ts } from '../../support/typescript.js';
 import { documented } from './doc-examples.js';
 
-/** Examples for other platforms, which are only compiled here. The tests of those platforms run the same calls. */
-const ELSEWHERE = ['bunWebSockets', 'connect', 'hibernatingWebSockets', 'indexedDbStorage', 'sharedTabs'];
+/** Examples for other platforms or a database, which are only compiled here. The tests of those run the same calls. */
+const ELSEWHERE = [
+  'bunWebSockets',
+  'connect',
+  'hibernatingWebSockets',
+  'indexedDbStorage',
+  'postgresBackend',
+  'redisBackend',
+  'sharedTabs',
+];
 
 const all = documented();
 
