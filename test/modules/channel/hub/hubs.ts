@@ -43,7 +43,7 @@ export class Hubs {
         random: () => random.uint32() || 1,
         send: (to, data) => this.#send(from, Number(to), data, false),
         direct: {
-          reaches: () => this.reaches && from < count - oldCount,
+          reaches: () => this.reaches,
           send: (ids, data) => {
             for (const to of ids) this.#send(from, Number(to), data, true);
           },
