@@ -107,9 +107,12 @@ export class Discovery {
       try {
         // In this order, one of two members that start together sees the other.
         await connection.use((database) => database.register(entryOf(cluster), ENTRY_MS));
+        const isLate = this.#failure !== undefined && !this.#entries;
+        // An outage may have removed the entries of members with data. They reconnect within the timeout of a call.
+        if (isLate && cluster.status === 'connecting') await sleep(connection.clock, RENEW_MS, { signals: [closed] });
         const entries = await connection.use((database) => database.registered());
         // The first join has failed, and the seed's own retry may be seconds away. It also follows if this fails.
-        if (this.#failure && !this.#entries) cluster.join(BACKEND_SEED).catch(() => {});
+        if (isLate) cluster.join(BACKEND_SEED).catch(() => {});
         this.#entries = [entryOf(cluster), ...entries.filter(({ id }) => id !== cluster.id)];
         this.#findMissing(cluster, entries);
         this.#onRenewed();

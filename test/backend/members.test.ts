@@ -54,6 +54,19 @@ test('a member is not ready until it reaches the backend', async () => {
   expect(reasons(seed)).not.toMatch(/ECONNREFUSED/);
 });
 
+test.each([20, 21, 22, 23])('after an outage of %i s, a new member waits for old ones', async (seconds) => {
+  await world.start();
+  await pass(200);
+  world.backend.fault = 'silent';
+  await pass(2000);
+  const late = await world.start();
+  await pass(seconds * 1000);
+  world.backend.fault = undefined;
+  const since = Date.now();
+  while (!late.health().ready && Date.now() - since < 10_000) await pass(20);
+  expect([late.health().ready, alive(late)]).toEqual([true, 2]);
+});
+
 test.each(['down', 'silent'] as const)('the relay heals within 10 s after being %s', async (fault) => {
   const [a, b] = await Promise.all([world.start(), world.start()]);
   await pass(200);
