@@ -28,6 +28,7 @@ const FIXES: readonly Fix[] = [
   [/read-only/, 'Use the URL of the primary server, with a role that may write'],
   [/does not support SSL/, 'Turn TLS on at the server, or use sslmode=prefer'],
   [/^28000|SSL required/, "Check the URL's user and sslmode, and the server's pg_hba.conf"],
+  [/^55P03/, 'End the transaction that locks the table isogossip, or bring back the synchronous standby'],
   [/^42703/, 'Another table has the name isogossip. Rename it, or add schema=NAME to the URL'],
 ];
 
@@ -70,8 +71,12 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
   const inOrder = oneAtATime();
   const query = (text: string, values?: unknown[]) => inOrder(() => client.query<Row>(text, values));
 
+  // A statement that waits for a lock outlives its client, so each retry would take one more of the server's connections.
+  // A pooler reports another process id, and would pass the setting on to the application's sessions.
   const { rows } = await query(
-    "select quote_ident(current_user) as role, current_setting('transaction_read_only') as readonly",
+    `select quote_ident(current_user) as role, current_setting('transaction_read_only') as readonly,
+    case when pg_backend_pid()::text = $1 then set_config('lock_timeout', '3s', false) end`,
+    [(client as { processID?: number }).processID],
   ).catch(fail);
   if (rows[0]?.readonly === 'on') fail(new Error('the database is a standby, or read-only'));
   fixes.unshift([

@@ -2,8 +2,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CERTIFICATE, PASSWORD, type Postgres, startPostgres } from '../../support/io/databases.js';
+import pg from 'pg';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { CERTIFICATE, PASSWORD, type Postgres, startPgBouncer, startPostgres } from '../../support/io/databases.js';
 import { connect, failure, newName, useAll } from './kinds.js';
 
 let plain: Postgres;
@@ -78,6 +79,26 @@ test("URLs with providers' parameters or a Unix socket work", async () => {
 
 test('a missing database names the fix', async () => {
   expect(await failure(connect(plain.urlOf('postgres', 'shop')))).toMatch(/"shop" does not exist. Create the database/);
+});
+
+test('a statement stops waiting for a locked table', async () => {
+  const database = await connect(plain.url, 'locked');
+  await database.register({ id: 'a', address: 'here' }, 60_000);
+  const migration = new pg.Client(plain.url);
+  onTestFinished(() => migration.end());
+  await migration.connect();
+  await migration.query('begin; lock table isogossip');
+  expect(await failure(database.registered())).toMatch(/lock timeout. End the transaction/);
+});
+
+test('no setting stays in the sessions of a pooler', async () => {
+  const pooler = await startPgBouncer(plain);
+  onTestFinished(pooler.close);
+  await connect(pooler.url);
+  const application = new pg.Client(pooler.url);
+  await application.connect();
+  const { rows } = await application.query('show lock_timeout').finally(() => application.end());
+  expect(rows).toEqual([{ lock_timeout: '0' }]);
 });
 
 test('sslmode follows libpq', async () => {
