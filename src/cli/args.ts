@@ -3,9 +3,8 @@
  * opened here. Every mistake is reported in one line, before anything starts.
  */
 import { parseArgs } from 'node:util';
-import { readAddresses } from '../base/read-options.js';
 import { GossipError, type Preset } from '../index.js';
-import { type Environment, readVariable, VARIABLES } from '../server/environment.node.js';
+import { type Environment, readSeeds, readVariable, VARIABLES } from '../server/environment.node.js';
 import { readKeys } from './keys.js';
 import { fromJson, parseJson } from './values.js';
 import { versionRange } from './version-range.js';
@@ -174,7 +173,7 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
   const compressBytesMin = integer('compress-min', values['compress-min']);
   return {
     bind: values.bind ?? readVariable(environment, 'bind') ?? '127.0.0.1:0',
-    join: readAddresses(values.join ?? readVariable(environment, 'join')),
+    join: readSeeds(values.join ?? readVariable(environment, 'join')),
     transport,
     path: values.path ?? '/gossip',
     codec: oneOf('codec', values.codec, ['msgpack', 'msgpack-raw', 'json'] as const) ?? 'msgpack',
@@ -267,8 +266,9 @@ export function forShell(message: string): string {
   });
 }
 
+/** The message may quote an argument, so a URL's credentials are hidden. */
 export function bad(message: string): GossipError {
-  return new GossipError('ERR_OPTION', message);
+  return new GossipError('ERR_OPTION', message.replace(/:\/\/\S*@/g, '://***@'));
 }
 
 export function oneOf<const T extends string>(

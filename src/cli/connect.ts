@@ -1,8 +1,7 @@
 /** Connects the operator's commands to a cluster. They open no port, so they work inside a running pod. */
-import { readAddresses } from '../base/read-options.js';
 import type { Transport } from '../index.js';
 import { connectAdmin, type Operator, TIMEOUT_MS } from '../modules/admin/admin.js';
-import { type Environment, readVariable, VARIABLES } from '../server/environment.node.js';
+import { type Environment, readSeeds, readVariable, VARIABLES } from '../server/environment.node.js';
 import { isWebSocketUrl } from '../server/members-path.js';
 import { httpTransport } from '../transport/http/http.js';
 import { systemResolver } from '../transport/resolver.node.js';
@@ -42,7 +41,7 @@ export type ConnectionValues = { join?: string[]; key?: string[] } & {
 
 /** @throws GossipError `ERR_OPTION`, `ERR_KEY`, `ERR_ADDRESS` */
 export async function connect(values: ConnectionValues, environment: Environment): Promise<Operator> {
-  const join = readAddresses(values.join ?? readVariable(environment, 'join'));
+  const join = readSeeds(values.join ?? readVariable(environment, 'join'));
   const backend = join.length === 0 ? readVariable(environment, 'backend') : undefined;
   if (join.length === 0 && !backend)
     throw bad(`pass --join HOST:PORT with the address of any member, or set ${VARIABLES.join} or ${VARIABLES.backend}`);

@@ -7,6 +7,11 @@ import { postgresBackend } from '../../src/adapters/backend/postgres.node.js';
 import { redisBackend } from '../../src/adapters/backend/redis.node.js';
 import { readBackend } from '../../src/backend/open.node.js';
 import { readServerUrl } from '../../src/backend/url.node.js';
+import { readArgs } from '../../src/cli/args.js';
+import { connect } from '../../src/cli/connect.js';
+import { startCluster, startServer } from '../../src/server/server.node.js';
+// `startServer` loads it on demand, which would count toward a test's timeout.
+import '../../src/server/start-server.node.js';
 
 const parse = (url: string) => readServerUrl(url, 'the URL', /redis/i.test(url) ? 'redis' : 'postgres');
 const everything = (value: unknown) => inspect(value, { depth: 10, showHidden: true });
@@ -111,4 +116,15 @@ test('imported adapters check their URL and pass unchanged', async () => {
   }
   expect(() => postgresBackend('redis://db')).toThrow('must start with postgres://');
   expect(() => redisBackend(undefined)).toThrow('the URL of redisBackend must be');
+});
+
+test.each(['postgres', 'rediss'])('a %s URL in the wrong setting is not quoted', async (scheme) => {
+  const url = `${scheme}://app:hunter2@127.0.0.1:1`;
+  const env = { ISOGOSSIP_JOIN: url };
+  const fix = /^a database is not a seed to join; put its URL in ISOGOSSIP_BACKEND$/;
+  await expect(startCluster({ env })).rejects.toThrow(fix);
+  await expect(startServer({ env })).rejects.toThrow(fix);
+  await expect(connect({ join: [url] }, {})).rejects.toThrow(fix);
+  expect(() => readArgs(['member'], env)).toThrow(fix);
+  expect(() => readArgs(['member', url])).toThrow(`"${scheme}://***@127.0.0.1:1"`);
 });
