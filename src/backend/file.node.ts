@@ -5,13 +5,19 @@
  * - `cluster-NAME/record-NAME/NUMBER` is a record: a line with a random UUID, then the value. The highest number counts.
  *
  * A version is the number and the UUID, so none repeats after the directory is emptied.
+ *
+ * Steps that need not wait for the disk are synchronous. Each asynchronous one takes a turn of the event loop, so a call
+ * with many would time out in a busy application.
  */
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
-import { link, mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import * as fs from 'node:fs';
+import { link } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { errorMessage, GossipError } from '../base/errors.js';
-import { renameWithRetries, syncFolder } from '../modules/files.node.js';
+import { renameWithRetries } from '../modules/files.node.js';
 import { codeOf, oneAtATime, storedName } from './adapter.node.js';
 import { type Backend, type Database, REGISTERED_MAX, type Registration, type Stored } from './backend.js';
 
@@ -40,11 +46,14 @@ function openCluster(root: string): Database {
   const inOrder = oneAtATime();
   return {
     register: (entry, ttlMs) => inOrder(() => register(members, entry, ttlMs)).catch(fail),
-    registered: async () => (await liveEntries(members, false).catch(fail)).slice(0, REGISTERED_MAX),
-    read: (name, known) => read(folderOf(name), (version) => version !== known).catch(fail),
+    registered: () => inNextTurn(() => liveEntries(members, false).slice(0, REGISTERED_MAX)),
+    read: (name, known) => inNextTurn(() => read(folderOf(name), (version) => version !== known)),
     write: (name, expected, value) => write(folderOf(name), expected, value).catch(ifMissing).catch(fail),
   };
 }
+
+/** A loop of reads must not block the event loop. */
+const inNextTurn = <T>(step: () => T): Promise<T> => nextTurn().then(step).catch(fail);
 
 function fail(cause: unknown): never {
   const fix = 'file: needs a directory that this user may write to, on a local disk with free space and hard links';
@@ -57,28 +66,40 @@ function ifMissing(error: unknown): undefined {
   if (codeOf(error) !== 'ENOENT') throw error;
 }
 
-const list = async (folder: string): Promise<string[]> => (await readdir(folder).catch(ifMissing)) ?? [];
+function unlessMissing<T>(step: () => T): T | undefined {
+  try {
+    return step();
+  } catch (error) {
+    return ifMissing(error);
+  }
+}
+
+const list = (folder: string): string[] => unlessMissing(() => fs.readdirSync(folder)) ?? [];
+const remove = (path: string): void => unlessMissing(() => fs.unlinkSync(path));
+
+/** Waits until an open file or folder is on the disk, and closes it. */
+const flush = (file: number): Promise<void> => promisify(fs.fsync)(file).finally(() => fs.closeSync(file));
 
 async function register(folder: string, { id, address }: Registration, ttlMs: number): Promise<void> {
   const path = join(folder, `${fileName(id)}.json`);
-  if (ttlMs === 0) return rm(path, { force: true });
-  await mkdir(folder, PRIVATE_FOLDER);
-  await writeFile(`${path}.tmp`, JSON.stringify({ id, address, expiresMs: Date.now() + ttlMs }), {
+  if (ttlMs === 0) return remove(path);
+  fs.mkdirSync(folder, PRIVATE_FOLDER);
+  fs.writeFileSync(`${path}.tmp`, JSON.stringify({ id, address, expiresMs: Date.now() + ttlMs }), {
     mode: PRIVATE_FILE,
   });
   await renameWithRetries(`${path}.tmp`, path);
-  await liveEntries(folder, true);
+  liveEntries(folder, true);
 }
 
-async function liveEntries(folder: string, deletesOthers: boolean): Promise<Registration[]> {
+function liveEntries(folder: string, deletesOthers: boolean): Registration[] {
   const live: Registration[] = [];
-  for (const name of await list(folder)) {
+  for (const name of list(folder)) {
     if (!name.endsWith('.json')) continue;
-    const text = await readFile(join(folder, name), 'utf8').catch(ifMissing);
+    const text = unlessMissing(() => fs.readFileSync(join(folder, name), 'utf8'));
     if (text === undefined) continue;
     const entry = parseEntry(text);
     if (entry) live.push(entry);
-    else if (deletesOthers) await rm(join(folder, name), { force: true });
+    else if (deletesOthers) remove(join(folder, name));
   }
   return live;
 }
@@ -95,21 +116,26 @@ function parseEntry(text: string): Registration | undefined {
 
 const highest = (names: string[]): number => Math.max(0, ...names.filter((name) => /^\d+$/.test(name)).map(Number));
 
-async function read(folder: string, needsValue: (version: string) => boolean): Promise<Stored> {
+function read(folder: string, needsValue: (version: string) => boolean): Stored {
   for (let attempt = 0; attempt < READ_ATTEMPTS_MAX; attempt++) {
-    const number = highest(await list(folder));
+    const number = highest(list(folder));
     if (number === 0) return { nowMs: Date.now() };
     const path = join(folder, String(number));
-    const file = await open(path, 'r').catch(ifMissing);
-    if (!file) continue;
-    const { buffer } = await file.read(Buffer.alloc(HEADER_BYTES), 0, HEADER_BYTES, 0).finally(() => file.close());
+    const file = unlessMissing(() => fs.openSync(path, 'r'));
+    if (file === undefined) continue;
+    const buffer = Buffer.alloc(HEADER_BYTES);
+    try {
+      fs.readSync(file, buffer, 0, HEADER_BYTES, 0);
+    } finally {
+      fs.closeSync(file);
+    }
     const header = buffer.toString();
     if (!/^[\da-f-]{36}\n$/.test(header)) {
       throw new GossipError('ERR_STORAGE', `${path} is damaged. Delete its directory, and the record is created again`);
     }
     const version = `${number} ${header.trim()}`;
     if (!needsValue(version)) return { nowMs: Date.now(), version };
-    const text = await readFile(path, 'utf8').catch(ifMissing);
+    const text = unlessMissing(() => fs.readFileSync(path, 'utf8'));
     if (text?.startsWith(header)) return { nowMs: Date.now(), version, value: text.slice(HEADER_BYTES) };
   }
   throw new Error(`the newest file in ${folder} cannot be opened`);
@@ -123,30 +149,23 @@ async function write(folder: string, expected: string | undefined, value: string
   const number = (Number.parseInt(expected ?? '', 10) || 0) + 1;
   const uuid = randomUUID();
   const draft = join(folder, `${number}.${uuid}.tmp`);
-  await mkdir(folder, PRIVATE_FOLDER);
+  fs.mkdirSync(folder, PRIVATE_FOLDER);
   try {
-    const file = await open(draft, 'wx', PRIVATE_FILE);
-    try {
-      await file.writeFile(`${uuid}\n${value}`);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    if ((await read(folder, () => false)).version !== expected) return undefined;
+    fs.writeFileSync(draft, `${uuid}\n${value}`, { flag: 'wx', mode: PRIVATE_FILE });
+    await flush(fs.openSync(draft, 'r+'));
+    if (read(folder, () => false).version !== expected) return undefined;
     await link(draft, join(folder, String(number)));
   } catch (error) {
     if (codeOf(error) === 'EEXIST') return undefined;
     throw error;
   } finally {
-    await rm(draft, { force: true });
+    remove(draft);
   }
-  await syncFolder(draft);
+  if (process.platform !== 'win32') await flush(fs.openSync(folder, 'r'));
 
-  const names = await list(folder);
+  const names = list(folder);
   if (highest(names) !== number) return undefined;
   const drafts = names.filter((name) => name.endsWith('.tmp') && Number.parseInt(name, 10) <= number);
-  for (const name of [...drafts, ...names.filter((name) => Number(name) < number)]) {
-    await rm(join(folder, name), { force: true });
-  }
+  for (const name of [...drafts, ...names.filter((name) => Number(name) < number)]) remove(join(folder, name));
   return `${number} ${uuid}`;
 }

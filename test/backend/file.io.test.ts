@@ -69,6 +69,22 @@ test('reading creates nothing, and writing leaves few private files', async () =
   }
 });
 
+test('calls take few turns of a busy event loop', async () => {
+  let turns = 0;
+  const work = () => {
+    turns++;
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+    timer = setImmediate(work);
+  };
+  for (let id = 0; id < 8; id++) await database.register({ id: String(id), address: 'here' }, 60_000);
+  let timer = setImmediate(work);
+  await database.registered();
+  await database.read('locks', undefined);
+  clearImmediate(timer);
+  expect(turns).toBeGreaterThan(0);
+  expect(turns).toBeLessThan(4);
+});
+
 test('a damaged record is an error, not a missing one', async () => {
   await replace('first');
   await fs.truncate(join(record, '1'));
