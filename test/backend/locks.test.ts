@@ -39,6 +39,15 @@ test('an empty backend delays the first lock by one session', async () => {
   expect(first.lock?.token).toBeGreaterThan((Date.now() - 2000) * 1000);
 });
 
+test('the wait for a new record does not use up the first session', async () => {
+  const locks = await open();
+  const first = acquire(locks);
+  await pass(16_400);
+  const { table } = JSON.parse(world.backend.records.get('locks/locks')?.value ?? '');
+  expect([table.sessions.length, first.lock?.token]).toEqual([1, table.last]);
+  expect(table.last % 1000, 'one session and one token').toBe(2);
+});
+
 test('a waiting member gets a released lock at once', async () => {
   const { b, lock, next } = await holderAndWaiter();
   expect(next).toEqual({});
@@ -115,10 +124,13 @@ test('a write without a response takes effect once', async () => {
   expect(await holder).toMatchObject({ token: other.lock?.token, waiting: 0 });
 });
 
-test('a busy member leaves a distant one its turns', async () => {
-  const [near, far] = await Promise.all([open(), open({}, 40)]);
+test.each([
+  [5, 150],
+  [20, 40],
+])('a busy member %i ms away leaves one at %i ms its turns', async (nearMs, farMs) => {
+  const [near, far] = await Promise.all([open({}, nearMs), open({}, farMs)]);
   const held = acquire(far);
-  await pass(18_000);
+  await pass(20_000);
   let isOver = false;
   const busy = (async () => {
     while (!isOver) await near.withLock('busy', () => {});

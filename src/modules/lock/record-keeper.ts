@@ -21,11 +21,12 @@ const POLLS = 15;
 /** Commands and queries that may wait. Source: guess, far above what locks and schedules have in flight. */
 const CALLS_MAX = 4096;
 /**
- * A member that writes without a pause would make every write of a more distant member conflict. So after this many
- * writes in one second of the backend's clock, it leaves the end of that second to the others. Source: guess.
+ * A busy member makes every write of a more distant one conflict. So after conflicts for this fraction of the TTL, a
+ * member asks the others to pause. Source: guess; with the default TTL it is 500 ms.
  */
-const BUSY_WRITES = 20;
-const QUIET_MS = 250;
+const STARVED = 1 / 30;
+/** The longest pause, as a fraction of the TTL. Source: guess, well within the timeout of a client's attempt. */
+const PAUSE_MAX = 1 / 10;
 /** Commands that follow a round within this time are written without another read. Source: guess, a few turns. */
 const FOLLOWS_MS = 10;
 
@@ -41,6 +42,7 @@ interface KeeperOptions {
   readonly random: () => number;
   /** Notifies a member that its session was granted a lock. */
   tell(member: MemberId, answer: Answer): void;
+  askToPause(member: MemberId, pauseMs: number): void;
 }
 
 export class RecordKeeper implements LockKeeper {
@@ -62,9 +64,11 @@ export class RecordKeeper implements LockKeeper {
   #failure: string | undefined;
   /** When a round last failed. */
   #failedMs: number;
-  /** The previous round, if it has read. Only every second one may skip that, so that other members get to write. */
-  #previous: { readonly endMs: number; readonly aheadMs: number } | undefined;
-  #writes = { second: 0, count: 0 };
+  /** When the previous round ended, if it has read. Only every second one may skip that, so that others get to write. */
+  #previousMs = Number.NEGATIVE_INFINITY;
+  /** When the first of the present series of conflicting writes began. */
+  #conflictMs: number | undefined;
+  #pauseUntilMs = 0;
   #hasWork = false;
 
   constructor(
@@ -95,6 +99,17 @@ export class RecordKeeper implements LockKeeper {
     return this.#submit({ question }, options);
   }
 
+  /** Delays the next round for another member, unless this one is starved too. */
+  pause(pauseMs: number): void {
+    if (this.#isStarved) return;
+    this.#pauseUntilMs = this.host.clock.now() + Math.min(pauseMs, this.options.sessionTtlMs * PAUSE_MAX);
+  }
+
+  get #isStarved(): boolean {
+    const nowMs = this.host.clock.now();
+    return nowMs - (this.#conflictMs ?? nowMs) >= this.options.sessionTtlMs * STARVED;
+  }
+
   /** There is no majority to lose. */
   async recover(): Promise<boolean> {
     return false;
@@ -119,13 +134,13 @@ export class RecordKeeper implements LockKeeper {
     this.#hasWork = true;
     for (const wake of this.#sleepers) wake();
     try {
-      do {
-        const result = await sleep(this.host.clock, timeoutMs, { work, signals });
-        if (result) return result.value;
-        if (signal?.aborted) throw abortError(signal);
-        if (this.#closing.signal.aborted) throw new GossipError('ERR_CLOSED', 'the locks were closed');
-        // The wait for a new record is no failure, so it must not fail `acquire()`.
-      } while (call.command?.type === 'open' && this.#closed && !this.#failure && !this.records.problem);
+      const result = await sleep(this.host.clock, timeoutMs, { work, signals });
+      if (result) return result.value;
+      if (signal?.aborted) throw abortError(signal);
+      if (this.#closing.signal.aborted) throw new GossipError('ERR_CLOSED', 'the locks were closed');
+      // The wait for a new record must neither fail `acquire()` nor count toward its session. So the client starts anew.
+      if (call.command?.type === 'open' && this.#closed && !this.#failure && !this.records.problem)
+        return { type: 'gone' };
       throw new GossipError('ERR_NO_QUORUM', this.silence);
     } finally {
       this.#calls.delete(call);
@@ -137,6 +152,7 @@ export class RecordKeeper implements LockKeeper {
     const signals = [this.#closing.signal, closed];
     const pollMs = this.options.sessionTtlMs / POLLS;
     while (!signals.some(({ aborted }) => aborted)) {
+      if (this.#pauseUntilMs > clock.now()) await sleep(clock, this.#pauseUntilMs - clock.now(), { signals });
       this.#hasWork = false;
       try {
         const retryMs = await this.#round();
@@ -159,11 +175,12 @@ export class RecordKeeper implements LockKeeper {
     const { clock } = this.host;
     const startMs = clock.now();
     const waiting = [...this.#calls];
-    const [previous, known] = [this.#previous, this.#stored?.version];
-    this.#previous = undefined;
-    const skipsRead = previous && startMs - previous.endMs < FOLLOWS_MS && waiting.some(({ command }) => command);
+    const known = this.#stored?.version;
+    const skipsRead = startMs - this.#previousMs < FOLLOWS_MS && waiting.some(({ command }) => command);
+    this.#previousMs = Number.NEGATIVE_INFINITY;
+    // Only a closed record needs `nowMs`, and that is always read.
     const { nowMs, version, value } = skipsRead
-      ? { nowMs: startMs + previous.aheadMs, version: known, value: undefined }
+      ? { nowMs: 0, version: known, value: undefined }
       : await this.records.read(this.#recordName, known);
     // The read may have waited for a connection, so only the write tells how long a round takes.
     const readMs = clock.now();
@@ -186,10 +203,9 @@ export class RecordKeeper implements LockKeeper {
     for (const verdict of this.#expiry.judge(clock.now(), (id) => isGone(this.host.cluster, id)).verdicts)
       if ('session' in verdict) this.#verdicts.set(verdict.session, verdict);
     const hasCommands = this.#verdicts.size > 0 || calls.some(({ command }) => command);
-    const pauseMs = hasCommands ? this.#pauseMs(nowMs) : 0;
-    if (pauseMs > 0) return pauseMs;
-    if (hasCommands && !(await this.#commit(calls, !skipsRead))) return retry();
-    if (!skipsRead) this.#previous = { endMs: clock.now(), aheadMs: nowMs - readMs };
+    if (hasCommands && !(await this.#commit(calls, !skipsRead))) return this.#conflicted(readMs) + retry();
+    this.#conflictMs = undefined;
+    if (!skipsRead) this.#previousMs = clock.now();
     for (const call of calls) if (call.question) this.#answer(call, term);
     return undefined;
   }
@@ -241,12 +257,15 @@ export class RecordKeeper implements LockKeeper {
     call.resolve({ value });
   }
 
-  /** Counts a write. @returns how long it must wait for the sake of other members. */
-  #pauseMs(nowMs: number): number {
-    const second = Math.floor(nowMs / 1000);
-    if (second !== this.#writes.second) this.#writes = { second, count: 0 };
-    const leftMs = (second + 1) * 1000 - nowMs;
-    return ++this.#writes.count > BUSY_WRITES && leftMs <= QUIET_MS ? leftMs : 0;
+  /** Asks the members with a session to pause, if this one is starved. @returns how long that takes to arrive. */
+  #conflicted(writeMs: number): number {
+    this.#conflictMs ??= writeMs;
+    if (!this.#isStarved) return 0;
+    const tripMs = this.host.clock.now() - writeMs;
+    // The pause covers that time, the random delay, a read and a write.
+    for (const { member } of this.#table.sessions())
+      if (member !== this.host.cluster.id) this.options.askToPause(member as MemberId, 5 * tripMs);
+    return tripMs;
   }
 
   /** Applies the verdicts and commands in one write. @returns false if another write came first. */
