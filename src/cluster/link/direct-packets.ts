@@ -25,9 +25,10 @@ export class DirectPackets {
   readonly #link: Link;
 
   constructor(
-    { shell }: Cluster,
+    cluster: Cluster,
     private readonly owner: Owner,
   ) {
+    const { shell } = cluster;
     this.#shell = shell;
     this.#core = shell.core as Core;
     this.#link = shell.link as Link;
