@@ -78,7 +78,8 @@ describe.each(KINDS)('$name', (kind) => {
   test('1,000 schedules on two members fire once each', async () => {
     const [a, b] = await startPair(server.url);
     const sets = [await createLocks(await openRecord(a)), await createLocks(b)];
-    const at = new Date(Date.now() + 4000);
+    // New members skip the firings within 5 s of a record's opening, because clocks may differ by that much.
+    const at = new Date(Date.now() + 7000);
     const expression = `${at.getUTCSeconds()} ${at.getUTCMinutes()} * * * *`;
     const runs: number[] = [];
     const schedules = sets.flatMap((locks) =>

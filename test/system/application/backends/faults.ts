@@ -75,7 +75,7 @@ function flush({ app, backend }: Site): void {
 }
 
 /** No fault returns a record to an older state, which is documented as unsafe. */
-export const BACKEND_FAULTS = {
+const BACKEND_FAULTS = {
   refused: (site) => outage(site, 'refused', oneOrAll(site)),
   silent: (site) => outage(site, 'silent', oneOrAll(site)),
   async flapping(site) {
@@ -121,7 +121,7 @@ export const BACKEND_FAULTS = {
   },
 } satisfies Record<string, Fault>;
 
-export async function pause(site: Site): Promise<void> {
+async function pause(site: Site): Promise<void> {
   for (const victim of victims(site)) {
     const over = conditions.pause(site.app, victim, duration(site));
     site.app.workload(BackendJobs).pausedUntilMs.set(victim, victim.nowMs);
@@ -130,7 +130,7 @@ export async function pause(site: Site): Promise<void> {
 }
 
 /** Replicas with sockets cannot reach each other, but all reach the backend. */
-export async function partition(site: Site): Promise<void> {
+async function partition(site: Site): Promise<void> {
   if (!site.setup.usesRelay) await conditions.partition(site.app, victims(site), duration(site));
 }
 
