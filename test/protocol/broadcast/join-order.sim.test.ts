@@ -144,3 +144,46 @@ for (const bytes of [10, 100_000]) {
     expect(everybody.filter((member) => sim.state(member, script) !== 'leaving')).toEqual([]);
   });
 }
+
+test('an isolated member that meets a stranger recovers missed broadcasts', 2, (seed) => {
+  const sim = joined(seed, 2);
+  sim.cut(0, 1);
+  sim.run(10_000);
+  const other = sim.addMember();
+  sim.join(other, 1);
+  sim.cut(0, other);
+  sim.run(1000);
+  const end = counter(sim, 1)(500);
+  sim.crash(1);
+  sim.run(10_000);
+  sim.heal();
+  sim.join(0, other);
+  sim.run(5000);
+  expect(numbers(sim, 0)).toEqual(upTo(end));
+});
+
+test('a leaf misses no broadcasts while its gateway cannot join', 2, (seed) => {
+  const sim = joined(seed, 2);
+  sim.gateway(0);
+  const late = sim.addMember();
+  sim.gateway(late);
+  const leaf = sim.addLeaf({ gateways: [0, late] });
+  sim.run(6000);
+  sim.crash(0);
+  until(sim, () => sim.gatewayOf(leaf) === late, 10_000);
+  const end = counter(sim, 1)(500);
+  sim.run(6000);
+  sim.join(late, 1);
+  sim.run(5000);
+  expect(numbers(sim, leaf)).toEqual(upTo(end));
+});
+
+test('a leaf that moves from a cut-off gateway emits gap', 2, (seed) => {
+  const { sim, leaves } = world(seed, { members: 3 });
+  for (const other of [1, 2]) sim.cut(0, other);
+  sim.broadcast(1, 0);
+  sim.run(25_000);
+  sim.crash(0);
+  sim.run(8000);
+  expect(gaps(sim)).toEqual(leaves);
+});
