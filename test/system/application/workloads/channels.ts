@@ -17,6 +17,8 @@ export class ChannelTraffic implements Workload {
   readonly #rooms = new Map<Process, { room: Subscription; next: number; sinceMs: number }>();
   /** When the newest publication that each process has received was sent. */
   readonly #newestMs = new Map<Process, number>();
+  /** When each server was first declared dead, since another last saw it join. Servers that never joined are missing. */
+  readonly #cutOffMs = new Map<Member | undefined, number>();
   /** The names of the processes that got a `gap`, once for each. */
   readonly gaps: string[] = [];
 
@@ -48,6 +50,12 @@ export class ChannelTraffic implements Workload {
   }
 
   server(server: Server): void {
+    const { app } = this;
+    server.cluster.on('joined', ({ member }) => this.#cutOffMs.set(app.memberOf(member.id), Infinity));
+    server.cluster.on('state', ({ member }) => {
+      const other = app.memberOf(member.id);
+      if (member.state === 'dead' && this.#cutOffMs.get(other) === Infinity) this.#cutOffMs.set(other, server.nowMs);
+    });
     this.#use(server, () => server.channels.subscribe(ROOM, { user: server.name, presence: 1 }));
   }
 
@@ -92,7 +100,10 @@ export class ChannelTraffic implements Workload {
   verify(): void {
     for (const [to, { sinceMs }] of this.#rooms) {
       for (const { from, n, atMs } of to.isRunning ? this.#accepted : []) {
-        if (from !== to.name && atMs > sinceMs && !this.#ledger.flow(from, to).received.has(n))
+        if (from === to.name || atMs <= sinceMs || this.#ledger.flow(from, to).received.has(n)) continue;
+        // A server that was cut off and never reconnects causes no second gap.
+        const only = this.#ledger.exitedWith({ from, n });
+        if (!only || atMs <= (this.#cutOffMs.get(only) ?? 0))
           this.app.fail(`${to.name} missed publication ${n} of ${from}, sent at ${Math.round(atMs)} ms, without a gap`);
       }
     }

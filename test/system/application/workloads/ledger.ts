@@ -1,5 +1,5 @@
 /** The numbered messages of one workload: which were accepted, which arrived, and which losses were reported. */
-import type { Application, Process } from '../application.js';
+import type { Application, Process, Server } from '../application.js';
 
 /** What one receiver got from one sender. */
 export class Flow {
@@ -25,6 +25,12 @@ export class Ledger {
     const flow = this.#flows.get(key) ?? new Flow();
     this.#flows.set(key, flow);
     return flow;
+  }
+
+  /** The only server that ever had a message, if it has exited. Browsers pass nothing on, so nobody can learn of the message. */
+  exitedWith({ from, n }: Numbered): Server | undefined {
+    const [only, other] = this.app.servers.filter((one) => one.name === from || this.flow(from, one).received.has(n));
+    return other || only?.isRunning ? undefined : only;
   }
 
   /** Checks that a message is no duplicate, and that it is in order. */

@@ -3,7 +3,9 @@ import { defineMessage } from '../../../../src/index.js';
 import type { Application, Member, Workload } from '../application.js';
 import { Ledger, type Numbered } from './ledger.js';
 
-const note = defineMessage<Numbered>('note');
+const note = defineMessage<Numbered & { atMs: number }>('note');
+/** How long a leaf's new gateway holds back newer messages for those that the former gateway has. */
+const HOLD_MS = 500;
 
 export class Messages implements Workload {
   readonly expose = [{ message: note, direct: true }];
@@ -26,7 +28,12 @@ export class Messages implements Workload {
   async send(from: Member, to: Member, bytes = 0): Promise<void> {
     const pair = this.#pair(from, to);
     const n = pair.next++;
-    await from.cluster.send(to.cluster.id, note, { from: from.name, n, padding: new Uint8Array(bytes) });
+    await from.cluster.send(to.cluster.id, note, {
+      from: from.name,
+      n,
+      atMs: from.nowMs,
+      padding: new Uint8Array(bytes),
+    });
     pair.accepted.push(n);
   }
 
@@ -37,6 +44,8 @@ export class Messages implements Workload {
 
   member(member: Member): void {
     const { cluster } = member;
+    const gateways = new Set<string>();
+    cluster.on('change', () => cluster.self.via && gateways.add(cluster.self.via));
     cluster.on('lost', ({ id, messages }) => {
       const to = this.app.memberOf(id);
       if (to) this.#pair(member, to).lost += messages;
@@ -50,7 +59,8 @@ export class Messages implements Workload {
       cluster.on(note, ({ data, from }) => {
         // A message that was reported as lost can still arrive out of order.
         const sender = this.app.memberOf(from.id) as Member;
-        this.#ledger.receive(data, member, this.#pair(sender, member).lost === 0);
+        const mayBeOvertaken = gateways.size > 1 && member.nowMs - data.atMs > HOLD_MS;
+        this.#ledger.receive(data, member, this.#pair(sender, member).lost === 0 && !mayBeOvertaken);
       }),
     );
     member.repeat('send', 1000, () => Promise.all(member.peers().map((to) => this.send(member, to))));
