@@ -187,3 +187,13 @@ test('a leaf that moves from a cut-off gateway emits gap', 2, (seed) => {
   sim.run(8000);
   expect(gaps(sim)).toEqual(leaves);
 });
+
+test('a leaf that a cut-off gateway hands over emits gap', 2, (seed) => {
+  const { sim, leaves } = world(seed, { members: 3 });
+  for (const other of [1, 2]) sim.cut(0, other);
+  sim.broadcast(1, 0);
+  sim.run(25_000);
+  sim.handOver(0);
+  sim.run(8000);
+  expect(gaps(sim)).toEqual(leaves);
+});
