@@ -5,7 +5,10 @@ import { isLoopback, parseAddress, parseBind } from '../transport/address.js';
 import { type Environment, VARIABLES } from './environment.node.js';
 
 /** Returns a warning for each mistake. They never contain a variable's value, which may be a key. */
-export function findMistakes(settings: { join?: unknown; bind?: unknown }, environment: Environment): string[] {
+export function findMistakes(
+  settings: { join?: unknown; bind?: unknown; advertise?: unknown; backend?: unknown },
+  environment: Environment,
+): string[] {
   const warnings: string[] = [];
   const unknown = unknownVariables(environment);
   if (unknown.length > 0)
@@ -14,6 +17,11 @@ export function findMistakes(settings: { join?: unknown; bind?: unknown }, envir
     warnings.push(
       'this member listens only on loopback, so seeds on other hosts cannot reach it; ' +
         `set ${VARIABLES.bind} to an address such as :8000, or write ws:// before seeds that are HTTP ports`,
+    );
+  } else if (settings.backend && settings.advertise !== undefined && settings.bind === undefined) {
+    warnings.push(
+      'this member listens only on a free loopback port, so others may not reach the address that it advertises; ' +
+        `set ${VARIABLES.bind} to an address such as :8000`,
     );
   }
   return warnings;

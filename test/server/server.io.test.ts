@@ -127,6 +127,22 @@ describe('configuration', () => {
     expect(findMistakes(settings, {})).toEqual(Array(count).fill(expect.stringContaining('set ISOGOSSIP_BIND')));
   });
 
+  test('warns if a member of a backend advertises without binding', async () => {
+    const printed = vi.spyOn(console, 'error').mockImplementation(() => {});
+    const env = { ISOGOSSIP_BACKEND: `file:${keyFile('')}.d`, ISOGOSSIP_ADVERTISE: '127.0.0.2' };
+    await (await start({ env, bind })).close();
+    expect(printed.mock.calls).toEqual([]);
+    await (await start({ env })).close();
+    expect(printed.mock.calls).toEqual([[expect.stringContaining('set ISOGOSSIP_BIND')]]);
+  });
+
+  test('starts if Deno forbids reading only the backend variable', async () => {
+    const forbidding = (name: string) =>
+      Object.defineProperty({}, name, { get: () => expect.unreachable(`no access to ${name}`) });
+    expect((await start({ env: forbidding('ISOGOSSIP_BACKEND') })).status).toBe('connected');
+    await expect(start({ env: forbidding('ISOGOSSIP_JOIN') })).rejects.toThrow(/no access/);
+  });
+
   test('suggests the option that a misspelled one means', async () => {
     await expect(start({ keyfile: 'key' } as StartClusterOptions)).rejects.toThrow(/did you mean keyFile/);
   });
