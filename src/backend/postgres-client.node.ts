@@ -28,7 +28,8 @@ export async function connectClient(
       user: url.user,
       password: url.password || undefined,
       database: url.database,
-      ssl: usesTls && url.tls(),
+      // Without `host`, older versions of `pg` check the certificate of an IP address against `localhost`.
+      ssl: usesTls && { ...url.tls(), host: url.host },
       options: url.parameters.get('options')?.replaceAll('+', ' '),
       application_name: url.parameters.get('application_name') ?? 'isogossip',
       enableChannelBinding: url.parameters.get('channel_binding') === 'require',
