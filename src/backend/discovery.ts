@@ -18,6 +18,8 @@ const ENTRY_MS = 15_000;
 /** The connection also waits between its own attempts. */
 const RETRY_MS = 100;
 const CLOSE_MS = 1000;
+/** How long a leaving member looks for others. Source: guess, below the shortest grace period of 5 s. */
+const LAST_JOIN_MS = 2000;
 
 /**
  * Makes a transport resolve {@link BACKEND_SEED}.
@@ -73,7 +75,10 @@ export class Discovery {
     const { connection } = this;
     this.#cluster = cluster;
     const waiting = () => [connection.problem ?? `connecting to the backend ${connection.label}`];
-    cluster.shell.extend({ notReady: () => (this.#entries ? [] : waiting()) });
+    cluster.shell.extend({
+      notReady: () => (this.#entries ? [] : waiting()),
+      drain: () => this.#entries && sleep(connection.clock, LAST_JOIN_MS, { work: this.#lastJoin(cluster) }),
+    });
     cluster.shell.status.include(() => (this.#entries ? this.#problems(cluster) : []));
     void this.#run(cluster);
   }
@@ -125,6 +130,14 @@ export class Discovery {
         await sleep(connection.clock, RETRY_MS, { signals: [closed] });
       }
     }
+  }
+
+  /** A replica that started while this one's entry or connection was lost is ready, and still needs its data. */
+  async #lastJoin(cluster: Cluster): Promise<void> {
+    if (cluster.members({ state: 'alive' }).some(({ id, via }) => id !== cluster.id && !via)) return;
+    const entries = await this.connection.use((database) => database.registered()).catch(() => []);
+    const others = entries.filter(({ id }) => id !== cluster.id).map(({ address }) => address);
+    if (others.length > 0) await cluster.join(others).catch(() => {});
   }
 
   #findMissing(cluster: Cluster, entries: readonly Registration[]): void {

@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { type Cluster, defineMessage } from '../../src/index.js';
 import { createElection } from '../../src/modules/election/index.js';
+import { createStore } from '../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { pass, withBackend } from './memory-backend.js';
 
@@ -65,6 +66,21 @@ test.each([20, 21, 22, 23])('after an outage of %i s, a new member waits for old
   const since = Date.now();
   while (!late.health().ready && Date.now() - since < 10_000) await pass(20);
   expect([late.health().ready, alive(late)]).toEqual([true, 2]);
+});
+
+test('a leaving member hands its store to one that missed its entry', async () => {
+  const old = await world.start();
+  const notes = createStore(old);
+  await pass(6000);
+  (await notes).set('note', 1);
+  world.backend.entries.clear();
+  const fresh = await world.start();
+  const copy = createStore(fresh);
+  await pass(500);
+  expect([fresh.health().ready, alive(fresh)]).toEqual([true, 1]);
+  void old.leave();
+  await pass(3000);
+  expect((await copy).get('note')).toBe(1);
 });
 
 test.each(['down', 'silent'] as const)('the relay heals within 10 s after being %s', async (fault) => {
