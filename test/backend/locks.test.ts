@@ -1,6 +1,14 @@
 import { expect, test } from 'vitest';
 import { createCluster } from '../../src/index.js';
-import { type BackendLocksOptions, createLocks, type Lock, type Locks } from '../../src/modules/lock/index.js';
+import {
+  type BackendLocksOptions,
+  createLocks,
+  LOCK_LIMITS,
+  type Lock,
+  type Locks,
+} from '../../src/modules/lock/index.js';
+import { encodeRecord } from '../../src/modules/lock/record.js';
+import { LockTable } from '../../src/modules/lock/table.js';
 import { once } from '../../src/modules/schedule/index.js';
 import { Jobs, SERVER_TAG } from '../../src/server/jobs.js';
 import { Reloads } from '../../src/server/reloads.js';
@@ -140,6 +148,57 @@ test.each([
   await pass(1000);
   await busy;
   expect(held.lock?.signal.aborted).toBe(false);
+});
+
+test('a stall of all writes does not cost a lock', async () => {
+  const unlucky = { random: () => 0.99 };
+  const both = await Promise.all([open(unlucky), open(unlucky)]);
+  await pass(17_000);
+  const held = both.map((locks, n) => acquire(locks, `job-${n}`));
+  await pass(4900);
+  // Both keep-alives wait, and then one of them conflicts.
+  world.backend.stalledUntilMs = Date.now() + 3000;
+  await pass(15_000);
+  expect(held.map(({ lock }) => lock?.signal.aborted)).toEqual([false, false]);
+});
+
+test('sessions that scripts left behind never fill the table', async () => {
+  const table = new LockTable();
+  const term = Date.now() * 1000;
+  for (let n = 0; n < LOCK_LIMITS.sessionsMax; n++) {
+    const member = `script-${n}`;
+    const { answer } = table.apply({ type: 'open', key: 'k', member, ttlMs: 15_000, previous: 0 }, term);
+    const { session } = answer as { session: number };
+    const operations = [{ type: 'try', claim: 1, name: 'held' }];
+    table.apply({ type: 'turn', session, member, turn: 1, seen: 0, operations }, term);
+  }
+  const value = encodeRecord({ term, longestMs: 15_000, table: table.snapshot() });
+  world.backend.records.set('locks/locks', { version: 'x', value });
+  const locks = await open();
+  const [free, held] = [acquire(locks), acquire(locks, 'held')];
+  await pass(1000);
+  expect([free, held]).toEqual([{ lock: expect.anything() }, {}]);
+});
+
+test('a record is ASCII, which every database encoding accepts', async () => {
+  const name = '日報 é 🙂';
+  const [a, b] = await Promise.all([open(), open()]);
+  acquire(a, name);
+  await pass(17_000);
+  const listed = b.list();
+  await pass(20);
+  expect(await listed).toMatchObject([{ name }]);
+  expect(world.backend.records.get('locks/locks')?.value).toMatch(/^[ -~]+$/);
+});
+
+test('firings that a wrong clock has ruled out are reported', async () => {
+  const locks = await open();
+  await pass(17_000);
+  void locks.claimFiring('once/job', Date.now() + 86_400_000);
+  await pass(100);
+  const schedule = once(locks, 'job', '*/5 * * * * *', () => {});
+  await pass(15_050);
+  expect(schedule.stats()).toMatchObject({ started: 0, missed: 3 });
 });
 
 test('a damaged record grants nothing until it is deleted', async () => {

@@ -18,6 +18,8 @@ class MemoryBackend {
   fault: 'down' | 'silent' | 'pooler' | undefined;
   /** This many of the next writes take effect, and get no response. */
   lostResponses = 0;
+  /** Writes wait until this time, as for a slow disk. */
+  stalledUntilMs = 0;
   commands = 0;
   #version = 0;
 
@@ -50,7 +52,8 @@ class MemoryBackend {
             return { nowMs: Date.now(), version, value: version === known ? undefined : value };
           }),
         write: (name, expected, value) =>
-          run(() => {
+          run(async () => {
+            if (Date.now() < this.stalledUntilMs) await wait(this.stalledUntilMs - Date.now());
             if (this.records.get(name)?.version !== expected) return undefined;
             const version = String(++this.#version);
             this.records.set(name, { version, value });

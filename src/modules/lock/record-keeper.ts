@@ -8,7 +8,7 @@ import { abortError, errorMessage, GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../index.js';
 import { termAt } from '../quorum/clock.js';
 import type { ProposeOptions } from '../quorum/index.js';
-import type { Answer, Command, Question } from './commands.js';
+import { type Answer, type Command, LOCK_LIMITS, type Question } from './commands.js';
 import type { LocksHost } from './locks.js';
 import { decodeRecord, encodeRecord, type Records } from './record.js';
 import { SessionExpiry } from './session-expiry.js';
@@ -25,7 +25,7 @@ const CALLS_MAX = 4096;
  * member asks the others to pause. Source: guess; with the default TTL it is 500 ms.
  */
 const STARVED = 1 / 30;
-/** The longest pause, as a fraction of the TTL. Source: guess, well within the timeout of a client's attempt. */
+/** The longest pause or retry delay, as a fraction of the TTL. Source: guess, well within a client's attempt. */
 const PAUSE_MAX = 1 / 10;
 /** Commands that follow a round within this time are written without another read. Source: guess, a few turns. */
 const FOLLOWS_MS = 10;
@@ -151,13 +151,14 @@ export class RecordKeeper implements LockKeeper {
     const { clock, closed } = this.host;
     const signals = [this.#closing.signal, closed];
     const pollMs = this.options.sessionTtlMs / POLLS;
+    const pauseMaxMs = this.options.sessionTtlMs * PAUSE_MAX;
     while (!signals.some(({ aborted }) => aborted)) {
       if (this.#pauseUntilMs > clock.now()) await sleep(clock, this.#pauseUntilMs - clock.now(), { signals });
       this.#hasWork = false;
       try {
         const retryMs = await this.#round();
         this.#failure = undefined;
-        if (retryMs !== undefined) await sleep(clock, retryMs, { signals });
+        if (retryMs !== undefined) await sleep(clock, Math.min(retryMs, pauseMaxMs), { signals });
         else if (!this.#hasWork) await sleep(clock, pollMs, { signals, sleepers: this.#sleepers });
       } catch (error) {
         const failure = errorMessage(error);
@@ -200,14 +201,23 @@ export class RecordKeeper implements LockKeeper {
       return leftMs < this.options.sessionTtlMs / POLLS ? leftMs : undefined;
     }
     this.#closed = undefined;
-    for (const verdict of this.#expiry.judge(clock.now(), (id) => isGone(this.host.cluster, id)).verdicts)
-      if ('session' in verdict) this.#verdicts.set(verdict.session, verdict);
+    this.#judge();
     const hasCommands = this.#verdicts.size > 0 || calls.some(({ command }) => command);
     if (hasCommands && !(await this.#commit(calls, !skipsRead))) return this.#conflicted(readMs) + retry();
     this.#conflictMs = undefined;
     if (!skipsRead) this.#previousMs = clock.now();
     for (const call of calls) if (call.question) this.#answer(call, term);
     return undefined;
+  }
+
+  #judge(): void {
+    const { clock, cluster } = this.host;
+    for (const verdict of this.#expiry.judge(clock.now(), (id) => isGone(cluster, id)).verdicts)
+      if ('session' in verdict) this.#verdicts.set(verdict.session, verdict);
+    if (this.#table.stats().sessions < LOCK_LIMITS.sessionsMax) return;
+    // Scripts that exit without leaving may all be too short to expire a session. An idle one can end at any time.
+    for (const { number: session, beats, claims } of this.#table.sessions())
+      if (beats > 0 && claims.size === 0) this.#verdicts.set(session, { type: 'expire', session, beats });
   }
 
   get #recordName(): string {

@@ -35,8 +35,10 @@ export function setRecords(cluster: Cluster, records: Records): void {
   perMember(cluster, 'records', () => records);
 }
 
+/** The result is ASCII. A database with an encoding such as LATIN1 would refuse all writes because of one name. */
 export function encodeRecord({ term, longestMs, table }: LockRecord): string {
-  return JSON.stringify({ format: FORMAT, term, longestMs, table });
+  const escaped = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return JSON.stringify({ format: FORMAT, term, longestMs, table }).replace(/[^ -~]/g, escaped);
 }
 
 /** @throws GossipError `ERR_STORAGE` */
