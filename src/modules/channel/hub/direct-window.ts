@@ -31,8 +31,9 @@ export class DirectWindow {
     return this.#acked >= this.#streamedEnd && end - this.#acked <= this.#bytes;
   }
 
-  /** Whether later frames need an ack of this one in order to be direct. One request is open at a time. */
+  /** Whether later frames need an ack of this one: to leave at all, or to be direct, for which one request is enough. */
   needsAck(end: number, isDirect: boolean): boolean {
+    if (!isDirect && this.hasCopies && end - this.#acked > BYTES_MAX) return true;
     return this.#acked >= this.#askedEnd && (!isDirect || end - this.#acked > this.#bytes / 2);
   }
 

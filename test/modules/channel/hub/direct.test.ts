@@ -45,11 +45,14 @@ test('the next frame reveals a loss, which is repaired at once', () => {
   expect(routes(hubs.deliver())).toEqual(['0 direct', '1 direct']);
 });
 
-test.each([0, 1])('the loss of all direct frames of hub %i costs a second', (index) => {
+test.each([
+  [0, [0]],
+  [1, [0, 1]],
+])('the loss of all direct frames of hub %i costs a second', (index, overdue) => {
   const hubs = new Hubs(2);
   const isConfirmed = hubs.publish(0, 'ada');
   hubs.advance(1100, 50, { passes: (one) => one.from !== index || isStreamed(one) });
-  expect([hubs.messages[1], hubs.gaps, hubs.overdue]).toEqual([[1], [0, 0], [0]]);
+  expect([hubs.messages[1], hubs.gaps, hubs.overdue]).toEqual([[1], [0, 0], overdue]);
   hubs.advance(500, 50);
   expect(isConfirmed()).toBe(true);
 });
@@ -75,6 +78,22 @@ test('a large frame that overtakes a direct one is repeated', () => {
     [1, 2],
     [0, 0],
   ]);
+});
+
+test('a burst behind direct frames waits for no delayed ack', () => {
+  const hubs = new Hubs(2);
+  const [hub] = hubs.all;
+  for (const bytes of [1200, 100, 70_000, 100]) {
+    hub?.publish({ channel: 'room', type: 'chat', payload: new Uint8Array(bytes) }, 'accepted', () => {});
+    hub?.run();
+    // The ack that the first frame has asked for covers only that one.
+    for (const { data, isDirect } of hubs.sent.splice(0, bytes === 1200 ? 1 : 0)) {
+      hubs.all[1]?.receive('0', data, isDirect);
+      hubs.all[1]?.run();
+    }
+  }
+  hubs.deliver();
+  expect(hubs.messages[1]).toHaveLength(4);
 });
 
 test('a slow link gets 2 KiB directly, and nothing twice', () => {
