@@ -2,6 +2,7 @@
  * The frames on their way to one browser. The queue may hold `limits.queueBytesMax` plus its largest frame, so that
  * one large message disconnects nobody. Above that the connection ends, and no later frame is sent.
  */
+import { isolate } from '../base/async-context.js';
 import { Cadence } from '../base/cadence.js';
 import type { Clock } from '../base/clock.js';
 import { supports } from '../base/features.js';
@@ -215,7 +216,8 @@ export class SendQueue extends Cadence {
     const reason = `it reads too slowly: its send queue exceeds limits.queueBytesMax (${connection.limits.queueBytesMax})`;
     this.#hasOverflowed = true;
     connection.host.drop('leaf.sendQueueFull', reason);
-    connection.end('slow', reason);
+    // This aborts the user's signals, whose listeners must not inherit the context of a publisher.
+    isolate(() => connection.end('slow', reason));
     return undefined;
   }
 }

@@ -1,4 +1,5 @@
 /** Short batches go straight to a real socket, and still keep to the order, the pace and the limit of its queue. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -14,7 +15,7 @@ import { closeAll, memberWith } from './stranger.js';
 afterEach(closeAll);
 
 /** A subscribed client that acknowledges marks and pieces only if `acknowledges`. */
-async function start(acknowledges: boolean) {
+async function start(acknowledges: boolean, onAbort = () => {}) {
   const member = await memberWith();
   const channels = createChannels(member);
   const listen = webSocketListener({ bind: '127.0.0.1:0' });
@@ -24,7 +25,10 @@ async function start(acknowledges: boolean) {
     channels,
     limits,
     expose: [chat],
-    authorizeChannel: () => true,
+    authorizeChannel: ({ signal }) => {
+      signal.addEventListener('abort', onAbort);
+      return true;
+    },
   });
   const socket = new WebSocket(gateway.url);
   const send = (packet: ToGateway) => socket.send(TO_GATEWAY.encode(packet, new Writer()));
@@ -65,4 +69,12 @@ test('a client that acknowledges nothing gets one window, and is disconnected', 
   await publish(30);
   await closed;
   expect(member.stats()['leaf.sendQueueFull']).toBe(1);
+});
+
+test("a slow reader's signal aborts outside the publisher's context", async () => {
+  const user = new AsyncLocalStorage<string>();
+  const seen: unknown[] = [];
+  const { publish } = await start(false, () => void seen.push(user.getStore()));
+  while (seen.length === 0) await user.run('ada', async () => Promise.all([publish(1), sleep(15)]));
+  expect(seen).toEqual([undefined]);
 });
