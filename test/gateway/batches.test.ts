@@ -1,8 +1,8 @@
 /** Deliveries to browsers: at once when quiet, and once per tick when busy. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Batches } from '../../src/gateway/batches.js';
 import { SendQueue } from '../../src/gateway/send-queue.js';
-import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
+import { type WebSocketLike, WRITTEN } from '../../src/transport/websocket/connection.js';
 import { TO_CLIENT, type ToClient } from '../../src/wire/client-packets.js';
 import { Writer } from '../../src/wire/native/bytes.js';
 import { chat, clientWorld, range, record } from '../client/world.js';
@@ -25,14 +25,20 @@ function connection(batches: Batches, now: () => number, mayMerge = false) {
     writes.push({ atMs: now(), packets: frames.map(TO_CLIENT.decode) });
   const own = { bufferedAmount: 0, sendNow } as unknown as WebSocketLike;
   const owner = {
-    socket: { usable: true, retainedBytes: 0, passes: () => true },
+    socket: { usable: true, retainedBytes: 0, passes: () => true, write: vi.fn(() => WRITTEN), destroy() {} },
     limits: { queueBytesMax: 1_000_000 },
     channels: { revision: mayMerge ? 3 : undefined },
-    host: { batches },
+    host: { batches, drop() {} },
     isOpen: true,
   };
   const queue = new SendQueue(owner as never, own, own, { limits: { sendQueueBytesMax: 0 } });
-  return { writes, queue, batch: { add: (frame: Uint8Array<ArrayBuffer>) => queue.send(frame, 'batched') } };
+  return {
+    writes,
+    queue,
+    own,
+    owner,
+    batch: { add: (frame: Uint8Array<ArrayBuffer>) => queue.send(frame, 'batched') },
+  };
 }
 
 const ticks = () => new Promise((resolve) => setImmediate(resolve));
@@ -56,6 +62,25 @@ test('only the first batch of a turn is written at once', async () => {
   expect(sizes()).toEqual([2]);
   turns.shift()?.();
   expect(sizes()).toEqual([2, 7]);
+});
+
+test('no batch is written after the end of access or an overflow', async () => {
+  const { all } = stopped();
+  const [ended, overflowed] = [connection(all, () => 0), connection(all, () => 0)];
+  for (const { batch } of [ended, overflowed]) batch.add(message(1));
+  ended.owner.isOpen = false;
+  overflowed.queue.overflow('too much');
+  await ticks();
+  for (const { writes, owner } of [ended, overflowed])
+    expect([writes, owner.socket.write.mock.calls]).toEqual([[], []]);
+});
+
+test("a batch for a full socket passes the queue's limit", async () => {
+  const { batch, writes, own, owner } = connection(stopped().all, () => 0);
+  Object.assign(own, { bufferedAmount: 1 });
+  batch.add(message(1));
+  await ticks();
+  expect([writes.length, owner.socket.write.mock.calls.length]).toEqual([0, 1]);
 });
 
 test('a socket that the hub writes to goes first', async () => {

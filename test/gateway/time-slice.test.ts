@@ -34,6 +34,23 @@ test.each([
   expect(started()).toBeGreaterThan(count);
 });
 
+test('a light packet after a slice schedules no turn', () => {
+  const { turns, add } = lightPackets(8, 0);
+  turns.shift()?.();
+  add();
+  expect(turns).toHaveLength(0);
+});
+
+test('a user who has filled a turn with deliveries continues in the next', () => {
+  const { turns, started, add, accounts } = lightPackets(0, 0);
+  const account = new Account(accounts, 'ada', { deliveriesPerS: 1e9 } as never);
+  account.delivered(20_000, 1);
+  add(account);
+  expect(started()).toBe(0);
+  turns.shift()?.();
+  expect(started()).toBe(1);
+});
+
 /** Each of `count` users sends one packet in the same turn. */
 function lightPackets(count: number, tookMs: number) {
   let [nowMs, started] = [0, 0];
@@ -44,7 +61,8 @@ function lightPackets(count: number, tookMs: number) {
     started++;
     nowMs += tookMs;
   };
-  for (let user = 0; user < count; user++)
-    new Intake(new Account(accounts, user, {} as never)).add({ bytes: 1, isLight: true, start });
-  return { turns, started: () => started };
+  const add = (account = new Account(accounts, Symbol(), {} as never)) =>
+    new Intake(account).add({ bytes: 1, isLight: true, start });
+  for (let user = 0; user < count; user++) add();
+  return { turns, started: () => started, add, accounts };
 }

@@ -100,3 +100,10 @@ test('hello and welcome append the revision, and later fields are ignored', () =
     expect(codec.decode(bytesOf(`${hex}07ffff`))).toEqual(later);
   }
 });
+
+test("a message's type has at most 255 bytes", () => {
+  const publish = (type: string) =>
+    TO_GATEWAY.encode({ kind: 'publish', call: 1, subscription: 1, seq: 1, type, payload }, new Writer());
+  expect(decodeFromClient(publish('a'.repeat(255)))).toMatchObject({ payload });
+  expect(() => decodeFromClient(publish('a'.repeat(256)))).toThrow('exceeds the limit');
+});

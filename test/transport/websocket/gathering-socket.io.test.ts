@@ -26,7 +26,7 @@ function counted() {
       ),
   });
   const ws = { readyState: 1, terminate: () => void stream.destroy() } as unknown as WebSocket;
-  return { writes, settle: () => settle(), socket: new GatheringSocket(ws, stream, new Gathering()) };
+  return { ws, writes, settle: () => settle(), socket: new GatheringSocket(ws, stream, new Gathering()) };
 }
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
@@ -105,4 +105,13 @@ test('sendNow writes at once, behind what is gathered', () => {
   socket.sendNow([new Uint8Array(10), new Uint8Array(200)]);
   settle();
   assert.deepEqual(writes, [7, 12 + 204]);
+});
+
+test('nothing is written after the close frame', async () => {
+  const { ws, writes, socket } = counted();
+  socket.send(new Uint8Array(5));
+  Object.assign(ws, { readyState: 2 });
+  socket.sendNow([new Uint8Array(10)]);
+  await turn();
+  assert.deepEqual(writes, []);
 });
