@@ -100,6 +100,61 @@ test('a lost record stays closed for the longest session', async () => {
   expect(next.lock?.token).toBeGreaterThan(lock.token);
 });
 
+test('a closed record waits for a longer session of a newer member', async () => {
+  const first = acquire(await open());
+  await pass(5000);
+  const { cluster } = await open({ sessionTtlMs: 30_000 });
+  await pass(2000);
+  void cluster.close();
+  await pass(27_000);
+  expect(first).toEqual({});
+  await pass(4000);
+  expect(first.lock).toBeDefined();
+});
+
+test('the wait starts again for another closed record', async () => {
+  const first = acquire(await open());
+  await pass(10_000);
+  const { records } = world.backend;
+  records.set('locks/locks', { version: 'other', value: records.get('locks/locks')?.value ?? '' });
+  await pass(14_900);
+  expect(first).toEqual({});
+  await pass(2000);
+  expect(first.lock).toBeDefined();
+});
+
+test('each firing on a closed record is reported as skipped', async () => {
+  const schedule = once(await open(), 'job', '* * * * * *', () => {});
+  await pass(12_050);
+  expect(schedule.stats().started).toBe(0);
+  expect(schedule.stats().skipped).toBeGreaterThanOrEqual(12);
+});
+
+test('a write that failed leaves no trace in the table', async () => {
+  const locks = await open();
+  await pass(17_500);
+  locks.claimFiring('job', Date.now(), { timeoutMs: 100 }).catch(() => {});
+  await pass(2);
+  world.backend.fault = 'down';
+  await pass(200);
+  world.backend.fault = undefined;
+  const latest = locks.lastFiring('job');
+  await pass(3000);
+  expect((await latest).atMs).toBeUndefined();
+});
+
+test('a round without a read does not respond from an old table', async () => {
+  const [near, far] = await Promise.all([open(), open({}, 20)]);
+  acquire(near, 'other');
+  await pass(17_500);
+  // The command changes nothing, so it would need no write.
+  const seen = far.holder('job').then(() => Promise.all([far.recordRun('none', 1, 0), far.holder('job')]));
+  await pass(25);
+  acquire(near);
+  await pass(1000);
+  expect((await seen)[1]).toMatchObject({ holder: near.cluster.id });
+});
+
 test('a holder gives up its lock when the record is lost', async () => {
   const { lock, next } = await holderAndWaiter();
   world.backend.records.clear();
