@@ -39,7 +39,8 @@ const CERTIFICATE: Fix = [
 export function driverError(error: unknown, password: string, fixes: readonly Fix[]): GossipError {
   if (error instanceof GossipError) return error;
   // The error for a name with several addresses has only a code. Redis repeats the arguments of an unknown command.
-  const text = (errorMessage(error) || codeOf(error)).replace(/, with args beginning.*|\.?\s*$/s, '');
+  // It also names the script, so one cause would have several texts, and each change of text is logged.
+  const text = (errorMessage(error) || codeOf(error)).replace(/, with args beginning.*|\.? script: .*|\.?\s*$/s, '');
   const fix = [...fixes, CERTIFICATE].find(([pattern]) => pattern.test(`${codeOf(error)} ${text}`))?.[1];
   // A shorter password would match parts of ordinary words.
   const safe = password.length < 6 ? text : text.replaceAll(password, '***');

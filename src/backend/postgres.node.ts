@@ -28,6 +28,7 @@ const FIXES: readonly Fix[] = [
   [/read-only/, 'Use the URL of the primary server, with a role that may write'],
   [/does not support SSL/, 'Turn TLS on at the server, or use sslmode=prefer'],
   [/^28000|SSL required/, "Check the URL's user and sslmode, and the server's pg_hba.conf"],
+  [/^53300/, 'Raise the connection limit, or use smaller pools. Each replica and CLI command needs up to two'],
   [/^55P03/, 'End the transaction that locks the table isogossip, or bring back the synchronous standby'],
   [/^42703/, 'Another table has the name isogossip. Rename it, or add schema=NAME to the URL'],
 ];

@@ -77,6 +77,12 @@ test("URLs with providers' parameters or a Unix socket work", async () => {
   await useAll(`postgres://postgres:${PASSWORD}@/postgres?host=${plain.folder}&port=${plain.port}&sslmode=require`);
 });
 
+test('a connection limit names the fix', async () => {
+  const { role, url } = await createDatabase();
+  await plain.sql(`alter role ${role} connection limit 0`);
+  expect(await failure(connect(url))).toMatch(/too many connections.*Raise the connection limit/);
+});
+
 test('a missing database names the fix', async () => {
   expect(await failure(connect(plain.urlOf('postgres', 'shop')))).toMatch(/"shop" does not exist. Create the database/);
 });
