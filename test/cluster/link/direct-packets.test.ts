@@ -112,6 +112,18 @@ test.each([
   expect(seen).toEqual([['one'], ['one']]);
 });
 
+test('a message that the transport refuses is repeated at once', async () => {
+  const { h, wire, seen, publish } = await setUp();
+  let refusals = 2;
+  wire.loses = () => {
+    if (refusals-- > 0) throw new Error('the queue is full');
+    return false;
+  };
+  await publish('one');
+  await h.clock.advance(20);
+  expect(seen).toEqual([['one'], ['one']]);
+});
+
 test('messages wait behind the handlers of a busy receiver', async () => {
   const { members, seen, publish } = await setUp();
   const waiting: (() => unknown)[] = [];

@@ -1,5 +1,6 @@
 /** Frames that skip the stream: when they are used, and what happens when they are lost, late or replayed. */
 import { expect, test } from 'vitest';
+import { FrameCodec } from '../../../../src/modules/channel/hub/frames.js';
 import { Hubs, type Sent } from './hubs.js';
 
 const routes = (frames: Sent[]) => frames.map(({ from, isDirect }) => `${from} ${isDirect ? 'direct' : 'stream'}`);
@@ -94,6 +95,38 @@ test('a burst behind direct frames waits for no delayed ack', () => {
   }
   hubs.deliver();
   expect(hubs.messages[1]).toHaveLength(4);
+});
+
+test('little follows a direct frame until it has an ack', () => {
+  const hubs = new Hubs(2);
+  for (const bytes of [1, 70_000, 70_000]) hubs.publish(0, 'ada', 'room', bytes);
+  expect(routes(hubs.sent)).toEqual(['0 direct', '0 stream']);
+  hubs.deliver();
+  expect(hubs.messages[1]).toEqual([1, 2, 3]);
+});
+
+test('an ack of bytes that were never sent ends the link', () => {
+  const hubs = new Hubs(2);
+  hubs.publish(0, 'ada');
+  const frame = hubs.sent[0] as Sent;
+  expect(hubs.all[1]?.receive('0', new FrameCodec().frame({ ...frame, ack: frame.ack + 1000 }, []))).toBe('broken');
+  expect(hubs.gaps).toEqual([0, 1]);
+});
+
+test('acks on a long link cause no further acks', () => {
+  const hubs = new Hubs(2);
+  // Each direction takes four steps, so both hubs always wait for confirmations.
+  const inFlight: Sent[][] = [[], [], [], []];
+  for (let step = 0; step < 100; step++) {
+    hubs.nowMs += 20;
+    for (const index of [0, 1]) hubs.publish(index, `user ${index}`);
+    for (const { from, to, data, isDirect } of inFlight.shift() ?? []) {
+      hubs.all[to]?.receive(`${from}`, data, isDirect);
+      hubs.all[to]?.run();
+    }
+    inFlight.push(hubs.sent.splice(0));
+  }
+  expect(inFlight.map(({ length }) => length)).toEqual([4, 4, 4, 4]);
 });
 
 test('a slow link gets 2 KiB directly, and nothing twice', () => {
