@@ -57,9 +57,9 @@ const inNextTurn = <T>(step: () => T): Promise<T> => nextTurn().then(step).catch
 
 function fail(cause: unknown): never {
   const fix = 'file: needs a directory that this user may write to, on a local disk with free space and hard links';
-  throw cause instanceof GossipError
-    ? cause
-    : new GossipError('ERR_STORAGE', `${errorMessage(cause)}. ${fix}`, { cause });
+  // Each draft has a new name, and each change of text is logged.
+  const text = errorMessage(cause).replace(/[\da-f-]{36}\.tmp/, '*.tmp');
+  throw cause instanceof GossipError ? cause : new GossipError('ERR_STORAGE', `${text}. ${fix}`, { cause });
 }
 
 function ifMissing(error: unknown): undefined {

@@ -96,3 +96,13 @@ test('a file in place of the directory names the fix', async () => {
   const wrong = await open(join(folder, 'dev.db'));
   await expect(wrong.register({ id: 'a', address: 'here' }, 1000)).rejects.toThrow(/needs a directory/);
 });
+
+test('a disk without hard links always gives one error text', async () => {
+  const failure = () => {
+    vi.mocked(fs.link).mockImplementationOnce((from) => Promise.reject(new Error(`EPERM: link '${from}'`)));
+    return replace('first').catch((error) => error.message);
+  };
+  const first = await failure();
+  expect(first).toMatch(/^EPERM.*hard links$/);
+  expect(await failure()).toBe(first);
+});
