@@ -277,6 +277,36 @@ test('a backend refuses more than 2,000 schedules', async () => {
   expect(() => once(locks, 'more', '@yearly', () => {})).toThrow(/already have 2000 schedules/);
 });
 
+test('a record forgets the oldest of 4,000 schedules', async () => {
+  const table = new LockTable();
+  const oldMs = Date.now() - 86_400_000;
+  const term = (oldMs - 1) * 1000;
+  for (let n = 0; n < 4000; n++)
+    table.apply({ type: 'fire', schedule: `old-${n}`, atMs: oldMs + n, key: 'k', confirms: true }, term);
+  const value = encodeRecord({ term, longestMs: 15_000, table: table.snapshot() });
+  world.backend.records.set('locks/locks', { version: 'x', value });
+  const locks = await open();
+  const added = locks.claimFiring('new', Date.now());
+  await pass(1000);
+  const repeated = Promise.all([0, 1].map((n) => locks.claimFiring(`old-${n}`, oldMs + n)));
+  await pass(1000);
+  expect([await added, ...(await repeated)].map(({ outcome }) => outcome)).toEqual(['granted', 'skipped', 'taken']);
+});
+
+test('firings during a full stop are reported as missed', async () => {
+  const warnings: string[] = [];
+  const ignore = () => {};
+  const logger = { debug: ignore, info: ignore, warn: (text: string) => void warnings.push(text), error: ignore };
+  for (const _ of ['before', 'after']) {
+    const cluster = await world.start({ logger });
+    once(await createLocks(cluster), 'job', '*/5 * * * * *', ignore);
+    await pass(30_000);
+    void cluster.leave();
+    await pass(20_000);
+  }
+  expect(warnings).toContainEqual(expect.stringMatching(/missed the firings from .* the backend has no record/));
+});
+
 test('no job starts while replicas use voters and a backend', async () => {
   const network = createMemoryNetwork();
   const ours = await world.start({ transport: network.transport(), tags: [SERVER_TAG], cipher: undefined });

@@ -35,6 +35,8 @@ export class Firings {
   #unknownUntilMs = 0;
   #newestMs = 0;
 
+  constructor(private readonly rowsMax = ROWS_MAX) {}
+
   get unknownUntilMs(): number {
     return this.#unknownUntilMs;
   }
@@ -57,7 +59,7 @@ export class Firings {
       previousMs,
       confirms: confirms === true || (latest?.atMs === atMs && latest.confirms),
     });
-    if (this.#rows.size > ROWS_MAX) this.#dropOldest();
+    if (this.#rows.size > this.rowsMax) this.#dropOldest();
     return { type: 'fired', outcome: 'yours', previousMs };
   }
 

@@ -9,6 +9,7 @@ import type { MemberId } from '../../index.js';
 import { termAt } from '../quorum/clock.js';
 import type { ProposeOptions } from '../quorum/index.js';
 import { type Answer, type Command, LOCK_LIMITS, type Question } from './commands.js';
+import { Firings } from './firings.js';
 import type { LocksHost } from './locks.js';
 import { decodeRecord, encodeRecord, type Records } from './record.js';
 import { SessionExpiry } from './session-expiry.js';
@@ -20,6 +21,8 @@ import { answerQuestion, isGone } from './voter.js';
 const POLLS = 15;
 /** Commands and queries that may wait. Source: guess, far above what locks and schedules have in flight. */
 const CALLS_MAX = 4096;
+/** The schedules that are remembered, twice a member's limit. Removed ones stay, and slow down every write. */
+const ROWS_MAX = 4000;
 /**
  * A busy member makes every write of a more distant one conflict. So after conflicts for this fraction of the TTL, a
  * member asks the others to pause. Source: guess; with the default TTL it is 500 ms.
@@ -47,7 +50,7 @@ interface KeeperOptions {
 
 export class RecordKeeper implements LockKeeper {
   readonly voters = [];
-  readonly #table = new LockTable();
+  readonly #table = new LockTable(new Firings(ROWS_MAX));
   readonly #expiry = new SessionExpiry(this.#table);
   readonly #calls = new Set<Call>();
   /** By session. A verdict has no effect once the session has made another call, so it can wait for a write. */
