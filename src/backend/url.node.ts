@@ -130,6 +130,7 @@ function readSslMode(scheme: string, parameters: ReadonlyMap<string, string>, so
   let mode = scheme === 'postgres' ? process.env.PGSSLMODE || 'prefer' : scheme === 'redis' ? 'disable' : 'verify-full';
   // `ssl`, `no-verify` and `sslaccept` are the spellings of pg and Prisma.
   if (scheme === 'postgres' && /^(true|1|no-verify)$/i.test(parameters.get('ssl') ?? '')) mode = 'require';
+  if (scheme === 'redis' && /^(true|1)$/i.test(parameters.get('ssl') ?? '')) mode = 'verify-full';
   if (parameters.get('sslrootcert') === 'system') mode = 'verify-full';
   mode = (parameters.get('sslmode') || mode).toLowerCase().replace('no-verify', 'require');
   if (parameters.get('sslaccept') === 'strict' && mode !== 'disable') mode = 'verify-full';

@@ -48,6 +48,7 @@ test.each([
   ['postgres://db', 'prefer'],
   ['postgres://db?SSLMODE=Require', 'require'],
   ['postgres://db?ssl=true', 'require'],
+  ['redis://db?ssl=true', 'verify-full'],
   ['postgres://db?sslmode=no-verify', 'require'],
   ['postgres://db?sslrootcert=system', 'verify-full'],
   ['postgres://db?sslmode=require&sslaccept=strict', 'verify-full'],
