@@ -197,3 +197,40 @@ test('a leaf that a cut-off gateway hands over emits gap', 2, (seed) => {
   sim.run(8000);
   expect(gaps(sim)).toEqual(leaves);
 });
+
+test('a leaf that is handed over twice emits no gap', 2, (seed) => {
+  const { sim, leaves } = world(seed, { members: 3, leaves: 0 });
+  const fresh = sim.addMember();
+  leaves.push(sim.addLeaf({ gateways: [0, 1, fresh] }));
+  sim.run(10_000);
+  const count = counter(sim, 2);
+  sim.handOver(0);
+  count(1500);
+  sim.leave(0);
+  sim.join(fresh, 2);
+  sim.gateway(fresh);
+  count(1500);
+  sim.handOver(1);
+  const end = count(3000);
+  sim.run(1000);
+  expect(leaves.map((leaf) => [sim.gatewayOf(leaf), numbers(sim, leaf)])).toEqual([[fresh, upTo(end)]]);
+  expect(gaps(sim)).toEqual([]);
+});
+
+test('a gateway that joins late fetches nothing older than its leaves', 2, (seed) => {
+  const sim = joined(seed, 2);
+  const late = sim.addMember();
+  sim.gateway(late);
+  const count = counter(sim, 0);
+  count(100);
+  sim.run(70_000);
+  const first = count(100);
+  sim.run(1000);
+  const leaf = sim.addLeaf({ gateways: [late] });
+  sim.run(1000);
+  const end = count(100);
+  sim.join(late, 1);
+  sim.run(70_000);
+  expect(numbers(sim, leaf)).toEqual(upTo(end, first));
+  expect(gaps(sim)).toEqual([]);
+});
