@@ -106,3 +106,11 @@ test('a disk without hard links always gives one error text', async () => {
   expect(first).toMatch(/^EPERM.*hard links$/);
   expect(await failure()).toBe(first);
 });
+
+test('a version from an emptied directory cannot be replaced', async () => {
+  const old = await replace('first');
+  await fs.rm(folder, { recursive: true });
+  await replace('new');
+  expect(await database.write('locks', old, 'stale')).toBeUndefined();
+  expect((await database.read('locks', undefined)).value).toBe('new');
+});
