@@ -5,6 +5,7 @@ import type { Cipher } from '../../../src/cipher/cipher.js';
 import { snappy } from '../../../src/compressor/snappy.js';
 import { type Cluster, type ClusterOptions, defineMessage } from '../../../src/index.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
+import type { Core } from '../../../src/protocol/member.js';
 import type { TransportHost } from '../../../src/transport/transport.js';
 import { Harness } from '../../support/cluster-harness.js';
 
@@ -26,7 +27,7 @@ function slowCipher(): Cipher {
 }
 
 /** Three hubs with a subscriber each. The first one publishes. */
-async function setUp(options: () => Partial<ClusterOptions> = () => ({ cipher: slowCipher() })) {
+async function setUp(options: (index: number) => Partial<ClusterOptions> = () => ({ cipher: slowCipher() })) {
   const h = new Harness();
   const hosts: TransportHost[] = [];
   /** What the first member has sent. */
@@ -41,7 +42,7 @@ async function setUp(options: () => Partial<ClusterOptions> = () => ({ cipher: s
       if (index === 0) wire.frames.push(frame);
       if (index > 0 || !wire.loses()) await inner.send(address, frame, how);
     };
-    return { ...options(), transport: { ...inner, carriage: () => 'native', start, send } };
+    return { ...options(index), transport: { ...inner, carriage: () => 'native', start, send } };
   });
   const channels = members.map((member) => createChannels(member));
   const rooms = await h.within(Promise.all(channels.map((one) => one.subscribe('room'))), 5000);
@@ -69,6 +70,21 @@ test('a message for two hubs is compressed and encrypted once', async () => {
   expect([frames.length, new Set(frames).size, members[0].stats().streamItems]).toEqual([2, 1, 0]);
   expect(frames[0]?.length).toBeLessThan(300);
   expect(seen).toEqual([[text], [text]]);
+});
+
+test('a shared packet is uncompressed if one hub lacks the compressor', async () => {
+  const compressor = { ...snappy(), name: 'own' };
+  const { seen, publish } = await setUp((index) => (index === 1 ? {} : { compressor }));
+  const text = 'x'.repeat(900);
+  expect((await publish(text)).map(({ length }) => length > text.length)).toEqual([true, true]);
+  expect(seen).toEqual([[text], [text]]);
+});
+
+test('a path without connections gets no direct packet', async () => {
+  const { members, seen, publish } = await setUp();
+  const [a, b] = members;
+  (a.shell.core as Core).paths.losesConnections = (id) => id === b.id;
+  expect([new Set(await publish('one')).size, seen]).toEqual([2, [['one'], ['one']]]);
 });
 
 test('a new packet is a sign of life, and its replay is only counted', async () => {

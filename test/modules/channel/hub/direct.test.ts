@@ -105,6 +105,23 @@ test('little follows a direct frame until it has an ack', () => {
   expect(hubs.messages[1]).toEqual([1, 2, 3]);
 });
 
+test('a short frame never overtakes one in the stream', () => {
+  const hubs = new Hubs(2);
+  hubs.reaches = false;
+  hubs.publish(0, 'ada');
+  hubs.reaches = true;
+  hubs.publish(0, 'ada');
+  expect(routes(hubs.sent)).toEqual(['0 stream', '0 stream']);
+});
+
+test('a fast link gets at most 64 KiB directly', () => {
+  const hubs = new Hubs(2);
+  for (let i = 0; i < 10; i++) hubs.publish(0, 'ada', 'room', 50_000);
+  hubs.advance(500, 100);
+  for (const bytes of [50_000, 50_000]) hubs.publish(0, 'ada', 'room', bytes);
+  expect(routes(hubs.sent)).toEqual(['0 direct', '0 stream']);
+});
+
 test('an ack of bytes that were never sent ends the link', () => {
   const hubs = new Hubs(2);
   hubs.publish(0, 'ada');
