@@ -1,13 +1,22 @@
 // Runs an example that is TypeScript in any Node: `npm run example NAME -- OPTION…`.
+import { existsSync } from 'node:fs';
 import { mkdir, rename, writeFile } from 'node:fs/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 
 const [name, ...options] = process.argv.slice(2);
+// An example with libraries of its own has a package in `tools/`. Node would not find them there, so they are bundled.
+const libraries = existsSync(new URL(`../tools/${name}/package.json`, import.meta.url))
+  ? {
+      nodePaths: [await (await import('../tools/packages.mjs')).install(name)],
+      external: ['isogossip', 'esbuild'],
+      tsconfigRaw: {},
+    }
+  : { packages: 'external' };
 const { outputFiles } = await build({
   entryPoints: [fileURLToPath(new URL(`${name}/main.ts`, import.meta.url))],
   bundle: true,
-  packages: 'external',
+  ...libraries,
   platform: 'node',
   target: 'node20',
   format: 'esm',
