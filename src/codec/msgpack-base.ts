@@ -2,12 +2,14 @@
  * The msgpack codec for all values. `msgpack.ts` adds a fast path for common ones. The library does the encoding, and this wrapper keeps 64-bit
  * integers exact and guards against hostile input.
  */
+
 import { Encoder, ExtData } from '@msgpack/msgpack';
+import { isWhole } from '../base/carried.js';
 import { attempt } from '../base/errors.js';
 import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { encodeTime, TIME } from './time.js';
-import { hasLoneSurrogate, restoreSurrogates } from './utf8.js';
+import { restoreSurrogates } from './utf8.js';
 import { type CodecLimits, exactInteger, KEPT_BYTES_MAX, keysOf, kindOf, tooDeep } from './value.js';
 
 /** The inner parts of the library's encoder that `encodeString` uses. */
@@ -21,7 +23,7 @@ export interface EncoderParts {
 /** Wraps the library's method, which replaces unpaired surrogates in long strings. */
 export function encodeString(this: EncoderParts, text: string): void {
   (Encoder.prototype as unknown as EncoderParts).encodeString.call(this, text);
-  if (hasLoneSurrogate(text)) restoreSurrogates(text, this.bytes, this.pos);
+  if (!isWhole(text)) restoreSurrogates(text, this.bytes, this.pos);
 }
 
 /** Makes the codec that `msgpack()` describes, without the sender's check of memory use. */

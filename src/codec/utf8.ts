@@ -7,11 +7,6 @@
 const ENCODER = /* @__PURE__ */ new TextEncoder();
 const DECODER = /* @__PURE__ */ new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Whether a string contains half of a surrogate pair, which UTF-8 cannot represent. */
-export function hasLoneSurrogate(text: string): boolean {
-  return /\p{Surrogate}/u.test(text);
-}
-
 /** Writes the unpaired surrogates of `text` over their replacement characters in its UTF-8 form. */
 export function restoreSurrogates(text: string, bytes: Uint8Array, end: number): void {
   let at = end - ENCODER.encode(text).length;

@@ -43,7 +43,6 @@ export abstract class Machine {
     readonly self: KnownMember;
     get(id: MemberId): KnownMember | undefined;
     all(): IterableIterator<KnownMember>;
-    atAddress?(address: string): KnownMember[];
     /** Records that a fresh packet, which cannot be a replay, arrived from a member. */
     heard(id: MemberId): void;
   };

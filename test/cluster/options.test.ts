@@ -1,13 +1,14 @@
 /** Options: defaults, presets, and errors that name the option and the fix. */
 import { describe, expect, test, vi } from 'vitest';
 import { resolveOptions } from '../../src/cluster/options.js';
+import { uuidV7 } from '../../src/cluster/uuid.js';
 import { type ClusterOptions, createCluster, DEFAULT_LIMITS, PRESETS } from '../../src/index.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { alone, code } from '../support/cluster-harness.js';
 
 const transport = createMemoryNetwork().transport();
-const resolve = (options: Partial<ClusterOptions> = {}) => resolveOptions({ transport, ...options });
+const resolve = (options: Partial<ClusterOptions> = {}) => resolveOptions({ transport, ...options }, uuidV7);
 
 test('leaves out a reserved tag with a warning', () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
@@ -133,7 +134,7 @@ describe('an error names the option and the fix', () => {
   );
 
   test('no options at all', () => {
-    expect(() => resolveOptions(undefined as never)).toThrow(expect.objectContaining({ code: 'ERR_OPTION' }));
+    expect(() => resolveOptions(undefined as never, uuidV7)).toThrow(expect.objectContaining({ code: 'ERR_OPTION' }));
   });
 });
 

@@ -1,7 +1,7 @@
 /** Members for tests of the public API, on a memory network in virtual time. Unhandled rejections fail the test. */
 import { expect, onTestFinished } from 'vitest';
-import { createLeaf } from '../../src/cluster/create-leaf.js';
 import { createGateway, type Gateway, type GatewayOptions } from '../../src/gateway/gateway.js';
+import { createCluster as createLeaf } from '../../src/index.browser.js';
 import { type Cluster, type ClusterOptions, createCluster, type Logger } from '../../src/index.js';
 import { createMemoryNetwork, type MemoryNetwork } from '../../src/transport/memory.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';

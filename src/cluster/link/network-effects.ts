@@ -1,4 +1,4 @@
-/** Performs the effects that only full members have: responses on the same connection, new connections, and name lookups. */
+/** What only full members have: responses on the same connection, new connections, name lookups, and some gauges. */
 
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import { afterTurn } from '../../base/turns.js';
@@ -49,6 +49,7 @@ export function networkOf(shell: Shell): Extension {
       if (effect.close && transport.disconnect) transport.disconnect(link.part(effect.address));
       else transport.renew?.(link.part(effect.address));
     } else if (effect.type === 'lookup') void lookUp(effect.address);
+    else if (effect.type === 'rejected') shell.status.rejected(effect.reason);
     else if (effect.type === 'conflict') {
       subscribers.call('conflict', { member: shell.self, address: effect.address });
     } else if (effect.type === 'stream-lost') {
@@ -75,5 +76,10 @@ export function networkOf(shell: Shell): Extension {
     const streams = core.streams.hasWork() ? shell.call((ref) => ({ type: 'drain', ref })) : undefined;
     return needsHandOff(core) ? Promise.all([streams, shell.call((ref) => ({ type: 'hand-off', ref }))]) : streams;
   };
-  return { perform, flush };
+  link.isAlive = (address) => core.members.atAddress(address).some(({ state }) => state === 'alive');
+  const stats = () => {
+    const { size: keys = 0, sealed: packetsSealed = 0 } = options.cipher?.keyring ?? {};
+    return { broadcastsUnsentBytes: shell.pressure?.bytes ?? 0, keys, packetsSealed };
+  };
+  return { perform, flush, stats };
 }

@@ -23,8 +23,6 @@ const REFUSALS: Partial<Record<GossipErrorCode, CounterName>> = {
 export interface LinkOwner {
   /** @returns resolves when the sender of a packet may send more; `undefined`: now. */
   input(input: Input): Promise<undefined> | undefined;
-  /** Whether the member at an address answers its probes. */
-  isAlive?(address: string): boolean;
   count(name: CounterName): void;
   drop(name: CounterName, detail: string): void;
 }
@@ -50,12 +48,9 @@ export class OpenLink {
     return {
       logger,
       limits: this.wire.env.limits,
-      sealed: !!this.wire.env.cipher,
       receive: (frame, source) => this.receive(frame, source),
       disconnected: (address) => this.owner?.input({ type: 'disconnected', address }),
       progress: (address) => this.owner?.input({ type: 'progress', address }),
-      isAlive: (address) => this.owner?.isAlive?.(address) ?? false,
-      moved: (address) => this.owner?.input({ type: 'moved', address }),
       count: (name, detail) => this.owner?.drop(`transport.${name}`, detail ?? ''),
     };
   }

@@ -3,9 +3,9 @@
  * Workloads use the public API in each process and check its guarantees, and conditions inject faults.
  */
 import { type Client, connect } from '../../../src/client/index.js';
-import { createLeaf } from '../../../src/cluster/create-leaf.js';
 import { systemClock } from '../../../src/cluster/system-clock.js';
 import { createGateway, type Gateway, type GatewayInput } from '../../../src/gateway/gateway.js';
+import { createCluster as createLeaf } from '../../../src/index.browser.js';
 import { type Cluster, type ClusterOptions, createCluster, type Logger } from '../../../src/index.js';
 import { type Channels, createChannels } from '../../../src/modules/channel/index.js';
 import { Random } from '../../../src/protocol/random.js';

@@ -5,8 +5,8 @@
 
 import { memberIdFromBytes } from '../../../src/base/member-id.js';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
-import { createLeaf } from '../../../src/cluster/create-leaf.js';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
+import { createCluster as createLeaf } from '../../../src/index.browser.js';
 import { type Cluster, createCluster, type Logger, type Transport } from '../../../src/index.js';
 import { createElection, type Election } from '../../../src/modules/election/index.js';
 import { createLocks, type Lock, type Locks } from '../../../src/modules/lock/index.js';
