@@ -180,6 +180,20 @@ describe('a call without options', () => {
     expect(inner).toBe(outer);
   });
 
+  test('starts no member while that one is leaving', async () => {
+    const first = await start({ clusterName: 'shop' });
+    const [slow, hasStarted] = [defineRequest('slow'), vi.fn()];
+    first.handle(slow, ({ signal }) => new Promise((resolve) => hasStarted(signal.addEventListener('abort', resolve))));
+    const caller = await start({ bind, join: first.address, clusterName: 'shop' });
+    await caller.waitFor({ members: 2 });
+    caller.request(first.id, slow, null).catch(() => {});
+    await vi.waitFor(() => expect(hasStarted).toHaveBeenCalled());
+    void first.leave();
+    const found = await startCluster();
+    started.push(found);
+    expect(found.id).toBe(first.id);
+  });
+
   test('replaces its own closed member, and not with another', async () => {
     const first = await start();
     const other = await start({ clusterName: 'other' });
