@@ -188,7 +188,7 @@ describe('one port', () => {
     const own = (await fetch(at(ports[0]).replace('ws', 'http'))).headers.get('isogossip-process') as string;
     expect(await ownAddressProblem(at(ports[0]), own)).toBeUndefined();
     expect(await ownAddressProblem(at((balancer.address() as AddressInfo).port), own)).toMatch(/another replica/);
-    expect(await ownAddressProblem(at(await freePort()), own)).toMatch(/does not respond/);
+    expect(await ownAddressProblem(at(await freePort()), own)).toMatch(/does not respond .*; listen there, or set/);
   });
 });
 
