@@ -5,13 +5,13 @@
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Deployment, StatefulSet } from 'kubernetes-types/apps/v1';
 import type { Service } from 'kubernetes-types/core/v1';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { VARIABLES as SERVER_VARIABLES } from '../../../src/server/environment.node.js';
 import { ROOT } from '../../support/io/docs.js';
@@ -104,6 +104,18 @@ test('compose.yaml gives the service what it reads', () => {
   expect(services.shop.secrets).toEqual(Object.keys(secrets));
   expect(services.shop.environment.ISOGOSSIP_KEY_FILE).toBe(`/run/secrets/${services.shop.secrets[0]}`);
   expect(services.shop.environment.ISOGOSSIP_JOIN).toBe('shop:8000');
+});
+
+test('npm pack leaves out the key of the Compose recipe', { timeout: 60_000 }, async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'isogossip-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const { name, version, files } = JSON.parse(textOf('package.json'));
+  await writeFile(join(folder, 'package.json'), JSON.stringify({ name, version, files }));
+  await cp(`${ROOT}examples/docker`, join(folder, 'examples/docker'), { recursive: true });
+  for (const file of ['cluster-key', 'earlier.tgz']) await writeFile(join(folder, 'examples/docker', file), 'x');
+  const { stdout } = await run('npm', ['pack', '--dry-run', '--json'], { cwd: folder, shell: true });
+  expect(stdout).toContain(SERVICE);
+  expect(stdout).not.toMatch(/cluster-key|earlier\.tgz/);
 });
 
 test('the unit of systemd gives the service what it reads', () => {
