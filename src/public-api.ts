@@ -20,10 +20,12 @@ export type { Compressor } from './compressor/compressor.js';
 export {
   defineMessage,
   defineRequest,
+  defineStream,
   type MessageType,
   type RequestType,
   type Schema,
   type SchemaResult,
+  type StreamType,
 } from './messages/message.js';
 export { RequestError } from './messages/request-error.js';
 export type { Timing } from './protocol/config.js';

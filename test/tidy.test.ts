@@ -94,6 +94,7 @@ const LAYERS = [
   ['messages', 'codec', 'cipher', 'compressor', 'transport'],
   ['wire'],
   ['protocol', 'subscriptions'],
+  ['streams'],
   ['client', 'cluster'],
   ['.'],
   ['gateway'],
@@ -235,6 +236,11 @@ describe('further rules for imports', () => {
       // Channels share code with browsers, and encode their own frames.
       (from.path.startsWith('src/modules/channel/') &&
         /^src\/(subscriptions\/|wire\/client-packets\.ts|wire\/native\/(bytes|fields)\.ts)/.test(target)) ||
+      // So do streams, and at a leaf they use the connection of channels.
+      (from.path.startsWith('src/modules/streams/') &&
+        /^src\/(streams\/|subscriptions\/calls|wire\/(client-packets|stream-reads)|codec\/decoded-size|modules\/channel\/leaf-backend)/.test(
+          target,
+        )) ||
       // The admin module reads a member's internals, and has its own frames.
       (from.path.startsWith(ADMIN) &&
         /^src\/(cluster\/|protocol\/|cipher\/cipher|transport\/transport|base\/(limits|logger))/.test(target)) ||

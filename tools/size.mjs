@@ -20,7 +20,7 @@ const LEAF_BYTES_MAX = 40_000;
 /** Limit for a client in a page, likewise. */
 const CLIENT_BYTES_MAX = 23_000;
 /** The single file has a leaf and a client, which share about half of the client's code. */
-const SINGLE_BYTES_MAX = 50_000;
+const SINGLE_BYTES_MAX = 50_500;
 
 /** What is loaded only where it is wanted, such as the leaf, is not in the bundle of those who do not want it. */
 const loadedLater = {
@@ -33,10 +33,16 @@ const loadedLater = {
 const root = fileURLToPath(new URL('..', import.meta.url));
 const define = await embeddedPage();
 
+/** A file, or `FILE#NAME,NAME` for some of its exports. */
+function reexport(entry) {
+  const [file, names] = entry.split('#');
+  return `export ${names ? `{ ${names} }` : '*'} from './${file}';`;
+}
+
 async function bundle(files, isomorphic, withLibraries, folder = root) {
   const { outputFiles, metafile } = await build({
     absWorkingDir: folder,
-    stdin: { contents: files.map((file) => `export * from './${file}';`).join('\n'), resolveDir: folder },
+    stdin: { contents: files.map(reexport).join('\n'), resolveDir: folder },
     bundle: true,
     minify: true,
     write: false,
@@ -95,7 +101,7 @@ const FORBIDDEN_IN_SINGLE = {
 };
 /** A client is no member, and needs none of their code. */
 const FORBIDDEN_IN_CLIENT =
-  /^src\/(cluster\/|protocol\/|gateway\/|wire\/native\/packet-codec\.ts|modules\/(?!channel\/(port|senders|subscription)\.ts))|isomorphic-ws/;
+  /^src\/(cluster\/|protocol\/|gateway\/|streams\/|wire\/native\/packet-codec\.ts|modules\/(?!channel\/(port|senders|subscription)\.ts))|isomorphic-ws/;
 const CLIENT = 'client in a page';
 const CORE = 'core + msgpack + AES';
 const LEAF = 'leaf in a page';
@@ -112,7 +118,12 @@ const wanted = [
     isomorphic: true,
     forbidden: FORBIDDEN_IN_LEAF,
   },
-  { name: CLIENT, files: ['src/client/index.browser.ts'], isomorphic: true, forbidden: FORBIDDEN_IN_CLIENT },
+  {
+    name: CLIENT,
+    files: ['src/client/index.browser.ts#connect,defineMessage,defineRequest,GossipError,RequestError'],
+    isomorphic: true,
+    forbidden: FORBIDDEN_IN_CLIENT,
+  },
   ...entries.flatMap(({ subpath, source, browserSource, isomorphic }) =>
     [source, browserSource].filter(Boolean).map((file) => ({
       name: subpath.replace('.', 'isogossip') + (file === browserSource ? ' in a browser' : ''),

@@ -142,6 +142,16 @@ export const MODULE_METRICS = {
     handlersFailed,
     effectsFailed: count('error', 'Failed background calls from a schedule to the voters'),
   },
+  streams: {
+    running: gauge('stream', 'Stream handlers that run at this member'),
+    bytes: gauge('By', 'Estimated memory of running and kept streams'),
+    started: count('stream', 'Stream handlers that this member started'),
+    cutShort: count('stream', 'Streams that ended with an error, were cancelled or lost their reader'),
+    overLimit: count('stream', 'Streams refused or cut short by the limits of a user or of this member'),
+    chunksRefused: count('chunk', 'Chunks that could not be encoded or exceeded a limit, which cut their stream short'),
+    readsMalformed: count('request', 'Malformed reads of streams from other members'),
+    handlersFailed,
+  },
   goElection: {
     heartbeatsSent: count('message', 'Leader heartbeats sent'),
     heartbeatsHeard: count('message', 'Leader heartbeats received'),

@@ -1,6 +1,7 @@
 /** Lets code that runs again after a hot reload replace what its earlier version has registered under the same name. */
 import type { Cluster, MessageType } from '../index.js';
 import type { Channels } from '../modules/channel/index.js';
+import type { Streams } from '../modules/streams/index.js';
 
 interface Entry {
   readonly reloads: number;
@@ -65,6 +66,20 @@ export class Reloads {
       );
       return subscription;
     }) as typeof subscribe;
+  }
+
+  coverStreams(streams: Streams): void {
+    const { handle } = streams;
+    streams.handle = (stream, handler) => {
+      const name = `stream ${stream?.name ?? stream?.type}`;
+      this.replace(name);
+      const remove = handle(stream, handler);
+      const forget = this.add(name, remove);
+      return () => {
+        forget();
+        remove();
+      };
+    };
   }
 
   #oldest(name: string): Entry | undefined {

@@ -5,6 +5,7 @@ import type { Exposed, Gateway, GatewayInput, GatewayOptions, OnPublish, Publish
 import type { Cluster } from '../index.js';
 import type { Channels, ChannelsOptions } from '../modules/channel/index.js';
 import type { Schedule, ScheduledRun, ScheduleOptions } from '../modules/schedule/index.js';
+import type { Streams } from '../modules/streams/index.js';
 import type { BunWebSocketHandlers } from '../transport/websocket/bun.js';
 import type { LeaderRun, WhileLeaderOptions } from './jobs.js';
 import type { Loose, StartClusterOptions } from './start-cluster.node.js';
@@ -46,6 +47,8 @@ export interface Server extends AsyncDisposable {
   readonly cluster: Cluster;
   /** The channels that browsers use. */
   readonly channels: Channels;
+  /** Streamed responses. Browsers may open those in `expose`. */
+  readonly streams: Streams;
   /** The gateway. A hot reload replaces it. */
   readonly gateway: Gateway;
   /**

@@ -11,7 +11,7 @@ import { supports } from '../base/features.js';
 import { OTHER, type Reason } from '../base/reasons.js';
 import { reasonOfOldOverload } from '../base/released-texts.js';
 import { RequestError } from '../messages/request-error.js';
-import type { CallPacket, Failure, Terms, ToGateway } from '../wire/client-packets.js';
+import { type CallPacket, type Failure, STREAM_READ, type Terms, type ToGateway } from '../wire/client-packets.js';
 
 /** Calls that may wait for a connection or for room, and their bytes. */
 const WAITING_MAX = 10_000;
@@ -53,12 +53,23 @@ export function toError({ cause, code, message }: Failure): GossipError {
   return new GossipError(code as GossipErrorCode, message, { temporary: cause === 'temporary' || undefined });
 }
 
+/** An error as a browser or the reader of a stream may see it. */
+export function toFailure(error: GossipError, reason?: Reason): Failure {
+  const cause = error instanceof RequestError ? 'custom' : error.temporary ? 'temporary' : 'final';
+  return { cause, code: error.code, message: error.message, reason };
+}
+
 export function reasonOf({ cause, code, message, reason }: Failure): Reason {
   return reason ?? (cause !== 'custom' && code === 'ERR_OVERLOADED' ? reasonOfOldOverload(message) : OTHER);
 }
 
 function bytesOf({ packet }: Call): number {
   return packet.kind === 'subscribe' ? 0 : packet.payload.length;
+}
+
+/** Whether it reads a stream. Such requests wait long, and a gateway responds to them even after `move`. */
+export function isRead(packet: ToGateway): boolean {
+  return packet.kind === 'request' && packet.type === STREAM_READ;
 }
 
 export class Calls {
@@ -69,6 +80,7 @@ export class Calls {
     subscribe: new CallWindow<Call>(bytesOf),
     request: new CallWindow<Call>(bytesOf),
     publish: new CallWindow<Call>(bytesOf),
+    read: new CallWindow<Call>(bytesOf),
   };
   readonly #all = Object.values(this.#windows);
   /** For each ping without a response, how many calls each window had sent before it. */
@@ -118,7 +130,7 @@ export class Calls {
       call.settle(new GossipError('ERR_OVERLOADED', 'too many calls wait for the gateway; await them'));
     } else {
       this.#calls.set(packet.call, call);
-      this.#windows[packet.kind].add(call);
+      this.#windowOf(call).add(call);
       this.#flow();
     }
     return call;
@@ -131,7 +143,7 @@ export class Calls {
 
   /** Stops waiting for a call. One that was sent keeps its place in the window until its result. */
   cancel(call: Call, error: GossipError): void {
-    if (!this.#windows[call.packet.kind].sent.has(call)) this.#remove(call);
+    if (!this.#windowOf(call).sent.has(call)) this.#remove(call);
     call.settle?.(error);
   }
 
@@ -174,8 +186,9 @@ export class Calls {
     this.line = undefined;
     for (const window of this.#all) {
       for (const call of window.calls) {
+        const { packet } = call;
         if (!call.settle) this.#remove(call);
-        else if (window.sent.has(call) && call.packet.kind === 'request' && call.packet.call <= lastRequest) {
+        else if (window.sent.has(call) && packet.kind === 'request' && (packet.call <= lastRequest || isRead(packet))) {
           call.runsOn = connection;
           window.remove(call);
         }
@@ -197,7 +210,11 @@ export class Calls {
 
   #remove(call: Call): void {
     this.#calls.delete(call.packet.call);
-    this.#windows[call.packet.kind].remove(call);
+    this.#windowOf(call).remove(call);
+  }
+
+  #windowOf({ packet }: Call): CallWindow<Call> {
+    return this.#windows[isRead(packet) ? 'read' : packet.kind];
   }
 
   /** A resume always fits: there is one for each subscription at most. */
@@ -213,6 +230,7 @@ export class Calls {
   /** A small request overtakes messages, but no request: `move` relies on their order. */
   #overtakes(call: Call): boolean {
     if (call.packet.kind !== 'request') return false;
+    if (isRead(call.packet)) return true;
     const queued = this.#calls.get(this.#queuedRequest);
     const isUrgent = bytesOf(call) <= URGENT_BYTES_MAX && !(queued && this.#windows.request.sent.has(queued));
     if (!isUrgent) this.#queuedRequest = call.packet.call;

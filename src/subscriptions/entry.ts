@@ -17,6 +17,8 @@ export interface Entry {
   reads?: boolean;
   /** Whether the present gateway offers snapshots. */
   hasSnapshot?: boolean;
+  /** Whether it offers shared state. */
+  hasState?: boolean | undefined;
   /** Present until a snapshot that the application wants has arrived. */
   snapshot?: 'due' | 'requested' | undefined;
   /**

@@ -106,9 +106,12 @@ export function checkChannelName(name: string, what = 'channel name'): void {
 
 /** Compares two presence entries. */
 export function isSamePresence(a: PresenceChange | undefined, b: PresenceChange | undefined): boolean {
-  const [first, second] = [a?.state, b?.state];
-  if (!first || !second) return first === second;
-  return a?.user === b?.user && first.length === second.length && first.every((byte, at) => byte === second[at]);
+  return isSameBytes(a?.state, b?.state) && (!a?.state || a.user === b?.user);
+}
+
+/** Compares two encoded values, which may be absent. */
+export function isSameBytes(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
+  return a?.length === b?.length && !a?.some((byte, at) => byte !== b?.[at]);
 }
 
 /**

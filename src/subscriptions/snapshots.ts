@@ -23,8 +23,14 @@ export class Snapshots {
     }
     entry.echo = undefined;
     entry.state.release();
-    const error = new GossipError('ERR_NO_HANDLER', 'the gateway has no option snapshot, or runs 0.2.0');
-    if (entry.reads) this.failed(error, 'loading a snapshot');
+    if (entry.reads) this.reportMissing('snapshot');
+  }
+
+  reportMissing(option: 'snapshot' | 'sharedState'): void {
+    this.failed(
+      new GossipError('ERR_NO_HANDLER', `the gateway has no option ${option}, or is too old`),
+      `loading ${option}`,
+    );
   }
 
   /** Requests an outstanding snapshot from the gateway that has just accepted the subscription. */

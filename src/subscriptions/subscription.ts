@@ -12,8 +12,10 @@ import { checkKind, checkKnown } from '../base/read-options.js';
 import { Subscribers } from '../base/subscribers.js';
 import { checkType, type MessageType, type Schema, validate } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
+import type { StateRound } from '../wire/client-packets.js';
 import { type ChannelMessage, isSamePresence, LINGER_MS, type Position, type PresenceChange } from './port.js';
 import { Senders } from './senders.js';
+import { SharedState } from './shared-state.js';
 
 /** A message received in a channel. */
 export interface Publication<T> {
@@ -29,6 +31,8 @@ export interface Publication<T> {
 export interface SubscriptionEvents {
   /** The result of the gateway's option `snapshot`: when a handler is added, and after each `gap`. Only in browsers. */
   snapshot: unknown;
+  /** The map of the gateway's option `sharedState`, and as a second argument the keys that changed. Only in browsers. */
+  state: unknown;
   /** Messages may be missing. Reload the state that they change. */
   gap: undefined;
   /** `users()` has changed. */
@@ -67,6 +71,15 @@ export interface Subscription<State = unknown, Snapshot = unknown> extends Async
    * @throws GossipError `ERR_OPTION` at a server.
    */
   on<T extends Snapshot = Snapshot>(event: 'snapshot', handler: (snapshot: T) => unknown): () => void;
+  /**
+   * Follows the gateway's option `sharedState`. The handler gets all entries once they have arrived, and a new map
+   * after each change, with the keys that were set or deleted.
+   * @throws GossipError `ERR_OPTION` at a server.
+   */
+  on<V = unknown>(
+    event: 'state',
+    handler: (entries: ReadonlyMap<string, V>, changedKeys: readonly string[]) => unknown,
+  ): () => void;
   on<K extends keyof SubscriptionEvents>(event: K, handler: (value: SubscriptionEvents[K]) => unknown): () => void;
   /** The users who are present, each with the states of their tabs. The same map until presence changes. */
   users(): ReadonlyMap<string, readonly State[]>;
@@ -90,12 +103,18 @@ export interface SubscriptionOwner {
   loadSnapshot?(): void;
   /** The last handler was removed while messages waited for a snapshot. */
   abandonSnapshot?(): void;
+  /** A handler of `state` was added, or the last one was removed. */
+  followState?(): void;
 }
 
 type Received = Omit<ChannelMessage, 'channel'>;
 type Queued =
   | Received
-  | { readonly event: keyof SubscriptionEvents; readonly value?: unknown; readonly onEmit?: (() => void) | undefined };
+  | {
+      readonly event: keyof SubscriptionEvents;
+      readonly value?: unknown;
+      readonly onEmit?: (() => void) | undefined;
+    };
 
 interface Listener {
   readonly schema: Schema | undefined;
@@ -123,6 +142,7 @@ export class SubscriptionState {
   readonly #senders = new Senders();
   readonly #present = new Map<string, PresenceChange & { readonly value: unknown }>();
   #users: Map<string, unknown[]> | undefined;
+  #shared: SharedState | undefined;
   /** Keys that were missing from the list after a reconnect. Their owners may be reconnecting too. */
   #unconfirmed = new Set<string>();
   #cancelLinger = () => {};
@@ -160,7 +180,7 @@ export class SubscriptionState {
       get error() {
         return state.#error;
       },
-      on: (what: MessageType<unknown> | string, handler: Listener['handler']) => this.#on(what, handler),
+      on: (what: MessageType<unknown> | string, handler: unknown) => this.#on(what, handler as Listener['handler']),
       users: () => this.#listUsers(),
       publish: (message, data) => {
         checkType(message?.type, 0);
@@ -252,7 +272,18 @@ export class SubscriptionState {
   changeUser(): void {
     this.discard();
     this.presence(Array.from(this.#present.keys(), absent));
+    this.sharedState();
     this.gap();
+  }
+
+  /** Takes a piece of shared state. Without one, it clears the state. */
+  sharedState(piece?: StateRound): void {
+    if (piece || this.#shared?.entries.size)
+      this.#push({ event: 'state', value: piece ?? { isFirst: true, isLast: true, entries: [] } });
+  }
+
+  get wantsState(): boolean {
+    return this.#events.has('state');
   }
 
   get wantsSnapshot(): boolean {
@@ -309,8 +340,11 @@ export class SubscriptionState {
   #on(what: MessageType<unknown> | string, handler: Listener['handler']): () => void {
     checkKind('handler', handler, 'function');
     if (typeof what === 'string') {
-      checkKnown(`event ${what}`, what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1 });
-      if (what !== 'snapshot') return this.#events.add(what, handler);
+      checkKnown(`event ${what}`, what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1 });
+      if (what !== 'snapshot' && what !== 'state') return this.#events.add(what, handler);
+      if (!this.#owner.loadSnapshot)
+        throw new GossipError('ERR_OPTION', `a server's subscription has no ${what}; load the data directly`);
+      if (what === 'state') return this.#onState(handler);
       this.#wantSnapshot();
       const remove = this.#events.add(what, handler);
       return () => {
@@ -330,15 +364,30 @@ export class SubscriptionState {
     return () => void listeners.delete(listener);
   }
 
+  #onState(handler: (entries: never, changedKeys: string[]) => unknown): () => void {
+    this.#shared ??= new SharedState();
+    const shared = this.#shared;
+    let hasAll = false;
+    const remove = this.#events.add('state', (keys: string[]) => {
+      if (hasAll && keys.length === 0) return;
+      const changed = hasAll ? keys : [...shared.entries.keys()];
+      hasAll = true;
+      return handler(shared.entries as never, changed);
+    });
+    this.#owner.followState?.();
+    return () => {
+      remove();
+      if (!this.wantsState) this.#owner.followState?.();
+    };
+  }
+
   #wantSnapshot(): void {
-    if (!this.#owner.loadSnapshot)
-      throw new GossipError('ERR_OPTION', "a server's subscription has no snapshot; load the data directly");
     if (this.#isEnded) return;
     if (!this.#hasDrained) {
       this.hold();
       for (const item of this.#queue.splice(0)) this.#push(item);
     }
-    this.#owner.loadSnapshot();
+    this.#owner.loadSnapshot?.();
   }
 
   #listUsers(): Map<string, unknown[]> {
@@ -378,7 +427,9 @@ export class SubscriptionState {
           const isDiscarded = this.#discarded?.has(item);
           if (isDiscarded && item.event === 'snapshot') this.gap();
           else if (isDiscarded && item.event === 'presence' && this.#error) this.#isPresenceDue = true;
-          else if (!this.#isMuted || item.event === 'closed') this.#events.call(item.event, item.value);
+          else if (item.event === 'state') {
+            if (!isDiscarded && !this.#isMuted) this.#events.run('state', this.#applyState, item.value);
+          } else if (!this.#isMuted || item.event === 'closed') this.#events.call(item.event, item.value);
           if (item.event === 'gap' && this.wantsSnapshot) this.#owner.loadSnapshot?.();
           continue;
         }
@@ -407,6 +458,11 @@ export class SubscriptionState {
     this.#batch = [];
     this.#isDraining = false;
   }
+
+  readonly #applyState = (piece: StateRound): void => {
+    const keys = this.#shared?.receive(piece, this.#owner.decode);
+    if (keys) this.#events.call('state', keys);
+  };
 
   #validate(schema: Schema, data: unknown): Promise<unknown> {
     const late = `its schema took longer than ${SCHEMA_MS} ms`;

@@ -14,7 +14,7 @@ import type { TypeKey } from '../messages/message-types.js';
 import type { ToClient } from '../wire/client-packets.js';
 import { Calls, type Line, reasonOf, toError } from './calls.js';
 import type { Entry } from './entry.js';
-import { checkChannelName, PRESENCE_BYTES_MAX } from './port.js';
+import { checkChannelName, isSameBytes, PRESENCE_BYTES_MAX } from './port.js';
 import { Publishers } from './publishers.js';
 import { Snapshots } from './snapshots.js';
 import { type Subscription, SubscriptionState } from './subscription.js';
@@ -65,11 +65,11 @@ export class Subscriptions {
   #stopPresenceTimer: (() => void) | undefined;
   #stopMoveTimer: (() => void) | undefined;
   /** The latest connection. */
-  #line: Line | undefined;
+  line: Line | undefined;
   /** Calls from this number on were made after `reconnect()`, for the user of the next connection. */
-  #nextUserCall = Infinity;
+  nextUserCall = Infinity;
 
-  constructor(private readonly host: Host) {
+  constructor(readonly host: Host) {
     this.calls = new Calls(host.clock, (number) => this.#entries.get(number)?.isReady === true);
     this.#publishers = new Publishers(host.clock, (entry) => void this.#unsubscribe(entry));
     this.#snapshots = new Snapshots(this.calls, host.failed);
@@ -143,17 +143,17 @@ export class Subscriptions {
   /** Starts to use a connection. */
   begin(line: Line): void {
     const { calls } = this;
-    if (this.#line && this.#line.user !== line.user) {
+    if (this.line && this.line.user !== line.user) {
       const error = new GossipError('ERR_REFUSED', 'the user changed before the call was confirmed');
-      calls.fail(error, ({ kind, call }) => kind !== 'subscribe' && call < this.#nextUserCall);
+      calls.fail(error, ({ kind, call }) => kind !== 'subscribe' && call < this.nextUserCall);
       for (const entry of this.#entries.values()) {
         // It would attribute the next user's messages to this one.
         entry.echo = undefined;
         if (entry.state.position) entry.state.changeUser();
       }
     }
-    this.#line = line;
-    this.#nextUserCall = Infinity;
+    this.line = line;
+    this.nextUserCall = Infinity;
     this.#selected = 0;
     this.interrupt();
     for (const entry of this.#entries.values()) {
@@ -166,7 +166,7 @@ export class Subscriptions {
 
   /** The application has given up the connection, and the next one may have another user. */
   discard(): void {
-    this.#nextUserCall = this.calls.nextNumber;
+    this.nextUserCall = this.calls.nextNumber;
     for (const entry of this.#entries.values()) {
       entry.hasPresence = true;
       entry.state.discard();
@@ -199,7 +199,10 @@ export class Subscriptions {
     else if (packet.kind === 'presence') entry?.state.presence(packet.changes);
     else if (packet.kind === 'gap') entry?.state.gap();
     else if (packet.kind === 'snapshot' && entry) this.#snapshots.receive(entry, packet);
-    else if (packet.kind === 'done') this.calls.result(packet.call, undefined, packet.payload);
+    else if (packet.kind === 'state' && entry) {
+      entry.failures = 0;
+      entry.state.sharedState(packet);
+    } else if (packet.kind === 'done') this.calls.result(packet.call, undefined, packet.payload);
     else if (packet.kind === 'failed') this.calls.result(packet.call, packet.failure);
     else if (packet.kind === 'ended' && entry) this.#failed(entry, toError(packet.failure), reasonOf(packet.failure));
     else if (packet.kind === 'position') {
@@ -250,6 +253,7 @@ export class Subscriptions {
         setPresence: (state) => this.#setPresence(entry, state),
         unsubscribe: () => this.#unsubscribe(entry),
         loadSnapshot: () => this.#entries.has(entry.number) && this.#snapshots.load(entry),
+        followState: () => this.#followState(entry),
         abandonSnapshot: () => this.#snapshots.abandon(entry),
       }),
       presence: this.#encodePresence(presence),
@@ -299,12 +303,22 @@ export class Subscriptions {
     entry.isReady = true;
     entry.hasPresence = hasPresence;
     entry.hasSnapshot = hasSnapshot;
-    if (!entry.isPresenceHeld) entry.failures = 0;
+    entry.hasState = packet.hasState;
+    // Shared state can still fail, and must then be retried with backoff.
+    if (!entry.isPresenceHeld && !state.wantsState) entry.failures = 0;
     state.setError(reads ? undefined : new GossipError('ERR_REFUSED', 'authorizeChannel has not granted read access'));
     state.ready(position, changes);
     if (asked.presence !== entry.presence) this.#sendPresence(entry);
     this.#snapshots.resume(entry);
+    if (!reads) state.sharedState();
+    if (state.wantsState) this.#followState(entry);
     entry.settle?.();
+  }
+
+  /** Tells the gateway whether a subscription has a handler of `state`. */
+  #followState({ number, state: { wantsState }, isReady, hasState, reads }: Entry): void {
+    if (isReady && hasState) this.calls.line?.send({ kind: 'state', subscription: number, isWanted: wantsState });
+    else if (isReady && reads && wantsState) this.#snapshots.reportMissing('sharedState');
   }
 
   /** Ends a subscription that the gateway does not serve, or tries again later. */
@@ -398,8 +412,8 @@ export class Subscriptions {
     if (!entry.hasPresence && state !== undefined) {
       throw new GossipError('ERR_REFUSED', `authorizeChannel has not granted presence in "${entry.channel}"`);
     }
-    const [before, bytes] = [entry.presence, this.#encodePresence(state)];
-    if (bytes?.length === before?.length && !bytes?.some((byte, at) => byte !== before?.[at])) return;
+    const bytes = this.#encodePresence(state);
+    if (isSameBytes(bytes, entry.presence)) return;
     entry.presence = bytes;
     this.#sendPresence(entry);
   }

@@ -9,7 +9,7 @@ const INTRO = `# Metrics
 Each kind of invalid network input has its own counter. Each
 \`transport.NAME\` counter has a \`leaf.NAME\` counterpart, which counts the same events on a gateway's connections to browser tabs and other leaves.
 
-The metrics of modules start with \`channels.\`, \`goElection.\`, \`group.\`, \`locks.\`, \`quorum.\`, \`ring.\`, \`schedule.\` or \`store.\`. They
+The metrics of modules start with \`channels.\`, \`goElection.\`, \`group.\`, \`locks.\`, \`quorum.\`, \`ring.\`, \`schedule.\`, \`store.\` or \`streams.\`. They
 are totals for the local member: \`store.*\` adds up all of its open stores, and \`quorum.*\` includes elections and locks. A store, group, ring,
 quorum or set of locks has its own numbers in its \`stats()\` method, without the prefix.
 

@@ -329,6 +329,26 @@ export function useSnapshot<T = unknown>(name: string | undefined, handler: (sna
 }
 
 /**
+ * Returns the map of the gateway's option `sharedState`, and renders again when it changes. It is `undefined` until
+ * all entries have arrived, and while the channel is closed. Unchanged values keep their identity.
+ * @example
+ * ```ts
+ * import { useSharedState } from 'isogossip/react';
+ *
+ * export function Notes() {
+ *   const notes = useSharedState<string>('plans');
+ *   return <ul>{[...(notes ?? [])].map(([key, text]) => <li key={key}>{text}</li>)}</ul>;
+ * }
+ * ```
+ */
+export function useSharedState<V = unknown>(name: string | undefined): ReadonlyMap<string, V> | undefined {
+  const { shared } = useProvided();
+  const entries = useShared(shared, name, () => shared?.find(name)?.entries, undefined);
+  useEffect(() => shared?.find(name)?.followState(), [shared, name]);
+  return entries as ReadonlyMap<string, V> | undefined;
+}
+
+/**
  * Returns the users who are present in a channel, each with the states of their tabs.
  * @param state - makes this tab present while the component is mounted. It is sent only when its
  *   content changes. A tab has one state in each channel, so pass it in one component.

@@ -80,7 +80,7 @@ export interface PublishEvent<Data = unknown, Type = string | number> {
 
 type EventOf<Message> = Message extends MessageType<infer Data, unknown, infer Type> ? PublishEvent<Data, Type> : never;
 
-type Publishable<Entry> = Entry extends { answerSchema: unknown } | { receiveOnly: true }
+type Publishable<Entry> = Entry extends { answerSchema: unknown } | { chunkSchema: unknown } | { receiveOnly: true }
   ? never
   : EventOf<Entry extends { message: infer Message } ? Message : Entry>;
 
@@ -100,12 +100,29 @@ export type OnPublish<Event = PublishEvent> = (message: Event) => unknown;
  */
 export type LoadSnapshot = (from: ConnectedUser, channel: string) => unknown;
 
+/** What browsers can follow as shared state, such as `store.map(name)`. */
+export interface SharedStateSource {
+  entries(): Iterable<readonly [key: string, value: unknown]>;
+  /** Calls the handler after each change, with `undefined` for a deletion. @returns a function that removes it. */
+  watch(handler: (key: string, value: unknown) => void): () => unknown;
+}
+
+/**
+ * Returns the shared state of a channel for a browser that may read it. A `RequestError` or `undefined` ends the
+ * subscription. After any other exception, the browser retries.
+ */
+export type LoadSharedState = (
+  from: ConnectedUser,
+  channel: string,
+) => SharedStateSource | undefined | Promise<SharedStateSource | undefined>;
+
 /** The gateway's options for channels. */
 interface ChannelOptions {
   readonly channels?: GatewayChannels;
   readonly authorizeChannel?: AuthorizeChannel;
   readonly onPublish?: OnPublish;
   readonly snapshot?: LoadSnapshot;
+  readonly sharedState?: LoadSharedState;
   readonly presence?: Schema;
   readonly pingIntervalMs?: number;
   readonly callbacksMax?: number;
@@ -125,8 +142,16 @@ const PING_MS_MAX = 10_000;
 
 /** @throws GossipError `ERR_OPTION` */
 export function readChannelOptions(cluster: Cluster, options: ChannelOptions, exposure?: Exposure): ClientsOptions {
-  const { channels, authorizeChannel, onPublish, snapshot, presence, pingIntervalMs = PING_MS_MAX } = options;
-  if (channels ? channels.cluster !== cluster : authorizeChannel || onPublish || snapshot || presence) {
+  const {
+    channels,
+    authorizeChannel,
+    onPublish,
+    snapshot,
+    sharedState,
+    presence,
+    pingIntervalMs = PING_MS_MAX,
+  } = options;
+  if (channels ? channels.cluster !== cluster : authorizeChannel || onPublish || snapshot || sharedState || presence) {
     const message = "option channels must be the result of createChannels() for the gateway's cluster";
     throw new GossipError('ERR_OPTION', message);
   }

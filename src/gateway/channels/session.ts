@@ -11,8 +11,15 @@ import { channelsFullText } from '../../base/released-texts.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import { sha256 } from '../../cluster/sha256.js';
 import type { TypeKey } from '../../messages/message-types.js';
+import { isRead, toFailure } from '../../subscriptions/calls.js';
 import { checkChannelName, PRESENCE_BYTES_MAX } from '../../subscriptions/port.js';
-import { type CallPacket, decodeFromClient, type ToClient, type ToGateway } from '../../wire/client-packets.js';
+import {
+  type CallPacket,
+  decodeFromClient,
+  STREAM_CALL,
+  type ToClient,
+  type ToGateway,
+} from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
 import { type LeafPolicy, tooLarge } from '../admission.js';
 import type { Connection } from '../connection.js';
@@ -25,8 +32,10 @@ import { presenceProblem } from './presence.js';
 import { Publishes } from './publishes.js';
 import { isRequestAllowed, runRequest } from './requests.js';
 import { Resume } from './resume.js';
+import { StateFeed } from './shared-state.js';
 import { Snapshots } from './snapshots.js';
-import { ClientSubscriber, type SubscriberSession, toFailure } from './subscriber.js';
+import { SessionStreams, streamPortOf } from './streams.js';
+import { ClientSubscriber, type SubscriberSession } from './subscriber.js';
 import { connectUser, endUser } from './user.js';
 
 type Of<Kind> = Extract<ToGateway, { kind: Kind }>;
@@ -51,6 +60,10 @@ function digest(parts: unknown[]): string {
   return btoa(String.fromCharCode(...hash))
     .replaceAll('+', '-')
     .replaceAll('/', '_');
+}
+
+function isStreamCall(packet: ToGateway): boolean {
+  return packet.kind === 'request' && packet.type === STREAM_CALL;
 }
 
 function payloadBytes(packet: ToGateway): number {
@@ -95,6 +108,7 @@ export class ChannelSession implements SubscriberSession {
   #lastRequest = 0;
   /** From the first message on. */
   #publishes: Publishes | undefined;
+  #streams: SessionStreams | undefined;
   #stopFinishing: (() => void) | undefined;
 
   /** @param client - the session of a client; absent for a leaf. */
@@ -152,7 +166,10 @@ export class ChannelSession implements SubscriberSession {
     }
     const { messages, bytes } = this.#allowance.terms;
     // Beside the calls of its window, a client sends presence, pings and unsubscribes.
-    if (++this.#open > 4 * messages + 2 * this.#limits.channelsMax || this.#openBytes > 2 * bytes) {
+    if (
+      ++this.#open > (this.#streams ? 5 : 4) * messages + 2 * this.#limits.channelsMax ||
+      this.#openBytes > 2 * bytes
+    ) {
       this.#expel('leafOverRate', 'exceeded limits.messagesPerS or limits.bytesPerS');
       return;
     }
@@ -169,6 +186,16 @@ export class ChannelSession implements SubscriberSession {
 
   /** Asks the client to connect anew, once the messages that it has started are confirmed. */
   handOver(): void {
+    const port = this.#streams && streamPortOf(this.clients);
+    // Later, because `leave()` may reach the streams after the gateway.
+    if (port)
+      void Promise.resolve()
+        .then(() => port.lastStreams)
+        .then(() => this.#move());
+    else this.#move();
+  }
+
+  #move(): void {
     if (this.#phase !== 'open') return;
     this.#phase = 'moving';
     this.#finish(() => {
@@ -189,6 +216,7 @@ export class ChannelSession implements SubscriberSession {
    */
   end(mayReturn: boolean): void {
     if (this.#phase === 'ended' || (mayReturn && this.#phase === 'leaving')) return;
+    this.#streams?.end(mayReturn && this.#phase === 'moving');
     this.#phase = 'ended';
     for (const intake of [this.#intake, this.#requestIntake, this.#refusals]) intake?.clear();
     this.#stopFinishing?.();
@@ -206,6 +234,11 @@ export class ChannelSession implements SubscriberSession {
   send(subscription: number, frame: Frame): void {
     this.#select(subscription);
     this.connection.queue.send(frame);
+  }
+
+  respond(subscription: number, frame: Frame): Promise<void> | undefined {
+    this.#select(subscription);
+    return this.connection.queue.send(frame, 'response');
   }
 
   answer(packet: ToClient, subscription = this.#selected): void {
@@ -295,6 +328,7 @@ export class ChannelSession implements SubscriberSession {
     if (account.excessBytes >= EXCESS_BYTES_MAX) this.#expel('leafOverRate', account.overload);
     else if ('call' in packet && account.excessBytes >= 0) this.#refuseOverload(packet);
     else if (packet.kind !== 'request') this.#intake.add(this.#job(packet, bytes));
+    else if (isRead(packet)) this.#ownStreams().read(packet.payload, (result) => this.#result(packet, result));
     else {
       this.#requestIntake ??= new Intake(account);
       this.#requestIntake.add(this.#job(packet, bytes));
@@ -338,6 +372,8 @@ export class ChannelSession implements SubscriberSession {
 
   /** @returns whether it calls `release` itself, when no callback or handler has the packet's data any more. */
   #start(packet: ToGateway, release: () => void): boolean {
+    // A new stream would be cut short here.
+    if (this.clients.isHandingOver && isStreamCall(packet) && !streamPortOf(this.clients)?.lastStreams) this.#move();
     if (!('call' in packet)) {
       this.#open--;
       if (packet.kind === 'unsubscribe') {
@@ -345,6 +381,7 @@ export class ChannelSession implements SubscriberSession {
         this.forget(packet.subscription);
       } else if (packet.kind === 'presence') this.#setPresence(packet.subscription);
       else if (packet.kind === 'snapshot') this.#loadSnapshot(packet.subscription);
+      else if (packet.kind === 'state') this.#followState(packet);
     } else if (this.#phase === 'moving') {
       // The client repeats it at its next gateway.
     } else if (packet.kind === 'subscribe') this.#subscribe(packet);
@@ -360,9 +397,25 @@ export class ChannelSession implements SubscriberSession {
   #loadSnapshot(subscription: number): void {
     const subscriber = this.#subscribers.get(subscription);
     const { snapshot } = this.clients.options;
-    if (!snapshot || !subscriber?.hasSnapshot || this.#phase !== 'open') return;
-    this.snapshots ??= new Snapshots(this, this.connection, snapshot, (number) => this.#select(number));
+    if (!snapshot || !subscriber?.mayLoad || this.#phase !== 'open') return;
+    this.snapshots ??= new Snapshots(this, this.connection, snapshot);
     this.snapshots.add(subscriber, subscription);
+  }
+
+  #followState({ subscription, isWanted }: Of<'state'>): void {
+    const subscriber = this.#subscribers.get(subscription);
+    const { sharedState } = this.clients.options;
+    if (!sharedState || !subscriber?.mayLoad) return;
+    if (isWanted && subscriber.feed) subscriber.feed.restart();
+    else {
+      subscriber.feed?.stop();
+      subscriber.feed = isWanted ? new StateFeed(this, subscriber, subscription, sharedState) : undefined;
+    }
+  }
+
+  #ownStreams(): SessionStreams {
+    this.#streams ??= new SessionStreams(this, { types: this.#types, limits: this.#limits, policy: this.policy });
+    return this.#streams;
   }
 
   #setPresence(subscription: number): void {
@@ -410,7 +463,7 @@ export class ChannelSession implements SubscriberSession {
         : { kind: 'done', call, payload: result };
     this.#open--;
     const frame = this.clients.encode(response);
-    if (packet.kind === 'request') this.connection.queue.send(frame, 'response', true);
+    if (packet.kind === 'request') this.connection.queue.send(frame, 'response', !isRead(packet));
     else this.connection.queue.send(frame, 'following');
   }
 
@@ -423,6 +476,8 @@ export class ChannelSession implements SubscriberSession {
     const { kind, type, payload } = packet;
     const { payloadBytesMax, types } = this.#limits;
     const denied = `the gateway does not allow browsers to ${kind} type ${JSON.stringify(type)}`;
+    // The type of a stream is inside the payload, and is checked when that is decoded.
+    if (isStreamCall(packet) && payload.length <= payloadBytesMax) return true;
     if (!(kind === 'publish' ? this.#types.mayPublish(type) : this.#types.mayRequest(type))) {
       this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its option expose`);
     } else if (types?.includes(type) === false) {
@@ -484,7 +539,9 @@ export class ChannelSession implements SubscriberSession {
     }
     clients.requests++;
     this.#requests++;
-    const response = await runRequest(clients, packet, this.from);
+    const response = await (isStreamCall(packet)
+      ? this.#ownStreams().call(packet.payload)
+      : runRequest(clients, packet, this.from));
     clients.requests--;
     this.#requests--;
     this.#result(packet, response);

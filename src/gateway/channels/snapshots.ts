@@ -8,6 +8,7 @@ import { andThen } from '../../base/now-or-later.js';
 import { backoffMs } from '../../base/reconnect.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import { RequestError } from '../../messages/request-error.js';
+import { toFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
 import type { Connection } from '../connection.js';
 import { Intake } from '../limits/accounts.js';
@@ -15,7 +16,7 @@ import { isAbort } from '../limits/callback-queue.js';
 import type { Frame } from '../limits/shared-frames.js';
 import { COUNTED_BYTES_MIN } from '../send-queue.js';
 import type { LoadSnapshot } from './options.js';
-import { type ClientSubscriber, type SubscriberSession, toFailure } from './subscriber.js';
+import type { ClientSubscriber, SubscriberSession } from './subscriber.js';
 
 /** Snapshots of one connection that are loading or being sent. It bounds what a slow reader holds. Source: guess. */
 const ACTIVE_MAX = 4;
@@ -40,7 +41,6 @@ export class Snapshots {
     private readonly session: SubscriberSession,
     private readonly connection: Connection,
     private readonly load: LoadSnapshot,
-    private readonly select: (subscription: number) => void,
   ) {
     const { subscribesPerS, channelsMax } = connection.limits;
     // A gap affects all subscriptions at once.
@@ -135,8 +135,7 @@ export class Snapshots {
       request.cancel = undefined;
       if (!frame || mustWait(frame.length)) return this.#awaitMemory(request, frame?.length ?? bytes, free);
       this.#wanted.delete(subscriber);
-      this.select(subscription);
-      Promise.resolve(this.connection.queue.send(frame, 'response')).then(free, free);
+      Promise.resolve(session.respond(subscription, frame)).then(free, free);
     } catch (error) {
       if (!(error instanceof RequestError) && (isWanted() || !isAbort(error))) clients.shell.failed(error, 'snapshot');
       if (isWanted()) this.#failed(request, failureOf(error, isLoaded));

@@ -3,10 +3,9 @@
 import { within } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { andThen, isThenable, settle } from '../../base/now-or-later.js';
-import type { Reason } from '../../base/reasons.js';
 import { applySchema } from '../../messages/message.js';
 import type { TypeKey } from '../../messages/message-types.js';
-import { RequestError } from '../../messages/request-error.js';
+import { toFailure } from '../../subscriptions/calls.js';
 import {
   type ChannelMessage,
   type ChannelPort,
@@ -17,7 +16,7 @@ import {
   type PresenceChange,
   type Subscriber,
 } from '../../subscriptions/port.js';
-import type { CallPacket, Failure, ToClient } from '../../wire/client-packets.js';
+import type { CallPacket, ToClient } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
 import { CALLBACK_MS } from '../limits/callback-queue.js';
 import type { Frame } from '../limits/shared-frames.js';
@@ -38,6 +37,8 @@ export interface SubscriberSession extends Caller {
   send(subscription: number, frame: Frame): void;
   /** The same for live messages and presence, which may wait for one tick. */
   deliver(subscription: number, frame: Frame): void;
+  /** The same for what the browser has asked for. @returns a promise that resolves when the send queue is short. */
+  respond(subscription: number, frame: Frame): Promise<void> | undefined;
   /** Sends the result of a call. */
   answer(packet: ToClient, subscription?: number): void;
   mayReceive(type: TypeKey): boolean;
@@ -62,12 +63,6 @@ export interface PublishHooks {
   release(): void;
 }
 
-/** An error as its client may see it. */
-export function toFailure(error: GossipError, reason?: Reason): Failure {
-  const cause = error instanceof RequestError ? 'custom' : error.temporary ? 'temporary' : 'final';
-  return { cause, code: error.code, message: error.message, reason };
-}
-
 /** The error for a message without a subscription. It is temporary: a denial has already failed the client's calls. */
 export function notActive(): GossipError {
   return new GossipError('ERR_REFUSED', 'the subscription is not active at this gateway', { temporary: true });
@@ -80,6 +75,8 @@ export class ClientSubscriber implements Subscriber, Applicant {
   watches = false;
   /** Resolves when it is ready or has ended; absent after that. */
   starting: Promise<void> | undefined;
+  /** Present while the browser follows the shared state. */
+  feed: { restart(): void; stop(): void } | undefined;
   readonly #number: number;
   #writes = false;
   #isEnded = false;
@@ -223,8 +220,8 @@ export class ClientSubscriber implements Subscriber, Applicant {
     this.#end();
   }
 
-  /** Whether it may ask for a snapshot now. */
-  get hasSnapshot(): boolean {
+  /** Whether it may ask for a snapshot or shared state now. */
+  get mayLoad(): boolean {
     return this.#isAnnounced && this.reads;
   }
 
@@ -246,6 +243,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
     this.#waiting = undefined;
     this.#unsaved?.drop();
     this.session.snapshots?.remove(this);
+    this.feed?.stop();
     if (this.#isAnnounced) this.session.clients.events.emit('unsubscribed', this.session.from, this.channel);
     this.#isAnnounced = false;
     this.#endStart();
@@ -261,9 +259,10 @@ export class ClientSubscriber implements Subscriber, Applicant {
     const { reads, watches: hasPresence } = this;
     this.#isAnnounced = this.#isOrdinary;
     if (this.#isAnnounced) session.clients.events.emit('subscribed', session.from, this.channel);
-    const hasSnapshot = session.clients.options.snapshot && this.hasSnapshot;
+    const { snapshot, sharedState } = session.clients.options;
+    const [hasSnapshot, hasState] = [!!snapshot && this.mayLoad, !!sharedState && this.mayLoad];
     const call = this.#call as number;
-    session.answer({ kind: 'ready', call, position, hasPresence, changes, reads, hasSnapshot }, this.#number);
+    session.answer({ kind: 'ready', call, position, hasPresence, changes, reads, hasSnapshot, hasState }, this.#number);
     // It may have had the right to read before, and a 0.2.0 client ignores `reads`.
     if (this.isResuming && !this.reads && session.revision === undefined) this.gap();
     this.#endStart();

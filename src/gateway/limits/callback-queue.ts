@@ -1,5 +1,5 @@
 /**
- * The queue in front of `authorize`, `authorizeChannel`, `onPublish` or `snapshot`. It limits the calls in flight and
+ * The queue in front of one of the application's callbacks, such as `authorize`. It limits the calls in flight and
  * their share of the thread, and serves users in turn. The limits of a connection bound how many of its calls can wait.
  */
 
@@ -48,6 +48,7 @@ const TIMINGS = {
   // In a storm, `authorize` waits behind these calls in the same database.
   authorizeChannel: { windowMs: WINDOW_MS, userWindowMs: 200 },
   snapshot: { windowMs: WINDOW_MS, userWindowMs: 200 },
+  sharedState: { windowMs: WINDOW_MS, userWindowMs: 200 },
   // A browser waits for CALLBACK_MS.
   onPublish: { windowMs: 7000, userWindowMs: 200 },
 } satisfies Record<string, Timing>;

@@ -11,14 +11,14 @@ const FLUSH_MS = 2000;
 
 export class LeafBackend implements Backend {
   readonly #host: ModuleHost;
-  readonly #connector: LeafConnector;
+  readonly connector: LeafConnector;
 
   constructor(cluster: Cluster) {
     const host = new ModuleHost(cluster, { kind: 'channels' });
     this.#host = host;
-    this.#connector = new LeafConnector(host);
+    this.connector = new LeafConnector(host);
     const close = () => {
-      this.#connector.close();
+      this.connector.close();
       host.detach();
     };
     // The wait ends with the timeout of `leave()`, which closes the member.
@@ -29,11 +29,11 @@ export class LeafBackend implements Backend {
   async subscribe(name: string, { user, ...options }: SubscribeOptions): Promise<Subscription> {
     if (user !== undefined)
       throw new GossipError('ERR_OPTION', "a leaf's user is set by its gateway; remove option user");
-    return this.#connector.subscribe(name, options);
+    return this.connector.subscribe(name, options);
   }
 
   publish(name: string, type: string | number, data: unknown): Promise<void> {
-    return this.#connector.publish(name, type, data);
+    return this.connector.publish(name, type, data);
   }
 
   sendToUser(): never {
@@ -57,7 +57,7 @@ export class LeafBackend implements Backend {
   }
 
   async #flush(): Promise<void> {
-    await this.#host.within(this.#connector.subscriptions.flushed(), FLUSH_MS);
+    await this.#host.within(this.connector.subscriptions.flushed(), FLUSH_MS);
   }
 }
 

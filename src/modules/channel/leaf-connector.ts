@@ -36,7 +36,7 @@ export class LeafConnector {
       (url) => {
         if (url !== this.#url) return;
         this.#url = undefined;
-        this.subscriptions.calls.pause(0);
+        this.#abandon();
         this.subscriptions.lost(new GossipError('ERR_UNREACHABLE', `the connection to gateway ${url} has ended`));
       },
     );
@@ -67,12 +67,25 @@ export class LeafConnector {
     return published;
   }
 
+  /** For streams, which share this connection. */
+  use(): [Subscriptions, AbortSignal] {
+    this.#isUsed = !this.host.closed.aborted;
+    this.#greet();
+    return [this.subscriptions, this.host.closed];
+  }
+
   /** Says goodbye, which ends the leaf's presence at once. */
   close(): void {
     this.#isUsed = false;
     this.#send({ kind: 'leave' });
     this.#url = undefined;
     this.subscriptions.close(closed());
+  }
+
+  /** Fails the calls of streams that the connection may have run. */
+  #abandon(): void {
+    this.subscriptions.calls.pause(Infinity, this);
+    this.subscriptions.calls.abandon(this, 'the connection to the gateway has ended');
   }
 
   #greet(): void {
@@ -87,7 +100,7 @@ export class LeafConnector {
       subscriptions.refused(subscriptions.calls.problem);
     }
     if (url === this.#url) return;
-    subscriptions.calls.pause(0);
+    this.#abandon();
     subscriptions.interrupt();
     this.#url = url;
     this.#send({ kind: 'hello', secret: this.#secret, codec: '', ticket: '', revision: CLIENT_REVISION });
@@ -101,7 +114,7 @@ export class LeafConnector {
   #receive(packet: ToClient): void {
     const { subscriptions } = this;
     if (packet.kind === 'welcome') subscriptions.begin({ ...packet, send: (one) => this.#send(one) });
-    else if (packet.kind === 'move') subscriptions.calls.pause(0);
+    else if (packet.kind === 'move') subscriptions.calls.pause(packet.lastRequest, this);
     else subscriptions.receive(packet);
   }
 }

@@ -10,6 +10,7 @@ import { documented } from './doc-examples.js';
 
 /** Examples for other platforms or a database, which are only compiled here. The tests of those run the same calls. */
 const ELSEWHERE = [
+  'clientStreams',
   'bunWebSockets',
   'connect',
   'hibernatingWebSockets',

@@ -1,0 +1,192 @@
+/**
+ * Sends the option `sharedState` to one subscription, in rounds. The first has all entries, and each later one the
+ * latest values of the keys that changed during the round before. The browser shows a round when it is complete.
+ */
+import { isolate } from '../../base/async-context.js';
+import { sleep } from '../../base/deadline.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
+import { RequestError } from '../../messages/request-error.js';
+import type { StateEntry } from '../../wire/client-packets.js';
+import { Intake } from '../limits/accounts.js';
+import { isAbort } from '../limits/callback-queue.js';
+import type { LoadSharedState, SharedStateSource } from './options.js';
+import type { ClientSubscriber, SubscriberSession } from './subscriber.js';
+
+/** The keys of one state. Source: listing this many of a store blocks the event loop for about 50 ms. */
+const KEYS_MAX = 50_000;
+/** A packet ends with the entry that reaches this size. */
+const PIECE_BYTES = 32 * 1024;
+/** The least time between two rounds, in which changes collect. */
+const ROUND_MS = 20;
+/** With more changed keys than this, and than the state had, the next round has all entries instead. */
+const CHANGES_MIN = 1024;
+/** The memory of waiting keys is counted in steps of this many. */
+const COUNTED_KEYS = 64;
+/** The memory of an entry that waits; its value belongs to the source. Source: estimate. */
+const ENTRY_BYTES = 100;
+/** Encoding this many bytes takes about as long as one delivery, and so does a quarter of an entry. */
+const ENCODE_BYTES = 256;
+const STARTING_CHECK_MS = 100;
+
+export class StateFeed {
+  readonly #intake: Intake;
+  readonly #stop = new AbortController();
+  /** Absent if the next round has all entries. */
+  #changes: Map<string, unknown> | undefined;
+  #changesMax = CHANGES_MIN;
+  /** These release the memory of the changes, and of the round that is being sent. */
+  #heldChanges: (() => void)[] = [];
+  #heldRound: (() => void)[] = [];
+  #wake: (() => void) | undefined;
+
+  constructor(
+    private readonly session: SubscriberSession,
+    subscriber: ClientSubscriber,
+    private readonly subscription: number,
+    load: LoadSharedState,
+  ) {
+    const { clients, account, from } = session;
+    const { signal } = this.#stop;
+    const call = clients.stateQueue.add(account, () => load(from, subscriber.channel));
+    this.#intake = new Intake(account);
+    signal.addEventListener('abort', call.abort);
+    isolate(() => call.result.then((source) => this.#follow(source))).catch((error) => {
+      const isLogged = !(error instanceof RequestError || (signal.aborted && isAbort(error)));
+      if (isLogged) clients.shell.failed(error instanceof Unsendable ? error.cause : error, 'sharedState');
+      if (!signal.aborted) subscriber.interrupt(failureOf(error));
+    });
+  }
+
+  /** Makes the next round one with all entries. */
+  restart(): void {
+    this.#changes = undefined;
+    for (const release of this.#heldChanges.splice(0)) release();
+    this.#wake?.();
+  }
+
+  stop(): void {
+    this.#stop.abort();
+    this.#intake.clear();
+    this.restart();
+    for (const release of this.#heldRound.splice(0)) release();
+  }
+
+  async #follow(source: SharedStateSource | undefined): Promise<void> {
+    const { shell, clock } = this.session.clients;
+    const { signal } = this.#stop;
+    if (typeof source?.entries !== 'function' || typeof source.watch !== 'function')
+      throw new Unsendable(
+        'ERR_NO_HANDLER',
+        'sharedState returned no object with entries() and watch() for the channel',
+      );
+    // A browser that has moved here would see the state go back to an empty one.
+    while (shell.notReady().some((reason) => reason.startsWith('store ')) && !signal.aborted)
+      await sleep(clock, STARTING_CHECK_MS, { signals: [signal] });
+    if (signal.aborted) return;
+    const unwatch = source.watch((key, value) => this.#changed(key, value));
+    signal.addEventListener('abort', () => {
+      (async () => typeof unwatch === 'function' && unwatch())().catch((error) => shell.failed(error, 'sharedState'));
+    });
+    while (!signal.aborted) {
+      if (this.#changes?.size === 0) await new Promise<void>((resolve) => (this.#wake = resolve));
+      if (!signal.aborted) await this.#sendRound(source);
+      await sleep(clock, ROUND_MS, { signals: [signal] });
+    }
+  }
+
+  #changed(key: string, value: unknown): void {
+    const { account } = this.session;
+    const changes = this.#changes?.set(key, value);
+    this.#wake?.();
+    if (!changes || changes.size < (this.#heldChanges.length + 1) * COUNTED_KEYS) return;
+    const fits = changes.size <= this.#changesMax && !account.isFull;
+    const release = fits && account.holdResponse(COUNTED_KEYS * ENTRY_BYTES);
+    if (release) this.#heldChanges.push(release);
+    else this.restart();
+  }
+
+  async #sendRound(source: SharedStateSource): Promise<void> {
+    const { session, subscription } = this;
+    let isFirst = false;
+    let entries: [string, unknown][] = [];
+    let at = 0;
+    const sendPiece = () => {
+      if (at === 0) {
+        isFirst = !this.#changes;
+        entries = this.#changes ? [...this.#changes] : this.#listAll(source);
+        this.#heldRound.push(...this.#heldChanges.splice(0));
+        this.#changes = new Map();
+      }
+      const piece: StateEntry[] = [];
+      let bytes = 0;
+      for (; at < entries.length && bytes < PIECE_BYTES; at++) {
+        const entry = this.#encode(...(entries[at] as [string, unknown]));
+        bytes += entry.key.length + (entry.value?.length ?? 0) + 4;
+        piece.push(entry);
+      }
+      const isLast = at === entries.length;
+      const frame = session.clients.encode({ kind: 'state', isFirst, isLast, entries: piece });
+      isFirst = false;
+      session.account.spend(bytes / ENCODE_BYTES + piece.length / 4);
+      return session.respond(subscription, frame);
+    };
+    // Only a new list waits for memory. The other pieces free it.
+    do await this.#inTurn(at === 0 && !this.#changes, sendPiece);
+    while (at < entries.length && !this.#stop.signal.aborted);
+    for (const release of this.#heldRound.splice(0)) release();
+  }
+
+  /** Runs work when the user's account allows it, and waits until the send queue is short. */
+  #inTurn(needsMemory: boolean, work: () => Promise<void> | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const start = (release: () => void) => {
+        release();
+        try {
+          Promise.resolve(work()).then(resolve, () => this.stop());
+        } catch (error) {
+          reject(error);
+        }
+      };
+      this.#intake.add({ bytes: 0, holds: needsMemory ? 'response' : undefined, receivers: () => 1, start });
+    });
+  }
+
+  #listAll(source: SharedStateSource): [string, unknown][] {
+    const entries = Array.from(source.entries()) as [string, unknown][];
+    if (entries.length > KEYS_MAX)
+      throw new Unsendable('ERR_TOO_LARGE', `the shared state has ${entries.length} keys; the limit is ${KEYS_MAX}`);
+    const release = this.session.account.holdResponse(entries.length * ENTRY_BYTES);
+    if (release) this.#heldRound.push(release);
+    this.#changesMax = Math.max(CHANGES_MIN, entries.length);
+    return entries;
+  }
+
+  #encode(key: string, value: unknown): StateEntry {
+    if (typeof key !== 'string') throw new Unsendable('ERR_CODEC', 'the keys of a shared state must be strings');
+    try {
+      return { key, value: value === undefined ? undefined : this.session.clients.shell.encode(value) };
+    } catch (error) {
+      const isLarge = (error as GossipError).code === 'ERR_TOO_LARGE';
+      const why = isLarge ? `is too large: ${errorMessage(error)}` : 'cannot be encoded; see the log of the gateway';
+      throw new Unsendable(isLarge ? 'ERR_TOO_LARGE' : 'ERR_CODEC', `a value of the shared state ${why}`, error);
+    }
+  }
+}
+
+/** A state that cannot be sent. That is final, since a retry would find the same. */
+class Unsendable extends Error {
+  constructor(
+    readonly code: GossipError['code'],
+    message: string,
+    cause: unknown = new Error(message),
+  ) {
+    super(message, { cause });
+  }
+}
+
+/** The error for the browser, which subscribes again after a temporary one. */
+function failureOf(error: unknown): GossipError {
+  if (error instanceof RequestError) return error;
+  if (error instanceof Unsendable) return new GossipError(error.code, error.message);
+  return new GossipError('ERR_REFUSED', 'sharedState failed; see the log of the gateway', { temporary: true });
+}

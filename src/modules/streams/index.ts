@@ -1,0 +1,74 @@
+/** `isogossip/streams`: responses of any size, which a browser can resume after a reload. */
+import { GossipError } from '../../base/errors.js';
+import { isLeaf, perMember } from '../../cluster/module-host.js';
+import type { Cluster, Member, MemberId } from '../../index.js';
+import type { StreamType } from '../../messages/message.js';
+import { throughGateway } from '../../streams/browser.js';
+import { type StreamCalls, streamCalls } from '../../streams/calls.js';
+import { STREAM_PORT } from '../../streams/port.js';
+import { LeafBackend } from '../channel/leaf-backend.js';
+import type { StreamHandler } from './producer.js';
+import { Router } from './router.js';
+
+export { defineStream, type StreamType } from '../../messages/message.js';
+export type { OpenStreamOptions, ResumeStreamOptions, StreamCalls } from '../../streams/calls.js';
+export type { ChunkStream } from '../../streams/reader.js';
+export type { StreamHandler } from './producer.js';
+
+/** What a server may pass to `open`, `resume` and `cancel`. */
+export interface StreamUserOptions {
+  /** Acts as this user, whose browsers share the kept stream. Default: no user, which only servers share. */
+  user?: string | undefined;
+}
+
+/** What a server may pass to `open`, beside `id`. */
+export interface StreamMemberOptions extends StreamUserOptions {
+  /** The member that runs the handler. Default: this one. */
+  member?: Member | MemberId | undefined;
+}
+
+/** The streams of a member. Created by {@link createStreams}. Its functions need no `this`. */
+export interface Streams extends StreamCalls<StreamUserOptions, StreamMemberOptions> {
+  /**
+   * Sets the handler of a stream type. A `RequestError` that it throws reaches the reader. Any other exception is
+   * logged, and the reader gets `ERR_HANDLER`.
+   * @returns a function that removes the handler. Running streams go on.
+   * @throws GossipError `ERR_OPTION` if the type has a handler, or at a leaf.
+   */
+  handle<Q, A, QInput = Q, AInput = A>(
+    stream: StreamType<Q, A, QInput, AInput>,
+    handler: StreamHandler<Q, NoInfer<AInput>>,
+  ): () => void;
+}
+
+/**
+ * Gives a member streams. `startServer` has them as `server.streams`. Call it on every gateway whose browsers use
+ * streams. A leaf reads those that its gateway exposes. All calls for one member share their handlers.
+ * @throws GossipError `ERR_OPTION`, `ERR_CLOSED`
+ * @example
+ * ```ts
+ * import { createStreams, defineStream } from 'isogossip/streams';
+ *
+ * const countdown = defineStream<void, number>('countdown');
+ * const streams = createStreams(cluster);
+ * streams.handle(countdown, async function* () {
+ *   yield* [3, 2, 1];
+ * });
+ * const numbers = await streams.open(countdown, undefined);
+ * await numbers.pipeTo(new WritableStream({ write: (number) => console.log(number) }));
+ * ```
+ */
+export function createStreams(cluster: Cluster): Streams {
+  if (!cluster?.closed)
+    throw new GossipError('ERR_OPTION', 'createStreams needs a cluster; await createCluster() first');
+  if (cluster.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
+  if (!isLeaf(cluster)) {
+    const { producer, send } = perMember(cluster, STREAM_PORT, () => new Router(cluster));
+    return { ...streamCalls(send), handle: producer.handle.bind(producer) } as Streams;
+  }
+  const backend = perMember(cluster, 'channels', () => new LeafBackend(cluster));
+  const handle = (): never => {
+    throw new GossipError('ERR_OPTION', 'a leaf cannot handle streams; call handle() on a server');
+  };
+  return { ...streamCalls(throughGateway(() => backend.connector.use())), handle } as Streams;
+}

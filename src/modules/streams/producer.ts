@@ -1,0 +1,281 @@
+/** The streams whose handlers run at this member: their limits, their lifetimes, and their end at a shutdown. */
+import { isolate } from '../../base/async-context.js';
+import { sleep, within } from '../../base/deadline.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
+import { checkKind } from '../../base/read-options.js';
+import { type ModuleHost, settingsOf } from '../../cluster/module-host.js';
+import { decodedSize } from '../../codec/decoded-size.js';
+import type { Member } from '../../index.js';
+import { type StreamType, validate } from '../../messages/message.js';
+import { keyOf, type TypeKey } from '../../messages/message-types.js';
+import { RequestError } from '../../messages/request-error.js';
+import { checkStreamType } from '../../streams/calls.js';
+import type { StreamCall } from '../../streams/port.js';
+import { emptyPage, type Read } from '../../wire/stream-reads.js';
+import type { CounterOf, GaugeOf } from '../metrics.js';
+import { Run } from './run.js';
+
+type Chunks<A> = AsyncIterable<A> | ReadableStream<A>;
+
+/**
+ * Produces the chunks of one response. `signal` aborts when the stream is cancelled, reaches a limit or is cut
+ * short by a shutdown. For a stream without an id, it also aborts when the reader has gone.
+ */
+export type StreamHandler<Q, A> = (request: {
+  data: Q;
+  from: Member;
+  signal: AbortSignal;
+}) => Chunks<A> | Promise<Chunks<A>>;
+
+export type StreamsHost = ModuleHost<CounterOf<'streams'>, GaugeOf<'streams'>>;
+
+/** Running handlers, and the memory of requests and chunks. Source: guess; a user's memory as at a gateway. */
+const USER_LIMITS = { running: 100, bytes: 32 * 1024 * 1024 };
+const SERVER_LIMITS = { running: 10_000, bytes: 256 * 1024 * 1024 };
+/** The memory of a stream beside its request and chunks. Source: estimate. */
+const STREAM_BYTES = 2048;
+/** How long the chunks of a stream with an id are kept after its end. */
+const KEPT_MS = 300_000;
+/** A reader that was not heard of for this long has gone. Source: a hidden page runs its timers once a minute. */
+const IDLE_MS = 90_000;
+const SCHEMA_MS = 10_000;
+const TICK_MS = 1000;
+/** At a shutdown, the time for readers to fetch the end of their streams. */
+const LAST_READ_MS = 500;
+
+type Usage = typeof USER_LIMITS;
+
+interface Entry {
+  readonly run: Run;
+  readonly type: TypeKey;
+  readonly owner: string;
+  /** The member that reads it itself, or the browser. */
+  readonly reader: string;
+  /** Forgets it, and frees its memory. */
+  remove(): void;
+}
+
+const keyOfKept = ({ type, id }: StreamCall, owner: string) => JSON.stringify([owner, type, id]);
+
+export class Producer {
+  readonly #handlers = new Map<TypeKey, [StreamType<unknown, unknown>, StreamHandler<never, unknown>]>();
+  readonly #entries = new Map<string, Entry>();
+  /** The runs of kept streams, by owner, type and id. */
+  readonly #kept = new Map<string, string>();
+  readonly #users = new Map<string, Usage>();
+  readonly #total: Usage = { running: 0, bytes: 0 };
+  /** Starts at the time, so that a member that restarts with its id repeats no number. */
+  #lastRun: number;
+  #stopTimer: (() => void) | undefined;
+  #isLeaving = false;
+  readonly #onEnd = new Set<() => void>();
+
+  constructor(private readonly host: StreamsHost) {
+    this.#lastRun = Math.floor((host.clock.now() + host.clock.epochMs) * 1000);
+    host.report({ gauges: () => ({ ...this.#total }) });
+  }
+
+  handle(stream: StreamType<unknown, unknown>, handler: StreamHandler<never, unknown>): () => void {
+    checkStreamType(stream);
+    checkKind('handler', handler, 'function');
+    const type = keyOf(stream);
+    if (this.#handlers.has(type)) throw new GossipError('ERR_OPTION', `stream type ${type} already has a handler`);
+    const entry: [typeof stream, typeof handler] = [stream, handler];
+    this.#handlers.set(type, entry);
+    return () => {
+      if (this.#handlers.get(type) === entry) this.#handlers.delete(type);
+    };
+  }
+
+  /** Finds a kept stream, and ends it for `cancel`. @returns its run. */
+  find(call: StreamCall, owner: string): string | undefined {
+    const id = this.#kept.get(keyOfKept(call, owner));
+    if (id && call.action === 'cancel')
+      this.#entries.get(id)?.run.end(new GossipError('ERR_ABORTED', 'the stream was cancelled'));
+    return id;
+  }
+
+  /** Starts a handler, unless the stream exists here. @returns its run. */
+  async open(call: StreamCall, from: Member, owner: string): Promise<string> {
+    const { host } = this;
+    const { type } = call;
+    const [stream, handler] = this.#handlers.get(type) ?? [];
+    if (!stream || !handler)
+      throw new GossipError('ERR_NO_HANDLER', `the server has no handler for stream ${JSON.stringify(type)}`);
+    const work = validate(stream.schema, call.data);
+    const data = await within(host.clock, SCHEMA_MS, { work, signals: [host.closed] }).catch((error: GossipError) => {
+      if (error.code === 'ERR_INVALID_DATA' && error.cause === undefined)
+        throw new GossipError(error.code, `the request does not match the stream's schema: ${error.message}`);
+      throw this.#handlerFailed(`the schema of stream ${type}`, error.cause ?? error);
+    });
+    const known = call.id === undefined ? undefined : this.find(call, owner);
+    if (known) return known;
+    if (this.#isLeaving) throw new GossipError('ERR_UNREACHABLE', 'the server is shutting down');
+    const [id, run] = this.#add(call, from, owner);
+    const request = { data: data as never, from, signal: run.controller.signal };
+    void isolate(() => this.#produce(type, run, () => handler(request)));
+    return id;
+  }
+
+  /** A stream of another owner looks like one that does not exist. @returns the encoded page. */
+  async read(read: Read): Promise<Uint8Array> {
+    const entry = this.#entries.get(read.run);
+    if (entry?.owner !== read.owner || entry.type !== read.type) return emptyPage('lost');
+    const { run } = entry;
+    if (!run.isKept) run.sinceMs = this.host.clock.now();
+    if (read.action === 'read') return run.read(read);
+    if (read.action === 'close' && !run.isKept) this.#abandon(entry);
+    return emptyPage('open');
+  }
+
+  /** A member has left or died. */
+  readerGone(reader: string): void {
+    for (const entry of this.#entries.values()) if (!entry.run.isKept && entry.reader === reader) this.#abandon(entry);
+  }
+
+  /** Waits for the streams for at most this long, and cuts the others short. @returns nothing if none runs. */
+  drain(timeoutMs: number): Promise<void> | undefined {
+    const { clock, closed } = this.host;
+    const lastReadMs = Math.min(LAST_READ_MS, timeoutMs / 4);
+    const untilMs = clock.now() + timeoutMs - lastReadMs;
+    const isBusy = () => this.#total.running > 0 || this.#entries.size > this.#kept.size;
+    const wait = async () => {
+      while (isBusy() && clock.now() < untilMs && !closed.aborted)
+        await sleep(clock, untilMs - clock.now(), { sleepers: this.#onEnd, signals: [closed] });
+      this.close();
+      await sleep(clock, lastReadMs, { signals: [closed] });
+    };
+    this.#isLeaving = true;
+    return isBusy() ? wait() : undefined;
+  }
+
+  close(): void {
+    this.#isLeaving = true;
+    this.#stopTimer?.();
+    for (const { run } of this.#entries.values())
+      run.end(new GossipError('ERR_CLOSED', 'the stream was cut short, because its server has shut down'));
+  }
+
+  #add(call: StreamCall, from: Member, owner: string): [string, Run] {
+    const { host } = this;
+    const id = `${host.cluster.id}/${(++this.#lastRun).toString(36)}`;
+    const key = call.id === undefined ? undefined : keyOfKept(call, owner);
+    const requestBytes = decodedSize(call.data);
+    let bytes = STREAM_BYTES;
+    const remove = () => {
+      if (!this.#entries.delete(id)) return;
+      if (key) this.#kept.delete(key);
+      this.#charge(owner, 0, -bytes);
+    };
+    this.#charge(owner, 1, bytes + requestBytes);
+    const run = new Run(key !== undefined, {
+      clock: settingsOf(host.cluster).clock,
+      charge: (more) => {
+        this.#charge(owner, 0, more);
+        bytes += more;
+      },
+      ended: (failure) => {
+        if (failure) host.count('cutShort');
+        this.#charge(owner, -1, -requestBytes);
+      },
+      finished: remove,
+    });
+    host.count('started');
+    this.#entries.set(id, { run, type: call.type, owner, reader: from.id, remove });
+    if (key) this.#kept.set(key, id);
+    this.#stopTimer ??= host.clock.schedule(TICK_MS, () => this.#tick());
+    return [id, run];
+  }
+
+  /** Streams that servers open without a user count only against the server. @throws GossipError `ERR_OVERLOADED` */
+  #charge(owner: string, running: number, bytes: number): void {
+    const user = this.#users.get(owner) ?? { running: 0, bytes: 0 };
+    const check = (usage: Usage, limits: Usage, whose: string) => {
+      const isFull = bytes > 0 && usage.bytes + bytes > limits.bytes;
+      if (!isFull && usage.running + running <= limits.running) return;
+      const limit = isFull ? `${limits.bytes} bytes of running and kept streams` : `${limits.running} running streams`;
+      this.host.count('overLimit');
+      throw new GossipError('ERR_OVERLOADED', `a server allows ${limit} ${whose}`);
+    };
+    if (owner) check(user, USER_LIMITS, 'for one user');
+    check(this.#total, SERVER_LIMITS, 'in all');
+    for (const usage of [user, this.#total]) {
+      usage.running += running;
+      usage.bytes += bytes;
+    }
+    if (user.bytes > 0) this.#users.set(owner, user);
+    else this.#users.delete(owner);
+    if (bytes <= 0) for (const wake of this.#onEnd) wake();
+  }
+
+  /** Never rejects. */
+  async #produce(type: TypeKey, run: Run, start: () => ReturnType<StreamHandler<never, unknown>>): Promise<void> {
+    const { host } = this;
+    const { signal } = run.controller;
+    const failed = (error: unknown) => {
+      const isAbort = signal.aborted && (error === signal.reason || (error as Error)?.name === 'AbortError');
+      if (error instanceof RequestError) run.end(error);
+      else if (!isAbort) run.end(this.#handlerFailed(`the handler of stream ${type}`, error));
+    };
+    try {
+      const chunks = iteratorOf(await start(), signal);
+      const stop = () => void (async () => chunks.return?.())().catch(failed);
+      if (signal.aborted) stop();
+      else signal.addEventListener('abort', stop);
+      while (!run.isEnded) {
+        const { done, value } = await chunks.next();
+        if (done) run.end();
+        else if (!run.isEnded) await (this.#addChunk(type, run, value) ?? host.turns.yield());
+      }
+    } catch (error) {
+      failed(error);
+    }
+  }
+
+  #addChunk(type: TypeKey, run: Run, chunk: unknown): Promise<unknown> | undefined {
+    try {
+      return run.add(this.host.encode(chunk))?.then(() => this.host.turns.yield());
+    } catch (error) {
+      const { code } = error as GossipError;
+      this.host.failed('chunksRefused', `stream ${type} was cut short`, error, 'warn');
+      const why = code === 'ERR_CODEC' ? 'a chunk cannot be encoded; see the log of the server' : errorMessage(error);
+      run.end(new GossipError(code, `the stream was cut short: ${why}`));
+      return undefined;
+    }
+  }
+
+  /** @returns the error for the reader, which does not show the exception. */
+  #handlerFailed(what: string, error: unknown): GossipError {
+    this.host.handlerFailed(what, error);
+    return new GossipError('ERR_HANDLER', `${what} failed; see the log of the server`);
+  }
+
+  #abandon({ run, remove }: Entry): void {
+    run.end(new GossipError('ERR_ABORTED', 'the reader of the stream has gone'));
+    remove();
+  }
+
+  #tick(): void {
+    const { clock } = this.host;
+    const nowMs = clock.now();
+    for (const entry of this.#entries.values()) {
+      const { run } = entry;
+      run.tick(nowMs);
+      if (run.isKept ? run.isEnded && nowMs - run.sinceMs > KEPT_MS : nowMs - run.sinceMs > IDLE_MS)
+        this.#abandon(entry);
+    }
+    this.#stopTimer = this.#entries.size > 0 ? clock.schedule(TICK_MS, () => this.#tick()) : undefined;
+  }
+}
+
+/** The iterator of a `ReadableStream` would not cancel it while a read waits. */
+function iteratorOf(chunks: Chunks<unknown>, signal: AbortSignal) {
+  if (typeof (chunks as ReadableStream)?.getReader === 'function') {
+    const reader = (chunks as ReadableStream).getReader();
+    // It rejects for a stream that has failed, which `next` has reported.
+    return { next: () => reader.read(), return: () => reader.cancel(signal.reason).catch(() => {}) };
+  }
+  const iterator = (chunks as AsyncIterable<unknown>)?.[Symbol.asyncIterator]?.();
+  if (!iterator) throw new TypeError('it must return an async iterable or a ReadableStream; use async function*');
+  return iterator;
+}

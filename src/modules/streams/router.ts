@@ -1,0 +1,190 @@
+/** Takes the calls of this member, of its browsers and of other servers to the member that produces the stream. */
+import { sleep } from '../../base/deadline.js';
+import { GossipError } from '../../base/errors.js';
+import { isActive, ModuleHost, settingsOf } from '../../cluster/module-host.js';
+import type { Cluster, Member, MemberId } from '../../index.js';
+import { TYPES } from '../../messages/message-types.js';
+import type { SendCall } from '../../streams/calls.js';
+import { CALL_MS, type StreamCall, type StreamLink, type StreamPort } from '../../streams/port.js';
+import { toError, toFailure } from '../../subscriptions/calls.js';
+import type { Failure } from '../../wire/client-packets.js';
+import { emptyPage, READ, type Read } from '../../wire/stream-reads.js';
+import { moduleRequest } from '../wire-types.js';
+import { Producer, type StreamsHost } from './producer.js';
+
+/** A call between servers. `resume` and `cancel` concern only the streams of their receiver. */
+const CALL = moduleRequest<StreamCall & { n: string; owner: string }, { run?: string; failure?: Failure } | null>(
+  'shared',
+);
+
+/** Source: larger pages and windows were no faster at a round trip of 100 ms. */
+const PAGE_BYTES = 256 * 1024;
+const WINDOW_BYTES = 8 * 1024 * 1024;
+/** A search for an id waits this long for each server. */
+const SEARCH_MS = 12_000;
+const RETRY_MS = 250;
+/** The time for a read at another member, whose page may wait behind others. */
+const READ_MS = 60_000;
+
+export class Router implements StreamPort<Member> {
+  readonly producer: Producer;
+  lastStreams: Promise<void> | undefined;
+  readonly #host: StreamsHost;
+  readonly #pageBytes: number;
+
+  constructor(private readonly cluster: Cluster) {
+    const host: StreamsHost = new ModuleHost(cluster, { kind: 'streams', name: 'default' });
+    const producer = new Producer(host);
+    const { frameBytesMax, decompressedBytesMax } = settingsOf(cluster).limits;
+    this.#host = host;
+    this.producer = producer;
+    this.#pageBytes = Math.floor(Math.min(PAGE_BYTES, frameBytesMax / 4, decompressedBytesMax / 4));
+    // Leaves must use their gateway, which knows their user and applies its limits.
+    host.onRequest(CALL, CALL_MS, async ({ owner, ...call }, from) => {
+      if (from.via) return null;
+      try {
+        const run = await (call.action === 'open'
+          ? this.call(call, withUser(from, owner), owner)
+          : producer.find(call, owner));
+        return run ? { run } : {};
+      } catch (error) {
+        if (error instanceof GossipError) return { failure: toFailure(error) };
+        throw error;
+      }
+    });
+    host.onEncodedRequest(TYPES.streamRead.type, async ({ payload, from, reply }) => {
+      try {
+        if (from.via) reply('refused');
+        else reply('ok', await producer.read(READ.decode(payload)));
+      } catch (error) {
+        host.failed('readsMalformed', `a read from ${from.id} is malformed`, error, 'warn');
+        reply('refused');
+      }
+    });
+    cluster.on('left', ({ member }) => producer.readerGone(member.id));
+    cluster.on('state', ({ member }) => member.state === 'dead' && producer.readerGone(member.id));
+    host.duringLeave({
+      drain: (timeoutMs) => {
+        const drained = producer.drain(timeoutMs / 2);
+        if (this.#servers().length === 0) this.lastStreams = drained;
+        return drained;
+      },
+    });
+    host.onLeave(() => producer.close());
+  }
+
+  /** The calls of this member's application. */
+  readonly send: SendCall = async (call, { user: owner = '', member = this.cluster.id }) => {
+    const host = this.#host;
+    const to = typeof member === 'string' ? member : (member as Member).id;
+    this.#checkOpen();
+    // The handler gets what it would get from another member.
+    const run = await (to === this.cluster.id
+      ? this.call(host.decode(host.encode(call)) as StreamCall, withUser(this.cluster.self, owner), owner)
+      : this.#openAt(to, call, owner));
+    const link: StreamLink = {
+      clock: host.clock,
+      closed: host.closed,
+      owner,
+      pageBytes: this.#pageBytes,
+      windowBytes: WINDOW_BYTES,
+      decode: (bytes) => host.decode(bytes),
+      read: (read) => this.read(read),
+    };
+    return run === undefined ? undefined : [run, link];
+  };
+
+  async call(call: StreamCall, from: Member, owner: string): Promise<string | undefined> {
+    const found = call.id === undefined ? undefined : await this.#search(call, owner);
+    return found === undefined && call.action === 'open' ? this.producer.open(call, from, owner) : found;
+  }
+
+  async read(read: Read): Promise<Uint8Array> {
+    const { cluster } = this;
+    const host = this.#host;
+    const [to = ''] = read.run.split('/', 1);
+    const limited = { ...read, bytesMax: Math.min(read.bytesMax, this.#pageBytes) };
+    this.#checkOpen();
+    if (to === cluster.id) return this.producer.read(limited);
+    const isGone = () => {
+      const member = cluster.member(to);
+      // A member that has only just started may not know the producer yet.
+      return member ? !isActive(member) || !!member.via : !host.isStarting;
+    };
+    try {
+      const request = { messageType: TYPES.streamRead.type, payload: READ.encode(limited) };
+      return isGone() ? emptyPage('lost') : await host.requestEncoded(to, request, READ_MS);
+    } catch (cause) {
+      this.#checkOpen();
+      if (isGone() || (cause as GossipError).code === 'ERR_NO_HANDLER') return emptyPage('lost');
+      throw new GossipError('ERR_UNREACHABLE', 'the server that produces the stream does not respond', { cause });
+    }
+  }
+
+  #checkOpen(): void {
+    if (this.#host.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
+  }
+
+  #servers(): Member[] {
+    const { id: self } = this.cluster;
+    return this.cluster
+      .members()
+      .filter((one) => isActive(one) && !one.via && one.protocol !== 'v1' && one.id !== self);
+  }
+
+  /** @returns `undefined` if the member has no streams. */
+  async #request(to: MemberId, call: StreamCall, owner: string, timeoutMs: number) {
+    const data = { ...call, n: this.#host.sharedName, owner };
+    const response = await this.cluster.request(to, CALL, data, { timeoutMs }).catch((error: GossipError) => {
+      if (error.code !== 'ERR_NO_HANDLER') throw error;
+    });
+    if (response?.failure) throw toError(response.failure);
+    return response ?? undefined;
+  }
+
+  async #openAt(to: MemberId, call: StreamCall, owner: string): Promise<string> {
+    const response = await this.#request(to, call, owner, CALL_MS);
+    if (response?.run) return response.run;
+    throw new GossipError(
+      'ERR_NO_HANDLER',
+      `${to} has no streams; it needs createStreams() of isogossip 0.4.0 or newer`,
+    );
+  }
+
+  /** Asks all servers for a kept stream. `cancel` goes to all, because two may have started the same id. */
+  async #search(given: StreamCall, owner: string): Promise<string | undefined> {
+    const host = this.#host;
+    const isCancel = given.action === 'cancel';
+    const call = { action: isCancel ? 'cancel' : 'resume', type: given.type, id: given.id } as const;
+    let found = this.producer.find(call, owner);
+    if (found && !isCancel) return found;
+    if (host.firstJoin?.isRunning) await host.firstJoin.defer(null, () => {});
+    let cause: unknown;
+    if (this.cluster.status === 'connecting' && given.action !== 'open') cause = new Error('no seed has responded yet');
+    const untilMs = host.clock.now() + SEARCH_MS;
+    await new Promise((resolve) => {
+      const ask = async (member: Member): Promise<void> => {
+        try {
+          const run = (await this.#request(member.id, call, owner, untilMs - host.clock.now()))?.run;
+          found ??= run;
+          if (found && !isCancel) resolve(found);
+        } catch (error) {
+          if (found) return;
+          // A server that has crashed is soon declared dead, and its streams have ended with it.
+          await sleep(host.clock, RETRY_MS, { signals: [host.closed] });
+          if (found || host.closed.aborted || !isActive(this.cluster.member(member.id))) return;
+          if (host.clock.now() + RETRY_MS < untilMs) return ask(member);
+          cause = error;
+        }
+      };
+      void Promise.all(this.#servers().map(ask)).then(resolve);
+    });
+    this.#checkOpen();
+    if (found || !cause) return found;
+    throw new GossipError('ERR_UNREACHABLE', 'a server that may have the stream does not respond', { cause });
+  }
+}
+
+function withUser(member: Member, user: string): Member {
+  return user ? Object.freeze({ ...member, user }) : member;
+}

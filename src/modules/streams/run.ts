@@ -1,0 +1,155 @@
+/** One run of a stream's handler: its encoded chunks, and the reads that wait for them. */
+import type { Clock } from '../../base/clock.js';
+import { GossipError } from '../../base/errors.js';
+import { afterTurn } from '../../base/turns.js';
+import { toFailure } from '../../subscriptions/calls.js';
+import type { Failure } from '../../wire/client-packets.js';
+import { PAGE, PAGE_CHUNKS_MAX, type Read } from '../../wire/stream-reads.js';
+
+/** The encoded chunks of a kept stream. Source: guess, a million tokens. */
+const KEPT_BYTES_MAX = 8 * 1024 * 1024;
+/** The memory of a chunk beside its bytes. */
+const CHUNK_BYTES = 8;
+/** A read that finds no chunk gets an empty page after this time. A browser's former connection waits for that. */
+const WAIT_MS = 2000;
+
+/** What a run needs of its producer. */
+export interface RunOwner {
+  readonly clock: Clock;
+  /** Counts memory. @throws GossipError above a limit. */
+  charge(bytes: number): void;
+  ended(failure: GossipError | undefined): void;
+  /** The last page of a stream that is not kept has gone. */
+  finished(): void;
+}
+
+interface Waiter extends Pick<Read, 'after' | 'bytesMax'> {
+  readonly sinceMs: number;
+  resolve(page: Uint8Array): void;
+}
+
+export class Run {
+  readonly controller = new AbortController();
+  /** When it ended, if it is kept. Otherwise when its reader was last heard of. */
+  sinceMs: number;
+  isEnded = false;
+  #failure: Failure | undefined;
+  /** All chunks share one buffer, because an object for each token would take twenty times its size. */
+  #bytes = new Uint8Array();
+  /** Where each chunk ends in that buffer. */
+  #ends: number[] = [];
+  /** The number of the first chunk in it. */
+  #first = 0;
+  #chargedBytes = 0;
+  /** A stream that is not kept runs one page ahead of its reader. */
+  #pageBytes = 0;
+  #resume: (() => void) | undefined;
+  #waiters: Waiter[] = [];
+  #isServeDue = false;
+
+  constructor(
+    readonly isKept: boolean,
+    private readonly owner: RunOwner,
+  ) {
+    this.sinceMs = owner.clock.now();
+  }
+
+  /** @returns a promise if the handler must wait for the reader. @throws GossipError above a limit. */
+  add(chunk: Uint8Array): Promise<void> | undefined {
+    const start = this.#ends.at(-1) ?? 0;
+    const end = start + chunk.length;
+    if (this.isKept && end > KEPT_BYTES_MAX)
+      throw new GossipError('ERR_TOO_LARGE', `a stream with an id is limited to ${KEPT_BYTES_MAX} bytes`);
+    const { length } = this.#bytes;
+    const capacity = end > length ? Math.max(end, Math.floor(1.5 * length)) : length;
+    const neededBytes = capacity + (this.#ends.length + 1) * CHUNK_BYTES;
+    if (neededBytes > this.#chargedBytes) this.owner.charge(neededBytes - this.#chargedBytes);
+    this.#chargedBytes = Math.max(neededBytes, this.#chargedBytes);
+    if (capacity > length) {
+      const bytes = new Uint8Array(capacity);
+      bytes.set(this.#bytes.subarray(0, start));
+      this.#bytes = bytes;
+    }
+    this.#bytes.set(chunk, start);
+    this.#ends.push(end);
+    if (this.#isAhead) this.#serve();
+    else this.#serveSoon();
+    return this.#isAhead ? new Promise((resolve) => (this.#resume = resolve)) : undefined;
+  }
+
+  /** Readers still get the chunks so far. With an error, it aborts the handler. */
+  end(error?: GossipError): void {
+    if (this.isEnded) return;
+    this.isEnded = true;
+    this.#failure = error && toFailure(error);
+    if (this.isKept) this.sinceMs = this.owner.clock.now();
+    this.owner.ended(error);
+    this.#serve();
+    if (error) this.controller.abort(error);
+    this.#resume?.();
+  }
+
+  /** @returns the encoded page. */
+  read({ after, bytesMax }: Read): Promise<Uint8Array> {
+    return new Promise((resolve) => {
+      this.#pageBytes = bytesMax;
+      this.#waiters.push({ after, bytesMax, resolve, sinceMs: this.owner.clock.now() });
+      this.#serve();
+    });
+  }
+
+  /** Responds to the reads that have waited long enough. */
+  tick(nowMs: number): void {
+    if (this.#waiters.length > 0) this.#serve(nowMs - WAIT_MS);
+  }
+
+  get #isAhead(): boolean {
+    const { length } = this.#ends;
+    return !this.isKept && length > 0 && (length >= PAGE_CHUNKS_MAX || (this.#ends.at(-1) ?? 0) >= this.#pageBytes);
+  }
+
+  /** The chunks of one turn of the event loop share a page. */
+  #serveSoon(): void {
+    if (this.#isServeDue || this.#waiters.length === 0) return;
+    this.#isServeDue = true;
+    afterTurn(this.owner.clock, () => {
+      this.#isServeDue = false;
+      this.#serve();
+    });
+  }
+
+  #serve(expiredMs = Number.NEGATIVE_INFINITY): void {
+    this.#waiters = this.#waiters.filter((waiter) => {
+      const from = this.isKept ? (waiter.after ?? 0) : 0;
+      if (from >= this.#ends.length && !this.isEnded && waiter.sinceMs > expiredMs) return true;
+      waiter.resolve(this.#page(from, waiter.bytesMax));
+      return false;
+    });
+    if (this.#isAhead) return;
+    this.#resume?.();
+    this.#resume = undefined;
+  }
+
+  #page(from: number, bytesMax: number): Uint8Array {
+    const ends = this.#ends;
+    const start = ends[from - 1] ?? 0;
+    const lengths: number[] = [];
+    let end = start;
+    for (let at = from; at < ends.length && lengths.length < PAGE_CHUNKS_MAX; at++) {
+      if (at > from && (ends[at] as number) - start > bytesMax) break;
+      lengths.push((ends[at] as number) - end);
+      end = ends[at] as number;
+    }
+    const isLast = from + lengths.length >= ends.length;
+    const state = isLast && this.isEnded ? 'ended' : !isLast || this.#isAhead ? 'full' : 'open';
+    const failure = state === 'ended' ? this.#failure : undefined;
+    const bytes = this.#bytes.subarray(start, end);
+    const page = PAGE.encode({ state, first: this.#first + from, lengths, bytes, failure });
+    if (this.isKept) return page;
+    this.#first += lengths.length;
+    this.#bytes.copyWithin(0, end, ends.at(-1) ?? 0);
+    this.#ends = ends.slice(lengths.length).map((one) => one - end);
+    if (state === 'ended') this.owner.finished();
+    return page;
+  }
+}

@@ -1,0 +1,50 @@
+/** The streams of a client or leaf, whose calls are requests to its gateway. */
+import { GossipError } from '../base/errors.js';
+import { supports } from '../base/features.js';
+import type { Subscriptions } from '../subscriptions/subscriptions.js';
+import { STREAM_CALL, STREAM_READ } from '../wire/client-packets.js';
+import { READ } from '../wire/stream-reads.js';
+import type { SendCall } from './calls.js';
+import { BROWSER_PAGE_BYTES, CALL_MS, type StreamLink } from './port.js';
+
+/** Connects, unless it is connected. @throws GossipError `ERR_CLOSED` */
+export type UseConnection = () => [subscriptions: Subscriptions, closed: AbortSignal];
+
+/** Source: 10 MB/s at a round trip of 100 ms. */
+const WINDOW_BYTES = 1024 * 1024;
+
+export function throughGateway(use: UseConnection): SendCall {
+  return async (call, { user, member }) => {
+    if (user !== undefined || member !== undefined)
+      throw new GossipError('ERR_OPTION', 'only servers may pass the options user and member');
+    const [subscriptions, closed] = use();
+    const { calls } = subscriptions;
+    const request = (type: number, payload: Uint8Array, timeoutMs: number) =>
+      new Promise<Uint8Array>((resolve, reject) => {
+        if (closed.aborted) throw new GossipError('ERR_CLOSED', 'the connection to the gateway is closed');
+        const settle = (error?: GossipError, bytes?: Uint8Array) => {
+          if (!error) resolve(bytes as Uint8Array);
+          else if (error.code !== 'ERR_REFUSED' || !calls.line || supports(calls.line, 'responseStreams'))
+            reject(error);
+          else reject(new GossipError('ERR_REFUSED', 'the gateway has no streams; upgrade isogossip on the server'));
+        };
+        calls.add({ kind: 'request', call: calls.nextNumber, type, payload }, settle, { timeoutMs });
+      });
+    const run = subscriptions.decode(await request(STREAM_CALL, subscriptions.encode(call), CALL_MS));
+    const opener = subscriptions.line?.user;
+    const link: StreamLink = {
+      clock: subscriptions.host.clock,
+      closed,
+      owner: '',
+      pageBytes: BROWSER_PAGE_BYTES,
+      windowBytes: WINDOW_BYTES,
+      decode: (bytes) => subscriptions.decode(bytes),
+      read: (read, timeoutMs) => request(STREAM_READ, READ.encode(read), timeoutMs),
+      checkUser() {
+        if (subscriptions.line?.user === opener) return subscriptions.nextUserCall < Infinity;
+        throw new GossipError('ERR_REFUSED', 'the user has changed since the stream was opened');
+      },
+    };
+    return typeof run === 'string' ? [run, link] : undefined;
+  };
+}

@@ -1,0 +1,33 @@
+/** A browser's copy of a channel's shared state. It changes only when a round of packets is complete. */
+import type { StateRound } from '../wire/client-packets.js';
+import { isSameBytes } from './port.js';
+
+export class SharedState {
+  /** A new map after each change, so that handlers may keep it. */
+  entries = new Map<string, unknown>();
+  /** The same values as they arrived, to find out what differs at another gateway. */
+  readonly #encoded = new Map<string, Uint8Array>();
+  readonly #round = new Map<string, Uint8Array | undefined>();
+
+  /** @returns the keys that have changed, if the round is complete. @throws what `decode` throws. */
+  receive({ isFirst, isLast, entries }: StateRound, decode: (bytes: Uint8Array) => unknown): string[] | undefined {
+    const round = this.#round;
+    const encoded = this.#encoded;
+    if (isFirst) {
+      round.clear();
+      for (const key of encoded.keys()) round.set(key, undefined);
+    }
+    for (const { key, value } of entries) round.set(key, value);
+    if (!isLast) return undefined;
+    const changes = [...round].filter(([key, value]) => !isSameBytes(value, encoded.get(key)));
+    round.clear();
+    if (changes.length > 0) this.entries = new Map(this.entries);
+    return changes.map(([key, value]) => {
+      if (value) {
+        this.entries.set(key, decode(value));
+        encoded.set(key, value);
+      } else for (const map of [this.entries, encoded]) map.delete(key);
+      return key;
+    });
+  }
+}

@@ -1,0 +1,180 @@
+/** The gateway's option `sharedState`, and what a browser's handler of `state` sees. */
+import { expect, test, vi } from 'vitest';
+import { RequestError, type Subscription } from '../../src/client/index.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { clientWorld, range, record } from './world.js';
+
+class Source extends Map<string, unknown> {
+  readonly watchers = new Set<(key: string, value: unknown) => void>();
+
+  watch(handler: (key: string, value: unknown) => void) {
+    this.watchers.add(handler);
+    return () => this.watchers.delete(handler);
+  }
+
+  write(key: string, value?: unknown) {
+    if (value === undefined) this.delete(key);
+    else this.set(key, value);
+    for (const watcher of this.watchers) watcher(key, value);
+  }
+}
+
+function follow(room: Subscription) {
+  const seen: [Record<string, unknown>, readonly string[]][] = [];
+  const stop = room.on('state', (entries, keys) => seen.push([Object.fromEntries(entries), keys]));
+  return { seen, stop, room };
+}
+
+test.each(['client', 'leaf'])('a %s gets the entries, and then each change', async (kind) => {
+  const source = new Source([['a', 1]]);
+  const w = await clientWorld(1, { sharedState: () => source });
+  const browser = kind === 'client' ? w.client('ada') : (await w.leaf('ada')).channels;
+  const { seen } = await w.wait(browser.subscribe('room').then(follow));
+  for (const [key, value] of [['b', null], ['a'], ['b', null]] as [string, unknown][]) {
+    await w.h.clock.advance(100);
+    source.write(key, value);
+  }
+  await w.h.clock.advance(100);
+  expect(seen).toEqual([
+    [{ a: 1 }, ['a']],
+    [{ a: 1, b: null }, ['b']],
+    [{ b: null }, ['a']],
+  ]);
+});
+
+test('it runs only while a reader has a handler', async () => {
+  const source = new Source();
+  const sharedState = vi.fn(() => source);
+  const authorizeChannel = ({ user }: { user: string | undefined }) => ({ read: user === 'ada', write: true });
+  const w = await clientWorld(1, { sharedState, authorizeChannel });
+  const room = await w.wait(w.client('ada').subscribe('room'));
+  const writer = await w.wait(w.client('eve').subscribe('room').then(follow));
+  await w.h.clock.advance(100);
+  expect([sharedState.mock.calls, writer.seen]).toEqual([[], []]);
+  const first = follow(room);
+  await w.h.clock.advance(100);
+  const second = follow(room);
+  await w.h.clock.advance(100);
+  expect([first.seen, second.seen, source.watchers.size]).toEqual([[[{}, []]], [[{}, []]], 1]);
+  for (const { stop } of [first, second]) stop();
+  await w.h.clock.advance(100);
+  expect(source.watchers.size).toBe(0);
+});
+
+test('revoke ends it and removes the watcher', async () => {
+  const source = new Source();
+  const w = await clientWorld(1, { sharedState: () => source });
+  const { seen } = await w.wait(w.client('ada').subscribe('room').then(follow));
+  await w.h.clock.advance(100);
+  await w.wait(w.servers[0].channels.revoke('ada', 'room'));
+  source.write('a', 1);
+  await w.h.clock.advance(100);
+  expect([seen.length, source.watchers.size]).toEqual([1, 0]);
+});
+
+test('a large state is shown only when complete', async () => {
+  const source = new Source(range(5000).map((at) => [`key ${at}`, 'x'.repeat(2000)]));
+  const w = await clientWorld(1, { sharedState: () => source });
+  const client = w.client('ada');
+  const { seen } = await w.wait(client.subscribe('room').then(follow));
+  await w.h.clock.advance(5000);
+  expect(seen.map(([, keys]) => keys.length)).toEqual([5000]);
+  expect(Math.max(...client.route.received.map(({ length }) => length))).toBeLessThan(40_000);
+});
+
+test('a slow browser gets the latest values in bounded memory', async () => {
+  const source = new Source();
+  const w = await clientWorld(1, { sharedState: () => source });
+  const client = w.client('ada');
+  const { seen } = await w.wait(client.subscribe('room').then(follow));
+  await w.h.clock.advance(100);
+  client.route.socket.hold();
+  for (const step of range(200)) {
+    source.write('text', `${step}`.padEnd(100_000));
+    for (const at of range(100)) for (const value of [1, undefined]) source.write(`${step} ${at}`, value);
+    await w.h.clock.advance(25);
+  }
+  client.route.socket.release();
+  await w.h.clock.advance(1000);
+  expect([seen.at(-1)?.[0], client.route.connections]).toEqual([Object.fromEntries(source), 1]);
+  expect(Buffer.concat(client.route.received).length).toBeLessThan(600_000);
+});
+
+test('after a move only what differs is reported', async () => {
+  const w = await clientWorld(0);
+  const sources = [{ a: 1, b: 1, c: 1 }, { a: 1, b: 2, d: 1 }, {}].map((one) => new Source(Object.entries(one)));
+  for (const source of sources) await w.addServer({ sharedState: () => source });
+  const client = w.client('ada');
+  const { seen } = await w.wait(client.subscribe('room').then(follow));
+  await w.kill(w.servers[2] as never);
+  await w.h.clock.advance(20_000);
+  expect(seen.length).toBe(1);
+  await w.wait(w.stop(w.servers[0]), 20_000);
+  await w.h.clock.advance(1000);
+  expect(seen.slice(1)).toEqual([[{ a: 1, b: 2, d: 1 }, ['b', 'c', 'd']]]);
+});
+
+test('a replica that is loading its store shows nothing', async () => {
+  const w = await clientWorld(0);
+  let load = () => {};
+  const open = () => new Promise<never>((resolve) => (load = () => resolve({ cells: [] } as never)));
+  const source = new Source();
+  const { cluster } = await w.addServer({ sharedState: () => source });
+  void createStore(cluster, { persistence: { open, save: async () => {}, close: async () => {} } as never }).catch(
+    () => {},
+  );
+  const { seen } = await w.wait(w.client('ada').subscribe('room').then(follow));
+  await w.h.clock.advance(1000);
+  expect(seen).toEqual([]);
+  load();
+  await w.h.clock.advance(10_000);
+  expect(seen.length).toBe(1);
+});
+
+test('a change of user clears the state first', async () => {
+  const w = await clientWorld(1, { sharedState: ({ user }) => new Source([[`${user}`, 1]]) });
+  let user = 'ada';
+  const client = w.client('', 0, { ticket: () => user });
+  const { seen } = await w.wait(client.subscribe('room').then(follow));
+  await w.h.clock.advance(100);
+  user = 'eve';
+  await w.wait(client.reconnect());
+  await w.h.clock.advance(100);
+  expect(seen.map(([entries]) => entries)).toEqual([{ ada: 1 }, {}, { eve: 1 }]);
+});
+
+test('an exception is logged and retried with backoff', async () => {
+  let isDown = true;
+  const sharedState = vi.fn(() => (isDown ? Promise.reject(new Error('database')) : new Source([['a', 1]])));
+  const w = await clientWorld(1, { sharedState });
+  const { seen, room } = await w.wait(w.client('ada').subscribe('room').then(follow));
+  await w.h.clock.advance(60_000);
+  expect([room.receiving, sharedState.mock.calls.length < 30]).toEqual([false, true]);
+  expect(JSON.stringify(w.servers[0].log)).toContain('database');
+  isDown = false;
+  await w.h.clock.advance(60_000);
+  expect([seen, room.receiving]).toEqual([[[{ a: 1 }, ['a']]], true]);
+});
+
+test.each([
+  ['gone', () => Promise.reject(new RequestError('gone'))],
+  ['ERR_NO_HANDLER', () => undefined],
+  ['ERR_TOO_LARGE', () => new Source(range(50_001).map((at) => [`${at}`, 1]))],
+  ['ERR_TOO_LARGE', () => new Source([['a', new Uint8Array(5_000_000)]])],
+  ['ERR_CODEC', () => new Source([[1 as never, 1]])],
+])('a state that cannot be sent closes with %s', async (code, sharedState) => {
+  const w = await clientWorld(1, { sharedState });
+  const room = await w.wait(w.client('ada').subscribe('room'));
+  const [events, { seen }] = [record(room), follow(room)];
+  await w.h.clock.advance(1000);
+  expect([seen, events]).toEqual([[], [`CLOSED ${code}`]]);
+});
+
+test('a gateway without the option is reported', async () => {
+  const w = await clientWorld(1);
+  const client = w.client('ada');
+  await w.wait(client.subscribe('room').then(follow));
+  expect(JSON.stringify(client.log)).toContain('no option sharedState');
+  const own = await w.wait(w.servers[0].channels.subscribe('room'));
+  expect(() => follow(own)).toThrow('has no state');
+});

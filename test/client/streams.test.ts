@@ -1,0 +1,225 @@
+/** Streamed responses in browsers: order, resuming, owners, limits, and how they end. */
+import { expect, test } from 'vitest';
+import { clientStreams, defineStream, RequestError } from '../../src/client/index.js';
+import { createStreams } from '../../src/modules/streams/index.js';
+import { emptyPage, PAGE, READ } from '../../src/wire/stream-reads.js';
+import { collect, custom, numbers, portOf, streamWorld } from './streams-world.js';
+import { ask, chat, clientWorld, range } from './world.js';
+
+const slow = { count: 100, everyMs: 100 };
+const endless = { count: Number.MAX_SAFE_INTEGER };
+
+test.each(['client', 'leaf'])('a %s reads all chunks in order', async (kind) => {
+  const w = await streamWorld();
+  const streams = kind === 'client' ? clientStreams(w.client('ada')) : createStreams((await w.leaf('ada')).leaf);
+  for (const options of [{}, { id: 'a' }])
+    expect(await w.wait(collect(streams.open(numbers, { count: 5000 }, options)).done)).toEqual([
+      ...range(5000),
+      'END',
+    ]);
+  expect(w.runs.map(({ user }) => user)).toEqual(['ada', 'ada']);
+});
+
+test('a paused reader stops the handler and keeps it alive', async () => {
+  const w = await streamWorld();
+  const reader = (await w.wait(clientStreams(w.client('ada')).open(numbers, endless))).getReader();
+  await w.wait(reader.read());
+  await w.h.clock.advance(200_000);
+  expect([w.runs[0]?.sent, w.runs[0]?.signal.aborted]).toEqual([expect.toSatisfy((sent) => sent < 4000), false]);
+  await reader.cancel();
+  await w.h.clock.advance(100);
+  expect([w.runs[0]?.signal.aborted, w.servers[0].cluster.stats()['streams.bytes']]).toEqual([true, 0]);
+});
+
+test('a broken connection aborts only streams without an id', async () => {
+  const w = await streamWorld();
+  const client = w.client('ada');
+  const [plain, kept] = [{}, { id: 'a' }].map((options) => collect(clientStreams(client).open(numbers, slow, options)));
+  await w.h.clock.advance(1050);
+  client.route.socket.terminate();
+  await w.h.clock.advance(100);
+  expect(w.runs.map(({ signal }) => signal.aborted)).toEqual([true, false]);
+  await w.h.clock.advance(10_000);
+  expect([plain?.seen, kept?.seen]).toEqual([
+    [...range(10), 'ERR_UNREACHABLE'],
+    [...range(100), 'END'],
+  ]);
+});
+
+test('a kept stream survives the crash of its gateway', async () => {
+  const w = await streamWorld(3);
+  await w.wait(w.at(2).open(numbers, slow, { id: 'a', user: 'ada' }));
+  const { done } = collect(clientStreams(w.client('ada')).resume(numbers, 'a'));
+  await w.h.clock.advance(3000);
+  await w.kill(w.servers[0]);
+  expect([await w.wait(done, 20_000), w.runs.length]).toEqual([[...range(100), 'END'], 1]);
+});
+
+test('a crash of the producer fails the reader without a restart', async () => {
+  const w = await streamWorld(3);
+  const { done } = collect(clientStreams(w.client('ada')).open(numbers, slow, { id: 'a' }));
+  await w.h.clock.advance(1050);
+  await w.kill(w.servers[0]);
+  expect([await w.wait(done, 30_000), w.runs.length]).toEqual([[...range(10), 'ERR_UNREACHABLE'], 1]);
+});
+
+test('other tabs resume, reopen and cancel at another replica', async () => {
+  const w = await streamWorld();
+  const [first, second] = [clientStreams(w.client('ada')), clientStreams(w.client('ada', 1))];
+  const readers = [collect(first.open(numbers, slow, { id: 'a' }))];
+  await w.h.clock.advance(500);
+  readers.push(collect(second.open(numbers, slow, { id: 'a' })), collect(second.resume(numbers, 'a', { after: 7 })));
+  await w.h.clock.advance(550);
+  expect(await w.wait(second.cancel(numbers, 'a'))).toBe(true);
+  const all = [...range(10), 'ERR_ABORTED'];
+  expect(await w.wait(Promise.all(readers.map(({ done }) => done)))).toEqual([all, all, all.slice(7)]);
+  expect(w.runs.map(({ signal }) => signal.aborted)).toEqual([true]);
+});
+
+test('a kept stream runs without readers, and expires', async () => {
+  const w = await streamWorld();
+  const streams = clientStreams(w.client('ada'));
+  await (await w.wait(streams.open(numbers, slow, { id: 'a' }))).cancel();
+  await w.h.clock.advance(305_000);
+  expect(await w.wait(collect(streams.resume(numbers, 'a')).done)).toEqual([...range(100), 'END']);
+  await w.h.clock.advance(10_000);
+  expect(await w.wait(streams.resume(numbers, 'a'))).toBeUndefined();
+  expect(w.servers[0].cluster.stats()['streams.bytes']).toBe(0);
+});
+
+test('another user or type cannot find, cancel or read it', async () => {
+  const w = await streamWorld();
+  await w.wait(clientStreams(w.client('ada')).open(numbers, slow, { id: 'a' }));
+  const eve = w.client('eve', 1);
+  const streams = clientStreams(eve);
+  const results = [streams.resume(numbers, 'a'), streams.cancel(numbers, 'a'), w.at(0).resume(numbers, 'a')];
+  results.push(w.at(0).cancel(custom, 'a', { user: 'ada' }));
+  expect(await w.wait(Promise.all(results))).toEqual([undefined, false, undefined, false]);
+  await expect(streams.resume(numbers, 'a', { user: 'ada' } as object)).rejects.toMatchObject({ code: 'ERR_OPTION' });
+
+  const port = portOf(w.servers[0]);
+  const run = (await port.call({ action: 'resume', type: 'numbers', id: 'a' }, undefined, 'ada')) as string;
+  const read = { action: 'read', run, type: 'numbers', owner: 'ada', after: 0, bytesMax: 100 } as const;
+  const [{ calls }] = Reflect.get(eve, Symbol.for('isogossip.connection'))();
+  const packet = { kind: 'request', call: calls.nextNumber, type: 127, payload: READ.encode(read) };
+  const page = new Promise((resolve) => calls.add(packet, (_: unknown, bytes: Uint8Array) => resolve(bytes)));
+  expect(await w.wait(page)).toEqual(emptyPage('lost'));
+  expect(PAGE.decode(await w.wait(port.read(read))).state).toBe('open');
+});
+
+test('a browser without a user cannot pass an id', async () => {
+  const w = await streamWorld(1, undefined, { authorize: () => true });
+  const streams = clientStreams(w.client(''));
+  expect(await w.wait(collect(streams.open(numbers, { count: 1 })).done)).toEqual([0, 'END']);
+  expect(await w.wait(collect(streams.open(numbers, { count: 1 }, { id: 'a' })).done)).toEqual(['ERR_REFUSED']);
+});
+
+test.each([{}, { id: 'a' }])('a change of user ends the reader of %j', async (options) => {
+  const w = await streamWorld();
+  let user = 'ada';
+  const client = w.client('', 0, { ticket: () => user });
+  const waiting = collect(clientStreams(client).open(numbers, slow, options));
+  const paused = (await w.wait(clientStreams(client).open(numbers, { count: 9 }))).getReader();
+  await w.wait(paused.read());
+  await w.h.clock.advance(250);
+  const before = [...waiting.seen];
+  user = 'eve';
+  void client.reconnect();
+  const next = paused.read().catch(({ code }) => code);
+  expect(await w.wait(Promise.all([waiting.done, next]))).toEqual([
+    [0, ...before.slice(1), 'ERR_REFUSED'],
+    'ERR_REFUSED',
+  ]);
+});
+
+test.each([{}, { id: 'a' }])('the reader of %j goes on across renewals', async (options) => {
+  const authorize = () => ({ user: 'ada', expiresAt: w.h.clock.epochMs + w.h.clock.now() + 20_000 });
+  const w: Awaited<ReturnType<typeof streamWorld>> = await streamWorld(2, undefined, { authorize });
+  const client = w.client('ada');
+  const { done } = collect(clientStreams(client).open(numbers, { count: 600, everyMs: 100 }, options));
+  await w.h.clock.advance(1000);
+  client.route.to = 1;
+  expect(await w.wait(done, 70_000)).toEqual([...range(600), 'END']);
+  expect(client.route.connections).toBeGreaterThan(2);
+});
+
+test.each([1, 2])('a shutdown among %i servers waits for half its timeout', async (count) => {
+  const w = await streamWorld(count);
+  const streams = clientStreams(w.client('ada'));
+  const readers = [{}, { id: 'a' }].map((options) =>
+    collect(streams.open(numbers, { count: 30, everyMs: 100 }, options)),
+  );
+  const long = collect(streams.open(numbers, { count: 1000, everyMs: 100 }, { id: 'b' }));
+  await w.h.clock.advance(500);
+  w.servers[0].isUp = false;
+  await w.wait(w.servers[0].cluster.leave({ timeoutMs: 10_000 }), 8000);
+  expect(readers.map(({ seen }) => seen)).toEqual(Array(2).fill([...range(30), 'END']));
+  expect(long.seen).toEqual([...range(long.seen.length - 1), 'ERR_CLOSED']);
+  expect(long.seen.length).toSatisfy((length: number) => length > 45 && length <= 56);
+});
+
+test('errors follow the chunks, and exceptions stay private', async () => {
+  const w = await streamWorld(1, async function* ({ data }) {
+    yield 1;
+    if (data === 'large') for (;;) yield new Uint8Array(3_000_000);
+    if (data === 'cycle') yield ((one: unknown[]) => one.push(one) && one)([]);
+    throw data === 'own' ? new RequestError('no-credit') : new Error('secret');
+  });
+  const client = w.client('ada');
+  const read = (id: string) => w.wait(collect(clientStreams(client).open(custom, id, { id })).done);
+  expect(await read('own')).toEqual([1, 'no-credit']);
+  expect(await read('other')).toEqual([1, 'ERR_HANDLER']);
+  expect(await read('cycle')).toEqual([1, 'ERR_CODEC']);
+  expect((await read('large')).slice(3)).toEqual(['ERR_TOO_LARGE']);
+  expect(JSON.stringify(w.servers[0].log)).toContain('secret');
+  expect(Buffer.concat(client.route.received).includes('secret')).toBe(false);
+});
+
+test('100 streams of a user block no request or channel', async () => {
+  const w = await streamWorld(1, undefined, { limits: { messagesPerS: 100 } });
+  w.servers[0].cluster.handle(ask, () => 'pong');
+  const client = w.client('ada');
+  const open = () => clientStreams(client).open(numbers, { count: 1000, everyMs: 20 });
+  for (const stream of await w.wait(Promise.all(range(100).map(open)))) collect(stream);
+  await w.h.clock.advance(2000);
+  expect(await w.wait(collect(open()).done, 50)).toEqual(['ERR_OVERLOADED']);
+  expect(await w.wait(Promise.all([client.request(ask, 1), client.publish('room', chat, 1)]), 50)).toContain('pong');
+  expect(await w.wait(collect(clientStreams(w.client('eve')).open(numbers, { count: 0 })).done)).toEqual(['END']);
+});
+
+test("a user's kept streams are limited in bytes", async () => {
+  const w = await streamWorld(1, async function* () {
+    yield new Uint8Array(4_000_000);
+  });
+  const streams = clientStreams(w.client('ada'));
+  for (const id of range(8)) await w.wait(streams.open(custom, null, { id: `${id}` }));
+  expect(await w.wait(collect(streams.open(custom, null, { id: 'more' })).done)).toEqual(['ERR_OVERLOADED']);
+});
+
+test.each([
+  ['expose', { expose: [] }],
+  ['limits.types', { limits: { types: [] } }],
+  ['policy.send', { policy: { send: () => false } }],
+])('%s keeps clients and leaves from a stream', async (option, options) => {
+  const w = await streamWorld(1, undefined, options);
+  for (const streams of [clientStreams(w.client('ada')), createStreams((await w.leaf('ada')).leaf)])
+    expect(await w.wait(streams.open(numbers, slow).catch(String))).toContain(option);
+  expect(w.runs).toEqual([]);
+});
+
+test('schemas check the request and each chunk', async () => {
+  const validate = (value: unknown) => (value === 'bad' ? { issues: [{ message: 'is bad' }] } : { value });
+  const schema = { '~standard': { version: 1 as const, vendor: 'test', validate } };
+  const checked = defineStream('checked', { request: schema, response: schema });
+  const w = await streamWorld(1, undefined, { expose: [checked] });
+  w.at(0).handle(checked, async function* () {
+    yield* ['good', 'bad', 'good'];
+  });
+  const read = (data: string) => w.wait(collect(clientStreams(w.client('ada')).open(checked, data)).done);
+  expect([await read('bad'), await read('good')]).toEqual([['ERR_INVALID_DATA'], ['good', 'ERR_INVALID_DATA']]);
+});
+
+test('a gateway without streams names the missing call', async () => {
+  const w = await clientWorld(1, { expose: [numbers] });
+  expect(await w.wait(clientStreams(w.client('ada')).open(numbers, slow).catch(String))).toContain('createStreams');
+});

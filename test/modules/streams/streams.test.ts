@@ -1,0 +1,91 @@
+/** Streamed responses between members. */
+import { expect, test, vi } from 'vitest';
+import { collect, custom, numbers, portOf, streamWorld } from '../../client/streams-world.js';
+import { range } from '../../client/world.js';
+
+const slow = { count: 1000, everyMs: 100 };
+
+test('another member reads all chunks in order', async () => {
+  const w = await streamWorld();
+  const member = w.servers[1].cluster.self;
+  const { done } = collect(w.at(0).open(numbers, { count: 30_000 }, { member }));
+  expect(await w.wait(done)).toEqual([...range(30_000), 'END']);
+  expect(w.servers.map(({ cluster }) => cluster.stats()['streams.started'])).toEqual([0, 1]);
+});
+
+test('2,000 waiting streams hold up no other stream', async () => {
+  const w = await streamWorld();
+  const open = (everyMs: number) => w.at(0).open(numbers, { count: 1, everyMs }, { member: w.servers[1].cluster.id });
+  for (const stream of await w.wait(Promise.all(range(2000).map(() => open(60_000))))) collect(stream);
+  await w.h.clock.advance(100);
+  expect(await w.wait(collect(open(0)).done, 100)).toEqual([0, 'END']);
+});
+
+test('the death of a reader aborts the handler', async () => {
+  const w = await streamWorld(3);
+  collect(w.at(0).open(numbers, slow, { member: w.servers[1].cluster.id }));
+  await w.h.clock.advance(1000);
+  await w.kill(w.servers[0]);
+  await w.h.clock.advance(15_000);
+  expect(w.runs[0]?.signal.aborted).toBe(true);
+});
+
+test('a stream that nobody reads or touches is aborted', async () => {
+  const w = await streamWorld(1);
+  const port = portOf(w.servers[0]);
+  await w.wait(port.call({ action: 'open', type: 'numbers', data: slow }, { id: 'gone' }, 'ada'));
+  await w.h.clock.advance(92_000);
+  expect(w.runs[0]?.signal.aborted).toBe(true);
+});
+
+test('the death of the producer fails the reader', async () => {
+  const w = await streamWorld(3);
+  const { done } = collect(w.at(0).open(numbers, slow, { member: w.servers[1].cluster.id }));
+  await w.h.clock.advance(550);
+  await w.kill(w.servers[1]);
+  expect(await w.wait(done, 20_000)).toEqual([...range(5), 'ERR_UNREACHABLE']);
+});
+
+test('cancelling reaches a ReadableStream that waits for its source', async () => {
+  const cancel = vi.fn();
+  const w = await streamWorld(1, () => new ReadableStream({ start: (out) => out.enqueue(1), cancel }));
+  const read = async () => {
+    for await (const chunk of await w.at(0).open(custom, null)) return chunk;
+  };
+  expect(await w.wait(read())).toBe(1);
+  await w.h.clock.advance(10);
+  expect(cancel).toHaveBeenCalledOnce();
+});
+
+test('resume waits until a crashed server is declared dead', async () => {
+  const w = await streamWorld(3);
+  await w.kill(w.servers[2] as never);
+  expect(await w.wait(w.at(0).resume(numbers, 'a'), 15_000)).toBeUndefined();
+});
+
+test('resume rejects if a live server does not respond', async () => {
+  const w = await streamWorld(2);
+  w.servers[1].cluster.shell.answers.interceptors.set(125, () => {});
+  expect(await w.wait(collect(w.at(0).resume(numbers, 'a')).done, 15_000)).toEqual(['ERR_UNREACHABLE']);
+});
+
+test('two opens of one id at a server run it once', async () => {
+  const w = await streamWorld();
+  await w.wait(Promise.all(range(2).map(() => w.at(0).open(numbers, slow, { id: 'a' }))));
+  expect(w.runs.length).toBe(1);
+});
+
+test('mistakes get errors that name the fix', async () => {
+  const w = await streamWorld(1, (() => ['no', 'stream']) as never);
+  const plain = await w.h.member();
+  await w.wait(plain.join(w.servers[0].cluster.address));
+  const streams = w.at(0);
+  const failure = (call: Promise<unknown>) => w.wait(call.catch(String));
+  expect(await failure(streams.open('numbers' as never, null))).toContain('defineStream');
+  expect(await failure(streams.open(numbers, slow, { id: '' }))).toContain('id must be non-empty');
+  expect(await failure(streams.resume(numbers, 'a', { after: -1 }))).toContain('option after');
+  expect(await failure(streams.open(numbers, slow, { member: plain.id }))).toContain('createStreams');
+  expect(await w.wait(collect(streams.open(custom, null)).done)).toEqual(['ERR_HANDLER']);
+  expect(JSON.stringify(w.servers[0].log)).toContain('async function*');
+  expect(() => streams.handle(custom, async function* () {})).toThrow('already has a handler');
+});
