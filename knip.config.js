@@ -45,6 +45,7 @@ export default {
     'socket.io-client',
     'webpack',
     'workerd',
+    'yjs',
   ],
   ignoreBinaries: ['go', 'openssl', 'taskset', 'unshare', 'WebKitWebDriver', 'Xvfb'],
 };
