@@ -30,7 +30,6 @@ export class CallWindow<Call> {
     return [...this.sent.keys(), ...this.waiting.keys()];
   }
 
-  /** The call to send next. */
   get next(): Call | undefined {
     return this.waiting.keys().next().value;
   }

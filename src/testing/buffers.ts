@@ -30,7 +30,6 @@ export class Buffers {
     else run();
   }
 
-  /** Reads frames while the process can. */
   read(canRead: () => boolean): void {
     while (this.hasUnread && canRead()) this.#unread.shift()?.();
     if (!this.hasUnread) for (const run of this.#blocked.splice(0)) run();

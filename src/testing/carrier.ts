@@ -88,7 +88,6 @@ export class Carrier {
     this.#places.delete(address);
   }
 
-  /** The total traffic of all hosts. */
   get total(): Traffic {
     return sumOf([...this.#everyone.values()].map(({ traffic }) => traffic));
   }

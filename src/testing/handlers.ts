@@ -8,7 +8,6 @@ import { HANDLER_CALL_BYTES } from '../base/memory-costs.js';
 const BACKLOG_BYTES = 16 * 1024 * 1024;
 
 export class Handlers {
-  /** The duration of one call. */
   callMs = 0;
   #calls: { readonly bytes: number; readonly run: () => void }[] = [];
   #bytes = 0;

@@ -20,7 +20,6 @@ export interface EndOwner extends LinePlace {
   readonly carrier: Carrier;
   input(input: Input): void;
   encode(packet: NativePacket): Uint8Array;
-  /** Encodes a packet for many receivers. */
   encodeForMany(packet: NativePacket): Uint8Array;
   /** Decodes a frame; `undefined` when that fails. */
   open(frame: Uint8Array): NativePacket | undefined;

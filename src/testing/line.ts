@@ -37,9 +37,7 @@ interface Path {
   reliableAtMs(from: Place, to: Place, bytes: number): number;
   at(delayMs: number, run: () => void): void;
   runAt(atMs: number, run: () => void): void;
-  /** Counts a frame that was sent. */
   sent(from: Place, to: number, frame: Uint8Array): void;
-  /** Counts a frame that has arrived. */
   arrived(from: Place, to: Place, frame: Uint8Array): void;
 }
 

@@ -186,7 +186,6 @@ export class OpenLink {
     this.owner?.drop(this.refusal(code), `${message}${from ? ` (from ${from})` : ''}${this.hint(code)}`);
   }
 
-  /** The counter for an error. */
   protected refusal(code: GossipErrorCode): CounterName {
     return REFUSALS[code] ?? 'framesMalformed';
   }

@@ -72,7 +72,6 @@ export class MemberView {
     return member;
   }
 
-  /** Converts a membership change to a public event. */
   event(change: MembershipChange): ClusterEvent {
     const current = this.member(change.row);
     if (change.kind === 'metadata') return { type: 'metadata', member: current };

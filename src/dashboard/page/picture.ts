@@ -56,7 +56,6 @@ interface Bubble {
   box: SVGElement;
   tip: SVGElement;
   words: SVGElement;
-  /** Half of its width. */
   half: number;
 }
 

@@ -88,7 +88,6 @@ export interface Job {
   start(release: () => void): void;
 }
 
-/** One connection of a user. */
 interface UserConnection {
   /** The size of its send queue, without the frames in {@link Account.frames}. */
   readonly queuedBytes: number;
@@ -468,7 +467,6 @@ export class Accounts {
     this.slice = new TimeSlice(options.clock, () => this.#run());
   }
 
-  /** Adds a connection to the account of its user. */
   open(user: string | undefined, limits: UserLimits, connection: UserConnection): Account {
     // Without a user, the id is the browser's own choice.
     const key = user || Symbol();

@@ -2,7 +2,7 @@
  * Serves admin requests at a full member. Admin frames arrive only through the member's own
  * transport. A gateway has no packet for them, so leaves and clients cannot send them.
  */
-import { GossipError, toGossipError } from '../../base/errors.js';
+import { GossipError, memberClosed, toGossipError } from '../../base/errors.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { Journal } from '../../cluster/journal.js';
 import { ModuleHost, perMember } from '../../cluster/module-host.js';
@@ -84,7 +84,7 @@ export class Agent {
 
   /** Runs a call that is authenticated, or comes from this process. */
   async run({ op, args }: Call): Promise<unknown> {
-    if (this.#host.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
+    if (this.#host.closed.aborted) throw memberClosed();
     if (!Object.hasOwn(this.#calls, op) || typeof args !== 'object' || args === null) {
       throw new GossipError('ERR_NO_HANDLER', `${this.cluster.address} does not support this admin request`);
     }

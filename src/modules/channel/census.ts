@@ -1,5 +1,5 @@
 /** `count` and `isOnline`, which ask every hub when they are called. */
-import { GossipError } from '../../base/errors.js';
+import { GossipError, memberClosed } from '../../base/errors.js';
 import type { ModuleHost } from '../../cluster/module-host.js';
 import type { MemberId } from '../../index.js';
 import type { ChannelCount } from './backend.js';
@@ -60,7 +60,7 @@ export class Census {
     const call = question.online === undefined ? 'count()' : 'isOnline()';
     if (host.firstJoin?.isRunning) await host.firstJoin.defer(null, () => {});
     const { tallies, failures } = await this.#askAll(question);
-    if (host.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
+    if (host.closed.aborted) throw memberClosed();
     if (host.cluster.status === 'connecting')
       throw new GossipError('ERR_UNREACHABLE', `${call} reached no other server: no seed has responded yet`);
     if (failures.length > 0)

@@ -1,14 +1,12 @@
 /** The channels of a leaf. It speaks the protocol of clients, on its own connection to its gateway. */
 
-import { GossipError } from '../../base/errors.js';
+import { GossipError, memberClosed } from '../../base/errors.js';
 import { CLIENT_REVISION } from '../../base/features.js';
 import { type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import type { Subscription } from '../../subscriptions/subscription.js';
 import { type SubscribeOptions, Subscriptions } from '../../subscriptions/subscriptions.js';
 import { isClientFrame, TO_CLIENT, TO_GATEWAY, type ToClient, type ToGateway } from '../../wire/client-packets.js';
 import { Writer } from '../../wire/native/bytes.js';
-
-const closed = () => new GossipError('ERR_CLOSED', 'this member is closed');
 
 export class LeafConnector {
   readonly subscriptions: Subscriptions;
@@ -46,7 +44,7 @@ export class LeafConnector {
 
   /** A leaf that never subscribes costs its gateway nothing. */
   subscribe(channel: string, options?: SubscribeOptions): Promise<Subscription> {
-    if (this.host.closed.aborted) return Promise.reject(closed());
+    if (this.host.closed.aborted) return Promise.reject(memberClosed());
     const subscription = this.subscriptions.subscribe(channel, options);
     this.#isUsed = true;
     this.#greet();
@@ -57,7 +55,7 @@ export class LeafConnector {
   publish(channel: string, type: string | number, data: unknown): Promise<void> {
     this.subscriptions.encode(data);
     if (this.host.closed.aborted) {
-      const refused = Promise.reject(closed());
+      const refused = Promise.reject(memberClosed());
       refused.catch((error) => this.host.handlerFailed('publish()', error));
       return refused;
     }
@@ -79,7 +77,7 @@ export class LeafConnector {
     this.#isUsed = false;
     this.#send({ kind: 'leave' });
     this.#url = undefined;
-    this.subscriptions.close(closed());
+    this.subscriptions.close(memberClosed());
   }
 
   /** Fails the calls of streams that the connection may have run. */

@@ -160,7 +160,6 @@ export class Asking {
     return next.value;
   }
 
-  /** A member has left the group. */
   gone(id: MemberId): void {
     this.#giveUp(this.#asked.get(id), new GossipError('ERR_UNREACHABLE', `${id} has left the group`));
   }

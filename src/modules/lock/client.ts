@@ -66,7 +66,6 @@ interface Claim {
   state: 'asking' | 'waiting' | 'held';
 }
 
-/** A call in flight. */
 interface Flight {
   /** The number of its latest attempt. */
   call: number;

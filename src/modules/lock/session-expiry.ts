@@ -29,7 +29,6 @@ export class SessionExpiry {
     this.#table = table;
   }
 
-  /** The number of sessions that are watched. */
   get size(): number {
     return this.#heard.size;
   }

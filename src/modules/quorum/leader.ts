@@ -17,7 +17,6 @@ import {
 import type { QuorumMessage, Unsigned } from './messages.js';
 import { fitting } from './size.js';
 
-/** The replica that leads. */
 interface LeadingReplica {
   readonly options: ReplicaOptions;
   readonly id: string;
@@ -41,7 +40,6 @@ interface LeadingReplica {
 interface Progress {
   /** The last index up to which its log equals ours. */
   match: number;
-  /** The next index to send. */
   next: number;
   /** The send time, by our clock, of the latest message that it acknowledged. */
   ackedAtMs: number;

@@ -32,7 +32,6 @@ export interface Snapshot {
   readonly state: unknown;
 }
 
-/** The snapshot of an empty log. */
 const EMPTY: Snapshot = { index: 0, term: 0, configuration: { voters: [] }, state: null };
 
 /** Whether the voters for which `has` is true can decide. */

@@ -1,6 +1,5 @@
 /** The options of a quorum: types and checks. Every error names the option and says how to fix it. */
-import { GossipError } from '../../base/errors.js';
-import { type Kinds, readOptions } from '../../base/read-options.js';
+import { bad, type Kinds, readOptions } from '../../base/read-options.js';
 import type { Clock, Member } from '../../index.js';
 import type { ReplicatedMachine } from './machine.js';
 import { LEASE_MS_MAX } from './messages.js';
@@ -127,21 +126,16 @@ export interface QuorumStorage {
   save(state: unknown): void | Promise<void>;
 }
 
-/** @throws GossipError `ERR_OPTION` */
-function bad(option: string, text: string): never {
-  throw new GossipError('ERR_OPTION', `option ${option} ${text}`);
-}
-
 /** Checks the names of voters, and writes them as members do. @throws GossipError `ERR_OPTION` */
-export function readVoters(typed: readonly string[], option = 'voters'): readonly string[] {
+export function readVoters(typed: readonly string[]): readonly string[] {
   /** Source: Chubby and etcd advise 5, and 7 at most. Each vote and each command goes to all voters. */
   const VOTERS_MAX = 9;
   if (!Array.isArray(typed) || typed.length < 1 || typed.length > VOTERS_MAX)
-    bad(option, `must be an array of 1 to ${VOTERS_MAX} names`);
+    bad('voters', `must be an array of 1 to ${VOTERS_MAX} names`);
   const isName = (name: unknown) => typeof name === 'string' && name.trim().length > 0 && name.length <= 1024;
-  if (!typed.every(isName)) bad(option, 'must be addresses or member ids');
+  if (!typed.every(isName)) bad('voters', 'must be addresses or member ids');
   const voters = typed.map(readName);
-  if (new Set(voters.map(plainName)).size < voters.length) bad(option, 'lists the same member twice');
+  if (new Set(voters.map(plainName)).size < voters.length) bad('voters', 'lists the same member twice');
   return voters;
 }
 

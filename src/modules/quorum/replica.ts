@@ -36,7 +36,6 @@ interface Candidacy {
   pre: boolean;
   /** It wants to start a new quorum, for which all must vote. */
   anew: boolean;
-  /** The names that were asked. */
   asked: ReadonlySet<string>;
   /** By name: the ids of the replicas that voted for it. */
   votes: Map<string, string>;

@@ -35,12 +35,10 @@ interface Turn {
 }
 type VoterEffect = ReplicaEffect | Query;
 
-/** The quorum that a voter belongs to. */
 interface VoterOwner {
   readonly cluster: Cluster;
   readonly host: QuorumHost;
   readonly clock: LeaseClock;
-  /** The quorum's name. */
   readonly name: string;
   readonly storage: QuorumStorage | undefined;
   /** Whether a name is this member's address or id. */
@@ -75,7 +73,6 @@ export class Voter {
   readonly #loss: DatagramLoss;
   /** The leadership whose state has been saved. */
   #saved: Leader | undefined;
-  /** The index of the last entry that has been saved. */
   #savedIndex = 0;
   /** The machine has slept, and the replica has not been told yet. */
   #slept = false;

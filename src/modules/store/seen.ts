@@ -43,10 +43,6 @@ export class Seen {
   readonly #unsaved = new Set([ANYBODY]);
   #root: readonly [low: number, high: number] | undefined = [0, 0];
 
-  get size(): number {
-    return this.#through.size;
-  }
-
   /** The fingerprint of everything seen. It is made on demand, because each write changes it. */
   get root(): readonly [low: number, high: number] {
     if (this.#root) return this.#root;

@@ -30,7 +30,6 @@ export class Table {
   readonly #empty = new Set<string>();
   /** Makes read-only views of values for the application. */
   readonly readOnly = new ReadOnly();
-  /** The fingerprint of each part. */
   readonly fingerprints = new Uint32Array(PARTS);
   /** The fingerprint of the whole table. */
   readonly root: [low: number, high: number] = [0, 0];

@@ -74,7 +74,6 @@ export type Done = (reply?: V1Packet, error?: GossipError) => void;
 
 /** A join that we sent to a peer on behalf of a leaf. */
 export interface LeafJoin {
-  /** When the peer responded. */
   answeredMs?: number;
   /** The leaf's sends to this peer, deferred until the peer responds. */
   readonly waiting: (() => void)[];

@@ -98,7 +98,6 @@ export class Contacts {
     return this.#joins.size + this.#unverified.size;
   }
 
-  /** Whether a join to this address is in flight. */
   isJoining(address: string): boolean {
     return this.#joins.has(address);
   }

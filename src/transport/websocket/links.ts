@@ -13,7 +13,6 @@ export interface WebSocketLinksOptions extends PoolStrategies {
   protocols: string[] | undefined;
   idleTimeoutMs: number | undefined;
   timeoutMs: number | undefined;
-  /** Returns the client to connect with. */
   client(frameBytesMax: number): WebSocketConstructor | Promise<WebSocketConstructor>;
   /** Starts to accept sockets. Without it, no peer can connect to this transport. */
   listen?(host: TransportHost, pool: WebSocketPool): Promise<WebSocketListening>;

@@ -17,7 +17,6 @@ export class WebSocketPeers {
   /** Each settles when a peer has proven an address, or the wait has timed out. */
   readonly #proofs = new Map<string, { settled: Promise<void>; settle(): void }>();
 
-  /** A peer has connected. */
   add(connection: WebSocketConnection): void {
     this.#strangers.add(connection);
   }
@@ -66,7 +65,6 @@ export class WebSocketPeers {
     return this.#proofs.get(address)?.settled;
   }
 
-  /** A connection has ended. */
   ended(address: string | undefined, connection: WebSocketConnection): void {
     this.#strangers.delete(connection);
     if (address !== undefined && this.#confirmed.get(address) === connection) this.#confirmed.delete(address);

@@ -33,7 +33,6 @@ export abstract class PushedSocket implements WebSocketLike {
     this.#listeners.push({ type, listener });
   }
 
-  /** Dispatches an event. */
   tell(event: WebSocketLikeEvent): void {
     for (const { type, listener } of this.#listeners) if (type === event.type) listener(event);
   }

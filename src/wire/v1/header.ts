@@ -134,7 +134,6 @@ export function readHeader(bytes: Uint8Array, from: number, end: number, env: Wi
   return header;
 }
 
-/** Reads the fields of a header in order. */
 class HeaderReader {
   /** The map's expected type byte, which includes the number of fields read so far. */
   fields = HEAD.map;
