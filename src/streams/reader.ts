@@ -76,10 +76,13 @@ class Pages {
   async #read(): Promise<Page> {
     const { clock, pageBytes, windowBytes } = this.link;
     const sinceMs = clock.now();
+    const inFlight = this.#reads.length + 1;
     const page = PAGE.decode(await this.#request('read'));
-    const grows = !this.isKept && page.state === 'full' && clock.now() - sinceMs < PROMPT_MS;
+    const tookMs = clock.now() - sinceMs;
+    const grown = this.#readsMax + Number(!this.isKept && page.state === 'full');
+    const wanted = tookMs < PROMPT_MS ? grown : Math.floor((inFlight * PROMPT_MS) / tookMs);
     const fitting = Math.floor(windowBytes / Math.max(pageBytes, page.bytes.length));
-    this.#readsMax = Math.max(1, Math.min(this.#readsMax + (grows ? 1 : -1), fitting));
+    this.#readsMax = Math.max(1, Math.min(wanted, fitting));
     return page;
   }
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { clientStreams, defineStream, RequestError } from '../../src/client/index.js';
 import { createStreams } from '../../src/modules/streams/index.js';
-import { emptyPage, PAGE, READ } from '../../src/wire/stream-reads.js';
+import { emptyPage, PAGE, PAGE_CHUNKS_MAX, READ } from '../../src/wire/stream-reads.js';
 import { collect, custom, numbers, portOf, streamWorld } from './streams-world.js';
 import { ask, chat, clientWorld, range } from './world.js';
 
@@ -25,7 +25,8 @@ test('a paused reader stops the handler and keeps it alive', async () => {
   const reader = (await w.wait(clientStreams(w.client('ada')).open(numbers, endless))).getReader();
   await w.wait(reader.read());
   await w.h.clock.advance(200_000);
-  expect([w.runs[0]?.sent, w.runs[0]?.signal.aborted]).toEqual([expect.toSatisfy((sent) => sent < 4000), false]);
+  // The page that is being read, two that were requested ahead, and one at the producer.
+  expect([w.runs[0]?.sent, w.runs[0]?.signal.aborted]).toEqual([4 * PAGE_CHUNKS_MAX, false]);
   await reader.cancel();
   await w.h.clock.advance(100);
   expect([w.runs[0]?.signal.aborted, w.servers[0].cluster.stats()['streams.bytes']]).toEqual([true, 0]);

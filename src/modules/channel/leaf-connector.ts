@@ -68,7 +68,8 @@ export class LeafConnector {
   /** For streams, which share this connection. */
   use(): [Subscriptions, AbortSignal] {
     this.#isUsed = !this.host.closed.aborted;
-    this.#greet();
+    // After the call has been queued, so that a gateway that is too old fails it.
+    queueMicrotask(() => this.#greet());
     return [this.subscriptions, this.host.closed];
   }
 

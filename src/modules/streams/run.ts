@@ -72,8 +72,7 @@ export class Run {
     }
     this.#bytes.set(chunk, start);
     this.#ends.push(end);
-    if (this.#isAhead) this.#serve();
-    else this.#serveSoon();
+    this.#serveFull();
     return this.#isAhead ? new Promise((resolve) => (this.#resume = resolve)) : undefined;
   }
 
@@ -94,7 +93,8 @@ export class Run {
     return new Promise((resolve) => {
       this.#pageBytes = bytesMax;
       this.#waiters.push({ after, bytesMax, resolve, sinceMs: this.owner.clock.now() });
-      this.#serve();
+      if (this.isKept || this.isEnded) this.#serve();
+      else this.#serveFull();
     });
   }
 
@@ -108,9 +108,14 @@ export class Run {
     return !this.isKept && length > 0 && (length >= PAGE_CHUNKS_MAX || (this.#ends.at(-1) ?? 0) >= this.#pageBytes);
   }
 
-  /** The chunks of one turn of the event loop share a page. */
-  #serveSoon(): void {
-    if (this.#isServeDue || this.#waiters.length === 0) return;
+  /** Sends full pages now. Other chunks wait for the end of the turn, in which more may follow. */
+  #serveFull(): void {
+    while (this.#isAhead && this.#waiters.length > 0) {
+      const { resolve, bytesMax } = this.#waiters.shift() as Waiter;
+      resolve(this.#page(0, bytesMax));
+    }
+    this.#resumeIfBehind();
+    if (this.#isServeDue || this.#waiters.length === 0 || this.#ends.length === 0) return;
     this.#isServeDue = true;
     afterTurn(this.owner.clock, () => {
       this.#isServeDue = false;
@@ -125,6 +130,10 @@ export class Run {
       waiter.resolve(this.#page(from, waiter.bytesMax));
       return false;
     });
+    this.#resumeIfBehind();
+  }
+
+  #resumeIfBehind(): void {
     if (this.#isAhead) return;
     this.#resume?.();
     this.#resume = undefined;
