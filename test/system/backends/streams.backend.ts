@@ -38,7 +38,7 @@ async function startReplicas<const Names extends Runtime[]>(names: Names, relay?
     });
     const printed = async (before: string) => {
       const find = () => new RegExp(`${before} (.*)\\.\n`).exec(program.printed)?.[1];
-      await expect.poll(() => find() ?? program.printed.slice(-2000) + '?', WAIT).not.toMatch(/\?$/);
+      await expect.poll(() => find() ?? `${program.printed.slice(-2000)}?`, WAIT).not.toMatch(/\?$/);
       return find() as string;
     };
     const run = (line: string) => {

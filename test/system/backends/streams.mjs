@@ -61,7 +61,9 @@ const commands = {
   peak: () => Math.round(peakBytes / 2 ** 20),
   begin: async () => void (await server.streams.open(tokens, null, { id: 'answer', user: 'ada' })).cancel(),
   write: (key, value) => store.map('room').set(key, value),
-  end: () => void (isEnding = true),
+  end() {
+    isEnding = true;
+  },
 };
 createInterface({ input: process.stdin }).on('line', async (line) => {
   const [name, ...args] = line.split(' ');
