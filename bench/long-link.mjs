@@ -11,16 +11,19 @@ const HOSTS = { near: '192.0.2.1', far: '192.0.2.2' };
 const BITS_PER_S = 100e6;
 const WARM_UP_MS = 3000;
 
-/** @returns rows of `{ what, unit, ours, theirs, peer }`. A lost or reordered message fails the run. */
-export async function measureLongLink({ windowMs, scratch, skipped, onProgress }) {
+/** @returns the path of the link's program, or `undefined` after a call of `skip` with the reason. */
+export function buildLink(scratch, skip) {
   const folder = join(root, 'bench/peers/link');
   const reason = process.getuid() === 0 ? missingForGo(folder) : 'it needs root, for TUN devices';
-  if (reason) {
-    skipped.push(`longLink: ${reason}`);
-    return [];
-  }
-  const link = join(scratch, 'link');
-  goBuild(link, ['.'], folder);
+  if (reason) return void skip(reason);
+  goBuild(join(scratch, 'link'), ['.'], folder);
+  return join(scratch, 'link');
+}
+
+/** @returns rows of `{ what, unit, ours, theirs, peer }`. A lost or reordered message fails the run. */
+export async function measureLongLink({ windowMs, scratch, skipped, onProgress }) {
+  const link = buildLink(scratch, (reason) => skipped.push(`longLink: ${reason}`));
+  if (!link) return [];
   const peer = `TCP (${readFileSync('/proc/sys/net/ipv4/tcp_congestion_control', 'utf8').trim()})`;
   const rows = [];
   for (const loss of [0, 0.02]) {
@@ -37,7 +40,7 @@ export async function measureLongLink({ windowMs, scratch, skipped, onProgress }
 }
 
 /** Sends as fast as `call` allows over a new link. @returns the kB per second that arrive. */
-async function transfer(linkCommand, call, windowMs) {
+export async function transfer(linkCommand, call, windowMs) {
   const ends = { near: await openNamespace(), far: await openNamespace() };
   const programs = [];
   const start = async (end, ...command) => {
@@ -59,7 +62,7 @@ async function transfer(linkCommand, call, windowMs) {
     const program = (end) => [join(root, 'bench/peers/long-link.mjs'), JSON.stringify({ call, end, ...HOSTS })];
     const receiver = await start('far', process.execPath, ...program('far'));
     const sender = await start('near', process.execPath, ...program('near'));
-    await sender('begin');
+    await (call === 'stream' ? receiver : sender)('begin');
     await sleep(WARM_UP_MS);
     const before = await receiver('received');
     await sleep(windowMs);

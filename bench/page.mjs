@@ -128,6 +128,18 @@ function longLink(rows) {
   );
 }
 
+function streams(rows) {
+  const tokens = rows.at(-1);
+  const body = rows
+    .slice(0, -1)
+    .map(({ what, ours, theirs }) => [what, number(ours), number(theirs), number(ours / theirs, 2)]);
+  return paragraphs(
+    'The table gives the kB/s of 16 kB chunks between two members.',
+    table(['link', 'stream', '`send()`', 'ratio'], body),
+    `At one gateway on one core, the ${tokens.what} is ${number(tokens.ours)} ms, and they use ${number(tokens.cores[0], 2)} cores.`,
+  );
+}
+
 function oneUser(rows) {
   const [quiet, ...loaded] = rows;
   const most = (key) => number(Math.max(...loaded.map((row) => row[key])));
@@ -194,6 +206,7 @@ const page = paragraphs(
   section('Requests', figures.requests, dated(requests)),
   section('Beside Redis and NATS', figures.servers, dated(brokers)),
   section('A long link', figures.longLink, dated(longLink)),
+  section('Streamed responses', figures.streams, dated(streams)),
   section('One user against the others', figures.oneUser, dated(oneUser)),
   section('Scale', figures.growth, () =>
     paragraphs(

@@ -25,6 +25,7 @@ import { measureRing } from './ring.mjs';
 import { measureScale } from './scale.mjs';
 import { measureServers } from './servers.mjs';
 import { measureStart } from './start.mjs';
+import { measureStreams } from './streams.mjs';
 import * as tables from './tables.mjs';
 
 /** The cluster sizes of each library. */
@@ -134,6 +135,13 @@ export const PARTS = {
     needs: ['namespace'],
     full: { windowMs: 5000 },
     quick: { windowMs: 1000 },
+  },
+  streams: {
+    measure: measureStreams,
+    table: tables.comparisonTable,
+    needs: ['namespace', 'two cores'],
+    full: { windowMs: 5000, turns: 3, readers: 1000 },
+    quick: { windowMs: 1000, turns: 1, readers: 100 },
   },
   oneUser: {
     measure: measureOneUser,

@@ -1,4 +1,4 @@
-// One end of ../long-link.mjs. The near end sends, and the far end counts what arrives.
+// One end of ../long-link.mjs. The near end sends, and the far end counts what arrives. It also begins a stream.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
@@ -27,15 +27,24 @@ async function isogossip() {
   const cluster = await startCluster({ bind, join: `${far}:${PORT}`, key: '07'.repeat(32), env: {} });
   const channels = createChannels(cluster);
   const bulk = defineMessage('bulk');
+  const { createStreams, defineStream } = await built('modules/streams/index');
+  const [streams, file] = [createStreams(cluster), defineStream('file')];
+  const findOther = async () => (await cluster.waitFor({ members: 2 })).find(({ id }) => id !== cluster.id);
   if (end === 'far') {
     const receive = ({ data }) => {
       if (data.n !== bytes / pad.length) throw new Error(`expected message ${bytes / pad.length}, received ${data.n}`);
       bytes += data.pad.length;
     };
     cluster.on(bulk, receive);
-    return (await channels.subscribe('bulk')).on(bulk, receive);
+    (await channels.subscribe('bulk')).on(bulk, receive);
+    return async () => {
+      for await (const data of await streams.open(file, null, { member: await findOther() })) receive({ data });
+    };
   }
-  const other = (await cluster.waitFor({ members: 2 })).find(({ id }) => id !== cluster.id);
+  streams.handle(file, async function* () {
+    for (let n = 0; ; n++) yield { n, pad };
+  });
+  const other = await findOther();
   // The far end's subscription must arrive first.
   await sleep(1500);
   return {
