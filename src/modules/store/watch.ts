@@ -28,6 +28,8 @@ export type Watched = string | { readonly prefix: string };
 const BEHIND_MAX = 10_000;
 
 interface Watcher {
+  /** Handlers run in the order of these numbers. */
+  readonly number: number;
   readonly what: Watched;
   readonly kind: Kind | undefined;
   readonly handler: (change: StoreChange, bytes: number) => unknown;
@@ -36,6 +38,9 @@ interface Watcher {
 
 export class Watchers {
   readonly #watchers = new Set<Watcher>();
+  /** The same by key, because a gateway has one for each browser. Those of prefixes are under `undefined`. */
+  readonly #byKey = new Map<string | undefined, Set<Watcher>>();
+  #added = 0;
   readonly #queues = new Set<AsyncQueue<StoreChange>>();
   #closed = false;
   dropped = 0;
@@ -51,13 +56,18 @@ export class Watchers {
   add(what: Watched, kind: Kind | undefined, handler: Watcher['handler'], signal?: AbortSignal): () => void {
     if (this.#closed) throw closed();
     if (typeof what !== 'string') checkKind('prefix', readOptions(what, { prefix: 'text' }).prefix, 'text');
+    const key = typeof what === 'string' ? what : undefined;
+    const same = this.#byKey.get(key) ?? new Set();
     const stop = () => {
       this.#watchers.delete(watcher);
+      if (same.delete(watcher) && same.size === 0) this.#byKey.delete(key);
       signal?.removeEventListener('abort', stop);
     };
-    const watcher = { what: typeof what === 'string' ? what : { prefix: what.prefix }, kind, handler, stop };
+    const number = this.#added++;
+    const watcher = { number, what: typeof what === 'string' ? what : { prefix: what.prefix }, kind, handler, stop };
     if (signal?.aborted) return stop;
     this.#watchers.add(watcher);
+    this.#byKey.set(key, same.add(watcher));
     signal?.addEventListener('abort', stop);
     return stop;
   }
@@ -72,11 +82,12 @@ export class Watchers {
       value,
       local,
     });
-    for (const one of [...this.#watchers]) {
+    const candidates = [...(this.#byKey.get(key) ?? []), ...(this.#byKey.get(undefined) ?? [])];
+    for (const one of candidates.sort((a, b) => a.number - b.number)) {
       // An earlier handler may have removed it.
       if (!this.#watchers.has(one)) continue;
       if (one.kind !== undefined && one.kind !== kind) continue;
-      if (typeof one.what === 'string' ? one.what !== key : !key.startsWith(one.what.prefix)) continue;
+      if (typeof one.what !== 'string' && !key.startsWith(one.what.prefix)) continue;
       try {
         const result = one.handler(change, bytes);
         if (typeof result === 'object' && result) Promise.resolve(result).catch(this.onFailed);
