@@ -222,6 +222,8 @@ export class Subscriptions {
     const nowMs = this.host.clock.now();
     const keepsMessages = error.temporary && nowMs - this.#refusedMs < REFUSED_RETRY_MS;
     if (!keepsMessages) this.#refusedMs = nowMs;
+    // A logout. After other refusals, the previous connection may still deliver changes.
+    if (this.nextUserCall < Infinity) for (const { state } of this.#entries.values()) state.sharedState();
     this.calls.fail(error, (packet) =>
       packet.kind === 'subscribe' ? !packet.position : packet.kind === 'request' || !keepsMessages,
     );

@@ -100,6 +100,42 @@ test('a slow browser gets the latest values in bounded memory', async () => {
   expect(Buffer.concat(client.route.received).length).toBeLessThan(600_000);
 });
 
+test('a full gateway catches up while writes go on', async () => {
+  const source = new Source(range(2000).map((at) => [`${at}`, 'x'.repeat(100)]));
+  const lists = vi.spyOn(source, 'entries');
+  const options = { sharedState: () => source, memoryBytesMax: 1_000_000, limits: { deliveriesPerS: 300 } };
+  const w = await clientWorld(1, options);
+  const pages = await w.wait(Promise.all(range(10).map((at) => w.client(`${at}`).subscribe('room').then(follow))));
+  const counts = [];
+  for (const step of range(20)) {
+    for (const at of range(100)) source.write(`${at}`, step);
+    await w.h.clock.advance(1000);
+    counts.push(lists.mock.calls.length);
+  }
+  expect(counts[0]).toBeLessThan(pages.length);
+  expect([counts.at(-1), pages.every(({ seen }) => seen.length > 1)]).toEqual([pages.length, true]);
+});
+
+test('the largest value arrives after other entries', async () => {
+  const source = new Source(Object.entries({ a: 'x'.repeat(30_000), b: new Uint8Array(4 * 2 ** 20 - 3000), c: 1 }));
+  const w = await clientWorld(1, { sharedState: () => source });
+  const { seen } = await w.wait((await w.leaf('ada')).channels.subscribe('room').then(follow));
+  await w.h.clock.advance(1000);
+  expect(seen.map(([, keys]) => keys)).toEqual([['a', 'b', 'c']]);
+});
+
+test('too many changes are replaced by a new list', async () => {
+  const source = new Source();
+  const lists = vi.spyOn(source, 'entries');
+  const w = await clientWorld(1, { sharedState: () => source });
+  const { seen } = await w.wait(w.client('ada').subscribe('room').then(follow));
+  await w.h.clock.advance(100);
+  for (const at of range(2000)) for (const value of [1, undefined]) source.write(`${at}`, value);
+  source.write('a', 1);
+  await w.h.clock.advance(100);
+  expect([lists.mock.calls.length, seen.at(-1)]).toEqual([2, [{ a: 1 }, ['a']]]);
+});
+
 test('after a move only what differs is reported', async () => {
   const w = await clientWorld(0);
   const sources = [{ a: 1, b: 1, c: 1 }, { a: 1, b: 2, d: 1 }, {}].map((one) => new Source(Object.entries(one)));
@@ -143,6 +179,27 @@ test('a change of user clears the state first', async () => {
   expect(seen.map(([entries]) => entries)).toEqual([{ ada: 1 }, {}, { eve: 1 }]);
 });
 
+test('a logout clears the state until the next login', async () => {
+  const w = await clientWorld(1, { sharedState: () => new Source([['a', 1]]) });
+  let user = 'ada';
+  const client = w.client('', 0, { ticket: () => user });
+  const { seen } = await w.wait(client.subscribe('room').then(follow));
+  for (user of ['ada', '', 'ada']) {
+    await w.h.clock.advance(100);
+    await w.wait(client.reconnect().catch(() => {}));
+  }
+  await w.h.clock.advance(100);
+  expect(seen.map(([entries]) => entries)).toEqual([{ a: 1 }, {}, { a: 1 }]);
+});
+
+test('asynchronous entries are not taken for an empty map', async () => {
+  const w = await clientWorld(1, { sharedState: () => ({ entries: async () => [['a', 1]], watch() {} }) as never });
+  const { seen, room } = await w.wait(w.client('ada').subscribe('room').then(follow));
+  await w.h.clock.advance(100);
+  expect([seen, room.receiving]).toEqual([[], false]);
+  expect(JSON.stringify(w.servers[0].log)).toContain('iterable');
+});
+
 test('an exception is logged and retried with backoff', async () => {
   let isDown = true;
   const sharedState = vi.fn(() => (isDown ? Promise.reject(new Error('database')) : new Source([['a', 1]])));
@@ -161,6 +218,7 @@ test.each([
   ['ERR_NO_HANDLER', () => undefined],
   ['ERR_TOO_LARGE', () => new Source(range(50_001).map((at) => [`${at}`, 1]))],
   ['ERR_TOO_LARGE', () => new Source([['a', new Uint8Array(5_000_000)]])],
+  ['ERR_TOO_LARGE', () => new Source([['a'.repeat(2_000_000), new Uint8Array(3_000_000)]])],
   ['ERR_CODEC', () => new Source([[1 as never, 1]])],
 ])('a state that cannot be sent closes with %s', async (code, sharedState) => {
   const w = await clientWorld(1, { sharedState });

@@ -14,12 +14,16 @@ import type { ClientSubscriber, SubscriberSession } from './subscriber.js';
 
 /** The keys of one state. Source: listing this many of a store blocks the event loop for about 50 ms. */
 const KEYS_MAX = 50_000;
-/** A packet ends with the entry that reaches this size. */
+/** A packet ends with the entry that reaches this size. A larger entry has a packet of its own. */
 const PIECE_BYTES = 32 * 1024;
+/** A key up to this length fits into a frame beside the largest value. */
+const SHORT_KEY_LENGTH = 256;
 /** The least time between two rounds, in which changes collect. */
 const ROUND_MS = 20;
 /** With more changed keys than this, and than the state had, the next round has all entries instead. */
 const CHANGES_MIN = 1024;
+/** The share of those that may wait while memory is full. With none, new lists would keep it full for good. */
+const FULL_SHARE = 1 / 4;
 /** The memory of waiting keys is counted in steps of this many. */
 const COUNTED_KEYS = 64;
 /** The memory of an entry that waits; its value belongs to the source. Source: estimate. */
@@ -99,7 +103,7 @@ export class StateFeed {
     const changes = this.#changes?.set(key, value);
     this.#wake?.();
     if (!changes || changes.size < (this.#heldChanges.length + 1) * COUNTED_KEYS) return;
-    const fits = changes.size <= this.#changesMax && !account.isFull;
+    const fits = changes.size <= this.#changesMax * (account.isFull ? FULL_SHARE : 1);
     const release = fits && account.holdResponse(COUNTED_KEYS * ENTRY_BYTES);
     if (release) this.#heldChanges.push(release);
     else this.restart();
@@ -121,7 +125,9 @@ export class StateFeed {
       let bytes = 0;
       for (; at < entries.length && bytes < PIECE_BYTES; at++) {
         const entry = this.#encode(...(entries[at] as [string, unknown]));
-        bytes += entry.key.length + (entry.value?.length ?? 0) + 4;
+        const entryBytes = entry.key.length + (entry.value?.length ?? 0) + 4;
+        if (entryBytes > PIECE_BYTES && piece.length > 0) break;
+        bytes += entryBytes;
         piece.push(entry);
       }
       const isLast = at === entries.length;
@@ -152,7 +158,7 @@ export class StateFeed {
   }
 
   #listAll(source: SharedStateSource): [string, unknown][] {
-    const entries = Array.from(source.entries()) as [string, unknown][];
+    const entries = [...source.entries()] as [string, unknown][];
     if (entries.length > KEYS_MAX)
       throw new Unsendable('ERR_TOO_LARGE', `the shared state has ${entries.length} keys; the limit is ${KEYS_MAX}`);
     const release = this.session.account.holdResponse(entries.length * ENTRY_BYTES);
@@ -163,8 +169,10 @@ export class StateFeed {
 
   #encode(key: string, value: unknown): StateEntry {
     if (typeof key !== 'string') throw new Unsendable('ERR_CODEC', 'the keys of a shared state must be strings');
+    const { shell } = this.session.clients;
     try {
-      return { key, value: value === undefined ? undefined : this.session.clients.shell.encode(value) };
+      if (key.length > SHORT_KEY_LENGTH) shell.encode([key, value ?? null]);
+      return { key, value: value === undefined ? undefined : shell.encode(value) };
     } catch (error) {
       const isLarge = (error as GossipError).code === 'ERR_TOO_LARGE';
       const why = isLarge ? `is too large: ${errorMessage(error)}` : 'cannot be encoded; see the log of the gateway';
