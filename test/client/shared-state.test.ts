@@ -1,8 +1,9 @@
 /** The gateway's option `sharedState`, and what a browser's handler of `state` sees. */
 import { expect, test, vi } from 'vitest';
-import { RequestError, type Subscription } from '../../src/client/index.js';
+import { defineMessage, RequestError, type Subscription } from '../../src/client/index.js';
 import { createStore } from '../../src/modules/store/store.js';
-import { clientWorld, range, record } from './world.js';
+import { SharedState } from '../../src/subscriptions/shared-state.js';
+import { chat, clientWorld, range, record } from './world.js';
 
 class Source extends Map<string, unknown> {
   readonly watchers = new Set<(key: string, value: unknown) => void>();
@@ -177,6 +178,44 @@ test('a change of user clears the state first', async () => {
   await w.wait(client.reconnect());
   await w.h.clock.advance(100);
   expect(seen.map(([entries]) => entries)).toEqual([{ ada: 1 }, {}, { eve: 1 }]);
+});
+
+test('changes that wait for the former user are dropped', async () => {
+  const sources = { ada: new Source(), eve: new Source([['eve', 1]]) };
+  let user: keyof typeof sources = 'ada';
+  const w = await clientWorld(1, { sharedState: () => sources[user] });
+  const client = w.client('', 0, { ticket: () => user });
+  const { seen, room } = await w.wait(client.subscribe('room').then(follow));
+  const validate = () => new Promise<never>(() => {});
+  room.on(defineMessage('chat', { '~standard': { version: 1, vendor: 'test', validate } }), () => {});
+  await w.wait(w.servers[0].channels.publish('room', chat, 'holds up the queue'));
+  await w.h.clock.advance(100);
+  sources.ada.write('secret', 1);
+  await w.h.clock.advance(100);
+  user = 'eve';
+  await w.wait(client.reconnect());
+  await w.h.clock.advance(11_000);
+  expect(seen.map(([entries]) => entries)).toEqual([{}, { eve: 1 }]);
+});
+
+test('the loss of the read right clears the state', async () => {
+  let read = true;
+  const authorizeChannel = () => ({ read, write: true });
+  const w = await clientWorld(1, { sharedState: () => new Source([['a', 1]]), authorizeChannel });
+  const client = w.client('ada');
+  const { seen } = await w.wait(client.subscribe('room').then(follow));
+  await w.h.clock.advance(100);
+  read = false;
+  await w.wait(client.reconnect());
+  await w.h.clock.advance(100);
+  expect(seen.map(([entries]) => entries)).toEqual([{ a: 1 }, {}]);
+});
+
+test('a round that was cut short leaves nothing behind', () => {
+  const state = new SharedState();
+  const receive = (key: string, isLast: boolean) =>
+    state.receive({ isFirst: true, isLast, entries: [{ key, value: new Uint8Array(1) }] }, () => 1);
+  expect([receive('old', false), receive('new', true)]).toEqual([undefined, ['new']]);
 });
 
 test('a logout clears the state until the next login', async () => {
