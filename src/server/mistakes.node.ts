@@ -16,7 +16,7 @@ export function findMistakes(
   if (settings.bind === undefined && readAddresses(settings.join).some(isRemote)) {
     warnings.push(
       'this member listens only on loopback, so seeds on other hosts cannot reach it; ' +
-        `set ${VARIABLES.bind} to an address such as :8000, or write ws:// before seeds that are HTTP ports`,
+        `set ${VARIABLES.bind} to an address such as :8000, or use startServer with ws:// before seeds that are HTTP ports`,
     );
   } else if (settings.backend && settings.advertise !== undefined && settings.bind === undefined) {
     warnings.push(

@@ -127,6 +127,10 @@ describe('configuration', () => {
     expect(findMistakes(settings, {})).toEqual(Array(count).fill(expect.stringContaining('set ISOGOSSIP_BIND')));
   });
 
+  test('advises ws:// seeds only together with startServer', () => {
+    expect(findMistakes({ join: 'shop:8000' }, {})).toEqual([expect.stringContaining('use startServer with ws://')]);
+  });
+
   test('warns if a member of a backend advertises without binding', async () => {
     const printed = vi.spyOn(console, 'error').mockImplementation(() => {});
     const env = { ISOGOSSIP_BACKEND: `file:${keyFile('')}.d`, ISOGOSSIP_ADVERTISE: '127.0.0.2' };
