@@ -18,6 +18,7 @@ import {
 import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
+import type { Pings } from '../failure/pings.js';
 import type { IdConflicts } from './id-conflicts.js';
 import type { Members } from './members.js';
 import { type MemberRow, otherCluster, toRecord } from './row.js';
@@ -69,7 +70,7 @@ interface ContactContext extends Context {
   readonly apartMaxMs: number;
   readonly members: MemberLookup & Pick<Members, 'hasRoom' | 'merge' | 'setAddress'>;
   readonly conflicts: Pick<IdConflicts, 'found' | 'look' | 'unreachable'>;
-  readonly pings: { expectAck(from: MemberId, timeoutMs: number, done: (alive: boolean) => void): number };
+  readonly pings: Pick<Pings, 'expectAck' | 'verify'>;
   readonly sync: { sendAll(row: MemberRow): void };
   readonly seeds: { readonly isStarting: boolean };
   readonly goRules: { contact(address: string, done: (found: Found) => void): void } | undefined;
@@ -298,7 +299,9 @@ export class Contacts {
     const verify = this.context.pings.expectAck(record.id, timing.joinTimeoutMs, (alive) => {
       this.#unverified.delete(key);
       const row = alive && this.#met(joiner.record);
-      if (row) this.context.sync.sendAll(row);
+      // It may not know that we declared it dead. A ping says so, and the ack carries its refutation.
+      if (row && row.state === 'dead') this.context.pings.verify(row, () => this.context.sync.sendAll(row));
+      else if (row) this.context.sync.sendAll(row);
       if (alive) return;
       this.context.drop('joinersUnreachable', `${record.id} at ${record.address}`);
       this.context.observer?.unreachable(record);
@@ -376,6 +379,7 @@ export class Contacts {
     join.accepted = packet.from;
     const row = this.#met(packet.record);
     if (row) this.context.send(row, { type: 'ack', seq: packet.verify, from: this.context.self.id, news: [] }, true);
+    if (row?.state === 'dead') this.context.pings.verify(row);
   }
 
   /** Compares our clock with that of the member that accepts us. If they are too far apart, one would reject the other's updates. */

@@ -20,6 +20,18 @@ test('joins get through loss, duplicates, reordering and flipped bits', 3, (seed
   expect(sim.traffic().corrupted).toBeGreaterThan(0);
 });
 
+test('a join reunites members that consider each other dead', 5, (seed) => {
+  const sim = createSimulation({ seed, members: 2, timing: { deadProbeIntervalMs: 600_000, seedRetryMs: 600_000 } });
+  sim.connectAll();
+  sim.cut(0, 1);
+  until(sim, () => allSee(sim, 0, 'dead') && allSee(sim, 1, 'dead'), 60_000);
+  sim.run(10_000);
+  sim.heal();
+  const outcome = sim.join(0, 1);
+  until(sim, () => sim.converged() && outcome.settled, 500);
+  expect(outcome.value).toBe(1);
+});
+
 test('two members joining each other simultaneously meet once', 5, (seed) => {
   const sim = createSimulation({ seed, members: 2 });
   const outcomes = [sim.join(0, 1), sim.join(1, 0)];

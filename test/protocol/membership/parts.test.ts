@@ -183,7 +183,10 @@ describe('contacts', () => {
         look: (_row: MemberRow, _joiner: string, then: () => void) => then(),
         unreachable() {},
       },
-      pings: { expectAck: (_from: string, _ms: number, done: (alive: boolean) => void) => verified.push(done) },
+      pings: {
+        expectAck: (_from: string, _ms: number, done: (alive: boolean) => void) => verified.push(done),
+        verify() {},
+      },
       sync: { sendAll: (row: MemberRow) => table.send(row, { type: 'state' } as NativePacket, true) },
       goRules: undefined,
       seeds: { isStarting: false },

@@ -33,6 +33,7 @@ test.each([
   ['a slow connect does not delay the new record', 56],
   ['a distant replica runs jobs after a long pause', 398],
   ['two distant replicas take turns on a new record', 1054],
+  ['two replicas meet again after silent listeners', 234],
 ])('%s', (_name, seed) => runJobs(seed, randomFaults));
 
 /** Stores are in memory, and majority writes count killed replicas, so their workload allows one crash. */
