@@ -22,6 +22,10 @@ export function throughGateway(use: UseConnection): SendCall {
     const request = (type: number, payload: Uint8Array, timeoutMs: number) =>
       new Promise<Uint8Array>((resolve, reject) => {
         if (closed.aborted) throw new GossipError('ERR_CLOSED', 'the connection to the gateway is closed');
+        // After a logout, the next refusal would come only a minute later.
+        const { problem } = calls;
+        const isLoggedOut = subscriptions.nextUserCall < Infinity && problem?.code === 'ERR_REFUSED';
+        if (type === STREAM_READ && isLoggedOut && !problem.temporary) throw problem;
         const settle = (error?: GossipError, bytes?: Uint8Array) => {
           if (!error) resolve(bytes as Uint8Array);
           else if (error.code !== 'ERR_REFUSED' || !calls.line || supports(calls.line, 'responseStreams'))

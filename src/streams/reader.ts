@@ -58,7 +58,9 @@ class Pages {
       }
       if (page) return page;
       const read = await this.#reads.shift();
-      if (!read || read.state === 'lost') throw lost();
+      if (!read) throw lost();
+      // A later read may have taken the last page, after which the producer forgets the stream.
+      if (read.state === 'lost') this.#stop.abort();
       if (read.lengths.length > 0 || read.state === 'ended') this.#arrived.set(read.first, read);
     }
   }

@@ -1,7 +1,9 @@
 /** Streamed responses in browsers: order, resuming, owners, limits, and how they end. */
 import { expect, test } from 'vitest';
 import { clientStreams, defineStream, RequestError } from '../../src/client/index.js';
+import { ModuleHost } from '../../src/cluster/module-host.js';
 import { createStreams } from '../../src/modules/streams/index.js';
+import { moduleRequest } from '../../src/modules/wire-types.js';
 import { emptyPage, PAGE, PAGE_CHUNKS_MAX, READ } from '../../src/wire/stream-reads.js';
 import { collect, custom, numbers, portOf, streamWorld } from './streams-world.js';
 import { ask, chat, clientWorld, range } from './world.js';
@@ -108,6 +110,24 @@ test('another user or type cannot find, cancel or read it', async () => {
   expect(PAGE.decode(await w.wait(port.read(read))).state).toBe('open');
 });
 
+test('a leaf cannot make the calls of servers', async () => {
+  const w = await streamWorld(1);
+  const { leaf } = await w.leaf('eve');
+  const to = w.servers[0].cluster.id;
+  await w.wait(w.at(0).open(numbers, slow, { id: 'a', user: 'ada' }));
+  const call = { action: 'resume', type: 'numbers', id: 'a' } as const;
+  const run = (await portOf(w.servers[0]).call(call, undefined, 'ada')) as string;
+  const payload = READ.encode({ action: 'read', run, type: 'numbers', owner: 'ada', after: 0, bytesMax: 100 });
+  const host = new ModuleHost(leaf, { kind: 'streams', name: 'default' });
+  const results = [
+    leaf.request(to, moduleRequest('shared'), { ...call, n: host.sharedName, owner: 'ada' }),
+    host.requestEncoded(to, { messageType: 127, payload }, 1000),
+  ];
+  expect(await w.wait(Promise.all(results.map((one) => one.catch(({ code }) => code))))).toEqual(
+    Array(2).fill('ERR_REFUSED'),
+  );
+});
+
 test('a browser without a user cannot pass an id', async () => {
   const w = await streamWorld(1, undefined, { authorize: () => true });
   const streams = clientStreams(w.client(''));
@@ -133,6 +153,25 @@ test.each([{}, { id: 'a' }])('a change of user ends the reader of %j', async (op
   ]);
 });
 
+test('a logout ends a kept reader at once', async () => {
+  const w = await streamWorld();
+  let user = 'ada';
+  const client = w.client('', 0, { ticket: () => user });
+  const { done } = collect(clientStreams(client).open(numbers, slow, { id: 'a' }));
+  await w.h.clock.advance(250);
+  user = '';
+  client.reconnect().catch(() => {});
+  expect(await w.wait(done, 1000)).toEqual([0, 1, 'ERR_REFUSED']);
+});
+
+test('cancel and resume wait for an earlier open', async () => {
+  const w = await streamWorld();
+  const streams = clientStreams(w.client('ada'));
+  const readers = [streams.open(numbers, slow, { id: 'a' }), streams.resume(numbers, 'a')].map(collect);
+  expect(await w.wait(streams.cancel(numbers, 'a'))).toBe(true);
+  for (const { done } of readers) expect(await w.wait(done)).toEqual(['ERR_ABORTED']);
+});
+
 test.each([{}, { id: 'a' }])('the reader of %j goes on across renewals', async (options) => {
   const authorize = () => ({ user: 'ada', expiresAt: w.h.clock.epochMs + w.h.clock.now() + 20_000 });
   const w: Awaited<ReturnType<typeof streamWorld>> = await streamWorld(2, undefined, { authorize });
@@ -142,6 +181,20 @@ test.each([{}, { id: 'a' }])('the reader of %j goes on across renewals', async (
   client.route.to = 1;
   expect(await w.wait(done, 70_000)).toEqual([...range(600), 'END']);
   expect(client.route.connections).toBeGreaterThan(2);
+});
+
+test('the last page may overtake an earlier read', async () => {
+  const page = 'a'.repeat(70_000);
+  const w = await streamWorld(1, async function* () {
+    yield page;
+  });
+  const port = portOf(w.servers[0]);
+  const read = port.read.bind(port);
+  let reads = 0;
+  // As if the second read had gone through a former gateway.
+  port.read = async (one) => (++reads === 2 ? w.sleep(100).then(() => read(one)) : read(one));
+  const { done } = collect(clientStreams(w.client('ada')).open(custom, null));
+  expect(await w.wait(done)).toEqual([page, 'END']);
 });
 
 test.each([1, 2])('a shutdown among %i servers waits for half its timeout', async (count) => {

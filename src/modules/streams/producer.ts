@@ -44,6 +44,7 @@ const TICK_MS = 1000;
 const LAST_READ_MS = 500;
 
 type Usage = typeof USER_LIMITS;
+type Start = (signal: AbortSignal) => ReturnType<StreamHandler<never, unknown>>;
 
 interface Entry {
   readonly run: Run;
@@ -55,7 +56,7 @@ interface Entry {
   remove(): void;
 }
 
-const keyOfKept = ({ type, id }: StreamCall, owner: string) => JSON.stringify([owner, type, id]);
+export const keyOfKept = ({ type, id }: StreamCall, owner: string) => JSON.stringify([owner, type, id]);
 
 export class Producer {
   readonly #handlers = new Map<TypeKey, [StreamType<unknown, unknown>, StreamHandler<never, unknown>]>();
@@ -111,10 +112,7 @@ export class Producer {
     const known = call.id === undefined ? undefined : this.find(call, owner);
     if (known) return known;
     if (this.#isLeaving) throw new GossipError('ERR_UNREACHABLE', 'the server is shutting down');
-    const [id, run] = this.#add(call, from, owner);
-    const request = { data: data as never, from, signal: run.controller.signal };
-    void isolate(() => this.#produce(type, run, () => handler(request)));
-    return id;
+    return this.#start(call, from, owner, (signal) => handler({ data: data as never, from, signal }));
   }
 
   /** A stream of another owner looks like one that does not exist. @returns the encoded page. */
@@ -156,7 +154,7 @@ export class Producer {
       run.end(new GossipError('ERR_CLOSED', 'the stream was cut short, because its server has shut down'));
   }
 
-  #add(call: StreamCall, from: Member, owner: string): [string, Run] {
+  #start(call: StreamCall, from: Member, owner: string, handler: Start): string {
     const { host } = this;
     const id = `${host.cluster.id}/${(++this.#lastRun).toString(36)}`;
     const key = call.id === undefined ? undefined : keyOfKept(call, owner);
@@ -176,7 +174,10 @@ export class Producer {
       },
       ended: (failure) => {
         if (failure) host.count('cutShort');
-        this.#charge(owner, -1, -requestBytes);
+        this.#charge(owner, -1, 0);
+        // A handler that ignores its signal still holds the request.
+        const release = () => this.#charge(owner, 0, -requestBytes);
+        within(host.clock, IDLE_MS, { work: returned, signals: [host.closed] }).then(release, release);
       },
       finished: remove,
     });
@@ -184,7 +185,8 @@ export class Producer {
     this.#entries.set(id, { run, type: call.type, owner, reader: from.id, remove });
     if (key) this.#kept.set(key, id);
     this.#stopTimer ??= host.clock.schedule(TICK_MS, () => this.#tick());
-    return [id, run];
+    const returned = Promise.resolve().then(() => isolate(() => this.#produce(call.type, run, handler)));
+    return id;
   }
 
   /** Streams that servers open without a user count only against the server. @throws GossipError `ERR_OVERLOADED` */
@@ -209,7 +211,7 @@ export class Producer {
   }
 
   /** Never rejects. */
-  async #produce(type: TypeKey, run: Run, start: () => ReturnType<StreamHandler<never, unknown>>): Promise<void> {
+  async #produce(type: TypeKey, run: Run, start: Start): Promise<void> {
     const { host } = this;
     const { signal } = run.controller;
     const failed = (error: unknown) => {
@@ -218,7 +220,7 @@ export class Producer {
       else if (!isAbort) run.end(this.#handlerFailed(`the handler of stream ${type}`, error));
     };
     try {
-      const chunks = iteratorOf(await start(), signal);
+      const chunks = iteratorOf(await start(signal), signal);
       const stop = () => void (async () => chunks.return?.())().catch(failed);
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
@@ -268,7 +270,12 @@ export class Producer {
   }
 }
 
-/** The iterator of a `ReadableStream` would not cancel it while a read waits. */
+interface NodeStream {
+  on(event: 'error', listener: () => void): unknown;
+  destroy(error: unknown): unknown;
+}
+
+/** The iterator of a `ReadableStream` or a Node stream would not end it while a read waits. */
 function iteratorOf(chunks: Chunks<unknown>, signal: AbortSignal) {
   if (typeof (chunks as ReadableStream)?.getReader === 'function') {
     const reader = (chunks as ReadableStream).getReader();
@@ -277,5 +284,9 @@ function iteratorOf(chunks: Chunks<unknown>, signal: AbortSignal) {
   }
   const iterator = (chunks as AsyncIterable<unknown>)?.[Symbol.asyncIterator]?.();
   if (!iterator) throw new TypeError('it must return an async iterable or a ReadableStream; use async function*');
-  return iterator;
+  const node = chunks as Partial<NodeStream>;
+  if (typeof node.destroy !== 'function' || typeof node.on !== 'function') return iterator;
+  // Its iterator adds a listener only at the first read, and an error without one ends the process.
+  node.on('error', () => {});
+  return { next: () => iterator.next(), return: () => node.destroy?.(signal.reason) };
 }

@@ -10,7 +10,7 @@ import { toError, toFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
 import { emptyPage, READ, type Read } from '../../wire/stream-reads.js';
 import { moduleRequest } from '../wire-types.js';
-import { Producer, type StreamsHost } from './producer.js';
+import { keyOfKept, Producer, type StreamsHost } from './producer.js';
 
 /** A call between servers. `resume` and `cancel` concern only the streams of their receiver. */
 const CALL = moduleRequest<StreamCall & { n: string; owner: string }, { run?: string; failure?: Failure } | null>(
@@ -31,6 +31,8 @@ export class Router implements StreamPort<Member> {
   lastStreams: Promise<void> | undefined;
   readonly #host: StreamsHost;
   readonly #pageBytes: number;
+  /** The calls of `open` that have not started their kept stream yet. */
+  readonly #opening = new Map<string, Promise<unknown>>();
 
   constructor(private readonly cluster: Cluster) {
     const host: StreamsHost = new ModuleHost(cluster, { kind: 'streams', name: 'default' });
@@ -95,7 +97,18 @@ export class Router implements StreamPort<Member> {
   };
 
   async call(call: StreamCall, from: Member, owner: string): Promise<string | undefined> {
-    const found = call.id === undefined ? undefined : await this.#search(call, owner);
+    if (call.id === undefined) return this.producer.open(call, from, owner);
+    const key = keyOfKept(call, owner);
+    // Otherwise a stop button that is pressed at once would find nothing to cancel.
+    if (call.action !== 'open') await this.#opening.get(key)?.catch(() => {});
+    const result = this.#callKept(call, from, owner);
+    if (call.action !== 'open' || this.#opening.has(key)) return result;
+    this.#opening.set(key, result);
+    return result.finally(() => this.#opening.delete(key));
+  }
+
+  async #callKept(call: StreamCall, from: Member, owner: string): Promise<string | undefined> {
+    const found = await this.#search(call, owner);
     return found === undefined && call.action === 'open' ? this.producer.open(call, from, owner) : found;
   }
 

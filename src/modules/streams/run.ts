@@ -1,6 +1,6 @@
 /** One run of a stream's handler: its encoded chunks, and the reads that wait for them. */
 import type { Clock } from '../../base/clock.js';
-import { GossipError } from '../../base/errors.js';
+import { GossipError, shorten } from '../../base/errors.js';
 import { afterTurn } from '../../base/turns.js';
 import { toFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
@@ -80,7 +80,7 @@ export class Run {
   end(error?: GossipError): void {
     if (this.isEnded) return;
     this.isEnded = true;
-    this.#failure = error && toFailure(error);
+    this.#failure = error && { ...toFailure(error), message: shorten(error.message) };
     if (this.isKept) this.sinceMs = this.owner.clock.now();
     this.owner.ended(error);
     this.#serve();
@@ -149,7 +149,8 @@ export class Run {
       lengths.push((ends[at] as number) - end);
       end = ends[at] as number;
     }
-    const isLast = from + lengths.length >= ends.length;
+    // A failure gets its own page after a large chunk, because a frame may have no room for both.
+    const isLast = from + lengths.length >= ends.length && !(this.#failure && end - start > bytesMax);
     const state = isLast && this.isEnded ? 'ended' : !isLast || this.#isAhead ? 'full' : 'open';
     const failure = state === 'ended' ? this.#failure : undefined;
     const bytes = this.#bytes.subarray(start, end);

@@ -1,5 +1,7 @@
 /** Streamed responses between members. */
+import { PassThrough } from 'node:stream';
 import { expect, test, vi } from 'vitest';
+import { RequestError } from '../../../src/index.js';
 import { collect, custom, numbers, portOf, streamWorld } from '../../client/streams-world.js';
 import { range } from '../../client/world.js';
 
@@ -19,6 +21,13 @@ test('2,000 waiting streams hold up no other stream', async () => {
   for (const stream of await w.wait(Promise.all(range(2000).map(() => open(60_000))))) collect(stream);
   await w.h.clock.advance(100);
   expect(await w.wait(collect(open(0)).done, 100)).toEqual([0, 'END']);
+});
+
+test('a server runs at most 10,000 handlers', async () => {
+  const w = await streamWorld(1, () => new Promise(() => {}));
+  const open = () => portOf(w.servers[0]).call({ action: 'open', type: 'custom' }, { id: 'reader' }, '');
+  await w.wait(Promise.all(range(10_000).map(open)));
+  expect(await w.wait(open().catch(String))).toContain('10000 running streams in all');
 });
 
 test('the death of a reader aborts the handler', async () => {
@@ -55,6 +64,43 @@ test('cancelling reaches a ReadableStream that waits for its source', async () =
   expect(await w.wait(read())).toBe(1);
   await w.h.clock.advance(10);
   expect(cancel).toHaveBeenCalledOnce();
+});
+
+test.each([0, 100])('cancelling destroys a Node stream returned after %i ms', async (delayMs) => {
+  let source: PassThrough | undefined;
+  const w = await streamWorld(1, async ({ signal }) => {
+    await w.sleep(delayMs);
+    // With an aborted signal, it emits an error before anybody reads it.
+    source = new PassThrough(delayMs ? { signal } : {});
+    return source;
+  });
+  const stream = await w.wait(w.at(0).open(custom, null));
+  await w.h.clock.advance(10);
+  await stream.cancel();
+  await w.h.clock.advance(200);
+  expect([source?.destroyed, source?.listenerCount('error')]).toEqual([true, expect.toSatisfy((count) => count > 0)]);
+  expect(JSON.stringify(w.servers[0].log)).not.toContain('handler of stream');
+});
+
+test('a long error follows a chunk of the largest size', async () => {
+  const w = await streamWorld(2, async function* () {
+    yield new Uint8Array(4 * 1024 * 1024 - 2053);
+    throw new RequestError('own', '語'.repeat(2_000_000));
+  });
+  const { done } = collect(w.at(0).open(custom, null, { id: 'a', member: w.servers[1].cluster.id }));
+  expect((await w.wait(done)).slice(1)).toEqual(['own']);
+});
+
+test('a cancelled handler counts its request until it returns', async () => {
+  const w = await streamWorld(1, async function* () {
+    yield await w.sleep(11_000);
+  });
+  const bytes = () => w.servers[0].cluster.stats()['streams.bytes'];
+  await (await w.wait(w.at(0).open(custom, new Uint8Array(100_000)))).cancel();
+  await w.h.clock.advance(10_000);
+  expect(bytes()).toBeGreaterThanOrEqual(100_000);
+  await w.h.clock.advance(2000);
+  expect(bytes()).toBe(0);
 });
 
 test('resume waits until a crashed server is declared dead', async () => {
