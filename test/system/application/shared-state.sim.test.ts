@@ -1,10 +1,12 @@
 /** Shared state during faults. The workload has the checks. */
 import { expect } from 'vitest';
+import type { GatewayInput } from '../../../src/gateway/gateway.js';
 import { seeded } from '../../support/sim/seeded.js';
 import type { Application } from './application.js';
 import { crash, join, leave, slowLink } from './conditions.js';
 import { randomPlan } from './plans.js';
 import { simulate } from './simulate.js';
+import { WORKLOADS } from './workloads/index.js';
 import { SharedStates } from './workloads/shared-state.js';
 
 const each = seeded();
@@ -43,7 +45,6 @@ const FAULTS = {
   },
   'changes of user on a slow link': (app: Application) =>
     Promise.all([slowLink(app, app.pick(app.browsers), 15_000), changeUsers(app)]),
-  'random faults': (app: Application) => Promise.all([randomPlan(app), changeUsers(app)]),
 };
 
 for (const [name, faults] of Object.entries(FAULTS)) {
@@ -51,3 +52,14 @@ for (const [name, faults] of Object.entries(FAULTS)) {
     void (await simulate(seed, faults, { clients: 3, leaves: 0, workloads: [SharedStates] }));
   each(`browsers follow their replica through ${name}`, 2, run, NO_TIMEOUT);
 }
+
+each(
+  'browsers follow their replica through random faults',
+  1,
+  async (seed) => {
+    // The plans add traffic to the other workloads, in which each browser is a user of its own.
+    const gateway: GatewayInput = { authorize: ({ ticket }) => ({ user: ticket }) };
+    await simulate(seed, randomPlan, { leaves: 0, workloads: [...WORKLOADS, SharedStates], gateway });
+  },
+  NO_TIMEOUT,
+);

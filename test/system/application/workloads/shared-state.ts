@@ -48,10 +48,11 @@ export class SharedStates implements Workload {
   readonly gatewayOptions: GatewayOptions = {
     authorize: ({ ticket }) => {
       this.admissions++;
-      const user = [...this.#pages].find(([{ name }]) => name === ticket)?.[1].user;
-      return { user, expiresAt: Date.now() + this.accessMs };
+      return { user: this.#userOf(ticket), expiresAt: Date.now() + this.accessMs };
     },
-    sharedState: async ({ user = '' }) => {
+    sharedState: async (from) => {
+      // A scenario may replace `authorize` with one that returns the browser's name.
+      const user = this.#userOf(from.user) ?? (from.user as string);
       const server = this.app.world.time.current as Server;
       const map = (await (this.#stores.get(server) as Promise<Store>)).map<Note>(user);
       return {
@@ -62,6 +63,10 @@ export class SharedStates implements Workload {
   };
 
   constructor(private readonly app: Application) {}
+
+  #userOf(browser: string | undefined): string | undefined {
+    return [...this.#pages].find(([{ name }]) => name === browser)?.[1].user;
+  }
 
   async server(server: Server): Promise<void> {
     const opening = createStore(server.cluster, { name: 'notes', serverOnly: true });
