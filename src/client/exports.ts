@@ -6,6 +6,7 @@ export {
   defineStream,
   type MessageType,
   type RequestType,
+  type Schema,
   type StreamType,
 } from '../messages/message.js';
 export { RequestError } from '../messages/request-error.js';

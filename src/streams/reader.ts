@@ -161,6 +161,6 @@ async function* iterate<T>(stream: ReadableStream<T>): AsyncGenerator<T, undefin
   try {
     for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
   } finally {
-    await reader.cancel();
+    await reader.cancel().finally(() => reader.releaseLock());
   }
 }

@@ -10,7 +10,7 @@ export const PAGE_CHUNKS_MAX = 1024;
 export interface Read {
   /** `touch` only shows that the reader is still there, and `close` that it has gone. */
   readonly action: 'read' | 'touch' | 'close';
-  /** The producer's member id, a slash, and the id of the handler's run there. */
+  /** A hash of the producer's member id, a slash, and the id of the handler's run there. */
   readonly run: string;
   readonly type: string | number;
   /** Whom the stream belongs to. A gateway sets this for its browsers. */

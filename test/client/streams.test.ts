@@ -128,6 +128,28 @@ test('a leaf cannot make the calls of servers', async () => {
   );
 });
 
+test("a client that reads a stream sees no server's id", async () => {
+  const w = await streamWorld();
+  await w.wait(w.at(1).open(numbers, { count: 1 }, { id: 'a', user: 'ada' }));
+  const client = w.client('ada');
+  expect(await w.wait(collect(clientStreams(client).resume(numbers, 'a')).done)).toEqual([0, 'END']);
+  expect(Buffer.concat(client.route.received).includes(w.servers[1].cluster.id)).toBe(false);
+});
+
+test('leaving a loop unlocks the stream, also in Safari', async () => {
+  const w = await streamWorld(1);
+  const { prototype } = ReadableStream;
+  const native = Object.getOwnPropertyDescriptor(prototype, Symbol.asyncIterator) as PropertyDescriptor;
+  Reflect.deleteProperty(prototype, Symbol.asyncIterator);
+  const stream = await w.wait(w.at(0).open(numbers, endless)).finally(() => {
+    Object.defineProperty(prototype, Symbol.asyncIterator, native);
+  });
+  const first = async () => {
+    for await (const number of stream) return number;
+  };
+  expect([await w.wait(first()), stream.locked]).toEqual([0, false]);
+});
+
 test('a browser without a user cannot pass an id', async () => {
   const w = await streamWorld(1, undefined, { authorize: () => true });
   const streams = clientStreams(w.client(''));

@@ -2,6 +2,7 @@
 import { isolate } from '../../base/async-context.js';
 import { sleep, within } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
+import { fnv1a } from '../../base/hash.js';
 import { checkKind } from '../../base/read-options.js';
 import { type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import { decodedSize } from '../../codec/decoded-size.js';
@@ -58,7 +59,11 @@ interface Entry {
 
 export const keyOfKept = ({ type, id }: StreamCall, owner: string) => JSON.stringify([owner, type, id]);
 
+/** Stands for a member in the ids of its runs, because clients must not see the id of a server. */
+export const aliasOf = (id: string): string => (fnv1a(id) >>> 0).toString(36);
+
 export class Producer {
+  readonly alias: string;
   readonly #handlers = new Map<TypeKey, [StreamType<unknown, unknown>, StreamHandler<never, unknown>]>();
   readonly #entries = new Map<string, Entry>();
   /** The runs of kept streams, by owner, type and id. */
@@ -72,6 +77,7 @@ export class Producer {
   readonly #onEnd = new Set<() => void>();
 
   constructor(private readonly host: StreamsHost) {
+    this.alias = aliasOf(host.cluster.id);
     this.#lastRun = Math.floor((host.clock.now() + host.clock.epochMs) * 1000);
     host.report({ gauges: () => ({ ...this.#total }) });
   }
@@ -156,7 +162,7 @@ export class Producer {
 
   #start(call: StreamCall, from: Member, owner: string, handler: Start): string {
     const { host } = this;
-    const id = `${host.cluster.id}/${(++this.#lastRun).toString(36)}`;
+    const id = `${this.alias}/${(++this.#lastRun).toString(36)}`;
     const key = call.id === undefined ? undefined : keyOfKept(call, owner);
     const requestBytes = decodedSize(call.data);
     let bytes = STREAM_BYTES;

@@ -10,14 +10,14 @@ import { toError, toFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
 import { emptyPage, READ, type Read } from '../../wire/stream-reads.js';
 import { moduleRequest } from '../wire-types.js';
-import { keyOfKept, Producer, type StreamsHost } from './producer.js';
+import { aliasOf, keyOfKept, Producer, type StreamsHost } from './producer.js';
 
 /** A call between servers. `resume` and `cancel` concern only the streams of their receiver. */
 const CALL = moduleRequest<StreamCall & { n: string; owner: string }, { run?: string; failure?: Failure } | null>(
   'shared',
 );
 
-/** Source: larger pages and windows were no faster at a round trip of 100 ms. */
+/** Source: the window is twice the credit of a lane, which also limits `send()`. */
 const PAGE_BYTES = 256 * 1024;
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** A search for an id waits this long for each server. */
@@ -33,6 +33,9 @@ export class Router implements StreamPort<Member> {
   readonly #pageBytes: number;
   /** The calls of `open` that have not started their kept stream yet. */
   readonly #opening = new Map<string, Promise<unknown>>();
+  /** The ids of servers by their aliases, and the member list that they are from. */
+  #ids = new Map<string, MemberId>();
+  #listed: readonly Member[] | undefined;
 
   constructor(private readonly cluster: Cluster) {
     const host: StreamsHost = new ModuleHost(cluster, { kind: 'streams', name: 'default' });
@@ -115,14 +118,14 @@ export class Router implements StreamPort<Member> {
   async read(read: Read): Promise<Uint8Array> {
     const { cluster } = this;
     const host = this.#host;
-    const [to = ''] = read.run.split('/', 1);
+    const to = this.#producerOf(read.run);
     const limited = { ...read, bytesMax: Math.min(read.bytesMax, this.#pageBytes) };
     this.#checkOpen();
     if (to === cluster.id) return this.producer.read(limited);
     const isGone = () => {
       const member = cluster.member(to);
       // A member that has only just started may not know the producer yet.
-      return member ? !isActive(member) || !!member.via : !host.isStarting;
+      return member ? !isActive(member) : !host.isStarting;
     };
     try {
       const request = { messageType: TYPES.streamRead.type, payload: READ.encode(limited) };
@@ -132,6 +135,18 @@ export class Router implements StreamPort<Member> {
       if (isGone() || (cause as GossipError).code === 'ERR_NO_HANDLER') return emptyPage('lost');
       throw new GossipError('ERR_UNREACHABLE', 'the server that produces the stream does not respond', { cause });
     }
+  }
+
+  /** @returns the id of the member that has a run, or an empty string if that is unknown. */
+  #producerOf(run: string): MemberId {
+    const [alias = ''] = run.split('/', 1);
+    if (alias === this.producer.alias) return this.cluster.id;
+    const members = this.cluster.members();
+    if (!this.#ids.has(alias) && members !== this.#listed) {
+      this.#listed = members;
+      this.#ids = new Map(members.filter(({ via }) => !via).map(({ id }) => [aliasOf(id), id]));
+    }
+    return this.#ids.get(alias) ?? '';
   }
 
   #checkOpen(): void {
