@@ -10,6 +10,10 @@ import { BackendJobs, Reach } from './workloads.js';
 
 /** After the last fault. */
 const [HEALS_MS, RESUMES_MS] = [10_000, 25_000];
+/** The manual's wait of a replica that could not reach the backend at its start. */
+const LATE_START_MS = 5000;
+/** From this latency on, the manual says that a schedule of 2 s falls behind. */
+const DISTANT_MS = 80;
 /** Jobs must then keep working for this long. */
 const STEADY_MS = 4000;
 const PROBE_MS = 500;
@@ -28,6 +32,8 @@ export class Site {
   readonly backend: SimulatedBackend;
   readonly setup: Setup;
   readonly #ready = new Set<Server>();
+  /** When each replica was last seen starting after it had failed to reach the backend. */
+  readonly #lateMs = new Map<Server, number>();
 
   constructor(
     readonly app: Application,
@@ -92,21 +98,25 @@ export class Site {
     const check = (problems: string[], ms: number) => {
       if (problems.length > 0) app.fail(`${problems.join(', ')} ${ms / 1000} s after the last fault`);
     };
+    const endMs = app.nowMs;
     const expectReach = async (ms: number) => {
       await app.sleep(ms);
-      check(await app.workload(Reach).problems(), ms);
+      const late = ms === HEALS_MS ? this.running.filter((one) => (this.#lateMs.get(one) ?? 0) > endMs) : [];
+      const checkAll = () => app.workload(Reach).problems();
+      if (late.length > 0) void app.sleep(LATE_START_MS).then(async () => check(await checkAll(), ms + LATE_START_MS));
+      check(await app.workload(Reach).problems(late), ms);
     };
     app.log('=== the last fault has ended');
     // Traffic between sockets has no such promise after a partition.
     void expectReach(this.setup.usesRelay ? HEALS_MS : RESUMES_MS);
-    const endMs = app.nowMs;
     await app.sleep(RESUMES_MS);
+    const isDistant = this.running.some((one) => (this.backend.latenciesMs.get(one) ?? 0) >= DISTANT_MS);
     // A new record skips the firings up to its opening by the backend's clock, which may be ahead.
     const aheadMs = Math.max(0, ...this.running.map(({ skewMs }) => this.backend.skewMs - skewMs));
     const firesMs = RESUMES_MS + (this.backend.openedMs('locks/server') > endMs ? aheadMs : 0);
     for (let ms = RESUMES_MS; ms <= firesMs + STEADY_MS; ms += PROBE_MS) {
       const unready = this.running.filter((one) => !this.#ready.has(one)).map(({ name }) => `${name} is not ready`);
-      check([...unready, ...app.workload(BackendJobs).problems(ms >= firesMs)], ms);
+      check([...unready, ...app.workload(BackendJobs).problems(ms >= firesMs, isDistant)], ms);
       await app.sleep(PROBE_MS);
     }
   }
@@ -116,6 +126,8 @@ export class Site {
     const { app } = this;
     for (const server of this.running) {
       const health = server.inspect(() => server.cluster?.health());
+      if (health?.status === 'connecting' && health.reasons.some((one) => one.includes('cannot use the backend')))
+        this.#lateMs.set(server, app.nowMs);
       // A store or hub that is still starting waits for each member that appears, also without a backend.
       const mayWait = server.gateway && server.inspect(() => isStarting(server.cluster.shell));
       if (health?.ready && !mayWait) this.#ready.add(server);

@@ -31,13 +31,17 @@ export class BackendJobs implements Workload {
     return this.#leader?.server.isActive && !this.#leader.signal.aborted ? this.#leader.server : undefined;
   }
 
-  /** What does not work at this moment. */
-  problems(mustFire: boolean): string[] {
+  /**
+   * What does not work at this moment.
+   * @param isBehind - the schedule falls behind, so that a firing may overlap the one before and be skipped.
+   */
+  problems(mustFire: boolean, isBehind: boolean): string[] {
     const sinceMs = this.app.nowMs - EVERY_MS - LATE_MS;
+    const firedMs = sinceMs - (isBehind ? EVERY_MS + LATE_MS : 0);
     return [
       ...(this.leader ? [] : ['there is no leader']),
       ...(this.#grantedMs > sinceMs ? [] : ['the lock is not granted']),
-      ...(!mustFire || this.#runs.some(({ startMs }) => startMs > sinceMs) ? [] : ['the job does not run']),
+      ...(!mustFire || this.#runs.some(({ startMs }) => startMs > firedMs) ? [] : ['the job does not run']),
     ];
   }
 
@@ -96,12 +100,12 @@ export class Reach implements Workload {
   constructor(private readonly app: Application) {}
 
   /** The pairs between which a message that is sent now does not arrive. */
-  async problems(): Promise<string[]> {
+  async problems(except: readonly Server[] = []): Promise<string[]> {
     const { app } = this;
     const [startMs, servers] = [app.nowMs, app.servers.filter(({ isActive }) => isActive)];
     for (const server of servers) server.spawn(() => this.#send(server));
     await app.sleep(ARRIVAL_MS);
-    const names = servers.map(({ name }) => name);
+    const names = servers.filter((one) => !except.includes(one)).map(({ name }) => name);
     const isCut = (from: string, to: string) => from !== to && (this.#sentMs.get(`${from} ${to}`) ?? -1) < startMs;
     return names.flatMap((from) => names.filter((to) => isCut(from, to)).map((to) => `${from} does not reach ${to}`));
   }
