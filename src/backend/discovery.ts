@@ -65,11 +65,7 @@ export class Discovery {
   });
   #closing: Promise<void> | undefined;
 
-  /** @param alsoCheck - runs with each renewal. */
-  constructor(
-    private readonly connection: Connection,
-    private readonly alsoCheck: () => unknown,
-  ) {}
+  constructor(private readonly connection: Connection) {}
 
   start(cluster: Cluster): void {
     const { connection } = this;
@@ -108,6 +104,8 @@ export class Discovery {
   async #run(cluster: Cluster): Promise<void> {
     const { connection } = this;
     const { closed } = cluster.shell;
+    /** The end of the connection that made the latest renewal. */
+    let previous: AbortSignal | undefined;
     while (!closed.aborted) {
       try {
         // In this order, one of two members that start together sees the other.
@@ -116,12 +114,14 @@ export class Discovery {
         // An outage may have removed the entries of members with data. They reconnect within the timeout of a call.
         if (isLate && cluster.status === 'connecting') await sleep(connection.clock, RENEW_MS, { signals: [closed] });
         const entries = await connection.use((database) => database.registered());
-        // The first join has failed, and the seed's own retry may be seconds away. It also follows if this fails.
-        if (isLate) cluster.join(BACKEND_SEED).catch(() => {});
         this.#entries = [entryOf(cluster), ...entries.filter(({ id }) => id !== cluster.id)];
         this.#findMissing(cluster, entries);
+        // Joins have failed with the connection, and the seed's own retry may be seconds away. It also follows if this fails.
+        // `cluster.join()` would make a member that is alone unready meanwhile.
+        if (isLate || (previous?.aborted && this.#missing.size > 0))
+          cluster.shell.input({ type: 'join', addresses: [BACKEND_SEED], ref: 0 });
+        previous = connection.ended;
         this.#onRenewed();
-        await this.alsoCheck();
         // A backend that has closed the connection may have restarted without the entry.
         await sleep(connection.clock, RENEW_MS, { signals: [closed, connection.ended] });
       } catch (error) {

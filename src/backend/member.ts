@@ -23,7 +23,7 @@ export async function createBackendMember(
 ): Promise<Cluster> {
   const connection = new Connection(backend, options.clusterName ?? '', options.clock ?? systemClock());
   const transport = options.transport ?? new Relay(connection);
-  const discovery = new Discovery(connection, () => transport instanceof Relay && transport.checkListener());
+  const discovery = new Discovery(connection);
   addSeed(
     transport,
     () => discovery.list(),

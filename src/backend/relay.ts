@@ -3,6 +3,7 @@
  * A message is `[1][the sender's name: 16 bytes]`, followed by frames that each start with their length in 4 bytes.
  * Messages are lost without notice while their receiver reconnects. The layers above repeat them.
  */
+import { isolate } from '../base/async-context.js';
 import { sleep, within } from '../base/deadline.js';
 import { checkBytes, GossipError } from '../base/errors.js';
 import { QueuedBytes, unpinned } from '../transport/send-queues.js';
@@ -18,7 +19,7 @@ const SCHEME = 'relay://';
 const BATCH_BYTES = 256 * 1024;
 /** How long a test message may take. It is below the timeout of a call, so that its own error is reported. */
 const TEST_MS = CALL_MS - 1000;
-/** The listener is tested if nothing arrives for this long after a send. Source: simulation, to heal within 10 s. */
+/** The listener is tested after each such period in which nothing arrives. Source: simulation, to heal within 10 s. */
 const QUIET_MS = 1000;
 const CLOSE_MS = 1000;
 const NOT_DELIVERED = 'a test message of the relay did not arrive';
@@ -71,6 +72,7 @@ export class Relay implements Transport {
       if (listening) await this.connection.limit(listening);
       await this.#test(database);
     };
+    isolate(() => this.#watch());
     return SCHEME + this.#ownName;
   }
 
@@ -79,12 +81,13 @@ export class Relay implements Transport {
     return this.connection.use((database) => this.#test(database));
   }
 
-  #watch(): () => void {
+  /** Also runs while this member sends nothing, because others may be trying to join it. */
+  #watch(): void {
     this.#hasReceived = false;
-    return this.connection.clock.schedule(QUIET_MS, () => {
-      this.#cancelWatch = undefined;
+    this.#cancelWatch = this.connection.clock.schedule(QUIET_MS, () => {
       // The connection logs a failure.
       if (!this.#hasReceived) this.checkListener().catch(() => {});
+      this.#watch();
     });
   }
 
@@ -116,7 +119,6 @@ export class Relay implements Transport {
     if (!batch.frames.get(name)?.push(kept)) batch.frames.set(name, [kept]);
     batch.bytes += bytes;
     this.#queued.add(frame.length);
-    this.#cancelWatch ??= this.#watch();
     return batch.sent;
   }
 

@@ -1,7 +1,7 @@
 /** Replicas on a backend. `SEEDS=n` runs that many of each test, from `FROM=n` on, and lists all that fail. */
 import { expect, test } from 'vitest';
 import { RUN_SEED } from '../../support/effort.js';
-import { CHANGES, randomFaults } from './backends/faults.js';
+import { BACKEND_FAULTS, CHANGES, randomFaults } from './backends/faults.js';
 import { runJobs, runOnRelay } from './backends/scenarios.js';
 
 const { SEED, SEEDS } = process.env;
@@ -35,6 +35,27 @@ test.each([
   ['two distant replicas take turns on a new record', 1054],
   ['two replicas meet again after silent listeners', 234],
 ])('%s', (_name, seed) => runJobs(seed, randomFaults));
+
+const DISTANT = { usesRelay: true, latenciesMs: [80] };
+
+sample('a lone replica notices its silent listener in time', 8, (seed) =>
+  runJobs(
+    seed,
+    async (site) => {
+      await site.app.sleep(site.between(4000, 9000));
+      await BACKEND_FAULTS.silentListeners(site);
+      site.start();
+    },
+    { ...DISTANT, replicas: 1 },
+  ),
+);
+
+sample('distant replicas meet again after silent listeners', 2, (seed) =>
+  runJobs(seed, (site) => site.app.sleep(site.between(4000, 9000)).then(() => BACKEND_FAULTS.silentListeners(site)), {
+    ...DISTANT,
+    replicas: 2,
+  }),
+);
 
 /** Stores are in memory, and majority writes count killed replicas, so their workload allows one crash. */
 const { crash, gracefulUpdate } = CHANGES;

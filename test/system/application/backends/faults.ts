@@ -75,7 +75,7 @@ function flush({ app, backend }: Site): void {
 }
 
 /** No fault returns a record to an older state, which is documented as unsafe. */
-const BACKEND_FAULTS = {
+export const BACKEND_FAULTS = {
   refused: (site) => outage(site, 'refused', oneOrAll(site)),
   silent: (site) => outage(site, 'silent', oneOrAll(site)),
   async flapping(site) {
