@@ -18,7 +18,6 @@ import {
 import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
-import type { Pings } from '../failure/pings.js';
 import type { IdConflicts } from './id-conflicts.js';
 import type { Members } from './members.js';
 import { type MemberRow, otherCluster, toRecord } from './row.js';
@@ -70,7 +69,10 @@ interface ContactContext extends Context {
   readonly apartMaxMs: number;
   readonly members: MemberLookup & Pick<Members, 'hasRoom' | 'merge' | 'setAddress'>;
   readonly conflicts: Pick<IdConflicts, 'found' | 'look' | 'unreachable'>;
-  readonly pings: Pick<Pings, 'expectAck' | 'verify'>;
+  readonly pings: {
+    expectAck(from: MemberId, timeoutMs: number, done: (alive: boolean) => void): number;
+    verify(row: MemberRow, done?: () => void): void;
+  };
   readonly sync: { sendAll(row: MemberRow): void };
   readonly seeds: { readonly isStarting: boolean };
   readonly goRules: { contact(address: string, done: (found: Found) => void): void } | undefined;
