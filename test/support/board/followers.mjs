@@ -1,0 +1,23 @@
+// Many clients that follow the board. The arguments are the first user, the number of users, and the gateways.
+// Once a second it prints the digests of their maps, and the fewest keys that one has ever shown.
+import process from 'node:process';
+import { connect } from 'isogossip/client';
+import { digestOf } from './digest.mjs';
+
+const [first, count, ...gateways] = process.argv.slice(2);
+let keysMin = Infinity;
+const pages = Array.from({ length: Number(count) }, () => ({}));
+setInterval(() => {
+  const receiving = pages.filter(({ room, notes }) => room?.receiving && notes);
+  for (const page of receiving) page.digest ??= digestOf(page.notes);
+  const digests = [...new Set(receiving.map(({ digest }) => digest))];
+  console.log(JSON.stringify({ receiving: receiving.length, digests, keysMin }));
+}, 1000);
+
+for (const [at, page] of pages.entries()) {
+  page.room = await connect({ gateways, ticket: `user ${Number(first) + at}` }).subscribe('board');
+  page.room.on('state', (notes) => {
+    keysMin = Math.min(keysMin, notes.size);
+    Object.assign(page, { notes, digest: undefined });
+  });
+}
