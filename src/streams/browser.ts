@@ -1,6 +1,8 @@
 /** The streams of a client or leaf, whose calls are requests to its gateway. */
+import { pageClock } from '../base/clock.js';
 import { GossipError } from '../base/errors.js';
 import { supports } from '../base/features.js';
+import { Turns } from '../base/turns.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import { STREAM_CALL, STREAM_READ } from '../wire/client-packets.js';
 import { READ } from '../wire/stream-reads.js';
@@ -36,8 +38,11 @@ export function throughGateway(use: UseConnection): SendCall {
       });
     const run = subscriptions.decode(await request(STREAM_CALL, subscriptions.encode(call), CALL_MS));
     const opener = subscriptions.line?.user;
+    const { clock } = subscriptions.host;
     const link: StreamLink = {
-      clock: subscriptions.host.clock,
+      clock,
+      // A hidden tab may delay a timer by a minute.
+      turns: new Turns(clock.afterTurn ? clock : pageClock()),
       closed,
       owner: '',
       pageBytes: BROWSER_PAGE_BYTES,

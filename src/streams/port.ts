@@ -1,5 +1,6 @@
 /** What the readers of streamed responses, gateways and the streams module have in common. */
 import type { Clock } from '../base/clock.js';
+import type { Turns } from '../base/turns.js';
 import type { TypeKey } from '../messages/message-types.js';
 import type { Read } from '../wire/stream-reads.js';
 
@@ -31,6 +32,7 @@ export interface StreamPort<From> {
 /** How one reader reaches its stream. */
 export interface StreamLink {
   readonly clock: Pick<Clock, 'now' | 'schedule'>;
+  readonly turns: Turns;
   readonly closed: AbortSignal;
   readonly owner: string;
   readonly pageBytes: number;

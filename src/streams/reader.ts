@@ -127,6 +127,8 @@ export function readStream<T>(
   let index = 0;
   let offset = 0;
   const next = async (): Promise<{ chunk: T } | undefined> => {
+    // Thousands of chunks may have arrived, and a loop over them would never reach the event loop.
+    await link.turns.yield();
     while (!page || index === page.lengths.length) {
       if (page?.failure) throw toError(page.failure);
       if (page?.state === 'ended') return undefined;

@@ -1,5 +1,6 @@
 /** Streamed responses in browsers: order, resuming, owners, limits, and how they end. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Turns } from '../../src/base/turns.js';
 import { clientStreams, defineStream, RequestError } from '../../src/client/index.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { createStreams } from '../../src/modules/streams/index.js';
@@ -32,6 +33,35 @@ test('a paused reader stops the handler and keeps it alive', async () => {
   await reader.cancel();
   await w.h.clock.advance(100);
   expect([w.runs[0]?.signal.aborted, w.servers[0].cluster.stats()['streams.bytes']]).toEqual([true, 0]);
+});
+
+test.each(['client', 'member'])('a busy reader at a %s lets the event loop run', async (kind) => {
+  const w = await streamWorld(1);
+  const stream = await w.wait((kind === 'client' ? clientStreams(w.client('ada')) : w.at(0)).open(numbers, endless));
+  const yielded = vi.spyOn(Turns.prototype, 'yield');
+  onTestFinished(() => yielded.mockRestore());
+  const reader = stream.getReader();
+  for (const _ of range(10)) await w.wait(reader.read());
+  yielded.mockReturnValueOnce(w.sleep(500).then(() => undefined));
+  let next: unknown;
+  const read = reader.read().then(({ value }) => (next = value));
+  await w.h.clock.advance(100);
+  expect(next).toBeUndefined();
+  expect(await w.wait(read)).toBe(10);
+});
+
+test('one chunk is not copied for all waiting reads at once', async () => {
+  const w = await streamWorld(1, async function* () {
+    await w.sleep(500);
+    yield new Uint8Array(600_000);
+  });
+  const port = portOf(w.servers[0]);
+  const run = (await w.wait(port.call({ action: 'open', type: 'custom', id: 'a' }, { id: 'tab' }, 'ada'))) as string;
+  const read = () => port.read({ action: 'read', run, type: 'custom', owner: 'ada', after: 0, bytesMax: 1000 });
+  const pages = await w.wait(Promise.all(range(5).map(read)));
+  expect(pages.map((page) => PAGE.decode(page).lengths.length)).toEqual([1, 1, 0, 0, 0]);
+  const readers = range(5).map(() => collect(w.at(0).open(custom, null, { id: 'b' })).done);
+  expect((await w.wait(Promise.all(readers))).map(({ length }) => length)).toEqual(Array(5).fill(2));
 });
 
 test('a broken connection aborts only streams without an id', async () => {

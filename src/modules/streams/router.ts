@@ -89,6 +89,7 @@ export class Router implements StreamPort<Member> {
       : this.#openAt(to, call, owner));
     const link: StreamLink = {
       clock: host.clock,
+      turns: host.turns,
       closed: host.closed,
       owner,
       pageBytes: this.#pageBytes,

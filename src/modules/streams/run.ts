@@ -4,12 +4,14 @@ import { GossipError, shorten } from '../../base/errors.js';
 import { afterTurn } from '../../base/turns.js';
 import { toFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
-import { PAGE, PAGE_CHUNKS_MAX, type Read } from '../../wire/stream-reads.js';
+import { emptyPage, PAGE, PAGE_CHUNKS_MAX, type Read } from '../../wire/stream-reads.js';
 
 /** The encoded chunks of a kept stream. Source: guess, a million tokens. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 /** The memory of a chunk beside its bytes. */
 const CHUNK_BYTES = 8;
+/** Above this, reads that a new chunk wakes get an empty page. Their repetitions pass the limits of the gateway. */
+const WOKEN_BYTES_MAX = 1024 * 1024;
 /** A read that finds no chunk gets an empty page after this time. A browser's former connection waits for that. */
 const WAIT_MS = 2000;
 
@@ -124,10 +126,13 @@ export class Run {
   }
 
   #serve(expiredMs = Number.NEGATIVE_INFINITY): void {
+    let bytes = 0;
     this.#waiters = this.#waiters.filter((waiter) => {
       const from = this.isKept ? (waiter.after ?? 0) : 0;
       if (from >= this.#ends.length && !this.isEnded && waiter.sinceMs > expiredMs) return true;
-      waiter.resolve(this.#page(from, waiter.bytesMax));
+      const page = this.isKept && bytes > WOKEN_BYTES_MAX ? emptyPage('open') : this.#page(from, waiter.bytesMax);
+      bytes += page.length;
+      waiter.resolve(page);
       return false;
     });
     this.#resumeIfBehind();
