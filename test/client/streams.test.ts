@@ -293,6 +293,17 @@ test('100 streams of a user block no request or channel', async () => {
   expect(await w.wait(collect(clientStreams(w.client('eve')).open(numbers, { count: 0 })).done)).toEqual(['END']);
 });
 
+test("pages count against the user's rate of deliveries", async () => {
+  async function* pages() {
+    for (;;) yield new Uint8Array(100 * 1024);
+  }
+  const w = await streamWorld(1, pages, { limits: { deliveriesPerS: 100 } });
+  const reader = (await w.wait(clientStreams(w.client('ada')).open(custom, null))).getReader();
+  const sinceMs = w.h.clock.now();
+  for (const _ of range(20)) await w.wait(reader.read());
+  expect(w.h.clock.now() - sinceMs).toBeGreaterThan(10_000);
+});
+
 test("a user's kept streams are limited in bytes", async () => {
   const w = await streamWorld(1, async function* () {
     yield new Uint8Array(4_000_000);
