@@ -39,14 +39,21 @@ const state = only({ user, cursor: optional(only({ anchor: position, head: posit
 /** Applies an update to the saved document. @throws RequestError, which the sender's page shows. */
 function check(doc: Y.Doc, update: Uint8Array): void {
   const text = doc.getText(TEXT);
-  const before = { length: text.length, bytes: Y.encodeStateAsUpdate(doc).length };
+  const saved = Y.encodeStateAsUpdate(doc);
+  const before = { length: text.length, bytes: saved.length };
+  const reloaded = new Y.Doc();
   try {
     Y.applyUpdate(doc, update);
+    // Yjs trusts updates. A malformed one can apply here, and then break loading or load as another text.
+    Y.mergeUpdates([saved, update]);
+    Y.applyUpdate(reloaded, Y.encodeStateAsUpdate(doc));
   } catch {
     throw new RequestError('INVALID', 'The edit is not a Yjs update.');
   }
   if (doc.store.pendingStructs || doc.store.pendingDs)
     throw new RequestError('INCOMPLETE', 'The edit depends on one that the server does not have.');
+  if (reloaded.getText(TEXT).toString() !== text.toString())
+    throw new RequestError('INVALID', 'The edit is malformed.');
   // CodeMirror would count embedded objects and carriage returns differently, and misplace later edits.
   if (text.toString().replaceAll('\r', '').length !== text.length)
     throw new RequestError('INVALID', 'The edit is not plain text.');

@@ -199,6 +199,13 @@ test('the server refuses invalid updates and cursors', async () => {
   expect(await refusal((doc) => doc.getText(TEXT).insert(0, '\r\n'))).toBe('INVALID');
   const firstLetter = Y.encodeStateVector(new Map([[lastId + 1, 1]]));
   expect(await refusal((doc) => doc.getText(TEXT).insert(0, 'ab'), firstLetter)).toBe('INCOMPLETE');
+  // Yjs applies this one, but could not load it again.
+  const hidden = new Y.Doc();
+  hidden.clientID = 100;
+  hidden.getText('other').insert(0, 'hello world');
+  await publish(Y.encodeStateAsUpdate(hidden));
+  const unmergeable = Uint8Array.of(1, 2, 101, 0, 196, 100, 2, 100, 3, 3, 97, 98, 99, 42, 1, 0, 1, 120, 1, 1, 1, 5, 2);
+  await expect(publish(unmergeable)).rejects.toMatchObject({ code: 'INVALID' });
   const grow = () => refusal((doc) => doc.getArray('history').push([new Uint8Array(800_000)]));
   expect([await grow(), await grow(), await grow()]).toEqual([undefined, undefined, 'TOO_LARGE']);
 
