@@ -9,7 +9,10 @@ export class SharedState {
   readonly #encoded = new Map<string, Uint8Array>();
   readonly #round = new Map<string, Uint8Array | undefined>();
 
-  /** @returns the keys that have changed, if the round is complete. @throws what `decode` throws. */
+  /**
+   * @param decode - returns `undefined` for a value that it cannot decode, whose key is then absent.
+   * @returns the keys that have changed, if the round is complete.
+   */
   receive({ isFirst, isLast, entries }: StateRound, decode: (bytes: Uint8Array) => unknown): string[] | undefined {
     const round = this.#round;
     const encoded = this.#encoded;
@@ -23,8 +26,9 @@ export class SharedState {
     round.clear();
     if (changes.length > 0) this.entries = new Map(this.entries);
     return changes.map(([key, value]) => {
-      if (value) {
-        this.entries.set(key, decode(value));
+      const decoded = value && decode(value);
+      if (value && decoded !== undefined) {
+        this.entries.set(key, decoded);
         encoded.set(key, value);
       } else for (const map of [this.entries, encoded]) map.delete(key);
       return key;

@@ -428,7 +428,7 @@ export class SubscriptionState {
           if (isDiscarded && item.event === 'snapshot') this.gap();
           else if (isDiscarded && item.event === 'presence' && this.#error) this.#isPresenceDue = true;
           else if (item.event === 'state') {
-            if (!isDiscarded && !this.#isMuted) this.#events.run('state', this.#applyState, item.value);
+            if (!isDiscarded && !this.#isMuted) this.#applyState(item.value as StateRound);
           } else if (!this.#isMuted || item.event === 'closed') this.#events.call(item.event, item.value);
           if (item.event === 'gap' && this.wantsSnapshot) this.#owner.loadSnapshot?.();
           continue;
@@ -459,10 +459,16 @@ export class SubscriptionState {
     this.#isDraining = false;
   }
 
-  readonly #applyState = (piece: StateRound): void => {
-    const keys = this.#shared?.receive(piece, this.#owner.decode);
+  #applyState(piece: StateRound): void {
+    const keys = this.#shared?.receive(piece, (bytes) => {
+      try {
+        return this.#owner.decode(bytes);
+      } catch (error) {
+        return void this.#owner.failed(error, 'decoding a shared state');
+      }
+    });
     if (keys) this.#events.call('state', keys);
-  };
+  }
 
   #validate(schema: Schema, data: unknown): Promise<unknown> {
     const late = `its schema took longer than ${SCHEMA_MS} ms`;

@@ -1,7 +1,8 @@
 /** The gateway's option `sharedState`, and what a browser's handler of `state` sees. */
 import { expect, test, vi } from 'vitest';
 import { defineMessage, RequestError, type Subscription } from '../../src/client/index.js';
-import { createStore } from '../../src/modules/store/store.js';
+import { json } from '../../src/codec/json.js';
+import { createStore, type Store } from '../../src/modules/store/store.js';
 import { SharedState } from '../../src/subscriptions/shared-state.js';
 import { chat, clientWorld, range, record } from './world.js';
 
@@ -166,6 +167,65 @@ test('a replica that is loading its store shows nothing', async () => {
   load();
   await w.h.clock.advance(10_000);
   expect(seen.length).toBe(1);
+});
+
+test('browsers follow a store that is opened again', async () => {
+  const w = await clientWorld(1, { sharedState: () => store.map('notes') });
+  let store: Store = await w.wait(createStore(w.servers[0].cluster));
+  await store.map('notes').set('a', 1);
+  const { seen, room } = await w.wait(w.client('ada').subscribe('room').then(follow));
+  await w.h.clock.advance(6000);
+  await w.wait(store.close());
+  await w.h.clock.advance(3000);
+  expect([room.receiving, JSON.stringify(w.servers[0].log).includes('store is closed')]).toEqual([false, true]);
+  store = await w.wait(createStore(w.servers[0].cluster));
+  await store.map('notes').set('a', 2);
+  await w.h.clock.advance(30_000);
+  expect([seen.map(([entries]) => entries), room.receiving]).toEqual([[{ a: 1 }, { a: 2 }], true]);
+});
+
+test('a graceful shutdown closes the store without an interruption', async () => {
+  const w = await clientWorld(0);
+  for (const _ of range(2)) {
+    const { cluster } = await w.addServer({ sharedState: () => store.map('notes') });
+    const store: Store = await w.wait(createStore(cluster));
+  }
+  const { room } = await w.wait(w.client('ada').subscribe('room').then(follow));
+  const interrupted = vi.fn();
+  room.on('receiving', interrupted);
+  await w.h.clock.advance(6000);
+  await w.wait(w.stop(w.servers[0]), 20_000);
+  expect(interrupted).not.toHaveBeenCalled();
+});
+
+test('a value that cannot be decoded hides no others', async () => {
+  const source = new Source(Object.entries({ a: 1, b: 'bad', c: 1 }));
+  const codec = json();
+  const decode = (bytes: Uint8Array) => (codec.decode(bytes) === 'bad' ? JSON.parse('bad') : codec.decode(bytes));
+  const w = await clientWorld(1, { sharedState: () => source }, { codec });
+  const client = w.client('ada', 0, { codec: { ...codec, decode } });
+  const { seen } = await w.wait(client.subscribe('room').then(follow));
+  for (const value of [2, 'bad']) {
+    await w.h.clock.advance(100);
+    source.write('b', value);
+  }
+  await w.h.clock.advance(100);
+  expect(seen.map(([entries]) => Object.keys(entries).join(''))).toEqual(['ac', 'acb', 'ac']);
+  expect(JSON.stringify(client.log)).toContain('decoding a shared state');
+});
+
+test('lists that a browser abandons count against its account', async () => {
+  const source = new Source(range(20_000).map((at) => [`${at}`, 'x'.repeat(2000)]));
+  const lists = vi.spyOn(source, 'entries');
+  const w = await clientWorld(1, { sharedState: () => source, limits: { deliveriesPerS: 4000 } });
+  const room = await w.wait(w.client('ada').subscribe('room'));
+  for (const _ of range(50)) {
+    const { stop } = follow(room);
+    await w.h.clock.advance(0);
+    stop();
+    await w.h.clock.advance(20);
+  }
+  expect(lists.mock.calls.length).toBeOneOf([1, 2, 3]);
 });
 
 test('a change of user clears the state first', async () => {

@@ -30,6 +30,8 @@ const COUNTED_KEYS = 64;
 const ENTRY_BYTES = 100;
 /** Encoding this many bytes takes about as long as one delivery, and so does a quarter of an entry. */
 const ENCODE_BYTES = 256;
+/** Listing an entry of a store takes as long as this many deliveries. Source: as for `KEYS_MAX`. */
+const LIST_DELIVERIES = 0.4;
 const STARTING_CHECK_MS = 100;
 
 export class StateFeed {
@@ -45,7 +47,7 @@ export class StateFeed {
 
   constructor(
     private readonly session: SubscriberSession,
-    subscriber: ClientSubscriber,
+    private readonly subscriber: ClientSubscriber,
     private readonly subscription: number,
     load: LoadSharedState,
   ) {
@@ -90,6 +92,11 @@ export class StateFeed {
     const unwatch = source.watch((key, value) => this.#changed(key, value));
     signal.addEventListener('abort', () => {
       (async () => typeof unwatch === 'function' && unwatch())().catch((error) => shell.failed(error, 'sharedState'));
+    });
+    (unwatch as { onStoreClosed?(listener: () => void): void } | undefined)?.onStoreClosed?.(() => {
+      // The application may open it again. A member that leaves moves its browsers anyway.
+      const error = new GossipError('ERR_REFUSED', 'the store of the shared state has closed', { temporary: true });
+      if (shell.status.now !== 'leaving') this.subscriber.interrupt(error);
     });
     while (!signal.aborted) {
       if (this.#changes?.size === 0) await new Promise<void>((resolve) => (this.#wake = resolve));
@@ -159,6 +166,8 @@ export class StateFeed {
 
   #listAll(source: SharedStateSource): [string, unknown][] {
     const entries = [...source.entries()] as [string, unknown][];
+    // At once, because a browser can stop after the first piece and ask again.
+    this.session.account.spend(entries.length * LIST_DELIVERIES);
     if (entries.length > KEYS_MAX)
       throw new Unsendable('ERR_TOO_LARGE', `the shared state has ${entries.length} keys; the limit is ${KEYS_MAX}`);
     const release = this.session.account.holdResponse(entries.length * ENTRY_BYTES);

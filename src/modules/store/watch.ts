@@ -34,6 +34,7 @@ interface Watcher {
   readonly kind: Kind | undefined;
   readonly handler: (change: StoreChange, bytes: number) => unknown;
   stop(): void;
+  onClosed?: () => void;
 }
 
 export class Watchers {
@@ -63,13 +64,14 @@ export class Watchers {
       if (same.delete(watcher) && same.size === 0) this.#byKey.delete(key);
       signal?.removeEventListener('abort', stop);
     };
-    const number = this.#added++;
-    const watcher = { number, what: typeof what === 'string' ? what : { prefix: what.prefix }, kind, handler, stop };
+    const copy = typeof what === 'string' ? what : { prefix: what.prefix };
+    const watcher: Watcher = { number: this.#added++, what: copy, kind, handler, stop };
     if (signal?.aborted) return stop;
     this.#watchers.add(watcher);
     this.#byKey.set(key, same.add(watcher));
     signal?.addEventListener('abort', stop);
-    return stop;
+    // For a gateway's shared state, which knows only this function.
+    return Object.assign(stop, { onStoreClosed: (listener: () => void) => (watcher.onClosed = listener) });
   }
 
   tell(given: Change): void {
@@ -128,7 +130,10 @@ export class Watchers {
   close(): void {
     this.#closed = true;
     for (const queue of [...this.#queues]) queue.end();
-    for (const { stop } of this.#watchers) stop();
+    for (const { stop, onClosed } of this.#watchers) {
+      stop();
+      onClosed?.();
+    }
   }
 }
 
