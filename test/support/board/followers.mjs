@@ -14,10 +14,13 @@ setInterval(() => {
   console.log(JSON.stringify({ receiving: receiving.length, digests, keysMin }));
 }, 1000);
 
-for (const [at, page] of pages.entries()) {
+async function follow([at, page]) {
   page.room = await connect({ gateways, ticket: `user ${Number(first) + at}` }).subscribe('board');
   page.room.on('state', (notes) => {
     keysMin = Math.min(keysMin, notes.size);
     Object.assign(page, { notes, digest: undefined });
   });
 }
+
+const waiting = [...pages.entries()];
+while (waiting.length > 0) await Promise.all(waiting.splice(0, 10).map(follow));

@@ -38,8 +38,9 @@ setInterval(() => {
   const { ready } = server.cluster.health();
   const alive = server.cluster.members({ state: 'alive' }).length;
   const { rss, heapUsed } = process.memoryUsage();
+  const { address } = server.cluster;
   const digest = digestOf(map.entries());
-  console.log(JSON.stringify({ ready, alive, keys: map.size, digest, lists, stallMs, rss, heapUsed }));
+  console.log(JSON.stringify({ ready, alive, address, keys: map.size, digest, lists, stallMs, rss, heapUsed }));
 }, 500);
 
 const note = () => ({ n: Math.floor(Math.random() * 2 ** 30), text: 'x'.repeat(50) });

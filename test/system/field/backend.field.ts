@@ -20,6 +20,7 @@ import {
 } from '../../support/chat/chat.js';
 import { SECRET, startPostgres, startRedis } from '../../support/io/databases.js';
 import { test } from './field.js';
+import { forwardPort } from './forward.js';
 import { type Fault, type Host, kill } from './network.js';
 
 const PORT = 8080;
@@ -38,13 +39,6 @@ const DATABASES = {
     return { ...server, socket: `${server.folder}/redis.sock` };
   },
 };
-
-/** Forwards a TCP port to a Unix socket. */
-const FORWARD = `
-const net = require('node:net');
-net.createServer({ noDelay: true }, (client) => {
-  require('node:stream').pipeline(client, net.connect(process.argv[2]), client, () => client.destroy());
-}).listen(Number(process.argv[1]), () => console.log('listening'));`;
 
 /** Prints for each HOST:PORT whether it accepts a connection. */
 const PROBE = `
@@ -72,11 +66,7 @@ describe.for(['Postgres', 'Redis'] as const)('two replicas on %s', (kind) => {
       onTestFinished(database.close);
       chmodSync(database.folder, 0o711);
       const [databaseHost, outside, ...hosts] = (await field.hosts(4)) as [Host, Host, Host, Host];
-      const forward = async () => {
-        const child = evaluate(databaseHost, FORWARD, String(database.port), database.socket);
-        await once(child.stdout as NodeJS.ReadableStream, 'data');
-        return child;
-      };
+      const forward = () => forwardPort(databaseHost, database.port, database.socket);
       const forwarder = await forward();
       const walls: Fault[] = [
         { between: [[hosts[0]], [hosts[1]]] },

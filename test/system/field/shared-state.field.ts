@@ -1,10 +1,13 @@
 /** Many clients follow a large map under writes, through a rolling restart and a crash. It prints what that costs. */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { chmodSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { vi } from 'vitest';
-import { commandOf, KEY, onLines, RUNTIMES } from '../../support/chat/chat.js';
+import { commandOf, KEY, onLines } from '../../support/chat/chat.js';
+import { startRedis } from '../../support/io/databases.js';
 import { test } from './field.js';
+import { forwardPort } from './forward.js';
 import { type Host, kill } from './network.js';
 
 const PORT = 8080;
@@ -20,12 +23,24 @@ interface Observed<Line> {
   readonly lines: Line[];
 }
 type Replica = Observed<
-  { ready: boolean } & Record<'alive' | 'keys' | 'digest' | 'lists' | 'stallMs' | 'rss' | 'heapUsed', number>
+  { ready: boolean; address: string } & Record<
+    'alive' | 'keys' | 'digest' | 'lists' | 'stallMs' | 'rss' | 'heapUsed',
+    number
+  >
 >;
 type Followers = Observed<{ receiving: number; digests: number[]; keysMin: number }>;
 
-for (const runtime of RUNTIMES) {
-  test(`${CLIENTS} clients end equal to the store on ${runtime}`, { timeout: 480_000 }, async ({ field, expect }) => {
+for (const [runtime, link] of [
+  ['Node', 'direct links'],
+  ['Bun', 'direct links'],
+  ['Deno', 'direct links'],
+  ['Node', 'a relay'],
+] as const) {
+  test(`${CLIENTS} clients end equal to the store on ${runtime} with ${link}`, { timeout: 480_000 }, async ({
+    field,
+    expect,
+    onTestFinished,
+  }) => {
     const poll = <T>(message: string, read: () => T) => expect.poll(read, { timeout: 90_000, interval: 200, message });
     const observe = <Line>(name: string, child: ChildProcess): Observed<Line> => {
       const lines: Line[] = [];
@@ -35,13 +50,16 @@ for (const runtime of RUNTIMES) {
 
     const [outside, ...hosts] = (await field.hosts(3)) as [Host, Host, Host];
     const urls = hosts.map(({ address }) => `ws://${address}:${PORT}`);
-    const command = [
-      'env',
-      `ISOGOSSIP_JOIN=${urls}`,
-      `ISOGOSSIP_KEY=${KEY}`,
-      ...(await commandOf(runtime)),
-      program('replica'),
-    ];
+    let discovery = `ISOGOSSIP_JOIN=${urls}`;
+    if (link === 'a relay') {
+      const redis = await startRedis({ args: ['--unixsocketperm', '777'] });
+      onTestFinished(redis.close);
+      chmodSync(redis.folder, 0o711);
+      await forwardPort(outside, redis.port, `${redis.folder}/redis.sock`);
+      await field.network.setFaults({ between: [[hosts[0]], [hosts[1]]] });
+      discovery = `ISOGOSSIP_BACKEND=${redis.url.replace('127.0.0.1', outside.address)}`;
+    }
+    const command = ['env', discovery, `ISOGOSSIP_KEY=${KEY}`, ...(await commandOf(runtime)), program('replica')];
 
     const all: Replica[] = [];
     const start = (at: 0 | 1) => {
@@ -105,7 +123,7 @@ for (const runtime of RUNTIMES) {
 
     const most = (what: 'lists' | 'stallMs' | 'rss' | 'heapUsed', unit = 1) =>
       all.map(({ lines }) => Math.round(Math.max(...lines.map((line) => line[what])) / unit)).join(', ');
-    console.log(`${runtime}: equal after ${Date.now() - stoppedMs} ms
+    console.log(`${runtime} with ${link} (${replicas[0].lines.at(-1)?.address}): equal after ${Date.now() - stoppedMs} ms
   by replica: longest stall ${most('stallMs')} ms; whole maps sent ${most('lists')}; exit after ${exitsMs.join(', ')} ms
   RSS ${most('rss', 1e6)} MB; heap ${most('heapUsed', 1e6)} MB`);
   });
