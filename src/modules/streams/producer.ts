@@ -14,7 +14,7 @@ import { checkStreamType } from '../../streams/calls.js';
 import type { StreamCall } from '../../streams/port.js';
 import { emptyPage, type Read } from '../../wire/stream-reads.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
-import { Run } from './run.js';
+import { Run, type TakePage } from './run.js';
 
 type Chunks<A> = AsyncIterable<A> | ReadableStream<A>;
 
@@ -121,15 +121,15 @@ export class Producer {
     return this.#start(call, from, owner, (signal) => handler({ data: data as never, from, signal }));
   }
 
-  /** A stream of another owner looks like one that does not exist. @returns the encoded page. */
-  async read(read: Read): Promise<Uint8Array> {
+  /** A stream of another owner looks like one that does not exist. */
+  async read(read: Read): Promise<TakePage> {
     const entry = this.#entries.get(read.run);
-    if (entry?.owner !== read.owner || entry.type !== read.type) return emptyPage('lost');
+    if (entry?.owner !== read.owner || entry.type !== read.type) return () => emptyPage('lost');
     const { run } = entry;
     if (!run.isKept) run.sinceMs = this.host.clock.now();
     if (read.action === 'read') return run.read(read);
     if (read.action === 'close' && !run.isKept) this.#abandon(entry);
-    return emptyPage('open');
+    return () => emptyPage('open');
   }
 
   /** A member has left or died. */

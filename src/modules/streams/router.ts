@@ -11,6 +11,7 @@ import type { Failure } from '../../wire/client-packets.js';
 import { emptyPage, READ, type Read } from '../../wire/stream-reads.js';
 import { moduleRequest } from '../wire-types.js';
 import { aliasOf, keyOfKept, Producer, type StreamsHost } from './producer.js';
+import type { TakePage } from './run.js';
 
 /** A call between servers. `resume` and `cancel` concern only the streams of their receiver. */
 const CALL = moduleRequest<StreamCall & { n: string; owner: string }, { run?: string; failure?: Failure } | null>(
@@ -23,6 +24,8 @@ const WINDOW_BYTES = 8 * 1024 * 1024;
 /** A search for an id waits this long for each server. */
 const SEARCH_MS = 12_000;
 const RETRY_MS = 250;
+/** How often a page checks whether the send queue has room. */
+const ROOM_MS = 5;
 /** The time for a read at another member, whose page may wait behind others. */
 const READ_MS = 60_000;
 
@@ -33,6 +36,8 @@ export class Router implements StreamPort<Member> {
   readonly #pageBytes: number;
   /** The calls of `open` that have not started their kept stream yet. */
   readonly #opening = new Map<string, Promise<unknown>>();
+  /** For each member, the last of the pages that wait to be sent. */
+  readonly #sending = new Map<MemberId, Promise<void>>();
   /** The ids of servers by their aliases, and the member list that they are from. */
   #ids = new Map<string, MemberId>();
   #listed: readonly Member[] | undefined;
@@ -60,7 +65,7 @@ export class Router implements StreamPort<Member> {
     host.onEncodedRequest(TYPES.streamRead.type, async ({ payload, from, reply }) => {
       try {
         if (from.via) reply('refused');
-        else reply('ok', await producer.read(READ.decode(payload)));
+        else this.#respond(from.id, await producer.read(READ.decode(payload)), reply);
       } catch (error) {
         host.failed('readsMalformed', `a read from ${from.id} is malformed`, error, 'warn');
         reply('refused');
@@ -122,7 +127,7 @@ export class Router implements StreamPort<Member> {
     const to = this.#producerOf(read.run);
     const limited = { ...read, bytesMax: Math.min(read.bytesMax, this.#pageBytes) };
     this.#checkOpen();
-    if (to === cluster.id) return this.producer.read(limited);
+    if (to === cluster.id) return (await this.producer.read(limited))();
     const isGone = () => {
       const member = cluster.member(to);
       // A member that has only just started may not know the producer yet.
@@ -136,6 +141,19 @@ export class Router implements StreamPort<Member> {
       if (isGone() || (cause as GossipError).code === 'ERR_NO_HANDLER') return emptyPage('lost');
       throw new GossipError('ERR_UNREACHABLE', 'the server that produces the stream does not respond', { cause });
     }
+  }
+
+  /** The pages for a member take turns, because a response that does not fit into its send queue is lost. */
+  #respond(to: MemberId, take: TakePage, reply: (status: 'ok', page: Uint8Array) => void): void {
+    const host = this.#host;
+    const sent: Promise<void> = Promise.resolve(this.#sending.get(to)).then(async () => {
+      const page = take();
+      while (!host.closed.aborted && !host.fitsResponse(to, TYPES.streamRead.type, page.length))
+        await sleep(host.clock, ROOM_MS, { signals: [host.closed] });
+      if (this.#sending.get(to) === sent) this.#sending.delete(to);
+      reply('ok', page);
+    });
+    this.#sending.set(to, sent);
   }
 
   /** @returns the id of the member that has a run, or an empty string if that is unknown. */

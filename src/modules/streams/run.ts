@@ -25,9 +25,12 @@ export interface RunOwner {
   finished(): void;
 }
 
+/** Makes the encoded page when it can be sent. It must be called once. */
+export type TakePage = () => Uint8Array;
+
 interface Waiter extends Pick<Read, 'after' | 'bytesMax'> {
   readonly sinceMs: number;
-  resolve(page: Uint8Array): void;
+  resolve(take: TakePage): void;
 }
 
 export class Run {
@@ -48,6 +51,8 @@ export class Run {
   #resume: (() => void) | undefined;
   #waiters: Waiter[] = [];
   #isServeDue = false;
+  /** The next page of a stream that is not kept belongs to a read that has not taken it yet. */
+  #isOffered = false;
 
   constructor(
     readonly isKept: boolean,
@@ -90,8 +95,7 @@ export class Run {
     this.#resume?.();
   }
 
-  /** @returns the encoded page. */
-  read({ after, bytesMax }: Read): Promise<Uint8Array> {
+  read({ after, bytesMax }: Read): Promise<TakePage> {
     return new Promise((resolve) => {
       this.#pageBytes = bytesMax;
       this.#waiters.push({ after, bytesMax, resolve, sinceMs: this.owner.clock.now() });
@@ -112,12 +116,9 @@ export class Run {
 
   /** Sends full pages now. Other chunks wait for the end of the turn, in which more may follow. */
   #serveFull(): void {
-    while (this.#isAhead && this.#waiters.length > 0) {
-      const { resolve, bytesMax } = this.#waiters.shift() as Waiter;
-      resolve(this.#page(0, bytesMax));
-    }
+    if (this.#isAhead && !this.#isOffered && this.#waiters.length > 0) this.#offer(this.#waiters.shift() as Waiter, 0);
     this.#resumeIfBehind();
-    if (this.#isServeDue || this.#waiters.length === 0 || this.#ends.length === 0) return;
+    if (this.#isServeDue || this.#isOffered || this.#waiters.length === 0 || this.#ends.length === 0) return;
     this.#isServeDue = true;
     afterTurn(this.owner.clock, () => {
       this.#isServeDue = false;
@@ -129,13 +130,25 @@ export class Run {
     let bytes = 0;
     this.#waiters = this.#waiters.filter((waiter) => {
       const from = this.isKept ? (waiter.after ?? 0) : 0;
-      if (from >= this.#ends.length && !this.isEnded && waiter.sinceMs > expiredMs) return true;
-      const page = this.isKept && bytes > WOKEN_BYTES_MAX ? emptyPage('open') : this.#page(from, waiter.bytesMax);
-      bytes += page.length;
-      waiter.resolve(page);
+      if (this.#isOffered || (from >= this.#ends.length && !this.isEnded && waiter.sinceMs > expiredMs)) return true;
+      if (bytes > WOKEN_BYTES_MAX) waiter.resolve(() => emptyPage('open'));
+      else this.#offer(waiter, from);
+      bytes += (this.#ends.at(-1) ?? 0) - (this.#ends[from - 1] ?? 0);
       return false;
     });
     this.#resumeIfBehind();
+  }
+
+  #offer({ resolve, bytesMax }: Waiter, from: number): void {
+    this.#isOffered = !this.isKept;
+    resolve(() => {
+      const page = this.#page(from, bytesMax);
+      this.#isOffered = false;
+      if (this.isKept) return page;
+      if (this.isEnded || this.#ends.length === 0) this.tick(this.owner.clock.now());
+      this.#serveFull();
+      return page;
+    });
   }
 
   #resumeIfBehind(): void {

@@ -17,7 +17,7 @@ import { isActive, type KnownMember, type MemberRow } from '../membership/row.js
 import type { Requests } from '../requests/requests.js';
 import { Fallback, type Way } from './fallback.js';
 import { Incoming, type OpenItem } from './incoming.js';
-import { APPLICATION_LANE, creditBytes, isApplicationLane, laneOf, responseLaneOf } from './lanes.js';
+import { APPLICATION_LANE, creditBytes, ITEM_BYTES, isApplicationLane, laneOf, responseLaneOf } from './lanes.js';
 import { Item, Outgoing, type OutgoingOwner } from './outgoing.js';
 
 /** A stream is given up when its receiver makes no progress for this long. Source: three default request timeouts. */
@@ -162,6 +162,12 @@ export class Streams {
     item.allowsDatagram = options?.allowsDatagram === true;
     this.#add(peer, item);
     return true;
+  }
+
+  /** Whether {@link add} would accept a response of this size to a request of this type. */
+  fitsResponse(id: MemberId, requestType: number, bytes: number): boolean {
+    const queued = this.#peers.get(id)?.outgoing?.queuedBytes(responseLaneOf(requestType)) ?? 0;
+    return queued === 0 || queued + bytes + ITEM_BYTES <= this.context.limits.sendQueueBytesMax;
   }
 
   #add(peer: Peer, item: Item): void {

@@ -2,6 +2,7 @@
 import { PassThrough } from 'node:stream';
 import { expect, test, vi } from 'vitest';
 import { RequestError } from '../../../src/index.js';
+import { createStreams } from '../../../src/modules/streams/index.js';
 import { collect, custom, numbers, portOf, streamWorld } from '../../client/streams-world.js';
 import { range } from '../../client/world.js';
 
@@ -13,6 +14,19 @@ test('another member reads all chunks in order', async () => {
   const { done } = collect(w.at(0).open(numbers, { count: 30_000 }, { member }));
   expect(await w.wait(done)).toEqual([...range(30_000), 'END']);
   expect(w.servers.map(({ cluster }) => cluster.stats()['streams.started'])).toEqual([0, 1]);
+});
+
+test('pages wait for room in the send queue', async () => {
+  const w = await streamWorld(1);
+  const producer = await w.h.member({ limits: { sendQueueBytesMax: 100_000 } });
+  await w.wait(producer.join(w.servers[0].cluster.address));
+  const together = w.sleep(500);
+  createStreams(producer).handle(custom, async function* () {
+    await together;
+    for (const _ of range(2)) yield new Uint8Array(60_000);
+  });
+  const readers = range(30).map(() => collect(w.at(0).open(custom, null, { member: producer.id })).done);
+  expect((await w.wait(Promise.all(readers))).map((seen) => seen[2])).toEqual(Array(30).fill('END'));
 });
 
 test('2,000 waiting streams hold up no other stream', async () => {
