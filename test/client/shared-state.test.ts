@@ -84,6 +84,17 @@ test('a large state is shown only when complete', async () => {
   expect(Math.max(...client.route.received.map(({ length }) => length))).toBeLessThan(40_000);
 });
 
+test('a large map is sent in fewer rounds', async () => {
+  const source = new Source(range(5000).map((at) => [`${at}`, 0]));
+  const w = await clientWorld(1, { sharedState: () => source });
+  const room = await w.wait(w.client('ada').subscribe('room'));
+  const values: unknown[] = [];
+  room.on('state', (entries) => values.push(entries.get('0')));
+  for (const at of range(100)) await w.h.clock.advance(10).then(() => source.write('0', at));
+  await w.h.clock.advance(200);
+  expect([values.at(-1), values.length <= 12]).toEqual([99, true]);
+});
+
 test('a slow browser gets the latest values in bounded memory', async () => {
   const source = new Source();
   const w = await clientWorld(1, { sharedState: () => source });

@@ -18,8 +18,8 @@ const KEYS_MAX = 50_000;
 const PIECE_BYTES = 32 * 1024;
 /** A key up to this length fits into a frame beside the largest value. */
 const SHORT_KEY_LENGTH = 256;
-/** The least time between two rounds, in which changes collect. */
-const ROUND_MS = 20;
+/** Changes collect between two rounds, for 20 ms or more. The browser copies its map for each, so a large one waits longer. */
+const KEYS_PER_MS = 50;
 /** With more changed keys than this, and than the state had, the next round has all entries instead. */
 const CHANGES_MIN = 1024;
 /** The share of those that may wait while memory is full. With none, new lists would keep it full for good. */
@@ -101,7 +101,7 @@ export class StateFeed {
     while (!signal.aborted) {
       if (this.#changes?.size === 0) await new Promise<void>((resolve) => (this.#wake = resolve));
       if (!signal.aborted) await this.#sendRound(source);
-      await sleep(clock, ROUND_MS, { signals: [signal] });
+      await sleep(clock, Math.floor(this.#changesMax / KEYS_PER_MS), { signals: [signal] });
     }
   }
 
