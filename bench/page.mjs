@@ -136,7 +136,7 @@ function streams(rows) {
   return paragraphs(
     'The table gives the kB/s of 16 kB chunks between two members.',
     table(['link', 'stream', '`send()`', 'ratio'], body),
-    `At one gateway on one core, the ${tokens.what} is ${number(tokens.ours)} ms, and they use ${number(tokens.cores[0], 2)} cores.`,
+    `At one gateway on one core, the ${tokens.what} is ${number(tokens.ours)} ms. The gateway uses ${number(tokens.cores[0], 2)} cores, and the one process with all clients ${number(tokens.cores[1], 2)}, so the figure includes their waiting for each other.`,
   );
 }
 

@@ -24,11 +24,11 @@ export async function measureStreams({ windowMs, turns, readers, scratch, skippe
   onProgress('streams: tokens');
   return inScene(async ({ onCore }) => {
     const server = await onCore(0).start('tokens.mjs', { perSecond: PER_SECOND });
-    const clients = await onCore(1).start('tokens.mjs', { readers });
+    const clients = await onCore(1).start('tokens.mjs', { readers }, [process.execPath, '--max-semi-space-size=64']);
     await clients.call('measure', windowMs);
-    const cpuUs = cpuMeter([server]);
+    const meters = [server, clients].map((program) => cpuMeter([program]));
     const p99Ms = await clients.call('measure', 2 * windowMs);
     const what = `p99 of ${readers.toLocaleString('en-US')} streams of ${PER_SECOND} tokens a second`;
-    return [...rows, { what, unit: 'ms', ours: p99Ms, cores: [cpuUs() / (2000 * windowMs)] }];
+    return [...rows, { what, unit: 'ms', ours: p99Ms, cores: meters.map((cpuUs) => cpuUs() / (2000 * windowMs)) }];
   });
 }

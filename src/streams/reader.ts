@@ -22,6 +22,8 @@ const RETRY_MS = 250;
 const TOUCH_MS = 20_000;
 /** More is requested ahead only while pages arrive within this time, which bounds the queue of a slow link. */
 const PROMPT_MS = 500;
+/** A page that is read within this time needs no yield, which would cost as much as its few tokens. */
+const BRIEF_MS = 5;
 
 const lost = () =>
   new GossipError('ERR_UNREACHABLE', 'the stream was cut short: its server has stopped, or a connection broke');
@@ -91,7 +93,8 @@ class Pages {
   async #request(action: Read['action']): Promise<Uint8Array> {
     const { link, isKept } = this;
     const { clock, owner, pageBytes: bytesMax } = link;
-    const read = { ...this.stream, action, owner, after: isKept ? this.next : undefined, bytesMax };
+    const { run, type } = this.stream;
+    const read = { run, type, action, owner, after: isKept ? this.next : undefined, bytesMax };
     const untilMs = clock.now() + (isKept ? KEPT_READ_MS : READ_MS);
     for (;;) {
       try {
@@ -126,13 +129,15 @@ export function readStream<T>(
   let page: Page | undefined;
   let index = 0;
   let offset = 0;
+  let takenMs = 0;
   const next = async (): Promise<{ chunk: T } | undefined> => {
     // Thousands of chunks may have arrived, and a loop over them would never reach the event loop.
-    await link.turns.yield();
+    if (page?.state === 'full' || link.clock.now() - takenMs >= BRIEF_MS) await link.turns.yield();
     while (!page || index === page.lengths.length) {
       if (page?.failure) throw toError(page.failure);
       if (page?.state === 'ended') return undefined;
       page = await pages.take();
+      takenMs = link.clock.now();
       index = offset = 0;
     }
     const start = offset;
