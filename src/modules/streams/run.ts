@@ -87,7 +87,7 @@ export class Run {
   end(error?: GossipError): void {
     if (this.isEnded) return;
     this.isEnded = true;
-    this.#failure = error && { ...toFailure(error), message: shorten(error.message) };
+    this.#failure = error && { ...toFailure(error), message: shorten(String(error.message)) };
     if (this.isKept) this.sinceMs = this.owner.clock.now();
     this.owner.ended(error);
     this.#serve();

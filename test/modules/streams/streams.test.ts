@@ -29,6 +29,14 @@ test('pages wait for room in the send queue', async () => {
   expect((await w.wait(Promise.all(readers))).map((seen) => seen[2])).toEqual(Array(30).fill('END'));
 });
 
+test('a RequestError whose message is no string fails the reader', async () => {
+  const w = await streamWorld(1, async function* () {
+    yield 1;
+    throw Object.assign(new RequestError('UPSTREAM'), { message: null });
+  });
+  expect(await w.wait(collect(w.at(0).open(custom, null)).done)).toEqual([1, 'UPSTREAM']);
+});
+
 test('2,000 waiting streams hold up no other stream', async () => {
   const w = await streamWorld();
   const open = (everyMs: number) => w.at(0).open(numbers, { count: 1, everyMs }, { member: w.servers[1].cluster.id });
