@@ -35,9 +35,13 @@ test('a paused reader stops the handler and keeps it alive', async () => {
   expect([w.runs[0]?.signal.aborted, w.servers[0].cluster.stats()['streams.bytes']]).toEqual([true, 0]);
 });
 
-test.each(['client', 'member'])('a busy reader at a %s lets the event loop run', async (kind) => {
+test.each([
+  ['client', 'full', endless],
+  ['member', 'full', endless],
+  ['member', 'short', { count: 20 }],
+])('a busy %s lets the event loop run in a %s page', async (kind, _, data) => {
   const w = await streamWorld(1);
-  const stream = await w.wait((kind === 'client' ? clientStreams(w.client('ada')) : w.at(0)).open(numbers, endless));
+  const stream = await w.wait((kind === 'client' ? clientStreams(w.client('ada')) : w.at(0)).open(numbers, data));
   const yielded = vi.spyOn(Turns.prototype, 'yield');
   onTestFinished(() => yielded.mockRestore());
   const reader = stream.getReader();
