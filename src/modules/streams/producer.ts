@@ -16,8 +16,6 @@ import { emptyPage, type Read } from '../../wire/stream-reads.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
 import { Run, type TakePage } from './run.js';
 
-type Chunks<A> = AsyncIterable<A> | ReadableStream<A>;
-
 /**
  * Produces the chunks of one response. `signal` aborts when the stream is cancelled, reaches a limit or is cut
  * short by a shutdown. For a stream without an id, it also aborts when the reader has gone.
@@ -26,7 +24,7 @@ export type StreamHandler<Q, A> = (request: {
   data: Q;
   from: Member;
   signal: AbortSignal;
-}) => Chunks<A> | Promise<Chunks<A>>;
+}) => AsyncIterable<A> | ReadableStream<A> | Promise<AsyncIterable<A> | ReadableStream<A>>;
 
 export type StreamsHost = ModuleHost<CounterOf<'streams'>, GaugeOf<'streams'>>;
 
@@ -282,7 +280,7 @@ interface NodeStream {
 }
 
 /** The iterator of a `ReadableStream` or a Node stream would not end it while a read waits. */
-function iteratorOf(chunks: Chunks<unknown>, signal: AbortSignal) {
+function iteratorOf(chunks: AsyncIterable<unknown> | ReadableStream<unknown>, signal: AbortSignal) {
   if (typeof (chunks as ReadableStream)?.getReader === 'function') {
     const reader = (chunks as ReadableStream).getReader();
     // It rejects for a stream that has failed, which `next` has reported.
