@@ -148,7 +148,7 @@ test('a restarted Go peer receives from all leaves again', 5, (seed) => {
   const cluster = world(seed, { gos: 1, leaves: 30 });
   const { sim, gos, leaves } = cluster;
   const [go] = gos as [GoLikePeer];
-  sim.run(1000 * seed);
+  sim.run(1000 * (seed % 20));
   go.restart();
   go.join(sim.address(2));
   sim.run(2000);
@@ -161,7 +161,7 @@ test("Go peers receive a leaf's metadata and leave message", 5, (seed) => {
   const cluster = world(seed);
   const { sim, gos, leaves } = cluster;
   const [leaf] = leaves as [number];
-  sim.run(1000 * seed);
+  sim.run(1000 * (seed % 20));
   sim.setMetadata(leaf, { n: 'new' });
   until(sim, () => gos.every((go) => node(cluster, go, leaf)?.metadata.n === 'new'), 500);
   const trouble = troubles(cluster);
@@ -195,7 +195,7 @@ test('the old gateway redirects Go peers to a moved leaf', 5, (seed) => {
   const cluster = world(seed, { gos: 3 });
   const { sim, gos, leaves } = cluster;
   const [leaf] = leaves as [number];
-  sim.run(10_000 + seed * 700);
+  sim.run(10_000 + (seed % 20) * 700);
   const trouble = troubles(cluster);
   const seenAt = () => sim.view(0).find(({ index }) => index === leaf)?.address;
   const before = seenAt();

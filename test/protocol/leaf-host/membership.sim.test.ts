@@ -75,7 +75,7 @@ test('all members detect a dead leaf within two ping intervals', 5, (seed) => {
   for (const how of ['killed', 'silent'] as const) {
     const { sim, leaves } = world(seed, { members: 8, leaves: 2 });
     const leaf = leaves[0] as number;
-    sim.run(seed * 777);
+    sim.run((seed % 20) * 777);
     sim.crash(leaf, how);
     until(sim, () => sim.running().every((i) => sim.state(i, leaf) === 'dead'), 2 * PING_MS);
   }

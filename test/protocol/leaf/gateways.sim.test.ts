@@ -9,7 +9,7 @@ const test = seeded();
 test('a leaf survives the death of its gateway without duplicates', 5, (seed) => {
   for (const how of ['killed', 'silent'] as const) {
     const { sim, leaves } = world(seed, { members: 6, gateways: 3, leaves: 6 });
-    sim.run(5000 + seed * 333);
+    sim.run(5000 + (seed % 20) * 333);
     sim.crash(0, how);
     const back = () => sim.converged() && leaves.every((leaf) => sim.gatewayOf(leaf) !== 0);
     until(sim, back, how === 'killed' ? 5000 : 25_000);
@@ -108,7 +108,7 @@ test('members converge after a leaf moves across a partition', 5, (seed) => {
   expect(sim.state(2, leaf)).toBe('alive');
   sim.partition([a, [...b, leaf]]);
   until(sim, () => sim.gatewayOf(leaf) === 1 && sim.converged([...b, leaf]), 60_000);
-  sim.run(seed * 7000);
+  sim.run((seed % 20) * 7000);
   const healedMs = sim.nowMs;
   sim.heal();
   until(sim, () => sim.converged(), 60_000);
@@ -126,7 +126,7 @@ test('leaves stay alive on their own side of a partition', 4, (seed) => {
     [1, 4, 5, ...leaves.filter((leaf) => sim.gatewayOf(leaf) === 1)],
   ];
   sim.partition([a, b]);
-  sim.run(seed * 20_000);
+  sim.run((seed % 20) * 20_000);
   sim.heal();
   until(sim, () => sim.converged(), 60_000);
   sim.run(60_000);

@@ -23,7 +23,7 @@ test('a hidden page with throttled timers is never suspected', 3, (seed) => {
 test('a frozen page is not suspected for 70 s, and recovers', 4, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 2 });
   const leaf = leaves[0] as number;
-  sim.run(seed * 1700);
+  sim.run((seed % 20) * 1700);
   sim.page(leaf, 'hidden');
   sim.run(10);
   const frozenMs = sim.nowMs;
@@ -63,7 +63,7 @@ test('a waking laptop replaces a dead connection within 2 s', 4, (seed) => {
   for (const sleepMs of [12_000, 30_000, 300_000]) {
     const { sim, leaves } = world(seed, { members: 5, gateways: 2 });
     const leaf = leaves[0] as number;
-    sim.run(seed * 1234);
+    sim.run((seed % 20) * 1234);
     sim.suspend(leaf, sleepMs);
     // The gateway crashes silently meanwhile, so the connection still looks open to the leaf.
     sim.run(sleepMs / 3);

@@ -8,7 +8,7 @@ const test = seeded();
 test('a leaf replaces a silent gateway within two ping intervals', 4, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 2 });
   const [leaf = 0] = leaves;
-  sim.run(seed * 1234);
+  sim.run((seed % 20) * 1234);
   expect(sim.gatewayOf(leaf)).toBe(0);
   sim.cut(leaf, 0);
   until(sim, () => sim.gatewayOf(leaf) === 1, 2 * PING_MS + 500);
