@@ -1,6 +1,6 @@
 /**
  * Joins Go peers, handles their joins, and exchanges member lists with them (push/pull). A peer that joins us enters the table only after
- * it has responded to our own join. We join the listed members that are unknown or dead in our table. A list never makes a member suspect.
+ * it has responded to our own join. We join listed members that are unknown or dead in our table. A list makes nobody suspect or dead.
  */
 import { type GossipError, isRefused, joinFailure } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -146,7 +146,7 @@ export class Introductions {
       const { id } = message;
       const sinceMs = context.nowMs;
       context.contacts.contact(message.address, (error) => {
-        // The pause lets updates arrive about peers that join other members at the same time.
+        // Wait for gossip about Go peers that are joining other members, to list them too.
         if (!error) context.schedule(context.timing.gossipIntervalMs, () => this.#tellOfNewcomers(id, sinceMs));
       });
       return;

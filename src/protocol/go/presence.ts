@@ -12,7 +12,7 @@ import { V1_TYPE } from '../../wire/v1/packet.js';
 import type { MemberRow } from '../membership/row.js';
 import { type GoContext, joinPacket, type LeafJoin, metadataPacket, type Rules, v1Packet } from './packets.js';
 
-/** The most leaf joins in flight, to all peers together. Further leaves wait for the next keep-alive. Source: guess. */
+/** With this many leaf joins in flight, others wait for the next keep-alive, unless the leaf is sending. Source: guess. */
 const JOINS_MAX = 64;
 /** By this time a peer has pinged a leaf at its former gateway. Source: every 2 s, a peer pings members that were silent for 1.5 s. */
 const FOLLOW_MS = 4000;
@@ -44,9 +44,8 @@ const WAITING_OVERHEAD_BYTES = 768;
 
 export class Presence {
   readonly #metadataDue = new Set<MemberId>();
-  /** The number of leaf joins in flight. */
   #joining = 0;
-  /** The memory of all packets that wait for those joins. */
+  /** The memory of all packets that wait for leaf joins. */
   #waitingBytes = 0;
   #part = 0;
   #armed = false;
@@ -97,7 +96,7 @@ export class Presence {
     });
   }
 
-  /** Calls `run` once the peer knows the leaf, because a Go peer drops packets from unknown senders. */
+  /** Defers `run` until the leaf's join has ended, as a Go peer ignores unknown senders. Drops it over a limit. */
   whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void {
     const join = this.#joinAt(leaf, peer);
     const held = bytes + WAITING_OVERHEAD_BYTES;

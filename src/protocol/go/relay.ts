@@ -6,9 +6,8 @@ import type { MemberRow } from '../membership/row.js';
 import { type GoContext, type Rules, v1Packet } from './packets.js';
 
 /**
- * A broadcast that is older than both this and our incarnation is not forwarded. It was sent before this member started or while it was cut
- * off, so another member has forwarded it. A Go peer forgets message ids after 30 s, and would deliver it twice. Source: those 30 s, minus
- * time in transit.
+ * The age limit for broadcasts sent before our incarnation, so before we started or while we were cut off. Another member has forwarded
+ * those. A Go peer forgets message ids after 30 s, and would deliver them twice. Source: those 30 s, minus time in transit.
  */
 const AGE_MAX_MS = 20_000;
 
@@ -28,7 +27,7 @@ export class Relay {
       return false;
     }
     const origin = context.members.get(message.origin);
-    // Go peers use the type numbers of our modules for something else.
+    // Go peers use the type numbers of src/modules/ for something else.
     if (origin?.dialect !== 'v1' && isNativeOnly(messageType)) return false;
     // Peers drop packets from unknown senders, and only a leaf's gateway knows which peers know the leaf.
     const isOurs = ({ id }: MemberRow) => (origin?.via ? origin.via === context.self.id : peers.forwardsTo(id));

@@ -1,9 +1,9 @@
 /**
- * The rules for sharing a cluster with peers that run the Go library. This file creates the parts and routes packets to them, as
- * `member.ts` does for a member. Go peers only ever get v1 frames.
+ * The rules for peers that run the Go library, installed by the v1 plug-in (src/v1.ts). Go peers only ever get v1 frames.
  *
  * We trust what a Go peer reports about itself. What it reports about other members is only a hint, which we check by contacting them.
- * Native members probe and suspect Go peers as they do each other (failure/probe.ts), but with v1 pings, each on its own connection.
+ * Members with the plug-in probe and suspect Go peers (failure/probe.ts) by v1 pings, each on its own connection. A refused ping is no
+ * hard evidence. A Go peer cannot refute, so we do that for it when it sends a new packet (peers.ts).
  */
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -28,7 +28,6 @@ import { Sender } from './sender.js';
 /** How long we wait for a Go peer's response to a leaf: the default request timeout. The leaf has its own deadline. */
 const PASSED_TIMEOUT_MS = 10_000;
 
-/** What this file needs from the member, beyond {@link GoContext}. */
 interface RulesContext extends GoContext {
   readonly prober: { ask(row: MemberRow, evidence?: 'failed'): void };
   readonly unknownSenders: { hold(from: MemberId, messageId: bigint, bytes: number, retry: () => void): void };
@@ -123,7 +122,7 @@ class V1Rules implements GoRules, Rules {
     if (message.kind === 'join') return this.#introductions.onJoin(packet, message);
     const row = context.members.get(packet.senderId);
     if (row) {
-      // A packet with a newer id shows that its sender is alive, unless it announces a leave.
+      // Ids are clock times. A newer one shows that the sender is alive, unless it is leaving.
       const state = message.kind === 'metadata' ? message.state : undefined;
       if (message.kind === 'leave' || state === 'leaving') peers.leaving(row, packet.messageId);
       else peers.heard(row, packet.messageId, state === 'alive');

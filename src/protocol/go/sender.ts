@@ -18,7 +18,7 @@ export class Sender {
     this.#send(reliable ? to : to.filter((row) => !takesDatagrams(row)), packet, true, ref);
   }
 
-  /** Sends a keep-alive to each peer, only as a datagram. A peer that does not receive it pings us instead. */
+  /** Sends a keep-alive best effort, even if a peer may have no UDP socket. One that misses it pings us. */
   keepAlive(to: readonly MemberRow[], packet: V1Packet): void {
     this.#send(this.datagrams ? to : to.filter(({ address }) => isUrl(address)), packet, false);
   }
