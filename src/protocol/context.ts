@@ -25,7 +25,7 @@ export interface Context {
   putOff(delayMs: number, run: () => void): void;
   /** Repeats a task with {@link putOff}. Calls `pauseMs` for each delay. */
   every(pauseMs: () => number, run: () => void): void;
-  /** Sends one packet to members or to an address. Unless `reliable` is set, it goes as a datagram if the transport has them. */
+  /** Sends one packet to members or to an address. Unless `reliable` is set, it goes as a datagram where that works. */
   send(to: MemberRow | readonly MemberRow[] | string, packet: NativePacket, reliable: boolean): void;
   count(name: CounterName, by?: number): void;
   /** Counts dropped input, and logs the first occurrence of each name. */
@@ -90,7 +90,7 @@ export interface PacketSource {
   exchange?: number;
 }
 
-/** The timing of the protocol. Durations are in milliseconds. N is the number of members. */
+/** The timing of the protocol, in milliseconds. N counts the alive and suspect members, without leaves. */
 export interface Timing {
   /** The interval between probes. Each probe checks one member. */
   probeIntervalMs: number;

@@ -1,4 +1,4 @@
-/** The interface between a member and its optional support for Go peers, which `protocol/go/` implements. */
+/** The interface between a member and the optional v1 plug-in for Go peers, which `go/` implements. */
 import type { GossipError } from '../base/errors.js';
 import type { AddressedPacket, BroadcastMessage } from '../wire/packet.js';
 import type { V1Packet } from '../wire/v1/packet.js';
@@ -13,19 +13,19 @@ export interface GoRules {
   receive(packet: V1Packet, source: PacketSource): void;
   /** Handles the result of an `exchange` effect. */
   exchanged(result: ExchangeDone): void;
-  /** Joins the process at an address. */
+  /** Sends a v1 join to an address. */
   contact(address: string, done: (contact: Contact) => void): void;
   /** Pings a Go peer; `done` is called once. */
   ping(row: MemberRow, timeoutMs: number, done: (alive: boolean) => void): void;
-  /** Forwards a broadcast to the Go peers for which we are the forwarder. @returns whether there are any. */
+  /** Forwards a broadcast to the Go peers that must get it from us. @returns whether there are any. */
   broadcast(message: BroadcastMessage, source: PacketSource | undefined): boolean;
   send(row: KnownMember, message: Outgoing, reliable: boolean, ref: number): void;
   /** Sends a request to a Go peer; `done` is called once. */
   request(row: KnownMember, message: Outgoing, timeoutMs: number, done: (answer: Answer) => void): void;
-  /** A Go peer was added to the table or changed its state. */
+  /** A Go peer was added to the table or has a new state or incarnation. */
   changed(row: MemberRow): void;
   metadataChanged(): void;
-  /** A leaf attached to us or updated its record. `gone`: it left, died or moved to another gateway, as its row shows. */
+  /** A leaf attached to us or updated its record. `gone`: it left, died or moved, or this gateway is closing. */
   leafChanged(row: MemberRow, gone: boolean): void;
   /** Forwards a packet from one of our leaves to a Go peer. `answered` is called once, and only for a request. */
   pass(row: MemberRow, packet: AddressedPacket, answered: (answer: Answer) => void): void;

@@ -1,4 +1,4 @@
-/** The base class of the member's and the leaf's state machines. It holds the time, the clock for ids, timers, counters and effects. */
+/** The base class of the member's and the leaf's state machines. It holds the time, the HLC (base/hlc.ts), timers, counters and effects. */
 
 import type { CounterName } from '../base/core-metrics.js';
 import { shorten } from '../base/errors.js';
