@@ -1,5 +1,5 @@
 /**
- * The frames on their way to one browser. The queue may hold `limits.queueBytesMax` plus its largest frame, so that
+ * The outgoing frames of one browser. The queue may hold `limits.queueBytesMax` plus its largest frame, so that
  * one large message disconnects nobody. Above that the connection ends, and no later frame is sent.
  */
 import { isolate } from '../base/async-context.js';
@@ -16,7 +16,7 @@ import { type Frame, QueuedFrames } from './limits/shared-frames.js';
  * - `plain` is written at once, after the batch.
  * - `batched` may wait for one tick while the connection is busy.
  * - `following` joins a batch, but never begins one that waits. So a loop of awaited publishes is not held to one per tick.
- * - `response` was asked for, so it counts as memory of the user, and not as falling behind.
+ * - `response` was requested, so it counts toward the user's memory, not the backlog.
  * - `bye` says why the connection ends. No other frame is sent after the end of access.
  */
 type FrameKind = 'plain' | 'batched' | 'following' | 'response' | 'bye';
@@ -40,16 +40,16 @@ interface Connection {
 }
 
 export class SendQueue extends Cadence {
-  /** From the admission on. */
+  /** Set at admission. */
   account: Account | undefined;
   countedBytes = 0;
   /** {@link Batches} will flush it. */
   isScheduled = false;
   /** The largest frame since the queue was short. */
   #largestBytes = 0;
-  /** Responses that wait beside `limits.queueBytesMax`. */
+  /** Responses exempt from `limits.queueBytesMax`. */
   #responseBytes = 0;
-  /** From the first long queue on, if its user has other connections. */
+  /** Created when the queue first gets long, if its user has other connections. */
   #frames: QueuedFrames | undefined;
   /** The promise after which `#frames` is trimmed. */
   #drained: Promise<void> | undefined;
@@ -75,7 +75,7 @@ export class SendQueue extends Cadence {
     return Math.max(0, this.connection.socket.retainedBytes - this.#responseBytes);
   }
 
-  /** What it counts against its user, beside `sharedBytes`. Releases the shared frames that have gone. */
+  /** The bytes charged to its user, excluding `sharedBytes`. Releases shared frames that were sent. */
   get queuedBytes(): number {
     const { backlogBytes } = this;
     this.#frames?.trim(backlogBytes);
@@ -112,7 +112,7 @@ export class SendQueue extends Cadence {
     if (!batch) return;
     this.#batch = undefined;
     this.#batchBytes = 0;
-    // A queue that holds frames keeps them apart, so that the queues of one user can share them.
+    // A non-empty queue does not merge frames, so that the queues of one user can share them.
     const merges = batch.length > 1 && supports(connection.channels, 'batches') && socket.retainedBytes === 0;
     const frames = merges ? connection.host.batches.merge(batch) : batch;
     let bytes = 0;
@@ -120,7 +120,7 @@ export class SendQueue extends Cadence {
     const write = () => {
       for (const frame of frames) this.#write(frame, 'batched');
     };
-    // A short batch for an empty queue concerns no limit.
+    // A short batch on an empty queue cannot exceed a limit.
     const isClear =
       own.sendNow && own.bufferedAmount === 0 && socket.usable && connection.isOpen && !this.#hasOverflowed;
     if (isClear && socket.passes(bytes)) own.sendNow?.(frames);
@@ -133,7 +133,7 @@ export class SendQueue extends Cadence {
     this.#hasOverflowed = true;
     this.close();
     this.connection.host.drop('leaf.sendQueueFull', reason);
-    // The hub or the member's state machine may be calling.
+    // This may run inside the hub or the state machine.
     void Promise.resolve().then(() => this.connection.socket.destroy(reason));
   }
 
@@ -176,7 +176,7 @@ export class SendQueue extends Cadence {
     return sent;
   }
 
-  /** Counts a short queue with responses. No promise tells when they have gone. */
+  /** Charges the responses in a short queue. It polls, as no promise reports them sent. */
   #countShort(): void {
     const { socket, host } = this.connection;
     const { retainedBytes } = socket;
@@ -207,7 +207,7 @@ export class SendQueue extends Cadence {
       if (sent !== WRITTEN) sent.catch(ignore);
       if (frames && (sent === WRITTEN || sent !== this.#drained)) {
         this.#drained = sent;
-        // What is left of a short queue counts as its own.
+        // The rest of a short queue counts as unshared.
         sent.then(() => frames.trim(socket.quiet ? 0 : this.backlogBytes), ignore);
       }
       account?.queued(this);

@@ -1,6 +1,6 @@
 /**
- * The open calls of `authorizeChannel` for one connection. A subscription shares the call that is open for its
- * channel, so a browser that tries again adds no load. Connections never share a call.
+ * The pending `authorizeChannel` calls of one connection. A subscription shares the pending call for its
+ * channel, so a browser that retries adds no load. Connections never share a call.
  */
 import { GossipError } from '../../base/errors.js';
 import type { Shell } from '../../cluster/shell.js';
@@ -11,7 +11,7 @@ import { type AuthorizeChannel, type Caller, type ChannelAccess, readAccess } fr
 /** A subscription that waits for its rights. It gets at most one of the two calls. */
 export interface Applicant {
   readonly channel: string;
-  /** A resume waits for as long as the call lasts, since it would only come back. */
+  /** A resume has no timeout, since the browser would only retry. */
   readonly isResuming: boolean;
   authorized(access: ChannelAccess): void;
   ended(error: GossipError): void;
@@ -33,7 +33,7 @@ export class ChannelChecks {
     private readonly clients: { readonly shell: Shell; readonly bans: Bans; readonly checkQueue: CallbackQueue },
     private readonly identity: Caller,
     private readonly authorizeChannel: AuthorizeChannel,
-    /** Called when no call is open any more. */
+    /** Called when no call is pending. */
     private readonly onIdle: () => void,
   ) {}
 

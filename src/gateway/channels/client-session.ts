@@ -1,4 +1,4 @@
-/** The session of a client: its hello, and its signs of life. No other member learns of a client. */
+/** The session of a client: its hello and heartbeats. No other member learns of a client. */
 
 import { errorMessage } from '../../base/errors.js';
 import { codecMismatch, NO_METADATA } from '../../base/metadata.js';
@@ -32,7 +32,7 @@ export class ClientSession implements Session {
   frame(frame: Uint8Array): void {
     this.#isHeard = true;
     if (!this.#hasHello) this.#hello(frame);
-    // The packet after the hello is meant for gateways that know no clients.
+    // The packet after the hello is a probe for gateways without client support.
     else if (!this.#hasProbe && !isClientFrame(frame)) this.#hasProbe = true;
     else if (this.#channels) this.#channels.frame(frame);
     else {
@@ -53,7 +53,7 @@ export class ClientSession implements Session {
     this.connection.close(why, reason);
   }
 
-  /** It is not refused, so that it tries again soon. */
+  /** The client is not refused, so it retries soon. */
   timedOut(reason: string): void {
     this.clients.shell.failed(reason, 'authorize', 0, 'authorizeFailed');
     this.connection.end('closing', reason);

@@ -33,7 +33,7 @@ export interface ConnectedUser extends ChannelUser {
   readonly signal: AbortSignal;
 }
 
-/** Who a connection is. */
+/** The identity of a connection. */
 export interface Identity<From = ChannelUser> {
   readonly from: From;
   /** The user that other subscribers see. Nobody else can have it. */

@@ -11,7 +11,7 @@ class Message implements PublishHooks {
   next: Message | undefined;
   /** `repeated`: it gets no result here, and the client repeats it at its next gateway. */
   outcome: 'confirmed' | 'repeated' | GossipError | undefined;
-  /** Its result, and the callbacks that have its data. */
+  /** Reference count: the pending result, and callbacks with its data. */
   #holds = 1;
 
   constructor(
@@ -105,7 +105,7 @@ export class Publishes {
     if (!this.#first) this.#onSettled?.();
   }
 
-  /** A loop, because a long line of synchronous checks would overflow the stack. */
+  /** Iterative, because many synchronous checks in a row would overflow the stack. */
   #advance(): void {
     if (this.#isAdvancing) return;
     this.#isAdvancing = true;

@@ -6,9 +6,9 @@ import type { Account } from '../limits/accounts.js';
 import type { Frame } from '../limits/shared-frames.js';
 import type { Clients } from './clients.js';
 
-/** What a queued frame retains beside its payload. */
+/** The memory overhead of a queued frame. */
 const OVERHEAD_BYTES = 512;
-/** A message in a batch beside its payload. Source: estimate. */
+/** The overhead of a message in a batch. Source: estimate. */
 const FIELDS_BYTES = 64;
 /** Missed messages are sent in frames of about this size. */
 const BATCH_BYTES = 16 * 1024;
@@ -21,7 +21,7 @@ const POSITION_BYTES = 32 * 1024;
 export class Resume {
   #isStopped = false;
   #pingedMs: number;
-  /** Of the messages since the last position. */
+  /** Message bytes since the last position. */
   #deliveredBytes = 0;
   #isPositionDue = false;
 
@@ -65,8 +65,8 @@ export class Resume {
 
   /**
    * Encodes the missed messages of one subscription. They may fill half of an empty send queue, and always leave
-   * some of it to the other subscriptions. Responses that wait beside the queue take nothing away.
-   * @returns `undefined` if they do not fit. The browser reloads then, so a part of them would only harm the others.
+   * some of it to other subscriptions. Responses waiting outside the queue do not count.
+   * @returns `undefined` if they do not fit. The browser then reloads, so a partial replay would only waste capacity.
    */
   encodeReplay(missed: readonly ChannelMessage[]): Frame[] | undefined {
     const { clients, connection } = this;

@@ -44,13 +44,13 @@ export type Hello = Of<'hello'>;
 
 /** The length of the secret in a hello. */
 const SECRET_BYTES = 16;
-/** How long running publishes may delay a move to another gateway, or the end after a goodbye. */
+/** How long pending publishes may delay a move to another gateway, or a graceful close. */
 const FINISH_MS = 3000;
 /** Requests that each client may have running, even when all together are above the member's limit. */
 const REQUESTS_MIN = 4;
 /** Encoding this many bytes takes about as long as one delivery. */
 const ENCODE_BYTES = 256;
-/** With this much above its user's limit, even refusals cannot wait, and a client is disconnected. Two frames. */
+/** This far above its user's limit, a client is disconnected, as even refusals cannot queue. Two frames. */
 const EXCESS_BYTES_MAX = 8 * 1024 * 1024;
 const UTF8 = /* @__PURE__ */ new TextEncoder();
 
@@ -91,7 +91,7 @@ export class ChannelSession implements SubscriberSession {
   readonly #allowance: Allowance;
   readonly #subscribers = new Map<number, ClientSubscriber>();
   readonly #intake: Intake;
-  /** Requests wait apart, so that they hold up no other packet. */
+  /** Requests have their own queue, so they block no other packet. */
   #requestIntake: Intake | undefined;
   #refusals: Intake | undefined;
   /** By subscription: the number of its latest message, and a presence state that waits. */
@@ -106,7 +106,7 @@ export class ChannelSession implements SubscriberSession {
   readonly #subscribes: TokenBucket;
   #requests = 0;
   #lastRequest = 0;
-  /** From the first message on. */
+  /** Created at the first message. */
   #publishes: Publishes | undefined;
   #streams: SessionStreams | undefined;
   #stopFinishing: (() => void) | undefined;
@@ -141,7 +141,7 @@ export class ChannelSession implements SubscriberSession {
     if (clients.isHandingOver) this.handOver();
   }
 
-  /** It still publishes the last messages of a client that has said goodbye. */
+  /** Whether it is still publishing the last messages of a client that left. */
   get isLeaving(): boolean {
     return this.#phase === 'leaving';
   }
@@ -150,7 +150,7 @@ export class ChannelSession implements SubscriberSession {
     return !this.client;
   }
 
-  /** Takes a frame from the client. */
+  /** Handles a client's frame. */
   frame(frame: Uint8Array): void {
     if (this.#phase === 'ended' || this.#phase === 'leaving') return;
     let packet: ToGateway;
@@ -165,7 +165,7 @@ export class ChannelSession implements SubscriberSession {
       return;
     }
     const { messages, bytes } = this.#allowance.terms;
-    // Beside the calls of its window, a client sends presence, pings and unsubscribes.
+    // Presence, pings and unsubscribes come on top of the window of calls.
     if (
       ++this.#open > (this.#streams ? 5 : 4) * messages + 2 * this.#limits.channelsMax ||
       this.#openBytes > 2 * bytes
@@ -184,10 +184,10 @@ export class ChannelSession implements SubscriberSession {
     this.client?.tick(nowMs);
   }
 
-  /** Asks the client to connect anew, once the messages that it has started are confirmed. */
+  /** Asks the client to reconnect once its messages in flight are confirmed. */
   handOver(): void {
     const port = this.#streams && streamPortOf(this.clients);
-    // Later, because `leave()` may reach the streams after the gateway.
+    // Deferred, because `leave()` may reach the streams after the gateway.
     if (port)
       void Promise.resolve()
         .then(() => port.lastStreams)
@@ -206,7 +206,7 @@ export class ChannelSession implements SubscriberSession {
 
   replaced(): void {
     this.#detach(true);
-    // The client may still be here, if the other connection is a late attempt that it has given up.
+    // The client may still be here, if the other connection is a late, abandoned attempt.
     if (this.#phase === 'open') this.#close(true);
   }
 
@@ -335,7 +335,7 @@ export class ChannelSession implements SubscriberSession {
     }
   }
 
-  /** Refusals keep to the rate limit too. Otherwise a client could repeat its calls at any speed. */
+  /** Refusals are rate-limited too. Otherwise a client could retry its calls at any speed. */
   #refuseOverload(packet: CallPacket): void {
     this.#openBytes -= payloadBytes(packet);
     const empty = 'payload' in packet ? { ...packet, payload: new Uint8Array() } : packet;
@@ -393,7 +393,7 @@ export class ChannelSession implements SubscriberSession {
     return false;
   }
 
-  /** A client that moves asks again at its next gateway. */
+  /** A moving client retries at its next gateway. */
   #loadSnapshot(subscription: number): void {
     const subscriber = this.#subscribers.get(subscription);
     const { snapshot } = this.clients.options;
@@ -424,7 +424,7 @@ export class ChannelSession implements SubscriberSession {
     if (!this.#checkPresence(state)) this.#subscribers.get(subscription)?.setPresence(state);
   }
 
-  /** Subscribers take a number that does not grow for a late message, and report a gap. */
+  /** `seq` must increase, or subscribers may treat the message as late and report a gap. */
   #publish(packet: Of<'publish'>, release: () => void): boolean {
     const { subscription, seq } = packet;
     const subscriber = this.#subscribers.get(subscription);

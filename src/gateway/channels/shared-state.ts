@@ -20,9 +20,9 @@ const PIECE_BYTES = 32 * 1024;
 const SHORT_KEY_LENGTH = 256;
 /** Changes collect between two rounds, for 20 ms or more. The browser copies its map for each, so a large one waits longer. */
 const KEYS_PER_MS = 50;
-/** With more changed keys than this, and than the state had, the next round has all entries instead. */
+/** If more keys change than this and than the state had, the next round sends all entries. */
 const CHANGES_MIN = 1024;
-/** The share of those that may wait while memory is full. With none, new lists would keep it full for good. */
+/** The share of that limit while memory is full. At 0, repeated full lists would keep memory full. */
 const FULL_SHARE = 1 / 4;
 /** The memory of waiting keys is counted in steps of this many. */
 const COUNTED_KEYS = 64;
@@ -190,7 +190,7 @@ export class StateFeed {
   }
 }
 
-/** A state that cannot be sent. That is final, since a retry would find the same. */
+/** A state that cannot be sent. Final, since a retry would fail too. */
 class Unsendable extends Error {
   constructor(
     readonly code: GossipError['code'],

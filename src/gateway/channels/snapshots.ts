@@ -1,7 +1,7 @@
 /**
  * The calls of the option `snapshot` for one connection. The browser is told when a call begins, and holds later
  * messages until it has the result. So no message is missing after a snapshot.
- * The size of a result is not known before. A large one that finds no memory is dropped, and loaded again when there is.
+ * A result's size is unknown in advance. A large one that does not fit in memory is dropped and reloaded later.
  */
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { andThen } from '../../base/now-or-later.js';
@@ -26,13 +26,13 @@ interface Request {
   readonly subscriber: ClientSubscriber;
   readonly subscription: number;
   failures: number;
-  /** Gives up its call, its wait for memory, or its pause after a failure. */
+  /** Cancels its call, its wait for memory, or its retry delay. */
   cancel?: (() => void) | undefined;
 }
 
 export class Snapshots {
   readonly #wanted = new Map<ClientSubscriber, Request>();
-  /** Those that wait for a place, oldest first. */
+  /** Requests waiting for a slot, oldest first. */
   readonly #waiting = new Set<Request>();
   readonly #rate: TokenBucket;
   #active = 0;
@@ -102,7 +102,7 @@ export class Snapshots {
 
   /**
    * Never rejects.
-   * @param free - frees its place: when the send queue is short again, or at once if the subscription ends.
+   * @param free - frees its slot: when the send queue is short again, or at once if the subscription ends.
    * @param release - present if memory is reserved for the result.
    */
   async #serve(request: Request, free: () => void, release?: () => void): Promise<void> {

@@ -24,9 +24,9 @@ export function streamPortOf({ shell }: Clients): StreamPort<Member> | undefined
 }
 
 export class SessionStreams {
-  /** Reads wait apart, and do not count against `messagesPerS`, so that they hold up no other packet. */
+  /** Reads have their own queue and are exempt from `messagesPerS`, so they block no other packet. */
   readonly #intake: Intake;
-  /** The types of the streams without an id that it reads, by their runs. */
+  /** The types of the streams being read that have no id, by run. */
   readonly #reading = new Map<string, TypeKey>();
   #isGone = false;
 

@@ -37,7 +37,7 @@ export interface SubscriberSession extends Caller {
   send(subscription: number, frame: Frame): void;
   /** The same for live messages and presence, which may wait for one tick. */
   deliver(subscription: number, frame: Frame): void;
-  /** The same for what the browser has asked for. @returns a promise that resolves when the send queue is short. */
+  /** The same for responses. @returns a promise that resolves when the send queue is short. */
   respond(subscription: number, frame: Frame): Promise<void> | undefined;
   /** Sends the result of a call. */
   answer(packet: ToClient, subscription?: number): void;
@@ -85,7 +85,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
   /** Whether the application in the browser has subscribed to a channel. Inboxes and publishers have no events. */
   readonly #isOrdinary: boolean;
   readonly isResuming: boolean;
-  /** The packet that subscribes, and where it waits for its rights. */
+  /** The subscribe packet, while it waits for authorization. */
   #waiting: { readonly packet: Subscribe; readonly checks: ChannelChecks | undefined } | undefined;
   /** Its message that waits for `onPublish`. */
   #unsaved: { readonly packet: Publish; drop(): void } | undefined;
@@ -129,7 +129,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
     this.#writes = access.write === true;
     try {
       if (!this.reads && !this.watches && !this.#writes) throw this.#denial(isPublisher ? 'write access' : 'access');
-      // A subscription that resumes goes on with the rights that it still has.
+      // A resumed subscription continues with the rights that it still has.
       if (presence && !this.watches && !position) throw this.#denial('presence');
       if (position && this.reads) this.#checkReplayBudget();
       const isPresenceOptional = this.isResuming;

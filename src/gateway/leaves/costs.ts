@@ -1,6 +1,6 @@
 /**
  * Passes the packets of a leaf through the account of its user. They keep their order, except that lock requests go
- * ahead, and a request over a limit steps aside: the handlers that it waits for may need the leaf's later packets.
+ * first, and a request over a limit is deferred: the handlers that it waits for may need the leaf's later packets.
  */
 import { isLeaseType, isModuleType, readNamed } from '../../messages/message-types.js';
 import type { NativePacket } from '../../wire/packet.js';
@@ -18,7 +18,7 @@ export interface CostsHost extends ConnectionHost {
   readonly moved: MovedRequests;
 }
 
-/** What becomes of a request that steps aside. */
+/** Callbacks for a deferred request. */
 interface Deferral {
   deferred(): void;
   /** It will never start. */
@@ -42,7 +42,7 @@ export class LeafCosts {
     this.#leases = new Intake(account);
   }
 
-  /** Whether packets wait, other than requests that have stepped aside. */
+  /** Whether packets wait, other than deferred requests. */
   get isWaiting(): boolean {
     return this.#intake.jobs !== undefined;
   }

@@ -18,7 +18,7 @@ export class MovedRequests {
   /** The gateway has asked all leaves to move. */
   isHandingOver = false;
   readonly #waiting = new Map<Account, Set<LeftBehind>>();
-  /** Those that this member's own handlers run. */
+  /** Requests running in this member's handlers. */
   #running = 0;
   #isClosed = false;
 
@@ -54,13 +54,13 @@ export class MovedRequests {
     });
   }
 
-  /** Fails all that still wait. */
+  /** Fails all waiting requests. */
   close(): void {
     this.#isClosed = true;
     this.drop();
   }
 
-  /** Fails those of a banned target, or else all. */
+  /** Fails the requests of a banned target, or all. */
   drop(target?: Target): void {
     for (const all of this.#waiting.values()) {
       for (const left of all) {

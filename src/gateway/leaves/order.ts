@@ -8,23 +8,23 @@ import type { NativePacket } from '../../wire/packet.js';
 /** Lock requests whose response will be urgent. Source: guess, far above the open requests of a leaf's locks. */
 const REQUESTS_MAX = 64;
 
-/** A packet is confirmed once the rules have confirmed this number. */
+/** A packet is confirmed once the protocol confirms this number. */
 export interface Receipt {
   number: number;
 }
 
 export class LeafOrder {
-  /** Messages, requests and responses that the gateway's rules have got. They number them the same way. */
+  /** Messages, requests and responses passed to the protocol, which numbers them the same way. */
   #passed = 0;
-  /** Those that are not confirmed, in the order in which the leaf sent them. */
+  /** Unconfirmed packets, in the order in which the leaf sent them. */
   readonly #unconfirmed: Receipt[] = [];
-  /** Urgent packets whose place has not come yet; `undefined` for a leave message. */
+  /** Urgent packets that arrived ahead of order; `undefined` for a leave message. */
   readonly #early: (Receipt | undefined)[] = [];
   #takenPassed = 0;
   #takenSent = 0;
   #requests: Set<bigint> | undefined;
 
-  /** Packets that wait for those that they overtook. */
+  /** The number of packets ahead of order. */
   get early(): number {
     return this.#early.length;
   }
@@ -42,20 +42,20 @@ export class LeafOrder {
     return receipt;
   }
 
-  /** The rules get a packet. @param receipt - absent if the packet is confirmed already. */
+  /** Records a packet passed to the protocol. @param receipt - absent if already confirmed. */
   passed(receipt: Receipt | undefined): void {
     this.#passed++;
     if (receipt) receipt.number = this.#passed;
   }
 
-  /** The packets have arrived that the oldest early packet overtook. */
+  /** The packets that the oldest early packet overtook have arrived. */
   caughtUp(): void {
     const receipt = this.#early.shift();
     if (receipt) this.#unconfirmed.push(receipt);
   }
 
   /**
-   * Converts a confirmation from the order of the rules to the order of sending.
+   * Converts a confirmation from the protocol's order to the send order.
    * @returns the count for the leaf; `undefined` if it has not grown.
    */
   taken(count = this.#takenPassed): number | undefined {

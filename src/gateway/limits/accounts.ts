@@ -25,7 +25,7 @@ const USER_TURN_WORK = 2048;
 const WORK_PER_MS = 400;
 /** Small channel packets start a time slice only once they add up to this work, because a slice costs more than one of them. */
 const UNSLICED_WORK = 8 * PACKET_WORK;
-/** After a value has blocked the thread this long, its user rests as long. Others need several turns for a message. */
+/** If a value blocks the thread this long, its user is paused equally long. Others need several turns per message. */
 const BLOCK_MS = 20;
 const REST_MS_MAX = 250;
 /** Deliveries count less against a turn, because those of one turn share their system calls. */
@@ -34,21 +34,21 @@ const GATHERED_SHARE = 1 / 8;
 const SMALL_PAYLOAD_BYTES = 512;
 /** A user who holds less than this may start small calls in a gateway that is full. */
 const RESERVED_BYTES = 32 * 1024;
-/** The memory of a packet beside its payload. Source: estimate. */
+/** The memory overhead of a packet. Source: estimate. */
 const PACKET_BYTES = 1024;
 /** Packets that wait, and send queues, may each take this multiple of a user's memory limit. */
 const QUEUED_FACTOR = 2;
 /** The send queues of a user with very many connections may hold this much for each. */
 const QUEUED_BYTES_EACH = 256 * 1024;
-/** Responses wait beside a full send queue up to this multiple of a user's memory limit. */
+/** Responses may wait outside a full send queue, up to this multiple of a user's memory limit. */
 const RESPONSES_FACTOR = 8;
 /**
- * The most that one user counts against the gateway's memory limit, and the most that the user's responses do.
+ * The largest shares of the gateway's memory limit charged to one user, and to one user's responses.
  * Their size is known too late to refuse them, and they stay for as long as a slow link needs.
  */
 const USER_SHARE = 3 / 4;
 const RESPONSES_SHARE = 1 / 8;
-/** Reading a message takes as long as reading this many bytes more. Source: measured, 20 µs. */
+/** The overhead of reading a message, in bytes. Source: measured, 20 µs. */
 const READ_BYTES = 4096;
 /** A burst of reads may be as large as what their rate allows in this time. */
 const READ_BURST_MS = 100;
@@ -76,13 +76,13 @@ export interface Job {
   /** A callback or handler keeps the decoded value, or `reservedBytes` for a response, until `release` is called. */
   readonly holds?: 'message' | 'request' | 'response' | undefined;
   readonly reservedBytes?: number;
-  /** The number of its receivers, as far as it is known before. A job that has this waits for `deliveriesPerS`. */
+  /** The expected number of receivers. A job that has this is subject to `deliveriesPerS`. */
   readonly receivers?: (() => number) | undefined;
   /** It runs no handler: a message or a presence state of a channel. */
   readonly isLight?: boolean;
   /** Takes it from the rate limit of its connection. @returns false if it must wait. */
   take?(): boolean;
-  /** Called when it is the first of its intake. @returns true if it has moved elsewhere, and holds up no others. */
+  /** Called at the head of its intake. @returns true if it moved to another queue. */
   divert?(): boolean;
   /** Must not throw. */
   start(release: () => void): void;
@@ -153,27 +153,27 @@ export class Account {
   /** The intakes that have jobs, in the order of their turns. */
   waiting: Set<Intake> | undefined;
   waitingBytes = 0;
-  /** Decoded values in callbacks and handlers, and responses beside a full send queue. */
+  /** Decoded values in callbacks and handlers, and responses outside a full send queue. */
   #heldBytes = 0;
-  /** The part of that which channel messages hold. */
+  /** The part held by channel messages. */
   #messageBytes = 0;
   #responseBytes = 0;
-  /** What the user counts against the gateway's limit, and the responses in that. It always leaves a part to the others. */
+  /** The bytes charged to the gateway's limit, and the responses among them. Capped, to leave some to others. */
   #chargedBytes = 0;
   #chargedResponseBytes = 0;
   #frames: SharedFrames | undefined;
   #requests = 0;
   #queuedBytes = 0;
-  /** They count milliseconds at the user's rate, which an admission may change. Absent while full, to save memory. */
+  /** Tokens are milliseconds at the user's rate, which an admission may change. Absent while full, to save memory. */
   #deliveries: TokenBucket | undefined;
   #reads: TokenBucket | undefined;
   #replays: TokenBucket | undefined;
-  /** The connections that are not read, in the order of their turns. */
+  /** Paused connections, in the order in which they resume. */
   #paused: Set<UserConnection> | undefined;
   #turn = -1;
   #turnWork = 0;
   #restsUntilMs = 0;
-  /** The estimated time to decode the latest value. A slow handler alone causes no rest, which would halve its rate. */
+  /** The estimated time to decode the latest value. A slow handler alone causes no pause, which would halve its rate. */
   #restMsMax = 0;
   #isTimingHandlers = false;
 
@@ -264,7 +264,7 @@ export class Account {
     if (measured || !job.isLight) slice.begin();
     const sinceMs = options.clock.now();
     const decodedBytes = measured ? options.sizes.measure(measured) : length * EXPANSION;
-    // Building objects takes longer than copying bytes, so what a value grows by counts twice.
+    // Building objects takes longer than copying bytes, so a value's expansion counts twice.
     const decoding = measured ? (2 * decodedBytes - length) / DECODE_BYTES : 0;
     this.#restMsMax = Math.min(decoding / WORK_PER_MS, REST_MS_MAX);
     this.#work(PACKET_WORK + decoding);
@@ -455,7 +455,7 @@ export class Accounts {
   heldBytes = 0;
   /** The work of all users since the last time slice ended. */
   work = 0;
-  /** Responses above their part of the memory, which leaves one user's share of them to calls. */
+  /** Response bytes above their share of memory, which keeps `RESPONSES_SHARE` free for calls. */
   excessResponseBytes: number;
   /** The accounts that have jobs, in the order of their turns. */
   readonly waiting = new Set<Account>();

@@ -1,20 +1,20 @@
 /**
- * Counts how much one leaf may send now. The gateway tells the leaf its terms. A leaf that keeps to them is never
- * above the limit.
+ * The rate limit of one leaf. The gateway sends the leaf its terms, and a leaf that follows them never
+ * exceeds the limit.
  */
 import { HEAD_BYTES } from '../../base/call-window.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import type { LeafTerms } from '../../wire/packet.js';
 import type { ConnectionLimits } from '../admission.js';
 
-/** A burst may be as large as what the rate allows in so many seconds. */
+/** The burst size, in seconds at the full rate. */
 const BURST_S = 2;
 const UINT32_MAX = 0xffff_ffff;
 
 export class Allowance {
   /**
-   * The terms that the gateway tells the leaf. The leaf may send half of a burst, and must then wait until the gateway confirms it. The gateway
-   * confirms when the leaf may send as much again. So a leaf that keeps to the terms never exceeds its limits, however long its packets take.
+   * The terms sent to the leaf. It may send half a burst, and must then wait for a confirmation, which the gateway
+   * sends when another half is allowed. So a leaf that follows the terms stays within its limits at any latency.
    */
   readonly terms: LeafTerms;
   readonly #messages: TokenBucket;
@@ -38,14 +38,14 @@ export class Allowance {
     return bytes <= this.#bytes.available(nowMs) && this.#messages.take(1, nowMs) && this.#bytes.take(bytes, nowMs);
   }
 
-  /** How long until all that the terms allow may come at once. */
+  /** The time until a full window is allowed. */
   roomInMs(nowMs: number): number {
     const { messages, bytes } = this.terms;
     return Math.max(this.#messages.waitMs(messages, nowMs), this.#bytes.waitMs(bytes, nowMs));
   }
 }
 
-/** The value as the wire carries it. */
+/** Clamps to a positive uint32 for the wire. */
 function whole(value: number): number {
   return Math.min(UINT32_MAX, Math.max(1, Math.floor(value)));
 }

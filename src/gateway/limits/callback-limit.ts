@@ -26,7 +26,7 @@ const STALL_MS_PER_CALL = 15;
 /** A shorter pause may be the time between two results of a slow database. Source: guess. */
 const STALL_MS_MIN = 500;
 
-/** Late calls lower the base to this part of it. */
+/** The lowest fraction of the base after late calls. */
 const BASE_MIN_PART = 1 / 8;
 
 /** A call that takes at most this many times as long as the fastest one has not waited in a queue. Source: guess. */
@@ -34,7 +34,7 @@ const STEADY_FACTOR = 1.25;
 
 export class CallbackLimit {
   running = 0;
-  /** How long the latest call took that has returned. A shorter pause is no stall. */
+  /** The duration of the latest completed call. A shorter pause is not a stall. */
   latestMs = 0;
   /** The running calls that count against the limit. Those that were running at a stall may hang, and do not. */
   readonly #counted = new Set<object>();
@@ -77,7 +77,7 @@ export class CallbackLimit {
 
   /** @returns whether the service has coped with the call. */
   ended(call: object, nowMs: number, tookMs: number, outcome: Outcome): boolean {
-    // With capacity to spare, a late call is slow for reasons of its own.
+    // Below the limit, a late call is not a sign of overload.
     const wasFull = this.running-- >= this.#base;
     this.#counted.delete(call);
     if (outcome !== 'abandoned') {

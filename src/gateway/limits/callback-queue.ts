@@ -139,7 +139,7 @@ export class CallbackQueue {
         if (state === 'ended') return;
         const nowMs = this.clock.now();
         const tookMs = nowMs - startMs;
-        // A browser that leaves sooner has not given up on the database.
+        // An earlier abort does not show that the database is slow.
         const isLate = outcome !== 'abandoned' && tookMs > (state === 'aborted' ? WINDOW_MS : CALLBACK_MS);
         const late = outcome === 'result' && tookMs <= CALLBACK_MS ? 'unused' : 'late';
         const isBlocking = this.#slice.usedMs > BLOCKING_TURN_MS && nowMs - this.#endedMs >= BLOCKING_CALL_MS;
@@ -179,7 +179,7 @@ export class CallbackQueue {
       lane.waiting.splice(lane.waiting.indexOf(entry), 1);
       if (lane.waiting.length === 0) this.#turns.splice(this.#turns.indexOf(lane), 1);
       this.#release(lane);
-      // Later, because the caller is in the middle of ending a subscription or a connection.
+      // Deferred, because the caller is still ending a subscription or a connection.
       void Promise.resolve(unwanted()).then(reject);
     };
     const abort = () => {

@@ -6,13 +6,13 @@ import type { CounterName } from '../../base/core-metrics.js';
 import { BUFFER_BYTES } from '../../base/memory-costs.js';
 import { CLOSE, closeSocket, type WebSocketLike } from '../../transport/websocket/connection.js';
 
-/** The memory of all that they have sent. Source: guess; 20,000 browsers with cookies and a ticket. */
+/** The memory budget of all these sockets. Source: guess; 20,000 browsers with cookies and a ticket. */
 const BYTES_MAX = 64 * 1024 * 1024;
 /** A read may also contain what follows the first frame. Source: libuv reads 64 KiB. */
 const READ_BYTES = 65_536;
 /** An incomplete message may consist of fragments of one byte, each of which takes this multiple of its size. */
 const PARTIAL_FACTOR = 16;
-/** A socket that has no connection, being refused or shared, is ended after this long. Source: three deadlines. */
+/** The timeout of a refused or shared socket, which has no connection. Source: three deadlines. */
 const BARE_MS = 30_000;
 /** The longest header of a WebSocket message. Source: RFC 6455. */
 const HEADER_BYTES = 14;
@@ -133,7 +133,7 @@ export class Lobby {
       this.#end(guest, 'leaf.oversizedFrames', CLOSE.tooLarge, reason);
     }
     if (this.#bytes <= BYTES_MAX) return;
-    // Those with less hold half of the budget at most, and ending them would not help.
+    // Smaller sockets hold at most half of the budget, so evicting them would not help.
     const bytesMin = this.#bytes / this.#guests.size / 2;
     for (const one of this.#guests) {
       if (one.heldBytes < bytesMin) continue;

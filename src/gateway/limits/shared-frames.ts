@@ -32,7 +32,7 @@ export class SharedFrames {
   }
 }
 
-/** Those of them that are in one send queue, oldest first. */
+/** The shared frames in one send queue, oldest first. */
 export class QueuedFrames {
   bytes = 0;
   readonly #entries = new Queue<Entry>();

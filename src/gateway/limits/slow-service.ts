@@ -1,20 +1,20 @@
 /**
- * Recognizes a service that is slow even when it is idle, or silent for as long, such as a remote login. Its results
- * come too late to raise a limit before the browsers give up, so it gets all calls at once. If browsers give up on
- * those, it lacks the capacity. The limit then applies until as many calls have succeeded, when their storm is over.
+ * Detects a service that is slow even when idle, or silent for as long, such as a remote login. Its results come
+ * too late to raise the limit before browsers time out, so it gets all calls at once. If browsers still time out,
+ * it lacks the capacity. The limit then applies until as many calls have succeeded, which ends the retry storm.
  */
 
-/** A call that starts beside fewer than this many has not waited in the service's own queue. */
+/** A call that starts with fewer than this many running is not queued by the service. */
 const IDLE_CALLS = 3;
 /** With faster calls, the limit doubles often enough. A browser can wait this long and then for a call of 9 s. */
 const SLOW_MS = 750;
-/** A few browsers give up for reasons of their own. Source: guess. */
+/** A few browsers give up for unrelated reasons. Source: guess. */
 const GIVEN_UP_MAX = 16;
 /** A storm is also over after this long without a running call. Source: twice the longest pause of a browser. */
 const QUIET_MS = 30_000;
 
 export class SlowService {
-  /** When each running call started that found the service idle. */
+  /** The start times of running calls that found the service idle. */
   readonly #probes = new Map<object, number>();
   #wasSlow = false;
   #givenUp = 0;
