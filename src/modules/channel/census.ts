@@ -1,4 +1,4 @@
-/** `count` and `isOnline`, which ask every hub when they are called. */
+/** `count` and `isOnline`, which query every hub on each call. */
 import { GossipError, memberClosed } from '../../base/errors.js';
 import type { ModuleHost } from '../../cluster/module-host.js';
 import type { MemberId } from '../../index.js';
@@ -21,13 +21,13 @@ export interface Tally {
 interface CensusOwner {
   readonly host: Pick<ModuleHost, 'cluster' | 'closed' | 'firstJoin' | 'supports'>;
   readonly hub: Hub;
-  /** Sends the request that finds hubs. A hub of 0.2.0 gets it without a question. */
+  /** Sends the request that finds hubs. A 0.2.0 hub gets it without the query. */
   request(id: MemberId, question: Question): Promise<unknown>;
 }
 
 /** The prefix of the tag that a leaf has for its user. */
 const USER_TAG = 'user=';
-/** At most so many users of broadcasts are looked for in this time. Source: guess. */
+/** At most this many broadcast recipients are looked up per interval. Source: guess. */
 const CHECKS_MAX = 20;
 const CHECKS_MS = 10_000;
 

@@ -73,7 +73,7 @@ export class LeafConnector {
     return [this.subscriptions, this.host.closed];
   }
 
-  /** Says goodbye, which ends the leaf's presence at once. */
+  /** Sends a leave message, which ends the leaf's presence at once. */
   close(): void {
     this.#isUsed = false;
     this.#send({ kind: 'leave' });
@@ -81,7 +81,7 @@ export class LeafConnector {
     this.subscriptions.close(memberClosed());
   }
 
-  /** Fails the calls of streams that the connection may have run. */
+  /** Fails the stream calls that may have run on this connection. */
   #abandon(): void {
     this.subscriptions.calls.pause(Infinity, this);
     this.subscriptions.calls.abandon(this, 'the connection to the gateway has ended');

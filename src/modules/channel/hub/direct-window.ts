@@ -1,13 +1,13 @@
 /**
  * Decides which frames of a link may skip the stream, and keeps copies of them until they are acknowledged.
- * Only the stream adapts to a slow link, so it gets all that the link has not shown that it can carry soon.
+ * Only the stream adapts to a slow link, so it carries everything above the link's measured throughput.
  */
 import { Queue } from '../../../base/queue.js';
 import type { Outgoing } from './frames.js';
 
 /** Source: the smallest window of a stream. */
 const BYTES_MIN = 2048;
-/** This much is in flight at most while a direct frame has no ack, because its loss makes the peer drop the rest. */
+/** The most bytes in flight behind an unacknowledged direct frame, whose loss makes the peer drop the rest. */
 const BYTES_MAX = 64 * 1024;
 
 export class DirectWindow {
@@ -21,7 +21,7 @@ export class DirectWindow {
   #bytes = BYTES_MIN;
   #acked = 0;
   #ackedAtTick = 0;
-  /** The offsets after the latest frames that were direct, took the stream, and asked for an ack. */
+  /** The end offsets of the latest direct frame, streamed frame, and ack request. */
   #directEnd = 0;
   #streamedEnd = 0;
   #askedEnd = 0;
@@ -31,7 +31,7 @@ export class DirectWindow {
     return this.#acked >= this.#streamedEnd && end - this.#acked <= this.#bytes;
   }
 
-  /** Whether later frames need an ack of this one: to leave at all, or to be direct, for which one request is enough. */
+  /** Whether later frames need an ack of this one, to be sent at all or to be direct. The latter needs one request. */
   needsAck(end: number, isDirect: boolean): boolean {
     if (!isDirect && this.hasCopies && end - this.#acked > BYTES_MAX) return true;
     return this.#acked >= this.#askedEnd && (!isDirect || end - this.#acked > this.#bytes / 2);
@@ -49,7 +49,7 @@ export class DirectWindow {
     if (this.hasCopies) this.#copies.push(frame);
   }
 
-  /** @param isMissing - the peer has dropped frames, perhaps also some that the stream has brought. */
+  /** @param isMissing - the peer has dropped frames, perhaps including streamed ones. */
   acknowledged(offset: number, isMissing: boolean): void {
     this.#acked = offset;
     if (offset >= this.#directEnd && !isMissing) this.hasCopies = this.isFull = false;
@@ -57,7 +57,7 @@ export class DirectWindow {
     while (copies.size > 0 && (!this.hasCopies || (copies.first as Outgoing).end <= offset)) copies.shift();
   }
 
-  /** Gives up the copies, which the stream must now carry. */
+  /** Removes the copies, to be resent in the stream. */
   takeCopies(): Outgoing[] {
     const copies = this.#copies.toArray();
     this.#copies = new Queue();
@@ -66,7 +66,7 @@ export class DirectWindow {
     return copies;
   }
 
-  /** The window is what the link has lately carried in half a tick. */
+  /** Sets the window to half of the bytes acknowledged in this tick. */
   tick(): void {
     this.#bytes = Math.min(Math.max((this.#acked - this.#ackedAtTick) / 2, BYTES_MIN), BYTES_MAX);
     this.#ackedAtTick = this.#acked;

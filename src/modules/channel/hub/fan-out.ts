@@ -21,9 +21,9 @@ const SLICE_DELIVERIES = 65_536;
 const STEP_DELIVERIES = 512;
 /** A channel of this size never waits: queueing a message would cost about as much as delivering it. */
 const SMALL_CHANNEL = 16;
-/** The memory of all that waits. Above it, the channel with the most gets a gap. Source: as a subscription's queue. */
+/** The memory of all backlogs. Above it, the largest becomes a gap. Source: as a subscription's queue. */
 const BYTES_MAX = 64 * 1024 * 1024;
-/** The memory of a waiting item beside its payload. Source: estimate. */
+/** The memory overhead of a queued item. Source: estimate. */
 const ITEM_BYTES = 1024;
 
 /** A channel with local subscribers. */
@@ -81,7 +81,7 @@ export class FanOut {
     done?.();
   }
 
-  /** A subscriber has become ready. It has caught up, and must not get what waits for the others. */
+  /** A subscriber is ready. It has caught up, so it must skip the current backlog. */
   started(room: Audience, subscriber: Subscriber): void {
     this.#backlogs.get(room)?.later.set(subscriber, this.#last);
   }

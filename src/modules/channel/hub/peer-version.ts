@@ -1,17 +1,17 @@
 /**
- * What links to hubs of versions 0.2.0 and 0.3.0 need. They get only the operations that they know, and every frame
+ * Compatibility with hubs of 0.2.0 and 0.3.0. They get only the operations that they know, and every frame
  * in the stream. Their `wantsAck` gets the same response as ours, and the stream itself answers the bit that 0.3.0 sets there.
  */
 import { isInbox } from '../../../subscriptions/port.js';
 import type { Op } from './frames.js';
 
-/** Source: the delay of an ack in the stream, by which 0.3.0 confirms frames. */
+/** Source: the stream's ack delay; 0.3.0 confirms frames with those acks. */
 const PATIENT_MS_MAX = 100;
 
 export class PeerVersion {
   /** Whether it accepts direct packets. */
   readonly takesDirect: boolean;
-  /** The longest wait before asking for an ack. Up to 0.3.0, one that is not asked for waits for a heartbeat. */
+  /** The longest wait before requesting an ack. Up to 0.3.0, an unrequested ack waits for a heartbeat. */
   readonly patientMsMax: number;
 
   /** @param ops - the operations that both hubs know. */
@@ -24,7 +24,7 @@ export class PeerVersion {
     return this.ops.includes(op);
   }
 
-  /** Whether it may be told of a channel. Version 0.2.0 never learns of an inbox. */
+  /** Whether a channel may be sent to it. Version 0.2.0 never learns of an inbox. */
   shares(channel: string): boolean {
     return !isInbox(channel) || this.knows('inboxes');
   }
