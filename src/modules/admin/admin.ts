@@ -16,7 +16,7 @@ import type { Admin, Timeline } from './types.js';
 
 /** The default timeout of one request. Source: guess, above a round trip between continents. */
 export const TIMEOUT_MS = 3000;
-/** The most addresses behind the join addresses that are contacted. */
+/** The most resolved join addresses that are contacted. */
 const ENTRIES_MAX = 64;
 /** The pause before findings are checked again. Source: guess, enough for an election. */
 const RECHECK_MS = 2000;
@@ -36,7 +36,7 @@ export interface AdminOptions {
   /** If set, a member with another cluster name is an error. */
   readonly clusterName?: string | undefined;
   readonly timeoutMs?: number | undefined;
-  /** Tells whether an address that does not respond is that of a gateway. Never rejects. */
+  /** Whether an unresponsive address belongs to a gateway. Never rejects. */
   readonly isGateway?: (address: string) => Promise<boolean>;
 }
 

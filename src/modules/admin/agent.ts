@@ -67,7 +67,7 @@ export class Agent {
     this.caller = new Caller(options.transport, options.cipher ? [options.cipher] : []);
   }
 
-  /** Takes an admin frame. @returns the response, unless it was sent with `source.respond`. */
+  /** Handles an admin frame. @returns the response, unless it was sent with `source.respond`. */
   async receive(frame: Uint8Array, source: FrameSource): Promise<Uint8Array | undefined> {
     const head = readHead(frame);
     if (head?.kind === MARK) await this.#mark(frame);
@@ -229,7 +229,7 @@ export class Agent {
     let frame = await encode(0);
     if (size === 'large') frame = await encode(Math.max(0, transport.datagramBytesMax - frame.length));
     for (let copies = MARKS[size]; copies > 0; copies--) {
-      // A datagram that cannot be sent is one that the target does not record.
+      // A failed send shows up as a datagram that the target did not record.
       transport.send(address, frame, { reliable: false, connection: 'single' }).catch(() => {});
       if (copies > 1) await new Promise((resolve) => setTimeout(resolve, MARK_PAUSE_MS));
     }

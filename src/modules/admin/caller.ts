@@ -76,7 +76,7 @@ export class Caller {
     throw new GossipError('ERR_UNREACHABLE', `several members respond at ${address}; use the address of one member`);
   }
 
-  /** Takes a frame that may be the response to a request over WebSocket. */
+  /** Handles a frame that may be a response over WebSocket. */
   receive(frame: Uint8Array): void {
     this.#waiting.get(readHead(frame)?.id ?? '')?.(frame);
   }

@@ -15,7 +15,7 @@ export interface Path {
   readonly largeUdp: Verdict;
 }
 
-/** The facts of a diagnosis. */
+/** The input of a diagnosis. */
 export interface Examination {
   /** Unix milliseconds, by the caller's clock. */
   readonly startedMs: number;
@@ -67,7 +67,7 @@ export function diagnose(facts: Examination): Finding[] {
 }
 
 /**
- * Keeps the findings that an earlier diagnosis had too. An election or a lost packet is no fault.
+ * Keeps the findings that an earlier diagnosis had too, to ignore elections and lost packets.
  * A death is always kept, because the failure detector has already confirmed it.
  */
 export function confirmed(earlier: readonly Finding[], later: readonly Finding[]): Finding[] {

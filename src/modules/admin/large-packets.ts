@@ -19,7 +19,7 @@ const SMALL_REQUESTS = 3;
 const LATE_MS = 50;
 /** New transfers start for this many timeouts. The remaining paths stay untested. */
 const STARTING_TIMEOUTS = 2;
-/** The most timeouts that {@link testLargePackets} takes: one for the last `hello`, and two for its transfers. */
+/** The longest run of {@link testLargePackets}, in timeouts: one for the last `hello`, and two for its transfers. */
 export const TOTAL_TIMEOUTS = STARTING_TIMEOUTS + 3;
 
 /** A member to test. */

@@ -27,7 +27,7 @@ const REFUSAL = /^(dropped: |(authorize|authorizeChannel|policy|schema of .*) fa
 const INTERNAL_DROP = /^dropped: (broadcastGaps|effectsFailed|idConflicts|joinsRejected|packetsFailed|seedAddresses)/;
 const PORT_DROP = /^dropped: (transport\.|frames|packetsNotDecoded|v1FramesRefused)/;
 
-/** One thing that members know. */
+/** One fact that members report. */
 interface Note {
   readonly code: keyof typeof FIXES;
   /** The members that it concerns. */
@@ -118,7 +118,7 @@ function explains({ code, members, from = [], message }: Finding, note: Note): b
   return !note.isOwn && OUTAGES.includes(code) && note.members.some((id) => members.includes(id) || from.includes(id));
 }
 
-/** A member's own account comes first, and a count of dropped input says the least. */
+/** Ranks a member's own report first, and counts of dropped input last. */
 function rank({ isOwn, text }: Note): number {
   return Number(isOwn) + (text.includes(': dropped: ') ? 0 : 2);
 }
@@ -141,7 +141,7 @@ function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
     const { id: by, address, health } = reports.at(-1) ?? reports[0];
     if (health.status === 'leaving' || health.status === 'closed') return [];
     const before = new Set(reports[0].health.reasons.map(kindOf));
-    // The first reason restates the status, which the diagnosis has checked. A passing reason is no fault.
+    // The first reason restates the status, which is already checked. Transient reasons are ignored.
     const reasons = health.reasons.slice(health.status === 'connected' ? 0 : 1);
     return reasons
       .filter((reason) => before.has(kindOf(reason)))
@@ -167,7 +167,7 @@ function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
 function journalNotes(examinations: Group<Examination>, nowMs: number, names: Names): Note[] {
   const latest = new Map(examinations.flatMap(({ journals }) => journals).map((one) => [one.member.id, one]));
   const running = new Set(examinations.flatMap(({ reports }) => reports.map(({ id }) => id)));
-  // An accuser that has stalled is at fault itself.
+  // If the reporting member stalled, the fault is its own.
   const events = mergeJournals([...latest.values()], []).filter(
     ({ atMs, member, byStalledMs, stalledMs }) =>
       nowMs - atMs < RECENT_MS && running.has(member ?? '') && (stalledMs || !byStalledMs),

@@ -48,7 +48,7 @@ export class Session {
     readonly timeoutMs: number,
   ) {}
 
-  /** The members at all join addresses, and the processes there that refuse us. Their ids are their addresses. */
+  /** The members at the join addresses, and the processes there that refuse us, with addresses as ids. */
   async entries(): Promise<{ found: Entry[]; refusing: Unanswered[] }> {
     const attempts = await this.findEntries();
     this.#entry = await first(attempts.values());
@@ -58,7 +58,7 @@ export class Session {
       try {
         found.push(await attempt);
       } catch (error) {
-        // A join address may be outdated, so silence is no fault.
+        // A join address may be outdated, so ignore silence.
         const reason = reasonOf(error, 'alive');
         if (reason !== 'no-response') refusing.push({ id: address, address, reason, message: errorMessage(error) });
       }

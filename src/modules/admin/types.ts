@@ -23,7 +23,7 @@ export interface MemberRef {
   readonly address: string;
 }
 
-/** A full member that gave no answer. */
+/** A full member that gave no result. */
 export interface Unanswered extends MemberRef {
   readonly reason: 'no-response' | 'wrong-key' | 'refused' | 'older' | 'go' | 'dead';
   readonly message: string;
