@@ -1,4 +1,4 @@
-/** What a gateway allows a leaf: who keeps to what it is told is never above a limit, whatever its way does to its packets. */
+/** A leaf that follows its gateway's terms never exceeds a limit, however its packets are delayed. */
 import { expect, test } from 'vitest';
 import { type ConnectionLimits, DEFAULT_CONNECTION_LIMITS } from '../../src/gateway/admission.js';
 import { Allowance } from '../../src/gateway/limits/allowance.js';
@@ -6,7 +6,7 @@ import { type Cluster, defineRequest } from '../../src/index.js';
 import { Random } from '../../src/protocol/random.js';
 import { Harness, pair } from '../support/cluster-harness.js';
 
-/** A leaf that always has something to say, on a way that holds everything back now and then. @returns how many messages a second arrived. */
+/** Simulates a leaf that sends at full speed over a link that stalls at random. @returns messages per second. */
 function speak(seed: number, limits: ConnectionLimits, payloadBytes: () => number): number {
   const random = new Random(seed);
   const allowance = new Allowance(limits);
@@ -44,7 +44,7 @@ function speak(seed: number, limits: ConnectionLimits, payloadBytes: () => numbe
   return (arrived / LENGTH_MS) * 1000;
 }
 
-test('who says as much as it may is slowed down to its rate, and nothing of it is refused', () => {
+test('a leaf at full speed is throttled, never refused', () => {
   for (let seed = 1; seed <= 5; seed++) {
     const rate = speak(seed, DEFAULT_CONNECTION_LIMITS, () => 20);
     expect(rate).toBeGreaterThan(100);
@@ -52,7 +52,7 @@ test('who says as much as it may is slowed down to its rate, and nothing of it i
   }
 });
 
-test('… also by its bytes, where a message may be as large as a burst, and at tiny rates', () => {
+test('throttling handles large messages and extreme rates', () => {
   const random = new Random(7);
   const megabytes = () => Math.floor(random.unit() * DEFAULT_CONNECTION_LIMITS.payloadBytesMax);
   expect(speak(1, DEFAULT_CONNECTION_LIMITS, megabytes)).toBeGreaterThan(3);
@@ -65,7 +65,7 @@ test('… also by its bytes, where a message may be as large as a burst, and at 
   );
 });
 
-test('a page that asks again as soon as it is answered is slowed down, and never refused', async () => {
+test('back-to-back requests are throttled, never refused', async () => {
   const [harness, first, second] = await pair();
   const leaf = await harness.leafAt(first);
   const echo = defineRequest<number, number>(130);
@@ -77,7 +77,7 @@ test('a page that asks again as soon as it is answered is slowed down, and never
   expect(first.stats().leafOverRate).toBe(0);
 });
 
-test('others see the latest metadata of a page that changes it too often', async () => {
+test('the latest of too many metadata updates arrives', async () => {
   const harness = new Harness();
   const [member] = (await harness.members(1)) as [Cluster];
   const leaf = await harness.leafAt(member);

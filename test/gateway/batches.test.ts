@@ -43,7 +43,7 @@ function connection(batches: Batches, now: () => number, mayMerge = false) {
 
 const ticks = () => new Promise((resolve) => setImmediate(resolve));
 
-/** Batches whose clock stands still, and whose turns end when the test says so. */
+/** Batches with a paused clock, whose turns the test ends. */
 function stopped() {
   const turns: (() => void)[] = [];
   const all = new Batches({ epochMs: 0, now: () => 0, schedule: () => () => {}, afterTurn: (run) => turns.push(run) });
@@ -216,7 +216,7 @@ test('messages that wait arrive before the cluster closes', async () => {
     await w.h.clock.advance(0.1);
   }
   expect(seen.length).toBeLessThan(8);
-  // Virtual time stands still, so the tick of the batch never comes.
+  // Virtual time is paused, so the batch's tick never comes.
   await cluster.close();
   await w.h.clock.advance(100);
   expect(seen.slice(0, 8)).toEqual(range(8));

@@ -1,4 +1,4 @@
-/** Leaves in Node under the contract of gateways: their WebSockets are real, and dialled with the client of this Node. */
+/** Runs the gateway contract with leaves in Node.js, over real WebSockets. */
 import { afterAll, assert, test } from 'vitest';
 import { createCluster } from '../../src/index.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';

@@ -1,6 +1,6 @@
 /**
- * Clients of a gateway that are too large, too slow or too many, and those that may not see everybody: real sessions on
- * sockets in memory, in time that passes when it is told to.
+ * Oversized frames, slow readers, connection floods and `policy.see`. Uses real sessions on
+ * in-memory sockets, with fake timers.
  */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { uuidV7 } from '../../src/cluster/uuid.js';
@@ -22,7 +22,7 @@ afterEach(async () => {
 
 const note = defineMessage<string | Uint8Array>(129);
 
-test('a frame above the limit ends its connection, and nothing of it is read', async () => {
+test('an oversized frame ends its connection undelivered', async () => {
   const { gateway, member } = await gatewayWith({}, { limits: { frameBytesMax: 10_000 } });
   member.on('message', () => {});
   const delivered = () => member.stats().messagesDelivered;
@@ -36,7 +36,7 @@ test('a frame above the limit ends its connection, and nothing of it is read', a
   expect(member.member(id)?.state).toBe('suspect');
 });
 
-test('who does not attach in time is closed: it says nothing, does not attach, or is never decided on', async () => {
+test('a connection that is not admitted in time is closed', async () => {
   const late: ((verdict: boolean) => void)[] = [];
   const authorize = () => new Promise<boolean>((resolve) => void late.push(resolve));
   const { gateway, member } = await gatewayWith({ authorize });
@@ -57,7 +57,7 @@ test('who does not attach in time is closed: it says nothing, does not attach, o
   expect([waiting.welcome, member.member(id), gateway.leaves]).toEqual([undefined, undefined, 0]);
 });
 
-test('who does not take what it is sent is told of each change once, later, and is closed in the end', async () => {
+test('a slow reader gets merged updates, then is disconnected', async () => {
   const { gateway, member } = await gatewayWith({ limits: { queueBytesMax: 64_000 } });
   const { leaf } = await attached(gateway);
   const fast = new Stranger(gateway);
@@ -92,7 +92,7 @@ test('who does not take what it is sent is told of each change once, later, and 
   expect(fast.got.filter(({ type }) => type === 'broadcast').length).toBe(21);
 });
 
-test('a leaf sees, and hears from, those that its policy shows it, and no change of the others', async () => {
+test('policy.see hides members, their updates and their messages', async () => {
   const { gateway, member } = await gatewayWith({
     policy: { see: (leaf, other) => other.tags.includes('shown') || other.id === leaf.metadata.boss },
     authorize: ({ ticket }) => ({ tags: [ticket] }),
@@ -123,7 +123,7 @@ test('a leaf sees, and hears from, those that its policy shows it, and no change
   expect(a.got.filter(({ type }) => type === 'message' || type === 'broadcast')).toMatchObject([{ from: idB }]);
 });
 
-test('a policy of seeing that throws shows a leaf nobody but itself, and is counted', async () => {
+test('a throwing policy.see hides all others and is counted', async () => {
   const see = vi.fn(failing('no opinion'));
   const { gateway, member } = await gatewayWith({ policy: { see } });
   const { leaf, id } = await attached(gateway);
@@ -136,7 +136,7 @@ test('a policy of seeing that throws shows a leaf nobody but itself, and is coun
   expect(leaf.closed).toBeUndefined();
 });
 
-test('after floods of clients there are the members and the memory of before', async () => {
+test('a connection flood leaves members and memory unchanged', async () => {
   const { gateway, member } = await gatewayWith({ leavesMax: 50 });
   const { leaf: neighbour, id } = await attached(gateway);
   const flood = async (count: number) => {
@@ -162,7 +162,7 @@ test('after floods of clients there are the members and the memory of before', a
   expect(sizesOf(member.stats())).toEqual(sizes);
   expect(heapBytes() - bytes).toBeLessThan(2 * 1024 * 1024);
 
-  // Those that stay fill the table, and make room once they have had time for a handshake.
+  // Idle connections fill the gateway, and are evicted after the time for a handshake.
   const crowd = Array.from({ length: 49 }, () => new Stranger(gateway));
   await pass(2000);
   crowd.push(...Array.from({ length: 151 }, () => new Stranger(gateway)));
@@ -176,7 +176,7 @@ test('after floods of clients there are the members and the memory of before', a
   await soon(() => expect(member.stats().messagesDelivered).toBe(1));
 });
 
-/** The present sizes among the counters. */
+/** Selects the gauges from the stats. */
 function sizesOf(stats: Record<string, number>): unknown {
   return Object.fromEntries(
     Object.entries(stats).filter(([name]) =>

@@ -1,4 +1,4 @@
-/** Who may be a leaf, as whom, and what a leaf may do: real sessions on sockets in memory, and clients that mean ill. */
+/** Admission, identity and limits of leaves: real sessions on in-memory sockets, with hostile peers. */
 import { afterEach, expect, test } from 'vitest';
 import { idOfProof, provableId, uuidV7 } from '../../src/cluster/uuid.js';
 import type { ConnectionLimits } from '../../src/gateway/admission.js';
@@ -8,7 +8,7 @@ import { attached, closeAll, gatewayWith, message, Stranger, soon } from './stra
 
 afterEach(closeAll);
 
-test('an id in use is taken over by whoever can prove it, and by nobody else', async () => {
+test('taking over an id in use requires its proof', async () => {
   const { gateway, member } = await gatewayWith();
   const { id, proof } = provableId();
   expect(idOfProof(proof)).toBe(id);
@@ -31,7 +31,7 @@ test('an id in use is taken over by whoever can prove it, and by nobody else', a
   await soon(() => expect(self.closed).toBe(4003));
 });
 
-test('who says goodbye after more than it may send has left', async () => {
+test('a leave message is exempt from the rate limit', async () => {
   const { gateway, member } = await gatewayWith({ limits: { messagesPerS: 20 } });
   const { leaf, id } = await attached(gateway);
   for (let i = 0; i < 100; i++) leaf.say(message(id, member.id));
@@ -40,7 +40,7 @@ test('who says goodbye after more than it may send has left', async () => {
   expect(member.stats().leafOverRate).toBeGreaterThan(0);
 });
 
-test('limits of a leaf: types, size, metadata, rate; what is above is counted, and in the end it is expelled', async () => {
+test('limit violations are counted, then disconnect the leaf', async () => {
   const limits: Partial<ConnectionLimits> = {
     types: [128],
     payloadBytesMax: 100,
@@ -63,14 +63,14 @@ test('limits of a leaf: types, size, metadata, rate; what is above is counted, a
   expect(member.member(id)?.state).toBe('leaving');
 });
 
-test('a policy that throws allows nothing, and is counted', async () => {
+test('a throwing policy.send denies and is counted', async () => {
   const { gateway, member } = await gatewayWith({ policy: { send: failing('no opinion') } });
   const { leaf, id } = await attached(gateway);
   leaf.say(message(id, member.id));
   await soon(() => expect(member.stats()).toMatchObject({ policiesFailed: 1, leafNotAllowed: 1 }));
 });
 
-test('packets that a leaf may not send are dropped and counted; it stays one member', async () => {
+test('forbidden packets are dropped and counted without a disconnect', async () => {
   const { gateway, member } = await gatewayWith();
   const id = uuidV7();
   const leaf = new Stranger(gateway);
@@ -87,7 +87,7 @@ test('packets that a leaf may not send are dropped and counted; it stays one mem
   expect(leaf.closed).toBeUndefined();
 });
 
-test('whoever speaks before it is admitted is closed', async () => {
+test('a message before admission closes the connection', async () => {
   const { gateway, member } = await gatewayWith();
   const stranger = new Stranger(gateway);
   stranger.say(message(uuidV7(), member.id));
@@ -95,7 +95,7 @@ test('whoever speaks before it is admitted is closed', async () => {
   expect(member.stats().members).toBe(1);
 });
 
-test('whose connection a Firefox closes as going away has left; in other browsers it may be back', async () => {
+test('close code 1001 counts as a leave only in Firefox', async () => {
   const { gateway, member } = await gatewayWith();
   const cases = [
     ['Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0', 1001, 'leaving'],
@@ -110,7 +110,7 @@ test('whose connection a Firefox closes as going away has left; in other browser
   }
 });
 
-test('a page that is closed before it knows that it was let in has left', async () => {
+test('a page that closes right after admission has left', async () => {
   const { gateway, member } = await gatewayWith();
   const id = uuidV7();
   const leaf = new Stranger(gateway);

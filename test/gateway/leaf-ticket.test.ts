@@ -1,9 +1,9 @@
-/** A page whose `ticket()` is slow: it gets in when the ticket is there, and an attempt that was given up leaves nothing behind. */
+/** A leaf with a slow `ticket()` joins when the ticket arrives. Abandoned attempts have no effect. */
 import { expect, test } from 'vitest';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
 import { Harness, recorder } from '../support/cluster-harness.js';
 
-/** Two gateways, and a leaf whose calls of `ticket()` each take so long, the last time for all that follow. */
+/** Two gateways and a leaf. `takesMs` has the duration of each `ticket()` call; the last one repeats. */
 async function visit(...takesMs: number[]) {
   const harness = new Harness();
   const members = await harness.members(2);
@@ -28,7 +28,7 @@ async function visit(...takesMs: number[]) {
   return { harness, leaf, leaves, refused, seen, lines: logger.lines, asked: () => asked };
 }
 
-test.each([5500, 30_000])('a ticket that takes %i ms is worth waiting for', async (ms) => {
+test.each([5500, 30_000])('a leaf waits for a ticket that takes %i ms', async (ms) => {
   const { harness, leaf, leaves, seen, asked } = await visit(ms);
   await harness.within(leaf.join(), ms + 1000);
   await harness.clock.advance(60_000);
@@ -38,7 +38,7 @@ test.each([5500, 30_000])('a ticket that takes %i ms is worth waiting for', asyn
   expect(leaf.stats().attachAttempts).toBe(1);
 });
 
-test('after a minute it is asked for anew, and the first that comes is used, once', async () => {
+test('ticket() is retried after a minute; the first result wins', async () => {
   const { harness, leaf, leaves, refused, seen } = await visit(65_000);
   await harness.within(leaf.join(), 70_000);
   await harness.clock.advance(120_000);
@@ -47,7 +47,7 @@ test('after a minute it is asked for anew, and the first that comes is used, onc
   expect(refused()).toEqual([0, 0]);
 });
 
-test('that there is no ticket is the end of its own attempt only', async () => {
+test('a late ticket() failure affects only its own attempt', async () => {
   const { harness, leaf, leaves, seen, lines } = await visit(-62_000, 10_000);
   await harness.within(leaf.join(), 75_000);
   await harness.clock.advance(120_000);
@@ -56,7 +56,7 @@ test('that there is no ticket is the end of its own attempt only', async () => {
   expect(lines.filter((line) => line.includes('log in first'))).toEqual([]);
 });
 
-test('a ticket that is refused at once says why, and the next attempt asks again', async () => {
+test('a ticket() failure is logged and retried', async () => {
   const { harness, leaf, leaves, seen, lines } = await visit(-10, 10);
   await harness.within(leaf.join(), 5000);
   expect(leaves()).toEqual([0, 1]);

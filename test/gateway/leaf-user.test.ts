@@ -1,4 +1,4 @@
-/** One person in several tabs and on several devices: each is a member, and the person stands beside it. */
+/** One user with several tabs and devices: each is a separate member with the same `user`. */
 import { expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { defineMessage } from '../../src/index.js';
@@ -6,7 +6,7 @@ import { alone, recorder } from '../support/cluster-harness.js';
 
 const chat = defineMessage<string>(129);
 
-test('each tab of a person is a member of its own, named by authorize and by nobody else', async () => {
+test('each tab is a member, and only authorize sets its user', async () => {
   const [h, member] = await alone();
   const authorize = ({ ticket }: { ticket: string }) => (ticket ? { user: ticket } : true);
   const gateways = new Map([['wss://a/', await createGateway(member, { url: 'wss://a/', authorize })]]);
@@ -31,7 +31,7 @@ test('each tab of a person is a member of its own, named by authorize and by nob
   expect(heard).toEqual([0, 1]);
 });
 
-test('who gives two tabs the same id is told what happens, and what to give', async () => {
+test('giving two tabs one id logs a warning with the fix', async () => {
   const logger = recorder();
   const [h, member] = await alone({ logger });
   const id = '0190f0a0-0000-7000-8000-00000000000a';
@@ -50,7 +50,7 @@ test('who gives two tabs the same id is told what happens, and what to give', as
   );
 });
 
-test('authorize may say whose a page is by its tag, as programs of before there was user do', async () => {
+test('authorize can still set the user with a tag', async () => {
   const [h, member] = await alone();
   const authorize = () => ({ tags: ['page', 'user=ada'] });
   const leaf = await h.leafAt(member, { authorize });

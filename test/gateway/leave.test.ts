@@ -1,4 +1,4 @@
-/** A member with a gateway leaves: its leaves are at another gateway before it goes, also behind one URL. */
+/** When a gateway's member leaves, its leaves first move to another gateway, even behind one URL. */
 import { expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage } from '../../src/index.js';
@@ -20,7 +20,7 @@ async function behindOneUrl(h: Harness) {
   return { members: members as [Cluster, Cluster, Cluster], two, balancer, leaf, seen };
 }
 
-test('behind a load balancer a leaf connects a second time before the first gateway goes, and misses nothing', async () => {
+test('a leaf behind a load balancer moves without losing messages', async () => {
   const h = new Harness();
   const { members, two, balancer, leaf, seen } = await behindOneUrl(h);
   const heard: number[] = [];
@@ -42,7 +42,7 @@ test('behind a load balancer a leaf connects a second time before the first gate
   expect(seen).toEqual([]);
 });
 
-test('the last gateway waits for nobody: its leaves have nowhere to go', async () => {
+test('the last gateway leaves without waiting for its leaves', async () => {
   const h = new Harness();
   const { members, leaf, seen } = await behindOneUrl(h);
   const atMs = h.clock.now();

@@ -34,7 +34,7 @@ test.each(KINDS)('a long incomplete message ends a %s socket', async (_kind, pro
   expect(member.stats()['leaf.oversizedFrames']).toBe(1);
 });
 
-test.each(KINDS)('an idle %s socket makes room for a new one', async (_kind, protocols) => {
+test.each(KINDS)('an idle %s socket is evicted for a new one', async (_kind, protocols) => {
   const { member, open } = await start(2);
   const [oldest] = [await open(protocols), await open(protocols)];
   const now = performance.now.bind(performance);

@@ -8,7 +8,7 @@ afterEach(() => void vi.restoreAllMocks());
 
 const never = () => new Promise<boolean>(() => {});
 
-test.each(['client', 'leaf'])('idle connections make room for a %s', async (kind) => {
+test.each(['client', 'leaf'])('idle connections are evicted for a %s', async (kind) => {
   const { gateway, member } = await gatewayWith({ leavesMax: 3 });
   const first = new Stranger(gateway);
   first.hello();

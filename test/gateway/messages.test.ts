@@ -1,4 +1,4 @@
-/** What a gateway says about common mistakes, and about ordinary events. */
+/** A gateway's errors and logs for common mistakes and ordinary events. */
 import { afterEach, expect, test } from 'vitest';
 import { chat, clientWorld } from '../client/world.js';
 import { code, recorder } from '../support/cluster-harness.js';

@@ -1,4 +1,4 @@
-/** How a gateway comes to be and closes: what prevents it, that nothing is left open then, and the servers it fits. */
+/** Starting and closing a gateway: invalid options, cleanup after a failure, and Bun's server. */
 import { afterEach, expect, test } from 'vitest';
 import { uuidV7 } from '../../src/cluster/uuid.js';
 import { createGateway, type GatewayOptions, type WebSocketAcceptor } from '../../src/gateway/gateway.js';
@@ -10,7 +10,7 @@ import { admitted, attached, closeAll, gatewayWith, memberWith, Stranger, soon }
 
 afterEach(closeAll);
 
-/** A listener that begins when it is let. */
+/** A listener that starts when `begin` is called. */
 function listener() {
   const state = { open: 0, closed: 0 };
   let begin = () => {};
@@ -31,7 +31,7 @@ function listener() {
   return { state, begin, listen };
 }
 
-test('without a URL, or a listener that has one, nothing starts', async () => {
+test('createGateway requires a URL or a listener', async () => {
   const member = await memberWith();
   await expect(createGateway(member)).rejects.toMatchObject({ code: 'ERR_OPTION' });
   await createGateway(member, { url: 'wss://gateway/' });
@@ -48,7 +48,7 @@ test.each([
   [{ resumeMs: 60_001 }, /^option resumeMs is 60001; it must be from 0 to 60000$/],
   [{ resumeMs: Number.NaN }, /^option resumeMs is NaN; it must be from 0 to 60000$/],
   [{ leavesMax: '10' }, /^option leavesMax is the string "10"; it must be a number above 0$/],
-])('what would keep nobody out, as %j, is refused', async (options, message) => {
+])('rejects the invalid options %j', async (options, message) => {
   const member = await memberWith();
   const starting = createGateway(member, { url: 'wss://gateway/', ...(options as GatewayOptions) });
   await expect(starting).rejects.toMatchObject({ code: 'ERR_OPTION', message: expect.stringMatching(message) });
@@ -57,7 +57,7 @@ test.each([
 test.each([
   ['127.0.0.1:8000', 'wss://host[:port]/path'],
   ['http://gateway/gossip', 'ws://gateway/gossip'],
-])('the URL %s, which no leaf can dial, is refused, with what was meant', async (url, meant) => {
+])('rejects the URL %s and suggests a fix', async (url, meant) => {
   const starting = createGateway(await memberWith(), { url });
   await expect(starting).rejects.toMatchObject({
     code: 'ERR_ADDRESS',
@@ -65,7 +65,7 @@ test.each([
   });
 });
 
-test('a member that is closed while its gateway starts has none, and the listener is closed', async () => {
+test('closing the member during startup closes the listener', async () => {
   const member = await memberWith();
   const { state, begin, listen } = listener();
   const starting = createGateway(member, { listen });
@@ -76,7 +76,7 @@ test('a member that is closed while its gateway starts has none, and the listene
   expect(state).toEqual({ open: 0, closed: 1 });
 });
 
-test('of two gateways that start at the same time one comes to be, and the other closes what it has opened', async () => {
+test('the loser of two concurrent starts closes its listener', async () => {
   const member = await memberWith();
   const [first, second] = [listener(), listener()];
   const starting = [first, second].map(({ listen }) => createGateway(member, { listen }));
@@ -92,14 +92,14 @@ test('of two gateways that start at the same time one comes to be, and the other
   expect(second.state).toEqual({ open: 0, closed: 1 });
 });
 
-test('a listener that fails is told of, and the member may try again', async () => {
+test("createGateway rejects with a listener's error and can be retried", async () => {
   const member = await memberWith();
   const listen: GatewayOptions['listen'] = () => Promise.reject(new Error('the port is taken'));
   await expect(createGateway(member, { listen })).rejects.toThrow('the port is taken');
   expect((await createGateway(member, { url: 'wss://gateway/' })).url).toBe('wss://gateway/');
 });
 
-test('a gateway that has closed takes nobody in', async () => {
+test('a closed gateway refuses connections', async () => {
   const { gateway, member } = await gatewayWith();
   const { leaf } = await attached(gateway);
   await gateway.close();
@@ -110,7 +110,7 @@ test('a gateway that has closed takes nobody in', async () => {
   expect(member.stats()).toMatchObject({ leavesAttached: 1, leavesRefused: 1 });
 });
 
-test("what Bun's server accepts comes to a gateway with its request and its subprotocol", async () => {
+test('a Bun socket passes its request and subprotocol to the gateway', async () => {
   const asked: unknown[] = [];
   const { gateway } = await gatewayWith({
     authorize({ url, protocols, remoteAddress }) {
@@ -118,7 +118,7 @@ test("what Bun's server accepts comes to a gateway with its request and its subp
       return true;
     },
   });
-  /** What Bun keeps with a socket, after an upgrade. */
+  /** Upgrades a request, and returns Bun's handlers and socket data. */
   const upgraded = (acceptor: WebSocketAcceptor, protocols: string) => {
     const headers = { 'sec-websocket-protocol': protocols };
     const sockets = bunWebSockets(acceptor);
@@ -132,7 +132,7 @@ test("what Bun's server accepts comes to a gateway with its request and its subp
     });
     return { ...sockets.websocket, data };
   };
-  /** What Bun gives out of a socket. */
+  /** A mock of Bun's server socket. */
   const bunSocket = (socket: WebSocketLike, data: object) => ({
     data,
     readyState: 1,
@@ -157,7 +157,7 @@ test("what Bun's server accepts comes to a gateway with its request and its subp
   await admitted(leaf);
   expect(asked).toEqual([['in-url', ['isogossip', 'ticket.x'], '192.0.2.1']]);
 
-  // Tabs that share a connection are known by it, which they offer first.
+  // Shared tabs are recognized by the subprotocol that they offer first.
   const accepted: unknown[] = [];
   const { data, open } = upgraded(
     { accept: ({ protocol }) => void accepted.push(protocol) },

@@ -30,7 +30,7 @@ test('each leaf lists its current room while all change rooms', async () => {
   }
 });
 
-test('a member that the policy starts to show is heard', async () => {
+test('messages arrive from a member that becomes visible', async () => {
   let isShown = false;
   const { h, b, leaf: start } = await gatewayWorld({ policy: { see: (_, { id }) => isShown || id !== b.id } });
   const { leaf, join } = await start();

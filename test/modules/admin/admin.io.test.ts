@@ -177,7 +177,7 @@ test('forget refuses a live member, and restores a store majority', async () => 
   expect(survivor.member(other.id)).toBeUndefined();
 });
 
-test('a restarted member is not listed as giving no answer', async () => {
+test('a restarted member is not listed as unanswered', async () => {
   const [survivor, victim] = await start(2);
   await crash(victim, survivor);
   const admin = await connect(survivor);
@@ -199,7 +199,7 @@ test('only status transfers the list of held locks', async () => {
   expect((await admin.session.ask(member, 'report', {})).quorums).toMatchObject([{ held: null, heldCount: 1 }]);
 });
 
-test('says so when a join address is a web server', async () => {
+test('reports that a join address is a web server', async () => {
   const members = async (address: string) => (await connect({ address })).members();
   const [member] = await start(1, () => ({ transport: TRANSPORTS.http() }));
   await expect(members(new URL(member.address).host)).rejects.toThrow(/pass its URL/);

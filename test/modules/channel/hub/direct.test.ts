@@ -173,7 +173,7 @@ test('an ack overtakes the frames that wait for a slow link', () => {
   ]);
 });
 
-test('only a frame in its turn answers an operation', () => {
+test('only an in-order frame answers an operation', () => {
   const hubs = new Hubs(2);
   hubs.publish(1, 'bob', 'room', 50_000);
   const held = hubs.sent.splice(0);

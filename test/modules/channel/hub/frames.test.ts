@@ -99,7 +99,7 @@ describe('a hub of a later version', () => {
   const later = (fields: object = { id: u8 }) => new FrameCodec({ ...LAYOUTS, count: fields });
   const count = { op: 'count', id: 7, more: 8 } as unknown as Op;
 
-  /** Two later hubs and a present one, with a browser at the latter. */
+  /** Two hubs of a later version and a current one, which has a browser. */
   function mixed() {
     const world = new World(1);
     const present = world.start();

@@ -31,7 +31,7 @@ export class Hubs {
   nowMs = 0;
   #seq = 0;
 
-  /** @param oldCount - so many of the last hubs do not announce direct packets. */
+  /** @param oldCount - how many of the last hubs do not announce direct packets. */
   constructor(count: number, oldCount = 0) {
     const random = new Random(1);
     const ignore = () => {};

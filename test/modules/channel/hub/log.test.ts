@@ -44,7 +44,7 @@ test('a record that stays does not retain evicted ones', () => {
   expect(record.buffer.byteLength).toBe(record.length);
 });
 
-test('every message is kept or lies below the floor', () => {
+test('every message is kept or lies below the GC watermark', () => {
   const { log, publish } = setUp();
   const random = new Random(1);
   const times = new Map<string, number[]>();
