@@ -44,7 +44,7 @@ interface PeerOptions {
   kind: PeerKind;
   args?: readonly string[];
   join?: readonly (string | Peer)[];
-  /** Of a Go peer: the version of the Go library. Default: that of go.mod, which is of 0.12. */
+  /** For a Go peer: the version of the Go library. Default: 0.12, as in go.mod. */
   version?: GoVersion;
 }
 
@@ -127,7 +127,7 @@ export interface Harness {
   startLeaf(gateways: readonly string[], args?: readonly string[]): Promise<Peer>;
   /** Starts the peers concurrently, and returns them in the order of the options. */
   startPeers(options: readonly PeerOptions[]): Promise<Peer[]>;
-  /** Kills what still runs and waits for each exit. */
+  /** Kills the remaining peers and waits for each exit. */
   endAll(): Promise<void>;
 }
 

@@ -1,6 +1,6 @@
 package main
 
-// The library tells of a refused join only through its logger, so the logger turns those two lines into events too.
+// The library reports rejected and failed joins only to its logger, so this logger also emits them as events.
 
 import (
 	"fmt"

@@ -28,7 +28,7 @@ type options struct {
 	tcpOnly                                                                                               bool
 }
 
-// usage ends the process the way the command does for a bad option or an address in use.
+// usage exits with code 2, as our CLI does for a bad option or an address in use.
 func usage(format string, values ...any) {
 	fmt.Fprintf(os.Stderr, "go-peer: "+format+"\n", values...)
 	os.Exit(2)
@@ -135,8 +135,8 @@ func newConfig(o options) *gossip.Config {
 	return config
 }
 
-// pickPort replaces port 0: the library advertises the bind address as it is written. Ports below the range the kernel
-// gives to outgoing connections, so that nothing takes the port before the library does.
+// pickPort replaces port 0, because the library advertises the bind address verbatim. It picks a port below the kernel's
+// ephemeral range, so that no outgoing connection takes it first.
 func pickPort(bind string) string {
 	host, port, err := net.SplitHostPort(bind)
 	if err != nil {

@@ -1,6 +1,6 @@
 package main
 
-// One running member: what the library reports is printed, what is read from standard input is done.
+// A running member: prints the library's events, and runs commands from standard input.
 
 import (
 	"bufio"
@@ -39,7 +39,7 @@ type command struct {
 	Addresses []string                   `json:"addresses"`
 }
 
-// elect takes part in the library's own leader election and prints what it tells.
+// elect joins the library's leader election and prints its events.
 func (p *peer) elect() {
 	election := leader.NewLeaderElection(p.cluster, leader.DefaultConfig())
 	for event, name := range map[leader.EventType]string{
@@ -76,8 +76,8 @@ func (p *peer) fail(ref, code, message string) {
 	p.answer(ref, map[string]any{"event": "error", "code": code, "message": message})
 }
 
-// told prints what a node looks like now. The library calls handlers from many goroutines: with reading and printing as
-// one step, the last line about a node is the newest.
+// told prints a node's current state. The library calls handlers from many goroutines, so reading and printing share one
+// lock. The last line about a node is then the newest.
 func (p *peer) told(node *gossip.Node, describe func() map[string]any) {
 	if p.cluster.NodeIsLocal(node) {
 		return
@@ -164,7 +164,7 @@ func (p *peer) reply(node *gossip.Node, packet *gossip.Packet) (any, error) {
 	return data, err
 }
 
-// readCommands does one command a line until leave or the end of input.
+// readCommands runs one command per line until leave or end of input.
 func (p *peer) readCommands(input io.Reader) {
 	reader := bufio.NewReaderSize(input, 1<<16)
 	for {

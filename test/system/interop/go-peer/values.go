@@ -1,7 +1,7 @@
 package main
 
-// Values cross the JSON lines as CLI.md says: bytes as {"$bytes":base64}, integers beyond 2^53 as {"$int":decimal},
-// times as {"$time":RFC 3339}. A float is a number with a point or an exponent; any other number is an integer.
+// Values follow docs/operate/cli.md: bytes are {"$bytes":base64}, integers beyond 2^53 {"$int":decimal}, and times
+// {"$time":RFC 3339}. A float is a number with a point or an exponent; any other number is an integer.
 
 import (
 	"bytes"
@@ -84,7 +84,7 @@ func fromNumber(number json.Number) (any, error) {
 	return strconv.ParseFloat(text, 64)
 }
 
-// toJSON turns what a codec of the library decoded into what is printed.
+// toJSON converts a decoded value to its printed form.
 func toJSON(value any) any {
 	switch v := value.(type) {
 	case nil, bool, string:

@@ -1,5 +1,5 @@
-// Tells whom the Go library's node groups take: for each line {"kind","value","criterion"} on the input, whether a member
-// with that value under a key is in a group with that criterion, as true or false.
+// Evaluates the Go library's node group criteria. For each input line {"kind","value","criterion"}, it prints true or
+// false: whether a member with that metadata value matches the criterion.
 package main
 
 import (
