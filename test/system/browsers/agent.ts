@@ -1,6 +1,6 @@
 /**
- * What runs in a page, or in a worker of any kind: a socket that is opened again whenever it closes, and a leaf. A page
- * calls it directly; a worker is called by its page, by messages.
+ * The test agent for pages and all kinds of workers: a reconnecting socket and a leaf. A page calls it directly, and calls
+ * a worker's agent through messages.
  */
 import {
   type Cluster,
@@ -16,20 +16,20 @@ import { type WebSocketLike, webSocketTransport } from '../../../src/transport/w
 const TEXT = defineMessage<string>(129);
 const SUM = defineRequest<number[], number>(130);
 
-/** What has happened to a page and its leaf; times are Unix milliseconds. */
+/** A journal entry about a page or its leaf. Times are Unix milliseconds. */
 export interface Entry {
   what: string;
   atMs: number;
-  /** How long the leaf was away, by its own word. */
+  /** How long the leaf reported being away. */
   awayMs?: number;
 }
 
-/** What there is to see for a leaf. */
+/** The view that a leaf is expected to reach. */
 export interface Known {
-  /** Members that are alive, and members that are not there any more. */
+  /** Ids of members that are alive, and of those that are gone. */
   there: string[];
   gone: string[];
-  /** The metadata of one of them. */
+  /** One member's expected metadata entry. */
   of: string;
   key: string;
   value: number;
@@ -43,7 +43,7 @@ let leaf: Cluster;
 let opened = 0;
 
 const commands = {
-  /** Opens a shared socket, and again when it closes, for ever. */
+  /** Opens a shared socket, and reopens it whenever it closes. */
   async open(url: string): Promise<void> {
     const Shared = sharedTabs();
     const dial = (): Promise<WebSocketLike> =>
@@ -62,10 +62,10 @@ const commands = {
     await socket;
   },
 
-  /** How often the socket has been open. */
+  /** How often the socket has opened. */
   opened: () => opened,
 
-  /** Waits until it has been open so often. */
+  /** Waits until the socket has opened `times` times. */
   async openedTimes(times: number): Promise<void> {
     while (opened < times) {
       const one = await socket;
@@ -73,7 +73,7 @@ const commands = {
     }
   },
 
-  /** Sends, until the same comes back: what was sent on a socket that then closed is lost. */
+  /** Resends until the echo arrives, because a closing socket loses messages. */
   async echo(text: string): Promise<string> {
     for (;;) {
       const one = await socket;
@@ -87,7 +87,7 @@ const commands = {
     }
   },
 
-  /** A leaf of a gateway, that is asked for sums. */
+  /** Starts a leaf that handles `SUM` requests. */
   async leaf(
     urls: string | string[],
     shared = false,
@@ -116,13 +116,13 @@ const commands = {
     return false;
   },
 
-  /** Waits until the leaf has been away and is back. */
+  /** Waits for the leaf's next `resumed` event. */
   async resumed(): Promise<boolean> {
     for await (const { type } of leaf.events()) if (type === 'resumed') return true;
     return false;
   },
 
-  /** Waits until the leaf is at a gateway and sees what there is to see. @returns when it did. */
+  /** Waits until the leaf is attached and has the expected view. @returns that time. */
   async knows({ there, gone, key, value, of }: Known): Promise<number> {
     const events = leaf.events();
     const state = (id: string) => leaf.member(id)?.state;
@@ -134,21 +134,21 @@ const commands = {
     return Date.now();
   },
 
-  /** Waits until a text has been heard. */
+  /** Waits until a text has been received. */
   async hears(text: string): Promise<boolean> {
     const heard = () => journal.some(({ what }) => what === text);
     while (!heard()) await new Promise((resolve) => leaf.on(TEXT, resolve));
     return true;
   },
 
-  /** Tells one member a text, or all. */
+  /** Sends a text to one member, or broadcasts it. */
   say: (text: string, to?: string) => (to ? leaf.send(to, TEXT, text) : leaf.broadcast(TEXT, text)),
 
   change: (metadata: Metadata): void => leaf.setMetadata(metadata),
 
   journal: () => journal,
 
-  /** Keeps a timer of a second running, and writes down when it was late by far. */
+  /** Runs a 1 s timer, and records each interval above 30 s. */
   beats(): void {
     let lastMs = Date.now();
     const beat = () => {
@@ -164,7 +164,7 @@ const commands = {
   leave: (): Promise<void> => leaf.leave(),
 };
 
-/** Their names and what they take, for tests. */
+/** The command signatures, for tests. */
 export type Commands = typeof commands;
 
 interface Call {
@@ -182,7 +182,7 @@ async function answer(port: MessagePort, { command, args }: Call): Promise<void>
   );
 }
 
-/** Makes a worker of a kind and asks it; a page keeps one of each. */
+/** The function that posts to the page's worker of each kind. */
 const workers = new Map<string, (message: Call, ports: Transferable[]) => void>();
 
 async function worker(
@@ -217,7 +217,7 @@ const page = {
   },
 };
 
-/** What a page of the tests has as `agent`. */
+/** The type of the global `agent` in test pages. */
 export type Agent = typeof page;
 
 if (globalThis.document) {

@@ -1,6 +1,6 @@
 /**
- * A page that calls what it may and what it may not, and shows what came of it as JSON. Its button reloads it; then it uses the
- * connection that tabs share.
+ * A page that makes valid and invalid calls, and shows the results as JSON. Its button reloads it, after which it uses
+ * `sharedTabs()`.
  */
 import { createCluster, defineMessage, type GossipError } from '../../../src/index.browser.js';
 import { sharedTabs } from '../../../src/transport/tabs/shared-tabs.js';
@@ -9,13 +9,13 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.b
 /** What a page shows. */
 export interface Told {
   id: string;
-  /** `cluster.status` before and after it was let in. */
+  /** `cluster.status` before and after joining. */
   status: string[];
-  /** The users of all living members that have one, itself included. */
+  /** The users of all alive members that have one, including this leaf. */
   users: string[];
-  /** How often `change` was told while its list of members became another one, and whether it is the same list when nothing changes. */
+  /** Whether `change` fired and `members()` changed, and whether `members()` is otherwise the same array. */
   lists: [changes: boolean, same: boolean];
-  /** How calls ended, by what is wrong with them. */
+  /** The result of each call, keyed by its fault. */
   ends: Record<string, string>;
 }
 
@@ -59,7 +59,7 @@ const ends: Record<string, string> = {
   'not allowed': await ended(leaf.broadcast(SECRET, 'hello')),
   'nobody there': await ended(leaf.send(crypto.randomUUID(), TEXT, 'hello')),
 };
-// 200 may be on their way, and 256 more wait.
+// 200 may be in flight, and 256 more queued.
 ends['too many'] = await new Promise((resolve) => {
   for (let i = 0; i < 500; i++) leaf.broadcast(TEXT, 'many').catch(({ code }: GossipError) => resolve(code));
 });

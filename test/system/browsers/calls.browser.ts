@@ -1,6 +1,6 @@
 /**
- * What pages in three browsers are told when they call what they may not, and what others see of them when they are reloaded, also with the connection
- * that tabs share. All of them are one person's.
+ * One user's pages in three browsers: the errors of invalid calls, and how other members see a reload, with and without
+ * `sharedTabs()`.
  */
 import { afterEach, expect, test } from 'vitest';
 import type { Told } from './calls-page.js';
@@ -8,7 +8,7 @@ import { openWorld } from './life.js';
 import { openPageSite } from './site.js';
 import { visits } from './visitors.js';
 
-/** Far above what anything takes, for a busy machine. */
+/** A generous timeout, for a busy machine. */
 const SEE_MS = 30_000;
 
 const cleanups: (() => unknown)[] = [];
@@ -16,7 +16,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-test('pages of one person in three browsers learn why they are refused, and have left when they go', async () => {
+test('pages get specific errors, and leave on reload', async () => {
   const world = await openWorld({
     authorize: ({ ticket }) => ({ user: ticket }),
     limits: { payloadBytesMax: 1000, metadataBytesMax: 1000, types: [129] },
@@ -37,7 +37,7 @@ test('pages of one person in three browsers learn why they are refused, and have
   for (let life = 0; life < 2; life++) {
     const told = await Promise.all(
       pages.map(async ({ read }) => {
-        // While another page is loaded nobody can read it.
+        // Reading fails while the page reloads.
         const now = async (): Promise<Partial<Told>> => JSON.parse(await read('status').catch(() => '{}'));
         await expect.poll(async () => (await now()).users, { timeout: SEE_MS }).toEqual(['ada', 'ada', 'ada']);
         return now();

@@ -1,4 +1,4 @@
-/** The example of shared cursors as it stands, in three browsers at once: each sees where the pointers of the others are, and who goes. */
+/** The unmodified shared cursors example, in three browsers at once. */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Visitor, visits } from './visitors.js';
 
 const SERVER = fileURLToPath(new URL('../../../examples/shared-cursors/server.mjs', import.meta.url));
-/** Far above what anything takes, for a busy machine. */
+/** A generous timeout, for a busy machine. */
 const SEE_MS = 20_000;
 
 let child: ReturnType<typeof spawn>;
@@ -29,7 +29,7 @@ afterAll(async () => {
 const sees = (visitor: Visitor, part: string, what: RegExp, who: string) =>
   expect.poll(() => visitor.read(part), { timeout: SEE_MS, interval: 50, message: who }).toMatch(what);
 
-test('pointers in Chromium, Firefox and WebKit are seen in all three, for as long as they are there', async () => {
+test('three browsers show all cursors until a page closes', async () => {
   const names = new Map<string, string>();
   for (const [browser, visitor] of visitors) {
     await sees(visitor, 'status', /^I am .*, one of 3$/, browser);
@@ -41,7 +41,7 @@ test('pointers in Chromium, Firefox and WebKit are seen in all three, for as lon
     await visitor.move(200 + 100 * index, 300);
     await sees(visitor, 'Cursors', new RegExp(`${names.get(moving)} at \\d+, \\d+`), moving);
   }
-  // What each shows of all three is the same, wherever it is in the end.
+  // All pages must show the same three final positions.
   const shown = async ([, visitor]: [string, Visitor]) =>
     (await visitor.read('Cursors')).match(/[A-Z][a-z]+ \d+ at \d+, \d+/g)?.sort() ?? [];
   await expect

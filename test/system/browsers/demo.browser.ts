@@ -1,4 +1,4 @@
-/** The demo's page in three real browsers side by side, as people see it; and what a tool can say about its looks. */
+/** The demo's page in three real browsers, with automated layout and accessibility checks. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createMembers } from '../../../demo/members.mjs';
@@ -9,7 +9,7 @@ import { requireFrom } from '../../../tools/packages.mjs';
 import { browsers } from './site.js';
 import { type Visitor, visits } from './visitors.js';
 
-/** Far above what anything takes, for a busy machine. */
+/** A generous timeout, for a busy machine. */
 const SEE_MS = 20_000;
 const names = Object.keys(visits);
 
@@ -19,7 +19,7 @@ let page: Awaited<ReturnType<typeof openPage>>;
 
 const visitor = (browser: string) => visitors.get(browser) as Visitor;
 const others = (browser: string) => names.filter((name) => name !== browser).map(visitor);
-/** Waits until it is to be read. */
+/** Waits until a part of the page matches. */
 const sees = (who: Visitor, part: string, what: RegExp) =>
   expect.poll(() => who.read(part), { timeout: SEE_MS, interval: 50 }).toMatch(what);
 const nameOf = async (who: Visitor) => /You are (.+)\./.exec(await who.read('banner'))?.[1] as string;
@@ -38,16 +38,16 @@ afterAll(async () => {
 
 describe('three browsers side by side', () => {
   beforeAll(async () => {
-    // One after the other: who comes first has the first name, and the first gateway.
+    // Sequentially, because names and gateways are assigned in order of arrival.
     for (const name of names) visitors.set(name, (await visits[name]?.(page.url)) as Visitor);
   }, 120_000);
 
-  // Their pictures move, which takes a processor each: not while the looks are judged.
+  // Each page's animation takes a CPU core, so close them before the layout checks.
   afterAll(async () => {
     for (const one of visitors.values()) await one.close();
   }, 60_000);
 
-  test('each is a member by a gateway, and sees all the others', async () => {
+  test('each joins through a gateway and sees all members', async () => {
     for (const one of visitors.values()) await sees(one, 'status', /^Connected via (Ada|Ben)$/);
     const called = await Promise.all([...visitors.values()].map(nameOf));
     expect(new Set(called).size).toBe(3);
@@ -60,7 +60,7 @@ describe('three browsers side by side', () => {
   describe.each(names)('in %s', (browser) => {
     const me = () => visitor(browser);
 
-    test('what is said arrives everywhere, under the name of who said it', async () => {
+    test('a message reaches everyone with the name of its sender', async () => {
       const name = await nameOf(me());
       await me().write('Message', `Good morning from ${browser}`);
       await me().press('Send');
@@ -70,7 +70,7 @@ describe('three browsers side by side', () => {
       expect(members.all.map(({ heard }) => heard.at(-1))).toEqual(Array(3).fill(`Good morning from ${browser}`));
     });
 
-    test('metadata that are changed are seen by the others', async () => {
+    test('the others see metadata changes', async () => {
       await me().write('Name', `Sir ${browser}`);
       await me().write('Mood', 'splendid');
       await me().press('Update metadata');
@@ -80,7 +80,7 @@ describe('three browsers side by side', () => {
       }
     });
 
-    test('a member is asked by the keyboard alone, with the focus to be seen', async () => {
+    test('a request works by keyboard, with visible focus', async () => {
       await me().point('Members');
       for (let focus = await me().key('Tab'); focus.name !== 'Ask Cleo'; focus = await me().key('Tab')) {
         expect(focus).toEqual({ name: focus.name, visible: true });
@@ -89,7 +89,7 @@ describe('three browsers side by side', () => {
       await sees(me(), 'Events', /Cleo responded: "mood: fresh; process \d+/);
     });
 
-    test('its gateway is killed: it goes to the other and stays one member; started again, the gateway is alive', async () => {
+    test('fails over as one member, and sees its gateway restart', async () => {
       const gateway = await gatewayOf(me());
       const other = gateway === 'Ada' ? 'Ben' : 'Ada';
       const name = await nameOf(me());
@@ -110,7 +110,7 @@ describe('three browsers side by side', () => {
 
 const axe = readFileSync((await requireFrom('playwright')).resolve('axe-core/axe.min.js'), 'utf8');
 
-test('light and dark, on a phone and a desktop: nothing is cut off or refused, and WCAG AA is kept as far as axe can tell', async () => {
+test('all themes and widths pass layout, CSP and axe checks', async () => {
   const gateways = await vi.waitUntil(
     () => {
       const urls = members.all.flatMap(({ gateway }) => gateway?.url ?? []);
@@ -119,8 +119,8 @@ test('light and dark, on a phone and a desktop: nothing is cut off or refused, a
     { timeout: SEE_MS },
   );
   const ticket = new URL(page.url).hash.slice(1);
-  // Members to be shown, without pages of their own. Their names differ from those of the browsers
-  // above, which a new tab may still list as dead.
+  // Members without pages, to fill the list. Their names differ from those of the browsers above, which a new tab may still
+  // list as dead.
   const shown = names.map((name) =>
     createCluster({
       transport: webSocketTransport({ gateways, ticket }),
@@ -138,7 +138,7 @@ test('light and dark, on a phone and a desktop: nothing is cut off or refused, a
         await tab.goto(page.url);
         await tab.getByText('Connected via').waitFor();
         const list = tab.getByRole('region', { name: 'Members' });
-        // On a busy machine a first attempt to attach may be given up, and its member is seen for some seconds.
+        // On a busy machine a first attach may be abandoned, and its member stays listed for some seconds.
         for (const name of names)
           await vi.waitUntil(async () => (await list.getByText(`Dame ${name}`).count()) === 1, SEE_MS);
         expect(refused).toEqual([]);
@@ -153,7 +153,7 @@ test('light and dark, on a phone and a desktop: nothing is cut off or refused, a
           );
         });
         expect(found, `${colorScheme}, ${width}`).toEqual([]);
-        // With text twice as large all of it is still there, and a thumb finds what is to be pressed.
+        // The page must fit with text at 200%, and touch targets must be large enough.
         const large = await tab.evaluate(() => {
           const heights = [...document.querySelectorAll('button, select, #text, fieldset label')].map(
             (one) => one.getBoundingClientRect().height,
@@ -197,7 +197,7 @@ test('a laptop shows the chat input, a failover and the dashboard', async () => 
   }
 });
 
-test('without the token the page says what is missing', async () => {
+test('the page reports a missing token', async () => {
   const browser = await browsers.chromium();
   try {
     const tab = await browser.newPage();

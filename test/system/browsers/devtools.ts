@@ -1,6 +1,6 @@
 /**
- * Chromium as it comes, driven by its DevTools protocol alone: under playwright a page is never hidden, and so can be
- * neither frozen nor put into the back-forward cache.
+ * Drives stock Chromium through the DevTools protocol. Playwright never hides a page, so its pages can neither be frozen
+ * nor enter the back-forward cache.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,14 +19,14 @@ interface Answer {
   error?: { message: string };
 }
 
-/** A page that is driven by it. */
+/** A page opened by {@link openDevtools}. */
 export type DevtoolsPage = Awaited<ReturnType<Awaited<ReturnType<typeof openDevtools>>['open']>>;
 
-/** Starts it. Of the pages of a window only the last one opened is not hidden. */
+/** Starts Chromium. In each window, only the page opened last is visible. */
 export async function openDevtools(flags: readonly string[] = []) {
   const profile = await mkdtemp(join(tmpdir(), 'isogossip-chromium-'));
   const args = ['--headless=new', '--remote-debugging-port=0', `--user-data-dir=${profile}`, 'about:blank'];
-  // It leads a group of processes, all of which can be stopped.
+  // In its own process group, so that one signal stops all its processes.
   const child = spawn(CHROMIUM, [...CHROMIUM_ARGS, ...flags, ...args], {
     stdio: ['ignore', 'ignore', 'pipe'],
     detached: true,
@@ -60,17 +60,17 @@ export async function openDevtools(flags: readonly string[] = []) {
     });
 
   return {
-    /** A window of its own: its pages hide no others, and share no process with them. @returns its name. */
+    /** Creates a window whose pages neither hide others nor share their processes. @returns its id. */
     async window(): Promise<string> {
       return (await send<{ browserContextId: string }>('Target.createBrowserContext')).browserContextId;
     },
 
-    /** Stops every process of it, as a machine does that sleeps, or lets them go on. */
+    /** Suspends or resumes all browser processes, to simulate system sleep. */
     stopped(stopped: boolean): void {
       process.kill(-(child.pid as number), stopped ? 'SIGSTOP' : 'SIGCONT');
     },
 
-    /** Opens a page, at the end of its loading. */
+    /** Opens a page and waits until it has loaded. */
     async open(url: string, window?: string) {
       const { targetId } = await send<{ targetId: string }>('Target.createTarget', {
         url: 'about:blank',
@@ -80,7 +80,7 @@ export async function openDevtools(flags: readonly string[] = []) {
       await send('Page.enable', {}, sessionId);
       const shown = async (navigate: () => Promise<unknown>) => {
         const navigated = new Promise<void>((resolve) => {
-          // The first is told of a page out of the cache, the second of one that is loaded.
+          // The first event fires for a cached page, the second for a normal load.
           events.set(`Page.frameStoppedLoading ${sessionId}`, resolve);
           events.set(`Page.loadEventFired ${sessionId}`, resolve);
         });
@@ -91,7 +91,7 @@ export async function openDevtools(flags: readonly string[] = []) {
       await goto(url);
       return {
         goto,
-        /** Goes to the page before this one. */
+        /** Navigates back in the history. */
         back: () =>
           shown(async () => {
             const { entries, currentIndex } = await send<{ entries: { id: number }[]; currentIndex: number }>(
@@ -101,7 +101,7 @@ export async function openDevtools(flags: readonly string[] = []) {
             );
             await send('Page.navigateToHistoryEntry', { entryId: entries[currentIndex - 1]?.id }, sessionId);
           }),
-        /** The value of an expression, waited for. */
+        /** Evaluates an expression and awaits its value. */
         async run(expression: string): Promise<unknown> {
           const options = { expression, awaitPromise: true, returnByValue: true };
           const { result, exceptionDetails } = await send<{
@@ -113,7 +113,7 @@ export async function openDevtools(flags: readonly string[] = []) {
         },
         frozen: (frozen: boolean) =>
           send('Page.setWebLifecycleState', { state: frozen ? 'frozen' : 'active' }, sessionId),
-        /** Any other method, in the page's session. */
+        /** Calls any DevTools method in the page's session. */
         send: <R>(method: string, params: object = {}) => send<R>(method, params, sessionId),
         close: () => send('Target.closeTarget', { targetId }),
       };

@@ -1,7 +1,4 @@
-/**
- * The example for browsers as it stands: its server in a process, its pages in tabs of Chromium, and what a person sees
- * there.
- */
+/** The unmodified browser example, with its server as a process and its pages in Chromium. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -11,12 +8,12 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { browsers } from './site.js';
 
 const SERVER = fileURLToPath(new URL('../../../examples/browser/server.mjs', import.meta.url));
-/** Far above what anything takes, for a busy machine. */
+/** A generous timeout, for a busy machine. */
 const SEE_MS = 20_000;
 
 let browser: Browser;
 let server: ReturnType<typeof startServer>;
-/** What pages and their consoles objected to, but for the icon that every browser asks for. */
+/** Page and console errors, except for the favicon request. */
 const objections: string[] = [];
 
 function startServer() {
@@ -51,7 +48,7 @@ async function open(url: string): Promise<Page> {
 const sees = (read: () => Promise<string>, what: RegExp) =>
   expect.poll(read, { timeout: SEE_MS, interval: 50 }).toMatch(what);
 
-test('leaves see each other, chat and ask, and are seen to come and go', async () => {
+test('leaves join, chat, send requests and leave', async () => {
   const [, plainUrl = '', bundledUrl = ''] = server.lines;
   const fox = await open(plainUrl);
   const owl = await open(plainUrl);

@@ -1,6 +1,6 @@
 /**
- * A real tab beside live Go: an unmodified Go peer, a gateway of ours, and a page in Chromium. The peer lists the page with its
- * tags and metadata, messages it and asks it, hears from it and is asked, and sees it change and go.
+ * An unmodified Go peer, our gateway, and a page in Chromium. The peer lists the page with its tags and metadata, exchanges
+ * messages and requests with it, and sees it change and leave.
  */
 import type { Browser } from 'playwright';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
@@ -38,7 +38,7 @@ describeWithGo('a tab beside Go', () => {
 
   const lineOf = async (at: Peer, id: string) => (await at.members()).find((member) => member.id === id);
 
-  test.each(CARRIERS)('by $name: it is a member like any other', async ({ args, transport }) => {
+  test.each(CARRIERS)('over $name: the page is an ordinary member', async ({ args, transport }) => {
     const go = await harness.startPeer({ kind: 'go', args: [...args, '--echo', '130'] });
     const cluster = await createCluster({ transport: transport(), v1: gossipV1() });
     cleanups.push(() => cluster.close());
@@ -56,7 +56,7 @@ describeWithGo('a tab beside Go', () => {
     expect(await lineOf(go, id)).toMatchObject({ state: 'alive', tags: ['page'], metadata: { title: 'Fox' } });
     expect(await ask(page, 'sees', [go.id])).toBe(true);
 
-    // To the page, which writes down what it hears and answers with sums.
+    // To the page, which records messages and responds with sums.
     for (const reliable of [false, true]) {
       const data = `to the page, ${reliable}`;
       expect(await go.call({ cmd: 'send', to: id, type: 129, data, reliable })).toMatchObject({ event: 'ok' });
@@ -67,7 +67,7 @@ describeWithGo('a tab beside Go', () => {
     const question = { cmd: 'request', to: id, type: 130, data: [2, 3, 4], timeoutMs: 5_000 };
     expect(await go.call(question)).toMatchObject({ event: 'response', from: id, data: 9 });
 
-    // From the page, to a peer that answers with what it was asked.
+    // From the page, to a peer that echoes requests.
     for (const to of [go.id, undefined]) {
       const data = `from the page to ${to}`;
       await ask(page, 'say', data, to);

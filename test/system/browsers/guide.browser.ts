@@ -8,7 +8,7 @@ import { endAll } from '../../support/io/program.js';
 import { tutorial } from '../../support/io/tutorial.js';
 import { browsers } from './site.js';
 
-/** Far above what anything takes, for a busy machine. */
+/** A generous timeout, for a busy machine. */
 const SOON = { timeout: 40_000 };
 
 let browser: Browser;

@@ -1,6 +1,6 @@
 /**
- * A cluster for pages to be members of: two gateways, and a member that writes down what it sees of every leaf; and a way
- * to a gateway that can be cut and silenced.
+ * A cluster for pages to join: two gateways, and an observer that records each leaf's states. Also a TCP proxy that injects
+ * faults.
  */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -11,10 +11,10 @@ import { createGateway, type GatewayOptions } from '../../../src/gateway/gateway
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 
-/** Of the gateways, as by default. */
+/** The gateways' ping interval, which is the default. */
 export const PING_MS = 5000;
 
-/** What the member beside the gateways saw of a leaf. */
+/** A leaf's state as the observer saw it. */
 interface Seen {
   id: string;
   state: string;
@@ -22,7 +22,7 @@ interface Seen {
   atMs: number;
 }
 
-/** @param options - of both gateways. */
+/** @param options - for both gateways. */
 export async function openWorld(options: Partial<GatewayOptions> = {}) {
   const network = createMemoryNetwork();
   const member = async () => {
@@ -65,7 +65,7 @@ export async function openWorld(options: Partial<GatewayOptions> = {}) {
   };
 }
 
-/** A way to a WebSocket server, by TCP. */
+/** A TCP proxy to a WebSocket server. */
 export async function openWay(url: string) {
   const { pathname } = new URL(url);
   let to = new URL(url);
@@ -90,7 +90,7 @@ export async function openWay(url: string) {
       from.on('data', (data) => {
         if (silent) return;
         const late = slowMs > 0 && new Promise((resolve) => setTimeout(resolve, slowMs));
-        // In their order, also when the way becomes faster.
+        // Keeps the order, even when the delay shrinks.
         last = last.then(() => late).then(() => void to.write(data));
       });
       from.on('error', () => {});
@@ -104,27 +104,27 @@ export async function openWay(url: string) {
   await once(server, 'listening');
   return {
     url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}${pathname}`,
-    /** Connections that were made so far. */
+    /** The number of connections so far. */
     get taken() {
       return taken;
     },
-    /** Leads to another server from now on. */
+    /** Sends new connections to another server. */
     lead(url: string) {
       to = new URL(url);
     },
-    /** Ends what there is. */
+    /** Destroys all open connections. */
     cut() {
       for (const socket of sockets) socket.destroy();
     },
-    /** Nothing is carried any more, and nobody is told. */
+    /** Drops all data without closing connections. */
     silence(on: boolean) {
       silent = on;
     },
-    /** Everything is so much later, in each direction. */
+    /** Delays data by `ms` in each direction. */
     slow(ms: number) {
       slowMs = ms;
     },
-    /** Whoever comes is sent away. */
+    /** Closes new connections immediately. */
     shut(on: boolean) {
       shut = on;
     },

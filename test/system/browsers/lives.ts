@@ -1,6 +1,4 @@
-/**
- * Pages of Chromium whose life can be watched: a site with an agent in each page, and a cluster for them to be members of.
- */
+/** The fixture for page lifecycle tests: Chromium, a site with an agent in each page, and a cluster to join. */
 import { vi } from 'vitest';
 import type { Entry, Known } from './agent.js';
 import { type DevtoolsPage, openDevtools } from './devtools.js';
@@ -9,13 +7,13 @@ import { openSite } from './site.js';
 
 /** The deadline for something that normally takes a second or two. It allows for a busy machine. */
 export const SOON_MS = 15_000;
-/** In the life of a hidden page. Chromium begins after this long instead of five minutes. */
+/** Chromium throttles a hidden page's timers after this long, instead of five minutes. */
 const THROTTLED_S = 10;
 
 export const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 export const say = (name: string, text: string) => console.log(`${name}: ${text}`);
 
-/** @param options - of both gateways. */
+/** @param options - for both gateways. */
 export async function openLives(options?: Parameters<typeof openWorld>[0]) {
   const [site, world, browser] = await Promise.all([
     openSite(),
@@ -31,22 +29,22 @@ export async function openLives(options?: Parameters<typeof openWorld>[0]) {
     const id = (await page.run(`agent.leaf(${JSON.stringify(at)})`)) as string;
     await world.when(id, 'alive', 0, SOON_MS);
     const journal = async () => (await page.run('agent.journal()')) as Entry[];
-    /** What its journal has of a kind. */
+    /** The journal entries of one kind. */
     const noted = async (what: string) => (await journal()).filter((entry) => entry.what === what);
     return {
       id,
       page,
       journal,
-      /** Another tab in front of it. */
+      /** Opens another tab in front of it. */
       hide: () => open('about:blank', name),
       noted,
-      /** Waits until its journal has something of a kind. */
+      /** Waits for a journal entry of one kind. */
       notes: (what: string, withinMs: number) =>
         vi.waitUntil(async () => (await noted(what))[0], { timeout: withinMs, interval: 100 }),
     };
   };
 
-  /** Waits until a page knows what there is to know, and the others see it alive. @returns how long that took. */
+  /** Waits until a page has the expected view and is seen alive. @returns how long it took to get the view. */
   const current = async ({ page, id }: { page: DevtoolsPage; id: string }, known: Partial<Known>, sinceMs: number) => {
     const { a, b, observer } = world;
     const there = [a, b, observer].map((member) => member.id);

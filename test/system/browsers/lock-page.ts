@@ -1,4 +1,4 @@
-/** A page that takes turns with others by a lock, and says what became of it. */
+/** A page that takes a lock on request. It shows its id once it has joined. */
 import { createCluster } from '../../../src/index.browser.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.browser.js';
 import { lockAdd, lockStart, takesPart } from '../runtime/lock-behaviour.js';

@@ -1,4 +1,4 @@
-/** One lock in three browsers and Node: each page adds to a number under it, none of them loses what another has added. */
+/** One lock in three browsers and Node. Each page increments a number under it, and no update is lost. */
 import { afterEach, expect, test } from 'vitest';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import { type Cluster, createCluster } from '../../../src/index.js';
@@ -9,14 +9,14 @@ import { keepsNumber, keepsWaiting, lockAdd, lockStart } from '../runtime/lock-b
 import { openPageSite } from './site.js';
 import { visits } from './visitors.js';
 
-/** Far above what anything takes, for a busy machine. */
+/** A generous timeout, for a busy machine. */
 const SEE_MS = 30_000;
 const cleanups: (() => Promise<unknown> | unknown)[] = [];
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Three members, which are the voters, the first two of them gateways. */
+/** Starts three voters. The first two are also gateways. */
 async function members(): Promise<{ clusters: Cluster[]; locks: Locks[]; voters: string[]; gateways: string[] }> {
   const clusters: Cluster[] = [];
   const gateways: string[] = [];
@@ -43,7 +43,7 @@ async function members(): Promise<{ clusters: Cluster[]; locks: Locks[]; voters:
   return { clusters, locks, voters, gateways };
 }
 
-test('pages in three browsers take turns; one that is closed while it holds is waited for no longer than its time', {
+test('three browsers share a lock, and a closed holder loses it', {
   timeout: 180_000,
 }, async () => {
   const { clusters, locks, voters, gateways } = await members();

@@ -1,4 +1,4 @@
-/** A gateway in a process of its own, so that it can be killed. It is given a member to join, and prints where leaves find it. */
+/** A gateway in its own process, so that it can be killed. It joins the given address, and prints its id and URL. */
 import { createCluster } from 'isogossip';
 import { createGateway } from 'isogossip/gateway';
 import { socketTransport } from 'isogossip/transport/socket';

@@ -1,6 +1,6 @@
 /**
- * A page that says numbers, by turns to all and to one member alone, and hears as many of that one. It shows what became of them, as JSON; times
- * are Unix milliseconds.
+ * A page that sends numbers, alternating between broadcasts and direct messages to one member, and receives as many from
+ * that member. It shows the results as JSON. Times are Unix milliseconds.
  */
 import { createCluster, defineMessage, type GossipError } from '../../../src/index.browser.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.browser.js';
@@ -8,21 +8,21 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.b
 /** What a page shows. */
 export interface Shown {
   id: string;
-  /** How many of its own it has not said yet, or does not know the end of. */
+  /** How many of its messages are unsent or unsettled. */
   open: number;
-  /** Those of its own that were refused, by the code of the error. */
+  /** Its rejected messages, by error code. */
   refused: Record<string, number[]>;
-  /** Those of the member that it has not heard, once nothing is open, and has heard more than once. */
+  /** The member's numbers that are missing (set once `open` is 0), and duplicates. */
   unheard: number[];
   twice: number[];
-  /** When something may be missing, as `resumed` told it. */
+  /** The periods of possible loss that `resumed` reported. */
   gaps: [fromMs: number, toMs: number][];
   /** How often it was away. */
   times: number;
 }
 
 const NUMBER = defineMessage<number>(129);
-/** At most so many of its own are on their way. */
+/** The limit of its messages in flight. */
 const OPEN_MAX = 100;
 
 const query = new URLSearchParams(location.search);
@@ -46,7 +46,7 @@ leaf.on('state', ({ member }) => {
 });
 leaf.on('resumed', ({ awayMs, missedMs }) => {
   const sinceMs = Date.now() - awayMs;
-  // It may be told later that more of the same time is missing.
+  // A later event may extend the same gap.
   if (missedMs > 0) shown.gaps.push([Math.floor(sinceMs), Math.ceil(sinceMs + missedMs)]);
 });
 

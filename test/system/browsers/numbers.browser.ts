@@ -1,7 +1,7 @@
 /**
- * Numbered messages to and from pages in three browsers, while their gateways are killed, fall silent or are slow, and the machine computes
- * something else. What a page or a member says is heard once, refused to who said it, or lies in a gap that `resumed` told. `NUMBERS=10000`
- * makes a longer run.
+ * Numbered messages to and from pages in three browsers, under CPU load, while their gateways are killed, silenced or
+ * slowed. Each message must arrive once, be rejected at its sender, or fall in a gap that `resumed` reported.
+ * `NUMBERS=10000` makes a longer run.
  */
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
@@ -13,22 +13,22 @@ import type { Shown } from './numbers-page.js';
 import { openPageSite } from './site.js';
 import { type Visitor, visits } from './visitors.js';
 
-/** So many each way, between each page and the member. */
+/** Messages in each direction between each page and the member. */
 const COUNT = Number(process.env.NUMBERS ?? 1000);
-/** Each says one so often: there is time for one cut of each kind. */
+/** The send interval, which leaves time for one fault of each kind. */
 const EVERY_MS = Math.max(10, 24_000 / COUNT);
-/** A gateway is cut off so often: after 6 s at a gateway a page has all that it missed, and the next gap begins anew. */
+/** The fault interval. A page has caught up after 6 s at a gateway, so the next gap is a separate one. */
 const CUT_EVERY_MS = 8000;
-/** … and silent or slow for so long. */
+/** How long a gateway is silent or slow. */
 const CUT_MS = 2500;
-/** Each way through a slow gateway. */
+/** The one-way delay of a slow gateway. */
 const SLOW_MS = 500;
-/** What was on its way when a page lost its gateway was said up to so much earlier, on a machine that is too busy. */
+/** On an overloaded machine, a message that is lost in flight may have been sent this long before its gap. */
 const ON_ITS_WAY_MS = 3000;
-/** Far above what anything takes, for a busy machine. */
+/** A generous timeout, for a busy machine. */
 const SEE_MS = 60_000;
 
-/** What happens to gateways, in turn. */
+/** The gateway faults, applied in turn. */
 const CUTS = ['killed', 'silent', 'slow'] as const;
 
 const NUMBER = defineMessage<number>(129);
@@ -40,7 +40,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** A gateway that can be killed and started again, behind a way that pages use. */
+/** A restartable gateway, behind a proxy that the pages use. */
 async function openGateway(seed: string) {
   let running: Program;
   let id = '';
@@ -52,7 +52,7 @@ async function openGateway(seed: string) {
   };
   const way = await openWay(await start());
   cleanups.push(way.close);
-  /** What happens to it, each for a while. */
+  /** Each injects a fault and then ends it. */
   const cuts: Record<(typeof CUTS)[number], () => Promise<void>> = {
     async killed() {
       running.kill();
@@ -78,13 +78,13 @@ interface Page {
   name: string;
   visitor: Visitor;
   id: string;
-  /** What the member has heard of it, and how often. */
+  /** How often the member has received each of its numbers. */
   heard: number[];
-  /** What the member has said to it alone and was refused. */
+  /** The numbers that the member failed to send to it. */
   refused: Set<number>;
 }
 
-test('of numbered messages to and from pages each is heard once, refused, or in a gap that was told', {
+test('each message arrives once, is rejected, or is in a gap', {
   timeout: 120_000 + COUNT * EVERY_MS * 5,
 }, async () => {
   const member = await createCluster({ transport: socketTransport({ bind: '127.0.0.1:0' }) });
@@ -138,7 +138,7 @@ test('of numbered messages to and from pages each is heard once, refused, or in 
   for (const page of pages) {
     const { name } = page;
     await expect.poll(async () => (await read(page)).open, { timeout: SEE_MS, message: name }).toBe(0);
-    /** What is against the rule, said by the page and to it. */
+    /** The messages that break the rule, in both directions. */
     const wrong = async () => {
       const { refused, gaps, twice, unheard } = await read(page);
       const ownRefused = new Set(Object.values(refused).flat());

@@ -1,6 +1,6 @@
 /**
- * Hidden pages, until Chromium lets their timers run once a minute, and pages far from their gateways. These take minutes in which nearly nothing
- * happens, so that they have a file of their own, beside which others run.
+ * Hidden pages, whose timers Chromium throttles to once a minute, and pages with high latency. These tests are mostly idle
+ * for minutes, so they have their own file, which runs in parallel with others.
  */
 import { performance } from 'node:perf_hooks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => lives?.close());
 
 describe.concurrent('chromium', { timeout: 200_000 }, () => {
-  test('a hidden page, whose timers run once a minute, responds before its next timer and is never suspected', async () => {
+  test('a throttled page responds promptly and is never suspected', async () => {
     const { id, page, hide, noted } = await openLeaf();
     await page.run('agent.beats()');
     await hide();
@@ -45,7 +45,7 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     expect(await noted('resumed')).toEqual([]);
   });
 
-  test('a hidden page that is cut off comes back unseen, also when its timers run once a minute', async () => {
+  test('a throttled page reconnects without being suspected', async () => {
     const way = await openWay(world.gateways[0].url);
     try {
       const { id, page, hide, notes } = await openLeaf([way.url]);
@@ -64,12 +64,12 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     }
   });
 
-  test('a page that is 3 s of round trip away from its gateways comes in, and stays', async () => {
+  test('a page with a 3 s round trip joins and stays', async () => {
     const ways = await Promise.all(world.gateways.map(({ url }) => openWay(url)));
     try {
       for (const way of ways) way.slow(1500);
       const { id, noted } = await openLeaf(ways.map(({ url }) => url));
-      // The first gateway let it in too late, and has told so.
+      // The first gateway admitted it too late, and has announced that.
       await pause(6_000);
       const inMs = Date.now();
       for (let i = 0; i < 8; i++) {

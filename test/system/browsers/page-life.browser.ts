@@ -1,7 +1,6 @@
 /**
- * What happens to pages, really: hidden until Chromium lets their timers run once a minute, frozen, put into the
- * back-forward cache, closed, crashed, cut off, stopped with their whole browser; and what the members of their cluster
- * see of it. Time passes by the clock of the wall here, and so all of it passes at once.
+ * How a cluster sees real pages that are frozen, put into the back-forward cache, closed, crashed, disconnected, or
+ * suspended with their browser. These tests take real time, so they run concurrently.
  * `test/protocol/leaf/` bounds these times in virtual time.
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
@@ -12,7 +11,7 @@ import { openLives, pause, SOON_MS, say } from './lives.js';
 import { ask, browsers } from './site.js';
 
 const SUM = defineRequest<number[], number>(130);
-/** A page that cannot answer is not suspected before this. */
+/** An unresponsive page is not suspected before this. */
 const FROZEN_MS = 70_000;
 
 let lives: Awaited<ReturnType<typeof openLives>>;
@@ -23,10 +22,10 @@ beforeAll(async () => {
 });
 afterAll(() => lives?.close());
 
-test('a page that Firefox closes, or that goes to another site, has left', async () => {
+test('a Firefox page leaves when it closes or navigates away', async () => {
   const firefox = await browsers.firefox();
   try {
-    // The last page of a window is not closed by itself.
+    // Keep a second page open, because a window's last page does not close alone.
     const context = await firefox.newContext();
     await context.newPage();
     for (const how of ['closed', 'gone'] as const) {
@@ -179,7 +178,7 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     },
   );
 
-  test('a machine that slept for 30 s catches up, and accuses nobody', async () => {
+  test('a machine that slept for 30 s catches up, and suspects nobody', async () => {
     const laptop = await openDevtools();
     try {
       const leaf = await openLeaf(undefined, laptop);

@@ -1,6 +1,6 @@
 /**
- * Real pages of the packed package: as each bundler makes them, under a Content-Security-Policy that allows next to
- * nothing, and without any bundler, from the single file. Each joins a gateway of this process and chats with it.
+ * Real pages with the packed package: built by each bundler under a strict Content-Security-Policy, and from the single
+ * file without a bundler. Each joins a gateway in this process and chats with it.
  */
 import { once } from 'node:events';
 import { copyFile, readFile } from 'node:fs/promises';
@@ -36,7 +36,7 @@ afterAll(async () => {
   await project?.remove();
 });
 
-/** A static server of files by name, and nothing else. */
+/** Serves only the given files. */
 async function serve(files: ReadonlyMap<string, string>, policy?: string): Promise<{ origin: string; server: Server }> {
   const types: Record<string, string> = { '.js': 'text/javascript', '.html': 'text/html' };
   const server = createServer(({ url = '/' }, response) => {
@@ -54,7 +54,7 @@ async function serve(files: ReadonlyMap<string, string>, policy?: string): Promi
 let cluster: Cluster;
 let page: Page;
 let gateway: Gateway;
-/** What the page's console and the browser object to, but for the icon that every browser asks for. */
+/** Page errors, and console errors and warnings, except for the favicon request. */
 let objections: string[];
 let server: Server;
 beforeEach(async () => {
@@ -74,7 +74,7 @@ afterEach(async () => {
   server.close();
 });
 
-/** Opens a page at a site, and sees it join, speak and hear. */
+/** Opens a page, and checks that it joins, sends and receives. */
 async function chats(files: ReadonlyMap<string, string>, policy?: string): Promise<void> {
   const site = await serve(files, policy);
   server = site.server;
@@ -106,7 +106,7 @@ describe('under a strict Content-Security-Policy', () => {
     expect(objections).toEqual([]);
   });
 
-  test('a page that makes code of a text is objected to, so that the others can fail', async () => {
+  test('control: the policy blocks and reports new Function()', async () => {
     const html = '<!doctype html><script src="page.js"></script>';
     const site = await serve(
       new Map([
@@ -125,7 +125,7 @@ test('a page without a bundler chats: one file, one script, any server', async (
   const manifest = JSON.parse(await readFile(join(project.installed, 'package.json'), 'utf8'));
   const file = basename(manifest.unpkg);
   const text = await readFile(join(project.installed, manifest.unpkg), 'utf8');
-  // What the bundlers are given, with all of its imports from the one file.
+  // The bundlers' input, with all imports pointed at the single file.
   const script = (await readFile(PAGE, 'utf8')).replace(/from 'isogossip[^']*'/g, `from './${file}'`);
   const html = `<!doctype html><script type="module">${script}</script>`;
   await chats(

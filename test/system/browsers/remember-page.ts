@@ -1,4 +1,4 @@
-/** A page that knows one gateway, is told of another one, and remembers both. It shows where it is and what it has kept. */
+/** A page that starts with one gateway, joins another, and remembers both. It shows its gateway and the saved peers. */
 import { peerDatabase } from '../../../src/cluster/peers/peer-database.js';
 import { createCluster } from '../../../src/index.browser.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.browser.js';

@@ -1,6 +1,6 @@
 /**
- * Real tabs of a real browser that share one WebSocket: five pages and one connection, what happens when the page that has
- * it is closed, crashes or is frozen, and leaves in pages and in workers of every kind.
+ * Real tabs that share one WebSocket: the handover when the leading page closes, crashes or freezes, and leaves in pages
+ * and in all kinds of workers.
  * `test/transport/tabs/shared-tabs.test.ts` bounds the handover in virtual time.
  */
 import { once } from 'node:events';
@@ -19,10 +19,10 @@ import type { WebSocketLike } from '../../../src/transport/websocket/websocket.j
 import { openDevtools } from './devtools.js';
 import { ask, browsers, openSite } from './site.js';
 
-/** A page opens a channel by itself; the server hears of it a moment later, on a busy machine some seconds. */
+/** A page opens a channel locally. The server learns of it later, on a busy machine by seconds. */
 const SOON = { timeout: 15_000 };
 
-/** A server that gives back, for each channel of each connection. */
+/** A server that echoes on each channel of each connection. */
 async function openEcho() {
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
   await once(server, 'listening');
@@ -78,7 +78,7 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
     return page;
   };
 
-  /** Pages that share; the first leads. */
+  /** Opens pages that share a connection. The first leads. */
   const openPages = async (count: number): Promise<Page[]> => {
     const pages: Page[] = [];
     for (let i = 0; i < count; i++) {
@@ -93,7 +93,7 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
     Promise.all(pages.map((page, at) => ask(page, 'echo', `${text} ${at}`)));
   const expected = (pages: Page[], text: string) => pages.map((_, at) => `${text} ${at}`);
 
-  test('five pages use one connection; when its page is closed the others share a new one', async () => {
+  test('five pages share one connection, and replace a closed leader', async () => {
     const [leader, ...others] = (await openPages(5)) as [Page, ...Page[]];
     expect(await echoAll([leader, ...others], 'hello')).toEqual(expected([leader, ...others], 'hello'));
     expect([echo.connections, echo.channels.size]).toEqual([1, 5]);
@@ -105,7 +105,7 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
     await expect.poll(() => [echo.connections, echo.open.size, echo.channels.size], SOON).toEqual([2, 1, 4]);
   });
 
-  test('a page that is closed, or goes elsewhere, is gone at the server, and nobody else notices', async () => {
+  test('closing or leaving a page ends only its channel', async () => {
     const pages = (await openPages(4)) as [Page, Page, Page, Page];
     const [, second, third] = [...echo.channels] as [unknown, WebSocketLike, WebSocketLike];
     const gone = [second, third].map((channel) => once(channel as unknown as EventTarget, 'close'));
@@ -118,7 +118,7 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
     expect([echo.connections, echo.channels.size]).toEqual([1, 2]);
   });
 
-  test('leaves in three tabs are three members over one connection, before and after its tab is closed', async () => {
+  test('three leaves share one connection, also after a handover', async () => {
     const member = await createCluster({ transport: createMemoryNetwork().transport() });
     let connections = 0;
     const listen = webSocketListener({ server: site.server, path: '/gateway' });
@@ -154,7 +154,7 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
   });
 
   test.each(['dedicated', 'shared', 'service'] as const)(
-    'a leaf in a %s worker, with a connection of its own and sharing',
+    'a leaf works in a %s worker, with and without sharing',
     async (kind) => {
       const member = await createCluster({ transport: createMemoryNetwork().transport() });
       const gateway = await createGateway(member, {
@@ -176,7 +176,7 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
   );
 });
 
-describe('chromium, when the page that leads does not run any more', () => {
+describe('chromium, when the leading page stops running', () => {
   let site: Awaited<ReturnType<typeof openSite>>;
   let echo: Awaited<ReturnType<typeof openEcho>>;
   beforeEach(async () => {
@@ -229,7 +229,7 @@ describe('chromium, when the page that leads does not run any more', () => {
 
         if (how === 'frozen') await leader.frozen(false);
         else await leader.back();
-        // It is the same page, that knows that it was open before.
+        // The page was not reloaded, so it still counts its first connection.
         await leader.run('agent.openedTimes(2)');
         expect(await leader.run(`agent.echo('awake')`)).toBe('awake');
         await expect.poll(() => [echo.connections, echo.channels.size], SOON).toEqual([2, 3]);

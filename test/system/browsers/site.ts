@@ -1,6 +1,4 @@
-/**
- * A site on loopback whose pages have the agent, a place for WebSockets beside it, and the browsers that visit it.
- */
+/** Test sites on loopback, whose servers can also take WebSockets, and the browsers that visit them. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -16,7 +14,7 @@ declare global {
   var agent: Agent;
 }
 
-/** What the members of other runtimes import, a page gets as leaf. */
+/** Resolves the main entry to the browser's, so that pages can share code with other runtimes. */
 const asInPages: Plugin = {
   name: 'as in pages',
   setup({ onResolve }) {
@@ -28,7 +26,7 @@ const asInPages: Plugin = {
 /** A name that both browsers resolve to loopback. Unlike `localhost`, it is not a secure context. */
 export const INSECURE_HOST = 'insecure.test';
 
-/** Debian's, and what keeps it off the network. */
+/** Debian's Chromium, and the flags that keep it off the network. */
 export const CHROMIUM = '/usr/bin/chromium';
 export const CHROMIUM_ARGS = [
   '--no-sandbox',
@@ -80,7 +78,7 @@ export function openSite(): Promise<Site> {
 
 /**
  * A site with one page.
- * @param body - what is there beside `#state`, in which the page says how it is.
+ * @param body - extra HTML before `#state`, where the page shows its state.
  */
 export function openPageSite(module: URL, body = ''): Promise<Site> {
   const html = `<!doctype html><title>page</title><script type="module" src="/page.js"></script>${body}
@@ -117,7 +115,7 @@ async function serve(program: URL, format: 'iife' | 'esm', html: string): Promis
   };
 }
 
-/** Runs something with a page's agent. */
+/** Calls a command of a page's agent. */
 export const ask = <A extends unknown[], R>(page: Page, name: keyof Agent, ...args: A): Promise<R> =>
   page.evaluate(([name, args]) => (globalThis.agent[name] as (...args: unknown[]) => unknown)(...args), [
     name,

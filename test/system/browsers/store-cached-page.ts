@@ -1,4 +1,4 @@
-/** A page that keeps cells in IndexedDB, as a store does, for a test that drives it: it is put into the back-forward cache, and shown again. */
+/** A page that saves store entries in IndexedDB. The test moves it into the back-forward cache and restores it. */
 import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
 import type { StoredChange } from '../../../src/modules/store/persistence.js';
 
@@ -24,7 +24,7 @@ Object.assign(globalThis, {
       for (const change of await storage.open(() => put([...there]), { warn: (text) => told.push(text), found: take }))
         take(change);
     },
-    /** @returns how that went. */
+    /** @returns `saved` or the error. */
     save: (key: string) => {
       there.add(key);
       return storage.save(put([key])).then(

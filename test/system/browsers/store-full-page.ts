@@ -1,4 +1,4 @@
-/** A page that keeps a store in IndexedDB, for a test that lets it fill all that its site may keep, and makes room again. */
+/** A page with a store in IndexedDB. The test fills the site's storage quota, and then frees it. */
 import { createCluster } from '../../../src/index.browser.js';
 import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
 import { createStore } from '../../../src/modules/store/store.js';
@@ -19,7 +19,7 @@ const ended = <T>(request: IDBRequest<T>) =>
     request.onerror = () => reject(request.error);
   });
 
-/** What a browser cannot compress. */
+/** Incompressible bytes. */
 const noise = (bytes: number) => {
   const noise = new Uint8Array(bytes);
   for (let at = 0; at < bytes; at += 65_536) crypto.getRandomValues(noise.subarray(at, at + 65_536));
@@ -27,10 +27,10 @@ const noise = (bytes: number) => {
 };
 const text = (length: number) => Array.from(noise(length), (byte) => String.fromCharCode(33 + (byte % 90))).join('');
 
-/** Another database of the site takes all that there is. */
+/** Fills the site's quota with another database. */
 async function fill() {
   for (let bytes = 1_048_576; bytes >= 4096; ) {
-    // In Firefox a connection that a full quota has refused takes nothing any more.
+    // Reopen each time: in Firefox, a connection rejects all writes after a quota error.
     const opening = indexedDB.open('ballast');
     opening.onupgradeneeded = () => opening.result.createObjectStore('all', { autoIncrement: true });
     const ballast = await ended(opening);

@@ -1,6 +1,6 @@
 /**
- * A page that keeps a store in IndexedDB and is reloaded right after each of its writes; in the end its browser closes the database, as one
- * does that removes what a site has, and a script deletes it. It tells how much of what it wrote was there.
+ * A page that saves a store in IndexedDB and reloads right after each write. It then simulates a partial save, the browser
+ * clearing site data, and a script deleting the database. It shows which writes survived.
  */
 import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
 import type { StoredCell, StoredChange } from '../../../src/modules/store/persistence.js';
@@ -31,7 +31,7 @@ const changeOf = (n: number): StoredChange => ({
   drop: [],
   floor: n,
 });
-/** No database takes it. */
+/** IndexedDB cannot clone this entry. */
 const BAD: [string, StoredCell] = ['bad', [() => {}]];
 let all: [string, StoredCell][] = [];
 const whole = (): StoredChange => ({ put: new Map(all), drop: [], floor: 100 });
@@ -64,7 +64,7 @@ if (round < ROUNDS) {
   show(told.join(' '));
 }
 
-/** What is there when half of a change could not be saved. */
+/** Reports what remains after part of a change fails to save. */
 async function half(): Promise<string> {
   const saving = storage.save({ put: new Map([cell('latest', 99), BAD]), drop: [], floor: 99 });
   const how = await fails(saving);
@@ -74,7 +74,7 @@ async function half(): Promise<string> {
   return `${how}:${timeOf(again.kept, 'latest')}:${again.kept?.floor}`;
 }
 
-/** What is there when the browser has removed everything and closed the database, and the first save after that has failed. */
+/** Reports what remains after the browser clears and closes the database, and the next save fails. */
 async function bereft(): Promise<string> {
   const connection = connections.at(-1) as IDBDatabase;
   const removing = connection.transaction(['cells', 'meta'], 'readwrite');
@@ -94,7 +94,7 @@ async function bereft(): Promise<string> {
   return `${how}:${[...(kept?.put.keys() ?? [])].map((id) => id.slice(2))}:${kept?.floor}`;
 }
 
-/** What is there when a script has deleted the database, which must not wait for the page, and something has changed after that. */
+/** Reports what remains after a script deletes the database, which the page must not block, and another save follows. */
 async function deleted(): Promise<string> {
   const open = async () => {
     const storage = indexedDbStorage({ name: 'deleted' });

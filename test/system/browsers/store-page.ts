@@ -1,4 +1,4 @@
-/** A page with a store: it shows what is in it, writes when its button is pressed, and keeps another store in IndexedDB. */
+/** A page that shows a store, writes to it when a button is pressed, and keeps a second store in IndexedDB. */
 import { createCluster, GossipError } from '../../../src/index.browser.js';
 import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
 import { createStore } from '../../../src/modules/store/store.js';
@@ -29,7 +29,7 @@ press('keep', async () => {
   writeAs(kept, who, 2);
   await kept.flush();
   const before = stateOf(kept);
-  // A second one while it is open is refused.
+  // An open database refuses a second store.
   const second = await createStore(leaf, { name: 'second', persistence: indexedDbStorage({ name }) }).catch((error) =>
     error instanceof GossipError ? error.code : 'another error',
   );

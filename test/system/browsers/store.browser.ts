@@ -1,6 +1,6 @@
 /**
- * One store in three browsers, Deno, Bun and Node: what each of them writes is everywhere, the same, also after a gateway has died; and
- * what a page keeps in IndexedDB is there when it is opened again.
+ * One store in three browsers, Deno, Bun and Node converges, also after a gateway dies. What a page saves in IndexedDB
+ * survives a reload.
  */
 import { afterEach, expect, test } from 'vitest';
 import { createGateway } from '../../../src/gateway/gateway.js';
@@ -16,7 +16,7 @@ import { openWorld } from './life.js';
 import { browsers, openPageSite } from './site.js';
 import { type Visitor, visits } from './visitors.js';
 
-/** Far above what anything takes, for a busy machine. */
+/** A generous timeout, for a busy machine. */
 const SEE_MS = 30_000;
 const cleanups: (() => Promise<unknown> | unknown)[] = [];
 afterEach(async () => {
@@ -39,7 +39,7 @@ async function inNode(join?: string): Promise<{ cluster: Cluster; store: Store; 
 const BODY = `<button id="write">Write</button><button id="keep">Keep</button>
   <section aria-label="Kept"><h2>Kept</h2><p id="kept">not yet</p></section>`;
 
-test('three browsers, Deno, Bun and Node hold the same, also after a gateway has died', {
+test('all browsers and runtimes converge, also after a gateway dies', {
   timeout: 180_000,
 }, async () => {
   const ada = await inNode();
@@ -63,7 +63,7 @@ test('three browsers, Deno, Bun and Node hold the same, also after a gateway has
     ...Array.from(pages.values(), (page) => page.read('status')),
   ];
   let dead = false;
-  /** Waits until all are the same, and all that was written is there. */
+  /** Waits until all replicas are equal and have all writes. */
   const agree = async (writes: number, names: readonly string[]) => {
     const all = async () => {
       const distinct = [...new Set(await Promise.all(states()))];
@@ -93,7 +93,7 @@ test('three browsers, Deno, Bun and Node hold the same, also after a gateway has
   expect(second.all).toEqual(everybody.map((name) => `${name} 2`));
   expect(second.registers).toHaveLength(8);
 
-  // What is written while the pages of a gateway that has died are between two of them is there in the end, too.
+  // Writes made while the pages fail over to another gateway must arrive too.
   dead = true;
   await ada.cluster.close();
   await writeAll(3);
@@ -109,7 +109,7 @@ test('three browsers, Deno, Bun and Node hold the same, also after a gateway has
 });
 
 test.each(Object.entries(visits))(
-  'what a page in %s keeps is there when it is reloaded at once, and when the browser took it away',
+  'saved data in %s survives instant reloads and cleared storage',
   {
     timeout: 150_000,
   },
@@ -118,12 +118,12 @@ test.each(Object.entries(visits))(
     cleanups.push(site.close);
     const page = await visit(site.url);
     cleanups.push(() => page.close());
-    // While it is reloaded nobody can read it.
+    // Reading fails while the page reloads.
     const state = () => page.read('status').catch(() => 'not yet');
-    // While it still makes its database, a browser may give it up with the page, once in some hundred, more often on a slow machine; without a
-    // commit every other.
+    // A browser that is still creating the database may drop a save with the page: once in a few hundred, more often on a
+    // slow machine. Without a commit, every other save is lost.
     const end = /^((?:(?:kept|lost) ){24})failed:(2[2-4]):\2 failed:all,next:102 again$/;
-    // Twenty-five pages one after the other take half a minute where other browsers do the same.
+    // Twenty-five page loads take half a minute while other browsers run too.
     await expect.poll(state, { timeout: 4 * SEE_MS, interval: 100 }).toMatch(end);
     const rounds = end.exec(await page.read('status'))?.[1] ?? '';
     expect(rounds.match(/kept/g)?.length, rounds).toBeGreaterThanOrEqual(20);
@@ -131,7 +131,7 @@ test.each(Object.entries(visits))(
 );
 
 test.each(['chromium', 'firefox'] as const)(
-  'a store in %s whose site may keep no more says so once, and keeps everything when there is room again',
+  'a store in %s logs a full quota once, and recovers',
   { timeout: 150_000 },
   async (name) => {
     const world = await openWorld();
@@ -167,7 +167,7 @@ test.each(['chromium', 'firefox'] as const)(
   },
 );
 
-test('a page in the back-forward cache lets others have its database, and has it again with what they have written', async () => {
+test('a cached page releases its database, and catches up on return', async () => {
   const site = await openPageSite(new URL('store-cached-page.ts', import.meta.url));
   cleanups.push(site.close);
   const browser = await openDevtools();

@@ -1,5 +1,5 @@
 /**
- * People with browsers: they read what is shown, press keys and buttons, and write into fields, each found by what it is called.
+ * Simulated users, who read text, press keys and buttons, and fill in fields. Elements are found by their names.
  * Chromium and Firefox are driven by Playwright, WebKit (WebKitGTK's MiniBrowser on a virtual screen) by WebDriver.
  */
 import { spawn } from 'node:child_process';
@@ -12,18 +12,18 @@ import type { Browser } from 'playwright';
 import { freePort } from '../../support/io/free-port.js';
 import { browsers } from './site.js';
 
-/** Somebody with a browser that has one page open. */
+/** A browser with one open page. */
 export interface Visitor {
   /** The text that is visible in a part of the page: `banner`, `status`, or the title of a section. */
   read(part: string): Promise<string>;
   press(button: string): Promise<void>;
-  /** Writes over what is in a field. */
+  /** Replaces the text of a field. */
   write(field: string, text: string): Promise<void>;
-  /** Clicks on the title of a section, where keys go on from. */
+  /** Clicks a section's title, so that keyboard navigation starts there. */
   point(title: string): Promise<void>;
   /** Moves the pointer to a place in the window, in CSS pixels. */
   move(x: number, y: number): Promise<void>;
-  /** Presses a key. @returns what has the focus then: its name, and whether one can see that it has it. */
+  /** Presses a key. @returns the focused element's name, and whether its focus outline is visible. */
   key(name: 'Tab' | 'Enter'): Promise<{ name: string; visible: boolean }>;
   close(): Promise<void>;
 }
@@ -31,14 +31,14 @@ export interface Visitor {
 const MINI_BROWSER = '/usr/lib/x86_64-linux-gnu/webkit2gtk-4.1/MiniBrowser';
 const DRIVER_MS = 20_000;
 
-/** The three, each opening a URL. */
+/** Opens a URL in each of the three browsers. */
 export const visits: Record<string, (url: string) => Promise<Visitor>> = {
   chromium: async (url) => playwrightVisitor(await browsers.chromium(), url),
   firefox: async (url) => playwrightVisitor(await browsers.firefox(), url),
   webkit: webKitVisitor,
 };
 
-/** What has the focus; runs in the page. */
+/** Describes the focused element. Runs in the page. */
 function focused() {
   const element = document.activeElement;
   if (!element) return { name: '', visible: false };
@@ -68,7 +68,7 @@ async function playwrightVisitor(browser: Browser, url: string): Promise<Visitor
   };
 }
 
-/** A few words of WebDriver, spoken by fetch. */
+/** A minimal WebDriver client that uses fetch. */
 async function webKitVisitor(url: string): Promise<Visitor> {
   const home = await mkdtemp(join(tmpdir(), 'isogossip-webkit-'));
   const screen = spawn('Xvfb', ['-displayfd', '3', '-screen', '0', '1280x900x24', '-nolisten', 'tcp'], {
