@@ -1,8 +1,8 @@
-/** What members agree upon, locks, leaders and stores, outlasts deployments, partitions and wrong clocks. */
+/** Locks, leaders and stores stay consistent through deployments, partitions and clock skew. */
 import { describe } from 'vitest';
 import { type Field, type FieldMember, test } from './field.js';
 
-/** Starts three voters and more members, and waits until all agree. @returns them, and how to start a voter again. */
+/** Starts three voters and `others` more members, and waits until all agree. Also returns a restart function. */
 async function start(field: Field, others: number) {
   const hosts = await field.hosts(3 + others);
   const addresses = hosts.map(({ address }) => `${address}:${field.port}`);
@@ -29,11 +29,8 @@ async function leaderOf(
   throw new Error('nobody leads');
 }
 
-describe.concurrent('what was agreed upon', () => {
-  test('outlasts a deployment of all voters: a lock stays with its holder, and passes on with a higher token', async ({
-    field,
-    expect,
-  }) => {
+describe.concurrent('agreed state', () => {
+  test('keeps a lock through a rolling restart of all voters', async ({ field, expect }) => {
     const { voters, others, again } = await start(field, 2);
     const [ada, ben] = others;
     const { token } = await ada.call('acquire', 20_000);
@@ -45,7 +42,7 @@ describe.concurrent('what was agreed upon', () => {
       await voter.kill();
       voters[voters.indexOf(voter)] = await again(voter);
     }
-    // Nobody else has it as long as the voters say that she has.
+    // A successful extend proves that she is still the only holder.
     await ada.call('extend');
     expect((await ada.call('held')).token).toBe(token);
     field.tell('Ada lets go');
@@ -54,10 +51,7 @@ describe.concurrent('what was agreed upon', () => {
     expect((await leaderOf(field, voters)).token).toBeGreaterThan(before.token);
   });
 
-  test('is for the larger side of a partition to change: the smaller one has neither lock nor leader', async ({
-    field,
-    expect,
-  }) => {
+  test('has no lock or leader in a minority partition', async ({ field, expect }) => {
     const { voters, others } = await start(field, 2);
     const [ada, ben] = others;
     const { token } = await ada.call('acquire', 20_000);
@@ -82,10 +76,7 @@ describe.concurrent('what was agreed upon', () => {
     expect((await ada.call('acquire', 60_000)).token).toBeGreaterThan(next.token);
   });
 
-  test('does not mind a wall clock that is wrong for a while, of the holder or of the leader', async ({
-    field,
-    expect,
-  }) => {
+  test('tolerates temporary clock skew of holder and leader', async ({ field, expect }) => {
     const { voters, others } = await start(field, 1);
     const [ada] = others;
     const { token } = await ada.call('acquire', 20_000);
@@ -102,10 +93,7 @@ describe.concurrent('what was agreed upon', () => {
     expect((await ada.call('held')).token).toBe(token);
   });
 
-  test('in a store is what a majority has: a write and a delete of the larger side are everywhere after a partition', async ({
-    field,
-    expect,
-  }) => {
+  test('in a store converges after a partition, including deletes', async ({ field, expect }) => {
     const members = await Promise.all((await field.hosts(5)).map((host) => field.start({ host })));
     const [first, ...rest] = members as [FieldMember, ...FieldMember[]];
     await Promise.all(rest.map((one) => one.call('join', [`${first.host.address}:${field.port}`])));

@@ -1,4 +1,4 @@
-/** Wall clocks that are wrong: nobody is lost for longer than that lasts, and who cannot join is told why. */
+/** Clock skew: members recover once it ends, and a failed join names it as the cause. */
 import { describe } from 'vitest';
 import { test } from './field.js';
 
@@ -20,10 +20,7 @@ describe.concurrent('a wall clock', () => {
     });
   }
 
-  test('is minutes behind when its member joins: join() says so, and the member is in when the clock is right', async ({
-    field,
-    expect,
-  }) => {
+  test('is minutes behind: join() reports it, and completes once fixed', async ({ field, expect }) => {
     const first = await field.start();
     const join = [`${first.host.address}:${field.port}`];
     const second = await field.start({ join });

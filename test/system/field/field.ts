@@ -1,6 +1,6 @@
 /**
- * What a field test works with: starts members as processes on hosts of their own and follows what each sees and logs. When a test fails
- * it prints all of that in one timeline.
+ * The fixture of field tests. It starts members as processes on separate hosts, and tracks what each sees and logs. A
+ * failed test prints all of that as one timeline.
  */
 
 import type { ChildProcess } from 'node:child_process';
@@ -13,14 +13,14 @@ import { type Host, kill, Network } from './network.js';
 
 declare module 'vitest' {
   interface ProvidedContext {
-    /** Why there can be no networks here; empty where there can. */
+    /** Why network namespaces are unavailable; empty if they work. */
     fieldMissing: string;
     /** The program `member.ts` as JavaScript. */
     fieldMember: string;
   }
 }
 
-/** A test that is given a field of its own. */
+/** A test with its own {@link Field}. */
 export const test = base.extend<{ field: Field }>({
   field: async ({ task, skip, onTestFailed }, use) => {
     const missing = inject('fieldMissing');
@@ -35,19 +35,19 @@ export const test = base.extend<{ field: Field }>({
   },
 });
 
-/** How a member is started; what is left out is chosen. */
+/** Options of a member. Omitted ones are generated. */
 export interface StartOptions extends Partial<MemberOptions> {
   /** Default: a new host at a new address. */
   host?: Host;
 }
 
-/** A network, its members, and what happened. */
+/** A network, its members, and their timeline. */
 export class Field {
-  /** What a situation leaves open is drawn from here: names, numbers, orders. */
+  /** The source of a scenario's random names, numbers and orders. */
   readonly random: Random;
   /** The port of all members. */
   readonly port: number;
-  /** The address of all members that {@link serve} names. */
+  /** The DNS name and port of the service. See {@link serve}. */
   readonly service: string;
   readonly #startedMs = performance.now();
   readonly #lines: string[] = [];
@@ -67,17 +67,16 @@ export class Field {
     this.service = `service${this.random.below(1000)}.test:${this.port}`;
   }
 
-  /** Adds a host at an address that none has had. */
+  /** Adds a host at an unused address. */
   host(): Promise<Host> {
     return this.network.addHost(this.#address());
   }
 
-  /** Adds several. */
   hosts(count: number): Promise<Host[]> {
     return Promise.all(Array.from({ length: count }, () => this.host()));
   }
 
-  /** @returns these in another order. There must be one. */
+  /** @returns a shuffled copy. `items` must not be empty. */
   shuffle<T>(items: readonly T[]): [T, ...T[]] {
     return this.random.sample(items, items.length) as [T, ...T[]];
   }
@@ -89,7 +88,7 @@ export class Field {
     return address;
   }
 
-  /** From now on a name, by default the service's, has the addresses of these hosts. */
+  /** Points a DNS name, by default the service's, at these hosts. */
   async serve(hosts: readonly Host[], name = this.service): Promise<void> {
     const [host = ''] = name.split(':');
     this.#dns[host] = this.random.sample(hosts, hosts.length).map(({ address }) => address);
@@ -97,7 +96,7 @@ export class Field {
     await this.network.setNames(this.#dns);
   }
 
-  /** Starts a member. @returns it when it listens. */
+  /** Starts a member, and waits until it listens. */
   async start({ host, ...options }: StartOptions = {}): Promise<FieldMember> {
     const name = options.name ?? `m${++this.#members}`;
     const on = host ?? (await this.host());
@@ -119,7 +118,7 @@ export class Field {
     return member;
   }
 
-  /** Sets by how many seconds the wall clock of a member is wrong. */
+  /** Sets the offset of a member's wall clock. */
   async setClock(member: FieldMember, seconds: number): Promise<void> {
     this.tell(`the clock of ${member.name} is wrong by ${seconds} s`);
     await member.call('setClock', seconds);
@@ -136,8 +135,8 @@ export class Field {
   }
 
   /**
-   * Waits until each of these members answers all others, and what each broadcasts reaches all others, within a second.
-   * @returns how long it took until that was so, in ms.
+   * Waits until requests and broadcasts between all these members arrive within a second.
+   * @returns how long that took, in ms.
    */
   async talk(members: readonly FieldMember[], withinMs: number): Promise<number> {
     const startedMs = performance.now();
@@ -165,9 +164,9 @@ export class Field {
   }
 
   /**
-   * Waits until nothing is wrong, looking again after each line of any member.
+   * Waits until `wrong` returns nothing. It is checked after each output line of any member.
    * @returns how long that took, in ms.
-   * @throws an error that says what was still wrong.
+   * @throws an error that lists the remaining problems.
    */
   async until(what: string, withinMs: number, wrong: () => readonly string[]): Promise<number> {
     const startedMs = performance.now();
@@ -192,7 +191,7 @@ export class Field {
     });
   }
 
-  /** Lets a situation last for some seconds. */
+  /** Waits, and notes that in the timeline. */
   pause(seconds: number): Promise<void> {
     this.tell(`${seconds} s pass`);
     return new Promise((resolve) => setTimeout(resolve, seconds * 1000));
@@ -204,7 +203,7 @@ export class Field {
     this.#lines.push(`${seconds} ${line}`);
   }
 
-  /** All that happened, in its order. */
+  /** All events in order, with names for ids. */
   timeline(): string {
     return this.#named(this.#lines.join('\n'));
   }
@@ -223,7 +222,7 @@ export class FieldMember {
   readonly warnings: string[] = [];
   /** Ids of members that it ever saw suspect or dead. */
   readonly doubted = new Set<string>();
-  /** The broadcasts that have reached it, each as the id of its origin and its text. */
+  /** The broadcasts it has received, each as the origin's id and the text. */
   readonly heard = new Set<string>();
   readonly #answers = new Map<number, (line: Line & { event: 'answer' }) => void>();
   readonly #process: ChildProcess;
@@ -251,7 +250,7 @@ export class FieldMember {
     });
   }
 
-  /** Ids of those it sees alive, itself included, sorted. */
+  /** The sorted ids of the members it sees alive, including itself. */
   alive(): string[] {
     return Object.keys(this.members)
       .filter((id) => this.members[id] === 'alive')

@@ -1,4 +1,4 @@
-/** Members that know nothing but a DNS name are one cluster, and stay one while all of them are replaced. */
+/** Members that know only a DNS name form one cluster, which survives the replacement of all of them. */
 import { describe } from 'vitest';
 import { test } from './field.js';
 import type { Host } from './network.js';
@@ -36,7 +36,7 @@ describe.concurrent('behind one DNS name', () => {
     await field.agree(pods, 60_000);
   });
 
-  test('one after the other is replaced at a new address', async ({ field, expect }) => {
+  test('members are replaced one by one at new addresses', async ({ field, expect }) => {
     const old = await field.hosts(3 + field.random.below(3));
     await field.serve(old);
     let pods = await Promise.all(old.map((host) => field.start({ host, join: [field.service] })));
@@ -77,7 +77,7 @@ describe.concurrent('behind one DNS name', () => {
     await field.agree(pods, 10_000);
   });
 
-  test('seeds that return at new addresses are found again by those that stayed', async ({ field }) => {
+  test('remaining members find seeds that return at new addresses', async ({ field }) => {
     const old = await field.hosts(1 + field.random.below(3));
     await field.serve(old);
     const seeds = await Promise.all(old.map((host) => field.start({ host, join: [field.service] })));

@@ -1,4 +1,4 @@
-/** A way from the namespaces to a server outside them. */
+/** A proxy from the namespaces to a server outside them. */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import type { Host } from './network.js';

@@ -25,12 +25,9 @@ interface Pod {
   printed: string;
 }
 
-test('a StatefulSet elects a leader, and one again after each pod of an update', { timeout: 240_000 }, async ({
-  field,
-  expect,
-}) => {
+test('a StatefulSet re-elects a leader in a rolling update', { timeout: 240_000 }, async ({ field, expect }) => {
   const hosts: Host[] = [];
-  /** The pods that have led, one after the other. */
+  /** The pods that have led, in order. */
   const leaders: number[] = [];
   await field.network.writeFile('cluster-key', `${'0f'.repeat(32)}\n`);
 
@@ -43,7 +40,7 @@ test('a StatefulSet elects a leader, and one again after each pod of an update',
     const given: Record<string, string> = { POD_NAME: name, ISOGOSSIP_KEY_FILE: '/mnt/cluster-key' };
     const environment = variables.map((one) => {
       const value = given[one.name] ?? one.value ?? '';
-      // Where pods are, the end of the name need not be written.
+      // Kubernetes completes short names with a search domain.
       return `${one.name}=${value.replace('$(POD_NAME)', name).replaceAll('shop-members:', 'shop-members.test:')}`;
     });
     const command = [

@@ -1,6 +1,6 @@
 /**
- * One member as a process of the built package. Its argument is its options as JSON. It prints what happens as lines of JSON, and answers
- * each line of its input, a command of `COMMANDS` with its arguments and a `ref`.
+ * One member as a process, using the built package. It takes its options as a JSON argument, and prints events as JSON
+ * lines. Each input line names one of `COMMANDS`, with arguments and a `ref`, and gets a response.
  */
 import process from 'node:process';
 import { createInterface } from 'node:readline';
@@ -17,24 +17,24 @@ export interface MemberOptions {
   bind: string;
   advertise?: string;
   id?: string;
-  /** Where others may be. */
+  /** Seed addresses. */
   join?: string[];
   joinTimeoutMs?: number;
-  /** With them it has locks and an election: the addresses of those that vote. */
+  /** The voters' addresses. Enables locks and an election. */
   voters?: string[];
-  /** With it, it has an election with so many automatic voters. */
+  /** Enables an election with this many automatic voters. */
   expect?: number;
   /** Hexadecimal. */
   key?: string;
   version?: string;
-  /** By how many seconds its wall clock is wrong at first. */
+  /** The initial offset of its wall clock, in seconds. */
   clockS?: number;
 }
 
 /** A line of its output. */
 export type Line =
   | { event: 'started'; id: string }
-  /** Everybody it knows, ids and states, after each change. */
+  /** The states of all known members by id, after each change. */
   | { event: 'members'; members: Record<string, string> }
   /** A broadcast arrived. */
   | { event: 'heard'; from: string; text: string }
@@ -53,7 +53,7 @@ const options = JSON.parse(process.argv[1] ?? '') as MemberOptions;
 const { name, bind, advertise, id, join, joinTimeoutMs, voters, expect, key, version, clockS = 0 } = options;
 const cipher = key ? aesGcm([Buffer.from(key, 'hex')]) : undefined;
 
-/** The process sees this wall clock. Its monotonic one is right. */
+/** The offset of the wall clock. The monotonic clock is unaffected. */
 let wrongMs = clockS * 1000;
 const rightNow = Date.now;
 Date.now = () => rightNow() + wrongMs;
@@ -75,7 +75,7 @@ const echo = defineRequest<string, string>(130);
 cluster.on(word, ({ data, from }) => print({ event: 'heard', from: from.id, text: data }));
 cluster.handle(echo, ({ data }) => data);
 
-/** In ms: shorter than the defaults, so that situations are, and long enough for a machine that is busy. */
+/** Shorter than the defaults to keep tests fast, but long enough for a busy machine. */
 const timing = { leaseMs: 1000, sessionTtlMs: 10_000 };
 const locks = voters && (await createLocks(cluster, { voters, ...timing }));
 const electors = voters ?? (expect ? { tag: 'voter', expect } : undefined);
@@ -85,12 +85,12 @@ const store = await createStore(cluster);
 let lock: Lock | undefined;
 
 const COMMANDS = {
-  /** Waits for the one lock that there is. @returns its token, and when it was granted. */
+  /** Acquires the only lock. @returns its token, and when it was granted. */
   acquire: async (timeoutMs: number) => {
     lock = await locks?.acquire('the lock', { timeoutMs });
     return { token: lock?.token ?? 0, atMs: Date.now() };
   },
-  /** @returns the token of the lock it holds, and until when it does at least, as far as it knows; 0 when it holds none. */
+  /** @returns the token of its lock (0 without one), and until when it considers the lock valid. */
   held: () => ({
     token: lock && !lock.signal.aborted ? lock.token : 0,
     untilMs: Date.now() + (lock?.remainingMs ?? 0),
@@ -100,20 +100,20 @@ const COMMANDS = {
   release: () => lock?.release(),
   /** @returns the token of its leadership, 0 when it does not lead. */
   leads: () => (election?.isLeader() ? (election.token ?? 0) : 0),
-  /** Writes a key, or deletes it. @returns when more than half have it. */
+  /** Writes or deletes a key, and waits for a majority. */
   write: ({ key, value }: { key: string; value?: string }) => {
     const options = { acks: 'majority', timeoutMs: 3000 } as const;
     return value === undefined ? store.delete(key, options) : store.set(key, value, options);
   },
   read: () => Object.fromEntries(store.keys().map((key) => [key, store.get(key)])),
-  /** Ends as the guides say. */
+  /** Shuts down as the guides recommend. */
   close: async () => {
     await locks?.close();
     await election?.close();
     await store.close();
     await cluster.leave();
   },
-  /** Sets by how many seconds its wall clock is wrong. */
+  /** Sets the offset of its wall clock. */
   setClock: (seconds: number) => {
     wrongMs = seconds * 1000;
   },
@@ -125,7 +125,7 @@ const COMMANDS = {
   },
   join: (addresses: string[]) => cluster.join(addresses),
   broadcast: (text: string) => cluster.broadcast(word, text),
-  /** Asks others at the same time. @returns those that did not answer, and why. */
+  /** Sends concurrent requests. @returns the error of each that failed, by id. */
   ask: async ({ ids, text }: { ids: string[]; text: string }) => {
     const failed: Record<string, string> = {};
     await Promise.all(

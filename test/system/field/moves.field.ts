@@ -1,9 +1,9 @@
-/** A machine gets another address while its member runs: a laptop in another network, a new lease. */
+/** A host's address changes while its member runs, as with a roaming laptop or a new lease. */
 import { once } from 'node:events';
 import { expect } from 'vitest';
 import { test } from './field.js';
 
-test('a member goes on under the new address of its machine', async ({ field }) => {
+test('a member continues at the new address of its host', async ({ field }) => {
   const first = await field.start({ bind: `:${field.port}` });
   const join = [`${first.host.address}:${field.port}`];
   const members = [first, ...(await Promise.all([1, 2, 3].map(() => field.start({ join, bind: `:${field.port}` }))))];

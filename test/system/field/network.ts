@@ -1,5 +1,5 @@
 /**
- * A network of its own on this machine: hosts joined by a bridge, a DNS server (dnsmasq), and rules (nftables) that break paths.
+ * An isolated network on this machine: hosts joined by a bridge, a DNS server (dnsmasq), and rules (nftables) that break paths.
  *
  * Each host is a network namespace. No namespace has a name: each lives as long as a process in it, and the kernel kills those processes
  * when the one that started them ends, however it ends (`--pdeathsig`). All belong to a user namespace of their own: no privilege is
@@ -15,7 +15,7 @@ const run = promisify(execFile);
 
 /** The address of the bridge and the DNS server. Hosts have other addresses of 10.77.0.0/16. */
 const HUB = '10.77.0.1';
-/** A bridge without a fixed one takes that of a port, and others lose the DNS server when the port goes. */
+/** Without a fixed MAC, a bridge takes that of a port, and hosts lose the DNS server when that port is removed. */
 const HUB_MAC = '02:00:00:00:00:01';
 const DIES_WITH_US = ['setpriv', '--pdeathsig', 'KILL'];
 
@@ -88,7 +88,7 @@ export class Network {
     this.#dnsLog = dnsLog;
   }
 
-  /** @throws an error with the words of the tool that failed, where namespaces are not allowed or a tool is missing. */
+  /** @throws an error with the failed tool's output, if namespaces are not allowed or a tool is missing. */
   static async create(): Promise<Network> {
     const [command = '', ...args] = [
       ...DIES_WITH_US,
@@ -134,7 +134,7 @@ export class Network {
     await read;
   }
 
-  /** Breaks paths. These faults replace those before; none heals the network. */
+  /** Replaces the current faults. Without arguments, it heals the network. */
   async setFaults(...faults: readonly Fault[]): Promise<void> {
     const ports = (hosts: readonly Host[]) => `{ ${hosts.map(({ port }) => port).join(', ')} }`;
     const rules = faults.flatMap(({ between: [some, others], protocol, aboveBytes, oneWay }) => {
@@ -193,7 +193,7 @@ function namesRead(log: Interface): Promise<void> {
   });
 }
 
-/** Kills a process, if it runs. @returns when it has ended. */
+/** Kills a process if it is running, and waits for its exit. */
 export async function kill(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const ended = once(child, 'close');

@@ -1,4 +1,4 @@
-/** Paths are cut for a while: the cluster is one again, and works, within seconds of the heal. */
+/** Temporary partitions: the cluster reunites and works within seconds of healing. */
 import { describe } from 'vitest';
 import { type Field, test } from './field.js';
 import type { Fault } from './network.js';

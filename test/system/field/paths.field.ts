@@ -20,14 +20,11 @@ describe.concurrent('where the path between two members carries', () => {
     ['TCP', 'UDP'],
     ['UDP', 'TCP'],
   ] as const) {
-    test(`only ${passes}, the cluster stays whole, and each names the other and ${lost} once`, async ({
-      field,
-      expect,
-    }) => {
+    test(`only ${passes}, the cluster stays whole, and both warn of ${lost} once`, async ({ field, expect }) => {
       const members = await breakPath(field, { protocol: lost === 'UDP' ? 'udp' : 'tcp' });
       const [one, two, ...others] = members as [FieldMember, FieldMember];
       const silent = () => [one, two].filter(({ warnings }) => warnings.length === 0);
-      // What is said by a carrier shows that it fails. That takes two pings without an answer, so they go on asking.
+      // A failing transport is detected only in use, after two unanswered pings, so keep sending requests.
       for (let i = 0; i < 10 && silent().length > 0; i++) {
         await Promise.all([one.call('ask', { ids: [two.id], text: '' }), two.call('ask', { ids: [one.id], text: '' })]);
       }
@@ -49,7 +46,7 @@ describe.concurrent('where the path between two members carries', () => {
     await field.talk(members, 2000);
     expect(members.flatMap(({ warnings }) => warnings)).toEqual([]);
 
-    // What is large is lost, and holds up no others for long.
+    // A large request is lost, but does not block others for long.
     const [one, two] = members as [FieldMember, FieldMember];
     await one.call('ask', { ids: [two.id], text: 'x'.repeat(5000) });
     await field.until(`${one.name} warns`, 40_000, () => (one.warnings.length > 0 ? [] : [`${one.name} is silent`]));

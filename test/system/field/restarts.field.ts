@@ -1,4 +1,4 @@
-/** A member is started again. */
+/** Members rejoin after a restart. */
 import { randomUUID } from 'node:crypto';
 import { describe } from 'vitest';
 import { test } from './field.js';

@@ -1,6 +1,6 @@
 /**
- * Before the field tests: installs the tools that are missing, finds out whether this machine allows networks of our own, and
- * compiles the member. Where there can be no networks all tests are skipped.
+ * Before the field tests: installs missing tools, checks whether this machine allows network namespaces, and compiles the
+ * member. Without namespaces, all tests are skipped.
  */
 import { readFileSync } from 'node:fs';
 import { transformSync } from 'esbuild';
@@ -18,7 +18,7 @@ const TOOLS = {
 };
 
 export default async function setup(project: TestProject): Promise<void> {
-  // Where these tools are; the PATH of users often lacks it.
+  // The tools are in these folders, which a user's PATH often lacks.
   process.env.PATH += ':/usr/sbin:/sbin';
   const missing = await whatIsMissing();
   console.log(missing ? `skipped: field tests: ${missing}` : `SEED=${RUN_SEED} npm run test:field repeats this run`);
@@ -27,7 +27,7 @@ export default async function setup(project: TestProject): Promise<void> {
   project.provide('fieldMember', transformSync(program, { loader: 'ts', format: 'esm' }).code);
 }
 
-/** @returns why there can be no networks of our own; nothing where there can. */
+/** @returns why network namespaces are unavailable; empty if they work. */
 async function whatIsMissing(): Promise<string> {
   if (process.platform !== 'linux') return 'network namespaces need Linux';
   if (!install(TOOLS)) return 'tools are missing';
