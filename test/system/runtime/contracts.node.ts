@@ -1,6 +1,6 @@
 /**
- * The program that Node, Deno and Bun run, all the same one: every contract, those of `node:` modules included. It writes
- * its report as JSON into the file that its first argument names; the others are gateways.
+ * Runs every contract in Node, Deno or Bun, including those of `node:` modules. The first argument is the file for the JSON
+ * report, and the others are gateway URLs.
  */
 import { writeFileSync } from 'node:fs';
 import process from 'node:process';
@@ -31,12 +31,12 @@ if (ownServer) {
   leaves.push({ ...leaf, name: 'websocket, own server', gateways });
 }
 const report = await runContracts(runtime, {
-  // Deno takes the build on WebCrypto, by an export condition: its node:crypto has no AES-192-GCM.
+  // An export condition gives Deno the WebCrypto build, because its node:crypto has no AES-192-GCM.
   ciphers: deno ? [] : nodeCipherKinds,
   transports: [socketKind, httpKind, webSocketKind, ...ownKinds],
   leaves,
   watch: (uncaught) => void process.on('unhandledRejection', uncaught).on('uncaughtException', uncaught),
 });
 writeFileSync(reportPath, JSON.stringify(report));
-// A runtime whose sockets outlive their closing is told by the suites, not by a program that does not end.
+// Sockets that outlive close() should fail a suite, not hang this program.
 process.exit();

@@ -1,4 +1,4 @@
-/** Every contract suite against every implementation that exists on every runtime, and those that a runtime adds. */
+/** Runs every contract suite against the portable implementations, and those that a runtime adds. */
 import { type CipherKind, cipherContract } from '../../support/contract/cipher.js';
 import { type ClusterKind, clusterContract } from '../../support/contract/cluster.js';
 import { codecContract } from '../../support/contract/codec.js';
@@ -19,25 +19,24 @@ import { createRunner, type Result, type Runner } from './runner.js';
 /** What only some runtimes have. */
 export interface Here {
   ciphers?: readonly CipherKind[];
-  /** `false`: WebCrypto has no AES with keys of 192 bits. */
+  /** `false` if WebCrypto lacks 192-bit AES keys. */
   aes192?: boolean;
   transports?: readonly (TransportKind & ClusterKind)[];
-  /** Leaves: of the gateways that whoever started this has set up, and of those of the runtime's own server. */
+  /** Leaves of the caller's gateways, and of gateways on the runtime's own server. */
   leaves: readonly GatewayKind[];
-  /** Asks the runtime to tell of rejections and errors that nobody caught. */
+  /** Subscribes to the runtime's uncaught errors and rejections. */
   watch(uncaught: Runner['uncaught']): void;
 }
 
 /** A run on one runtime, as plain data. */
 export interface Report {
-  /** What the runtime says of itself. */
+  /** The runtime's name and version. */
   runtime: string;
   /** The trace of the simulator's scripted run. */
   trace: string;
   results: Result[];
 }
 
-/** Runs them all. */
 export async function runContracts(runtime: string, here: Here): Promise<Report> {
   const { ciphers = [], aes192, transports = [], leaves, watch } = here;
   const runner = createRunner();

@@ -1,3 +1,3 @@
-/** The program that browsers and workerd run, all the same one: a page calls the one, workerd starts the others. */
+/** The entry for browsers and workerd. A page calls `runOnPage`, and workerd uses the other exports. */
 export { Contracts, worker as default } from './durable-object.js';
 export { runOnPage } from './page.js';

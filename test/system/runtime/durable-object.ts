@@ -1,7 +1,7 @@
 /**
- * The contracts in workerd: inside one Durable Object, because there a socket may be used by another event than the one
- * that brought it. The object is at the same time the server that its transports dial, over the network; it accepts
- * standard sockets at `/plain/N` and those of the hibernation API at `/hibernating/N`, where the gateways of its leaves are too.
+ * Runs the contracts in workerd. They run in one Durable Object, because there a socket can be used outside the event that
+ * created it. The object is also the server that its transports dial. It accepts standard sockets at `/plain/N`, and
+ * hibernating ones at `/hibernating/N`, where its gateways are too.
  */
 import { createCluster } from '../../../src/index.js';
 import { type HttpHandler, httpTransport } from '../../../src/transport/http/http.js';
@@ -30,16 +30,16 @@ interface Namespace {
   get(id: unknown): { fetch(request: Request): Promise<Response> };
 }
 
-/** Passes everything on to the one object. */
+/** Forwards all requests to the object. */
 export const worker = {
   fetch: (request: Request, { CONTRACTS }: { CONTRACTS: Namespace }) =>
     CONTRACTS.get(CONTRACTS.idFromName('contracts')).fetch(request),
 };
 
-/** The object: `/run` runs the contracts and answers with the report; `/stage` sets up gateways for leaves elsewhere. */
+/** `/run` runs the contracts and responds with the report. `/stage` starts gateways for external leaves. */
 export class Contracts {
   readonly #hibernating: HibernatingWebSockets;
-  /** Who listens at a path. */
+  /** Listeners by path. */
   readonly #sockets = new Map<string, WebSocketListenContext>();
   readonly #handlers = new Map<string, HttpHandler>();
   #made = 0;
@@ -106,7 +106,7 @@ export class Contracts {
     return startGatewayStage((name) => this.#listen(origin, `/hibernating/${name}`));
   }
 
-  /** Accepts at a path of the object's. */
+  /** Listens at a path of this object. */
   #listen(origin: string, path: string): WebSocketListenFunction {
     return async (context) => {
       this.#sockets.set(path, context);

@@ -1,6 +1,6 @@
 /**
- * The examples that are programs for Deno, Bun and workerd, by the commands of their READMEs: each joins a member in Node,
- * does what it is there for, and leaves.
+ * Runs the examples for Deno, Bun and workerd with the commands of their READMEs. Each joins a member in Node, does its
+ * work, and leaves.
  */
 import { expect, test, vi } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.js';
@@ -28,21 +28,21 @@ async function start(transport: Transport, name: string): Promise<Cluster> {
   return cluster;
 }
 
-/** A member by its name, once it is alive. */
+/** Waits until the member with this name is alive. */
 const named = (cluster: Cluster, name: string): Promise<Member> =>
   vi.waitUntil(() => cluster.members().find((one) => one.metadata.name === name && one.state === 'alive'), 15_000);
 
 const hasLeft = (cluster: Cluster, { id }: Member) =>
   vi.waitFor(() => expect(cluster.member(id)?.state).toBe('leaving'), 10_000);
 
-/** A leaf that is attached. */
+/** Starts and attaches a leaf. */
 async function attach(url: string, ticket?: string): Promise<Cluster> {
   const leaf = await start(webSocketTransport({ gateways: [url], ticket }), 'leaf');
   await leaf.join();
   return leaf;
 }
 
-/** Says something to all, and waits until one has heard it. */
+/** Broadcasts a text, and waits until `to` receives it. */
 async function heard(from: Cluster, to: Cluster, text: string): Promise<void> {
   const message = new Promise<void>((resolve) => {
     to.on(chat, ({ data, from: { id } }) => {
@@ -104,7 +104,7 @@ test.each([
   }
 });
 
-test('the object at the edge joins by WebSocket and lets pages in', async () => {
+test('the edge object joins over WebSocket and admits pages', async () => {
   const node = await createCluster({ transport: overWebSocket(), cipher: aesGcm([KEY]), metadata: { name: 'node' } });
   after(() => node.close());
   const port = await freePort();

@@ -1,6 +1,6 @@
 /**
- * A gateway in a Durable Object as documentation shows it: its leaves' sockets are those of the hibernation API. `/` tells
- * of the object, `/evict` ends it as an eviction would.
+ * The documented gateway in a Durable Object, with hibernating sockets. `/` reports the object's state, and `/evict`
+ * simulates an eviction.
  */
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import { type Cluster, createCluster } from '../../../src/index.js';

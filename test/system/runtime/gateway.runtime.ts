@@ -1,7 +1,4 @@
-/**
- * Gateways in a Durable Object on sockets of the hibernation API, with leaves in Node: the whole contract, and what becomes of
- * the leaves when the object is gone.
- */
+/** Gateways in a Durable Object on hibernating sockets, with leaves in Node: the full contract, and eviction. */
 import { afterAll, assert, describe, expect, test, vi } from 'vitest';
 import { type Cluster, createCluster, defineMessage } from '../../../src/index.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
@@ -35,7 +32,7 @@ async function attach(url: string, name: string): Promise<Cluster> {
 const sees = (leaf: Cluster, id: string, state: string) =>
   vi.waitFor(() => expect(leaf.member(id)?.state).toBe(state), 15_000);
 
-/** A broadcast of one that the others hear. */
+/** Broadcasts, and waits until the others receive it. */
 async function talk(from: Cluster, others: readonly Cluster[], text: string): Promise<void> {
   const heard = others.map(
     (one) =>
@@ -47,7 +44,7 @@ async function talk(from: Cluster, others: readonly Cluster[], text: string): Pr
   await Promise.all(heard);
 }
 
-test('leaves of a gateway on hibernating sockets talk, leave, and are missed', async () => {
+test('leaves on hibernating sockets communicate, leave and crash', async () => {
   const url = await startGatewayInWorkerd(await freePort());
   const about = async () => (await fetch(url.replace(/^ws(.*)gossip$/, 'http$1'))).json() as Promise<{ id: string }>;
   const { id } = await about();
@@ -66,7 +63,7 @@ test('leaves of a gateway on hibernating sockets talk, leave, and are missed', a
   await vi.waitFor(async () => expect(await about()).toEqual({ id, leaves: 1 }), 15_000);
 });
 
-test('when the object is evicted, its leaves attach to the one in its place, and are who they were', async () => {
+test('leaves reattach with the same ids after an eviction', async () => {
   const url = await startGatewayInWorkerd(await freePort());
   const path = (name: string) => url.replace(/^ws(.*)gossip$/, `http$1${name}`);
   const about = async () => (await fetch(path(''))).json() as Promise<{ id: string; leaves: number }>;

@@ -1,15 +1,15 @@
-/** What members of every kind do with locks: they add to a number that whoever asks them keeps, one at a time, and pass their tokens. */
+/** Lock behaviour for members in any runtime: under a lock, they increment a number at the caller, with fencing tokens. */
 import { type Cluster, defineRequest } from '../../../src/index.js';
 import { createLocks, type Locks } from '../../../src/modules/lock/index.js';
 
-/** Begins to take part, as a voter if it is one. */
+/** Creates the member's locks. It votes if listed. */
 export const lockStart = defineRequest<{ voters: string[] }, null>(140);
-/** Adds one, so many times. @returns the tokens with which it did. */
+/** Increments `times` times. @returns the tokens used. */
 export const lockAdd = defineRequest<{ times: number }, number[]>(141);
-/** Reads the number that the asked keeps, or writes it by a token. */
+/** Reads or writes the receiver's number, with a token. */
 const number = defineRequest<{ write: number | null; token: number }, number>(142);
 
-/** @returns a function that ends it. */
+/** @returns a function that closes the locks. */
 export function takesPart(cluster: Cluster): () => Promise<void> {
   let locks: Locks | undefined;
   cluster.handle(lockStart, async ({ data: { voters } }) => {
@@ -30,7 +30,7 @@ export function takesPart(cluster: Cluster): () => Promise<void> {
   return async () => locks?.close();
 }
 
-/** Keeps a number that is refused to who comes with a lower token than another before. @returns a function that reads it. */
+/** Holds a number, and rejects tokens below the highest seen. @returns a function that reads it. */
 export function keepsNumber(cluster: Cluster): () => number {
   let [value, highest] = [0, 0];
   cluster.handle(number, ({ data: { write, token } }) => {
@@ -42,7 +42,7 @@ export function keepsNumber(cluster: Cluster): () => number {
   return () => value;
 }
 
-/** Leaves whoever wants to read its number waiting, with the lock in hand. */
+/** Never responds to a read, so the caller keeps holding the lock. */
 export function keepsWaiting(cluster: Cluster): void {
   cluster.handle(number, () => new Promise<never>(() => {}));
 }

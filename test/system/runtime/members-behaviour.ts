@@ -1,6 +1,6 @@
 /**
- * What a member does that runs in another runtime and can only be talked to as a member: it answers, asks back, repeats
- * what it hears, and leaves when it is told to. The test on the other side knows nothing else of it.
+ * The behaviour of a member in another runtime: it responds, calls back, echoes broadcasts, and leaves on request. Tests
+ * reach it only through the cluster.
  */
 import { type Cluster, type ClusterOptions, createCluster, defineMessage, defineRequest } from '../../../src/index.js';
 import { createStore } from '../../../src/modules/store/store.js';
@@ -9,25 +9,25 @@ import { stateOf, writeAs } from './store-behaviour.js';
 
 export const chat = defineMessage<string>(129);
 export const add = defineRequest<{ a: number; b: number }, number>(130);
-/** The sum, but asked of whoever asks. */
+/** Sends `add` back to the caller, and returns the result. */
 export const askBack = defineRequest<{ a: number; b: number }, number>(131);
-/** How many numbered messages have come, and whether in order. */
+/** How many numbered messages have arrived, and whether in order. */
 export const counted = defineRequest<null, { count: number; ordered: boolean }>(132);
 const numbered = defineMessage<{ n: number; filling: Uint8Array }>(133);
 export const goodbye = defineMessage<null>(134);
 export const stats = defineRequest<null, Record<string, number>>(135);
 
-/** What is in its store. */
+/** Returns its store's content. */
 export const storeState = defineRequest<null, string>(138);
-/** Writes into it. */
+/** Writes to its store. */
 export const storeWrite = defineRequest<{ who: string; round: number }, null>(139);
 
-/** In capitals. */
+/** Converts to upper case. */
 export const upper = defineRequest<string, string>(137);
 
-/** Asks for as many of them in return. */
+/** Requests this many numbered messages. */
 export const floodBack = defineRequest<number, null>(136);
-/** This many bytes of filling, so that 1,000 are more than may be under way on one connection. */
+/** Padding, so that 1,000 messages exceed what one connection may have in flight. */
 const FILLING_BYTES = 2_000;
 
 /** Sends numbered messages. */
@@ -48,7 +48,7 @@ export function count(cluster: Cluster): () => { count: number; ordered: boolean
   return () => ({ count, ordered });
 }
 
-/** Starts a member with these habits. `left` settles when it was told to go and has gone. */
+/** Starts a member with this behaviour. `left` settles once it has left on request. */
 export async function startMember(options: ClusterOptions): Promise<{ cluster: Cluster; left: Promise<void> }> {
   const cluster = await createCluster({ preset: 'local', ...options });
   const counts = count(cluster);

@@ -1,6 +1,6 @@
 /**
- * A member in Bun: `bun members-bun.js ws|socket|both [JOIN]`. By WebSocket it accepts with `Bun.serve`; it prints its address,
- * and ends when it has left.
+ * A member in Bun: `bun members-bun.js ws|socket|both [JOIN]`. It accepts WebSockets with `Bun.serve`, prints its address,
+ * and exits after leaving.
  */
 import process from 'node:process';
 import { several } from '../../../src/transport/several.js';

@@ -1,6 +1,6 @@
 /**
- * A member in Deno: `deno run members-deno.js ws|socket|both [JOIN]`. By WebSocket it accepts with `Deno.serve`, as the README's
- * snippet does; it prints its address, and ends when it has left.
+ * A member in Deno: `deno run members-deno.js ws|socket|both [JOIN]`. It accepts WebSockets with `Deno.serve`, as the
+ * README's snippet does, prints its address, and exits after leaving.
  */
 import process from 'node:process';
 import { several } from '../../../src/transport/several.js';

@@ -1,6 +1,6 @@
 /**
- * Starts members in Deno, Bun and workerd for the tests of this folder: bundles what they run once, gives each a process or
- * a Miniflare of its own, and ends those that are left when a test is over.
+ * Starts members in Deno, Bun and workerd: bundles their programs, runs each in its own process or Miniflare, and stops the
+ * remaining ones after each test.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
@@ -19,16 +19,16 @@ const workerd: typeof import('miniflare') = (await requireFrom('workerd'))('mini
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const DEADLINE_MS = 20_000;
 
-/** Something that runs a member. */
+/** A runtime that runs a member. */
 export interface Host {
   address: string;
-  /** Settles when the member has left and, where it has a process, that has ended with 0. */
+  /** Resolves when the member's process has left and exited with 0. In workerd, at once. */
   ended: Promise<void>;
 }
 
 type How = 'ws' | 'socket' | 'both';
 
-/** Whom to join; nobody to begin with. */
+/** Starts a member, which joins `join` if given. */
 export type StartHost = (join?: string) => Promise<Host>;
 
 const cleanups: (() => Promise<unknown> | unknown)[] = [];
@@ -36,7 +36,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Runs after the test, the last first. */
+/** Registers a cleanup. They run in reverse order. */
 export const after = (cleanup: () => Promise<unknown> | unknown) => void cleanups.push(cleanup);
 
 /** Bundles our code into a folder beside `dist`, so that libraries are found by the runtime itself. */
@@ -55,10 +55,10 @@ export async function bundleForProcess(name: string): Promise<string> {
   return outfile;
 }
 
-/** A program that npm has installed, by its path from its package on. */
+/** The path of a program that npm has installed. */
 export const binary = (path: string) => resolvePath(runtimes, path);
 
-/** Ends with the test. */
+/** Spawns a process that ends with the test. */
 function spawnMember(command: string, args: string[]): ChildProcess & { stdout: Readable; stderr: Readable } {
   const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
   after(() => kill(child));
@@ -68,9 +68,9 @@ function spawnMember(command: string, args: string[]): ChildProcess & { stdout: 
 /** A process that has printed its first line. */
 export interface Running {
   line: string;
-  /** All its lines, when it has ended with 0. */
+  /** All output lines, once it has exited with 0. */
   ended: Promise<string[]>;
-  /** What Ctrl-C does. */
+  /** Sends SIGINT. */
   interrupt(): void;
 }
 
@@ -105,7 +105,7 @@ export async function startProcess(command: string, args: string[]): Promise<Run
   return { line: await line, ended, interrupt: () => child.kill('SIGINT') };
 }
 
-/** A member that prints its address, and `left` at its end. */
+/** Starts a member that prints its address first and `left` last. */
 async function startMember([command = '', ...args]: string[]): Promise<Host> {
   const { line, ended } = await startProcess(command, args);
   const left = ended.then((lines) => {
@@ -122,11 +122,11 @@ async function kill(child: ChildProcess): Promise<void> {
   await closed;
 }
 
-/** What stands in front of a program: a command and its first arguments. */
+/** The commands that run a program in each runtime. */
 export const DENO = [binary('deno/deno'), 'run', '--allow-all', '--cached-only', '--no-prompt'];
 export const BUN = [binary('bun/bin/bun.exe')];
 
-/** A member in Deno, by the transport that is named. */
+/** A member in Deno, with the given transport. */
 export const inDeno =
   (how: How): StartHost =>
   async (join) =>
@@ -138,7 +138,7 @@ export const inBun =
   async (join) =>
     startMember([...BUN, await bundleForProcess('members-bun'), how, ...(join ? [join] : [])]);
 
-/** A Durable Object `Member` and what stands before it. */
+/** Bundles and starts a worker with its Durable Objects. */
 async function startWorkerd(
   source: BuildOptions,
   bindings: Record<string, string>,
@@ -153,7 +153,7 @@ async function startWorkerd(
     platform: 'browser',
     conditions: ['workerd', 'worker'],
     target: 'es2022',
-    // Of the package by its own name esbuild says what it keeps to itself about others in node_modules.
+    // Hides warnings about our own package that esbuild would suppress in node_modules.
     logLevel: 'error',
   });
   const miniflare = new workerd.Miniflare({
@@ -170,7 +170,7 @@ async function startWorkerd(
   return miniflare;
 }
 
-/** A member in a Durable Object; its sockets by the hibernation API, or standard ones. */
+/** A member in a Durable Object, with hibernating or standard sockets. */
 export const inWorkerd =
   (sockets: 'hibernating' | 'plain'): StartHost =>
   async (join) => {
@@ -202,7 +202,7 @@ export const runInWorkerd = async (program: string, port: number) => {
   after(() => miniflare.dispose());
 };
 
-/** The command of an example's README that names its runtime, with environment variables. */
+/** Runs the command from an example's README, with environment variables. */
 export async function runExample(runtime: 'deno' | 'bun', env: Record<string, string>): Promise<Running> {
   const readme = await readFile(`${ROOT}examples/${runtime}/README.md`, 'utf8');
   const args = new RegExp(`^${runtime} (.*)$`, 'm').exec(readme)?.[1]?.split(' ') ?? [];

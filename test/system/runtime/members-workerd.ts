@@ -1,6 +1,6 @@
 /**
- * A member in a Durable Object of workerd: `/start?join=URL` makes it, `/gossip` is where others connect: by the hibernation
- * API, or with `?plain` in the URL of the start by a standard socket.
+ * A member in a Durable Object. `/start?join=URL` creates it, and others connect at `/gossip`. Sockets use the hibernation
+ * API, unless the start URL has `?plain`.
  */
 
 import {

@@ -1,6 +1,6 @@
 /**
- * Full members in Deno, Bun and workerd beside members in Node: they join and are joined, talk both ways, are on WebSocket
- * beside members that are on sockets too, and leave.
+ * Full members in Deno, Bun and workerd with members in Node: joins and messages in both directions, mixed transports, and
+ * leaving.
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -44,14 +44,14 @@ async function inNode(transport: Transport): Promise<Cluster> {
   return cluster;
 }
 
-/** The other of two members, once it is there. */
+/** Waits until the member at `address` is alive. @returns its id. */
 async function peerOf(cluster: Cluster, address: string): Promise<string> {
   const find = () => cluster.members().find((one) => one.address === address && one.state === 'alive')?.id;
   await vi.waitFor(() => expect(find()).toBeDefined(), 10_000);
   return find() as string;
 }
 
-/** Broadcasts, and waits for the peer to say it again. */
+/** Broadcasts, and waits for the peer's echo. */
 async function echoed(cluster: Cluster, peer: string): Promise<void> {
   const heard = new Promise<void>((resolve) => {
     cluster.on(chat, ({ data, from }) => {
@@ -69,13 +69,13 @@ async function talk(cluster: Cluster, peer: string): Promise<void> {
   await echoed(cluster, peer);
 }
 
-/** Tells the member to go, and sees it gone in peace. */
+/** Has the peer leave gracefully, and waits for that. */
 async function seeOff(cluster: Cluster, peer: string): Promise<void> {
   await cluster.send(peer, goodbye, null, { reliable: true });
   await vi.waitFor(() => expect(cluster.member(peer)?.state).toBe('leaving'), 10_000);
 }
 
-/** 1,000 messages each way, reliably and in order, more than fits into any queue at once. */
+/** Sends 1,000 reliable, ordered messages each way, more than any queue holds. */
 async function floods(cluster: Cluster, peer: string): Promise<void> {
   const all = { count: 1_000, ordered: true };
   const counts = count(cluster);
@@ -85,14 +85,14 @@ async function floods(cluster: Cluster, peer: string): Promise<void> {
   await vi.waitFor(() => expect(counts()).toEqual(all), 10_000);
 }
 
-/** What must be 0 after a test in which everybody kept to the rules. */
+/** The error counters that are not 0. */
 function troubles(counters: Record<string, number>): [string, number][] {
   const names =
     /framesMalformed|framesNotOpened|packetsMalformed|bad(Hellos|Frames|Windows)|textMessages|stalled|brokenReq/;
   return Object.entries(counters).filter(([name, value]) => names.test(name) && value > 0);
 }
 
-/** Sockets, and a count of the datagrams that came. */
+/** A socket transport that counts received datagrams. */
 function countingSockets(): { transport: Transport; datagrams(): number } {
   const sockets = overSockets();
   let datagrams = 0;
@@ -114,7 +114,7 @@ const hosts: [string, StartHost][] = [
   ['workerd with standard sockets', inWorkerd('plain')],
 ];
 
-describe.each(hosts)('a member in %s, by WebSocket', (_name, start) => {
+describe.each(hosts)('a member in %s, over WebSocket', (_name, start) => {
   test('joins a member in Node, talks, and leaves', async () => {
     const node = await inNode(overWebSocket());
     const host = await start(node.address);
@@ -127,7 +127,7 @@ describe.each(hosts)('a member in %s, by WebSocket', (_name, start) => {
     await host.ended;
   });
 
-  test('says no to what is no WebSocket, and to pages of other sites', async () => {
+  test('refuses plain HTTP and foreign origins', async () => {
     const { address } = await start();
     expect((await fetch(address.replace('ws', 'http'))).status).toBe(426);
     const { host } = new URL(address);
@@ -142,7 +142,7 @@ describe.each(hosts)('a member in %s, by WebSocket', (_name, start) => {
       if (welcome) {
         expect(String((await once(socket, 'message'))[0])).toMatch(`isogossip 1 ${address}`);
       } else {
-        // Its end of the connection may be open for a while: see the record of 2026-11-25.
+        // The server may keep its end of the connection open for a while.
         await vi.waitFor(() => expect(socket.readyState).toBeGreaterThan(Client.OPEN), 10_000);
         socket.terminate();
         expect((await closed)[0]).toBe(4003);
@@ -150,7 +150,7 @@ describe.each(hosts)('a member in %s, by WebSocket', (_name, start) => {
     }
   });
 
-  test('is joined, by one that is on sockets too, and sees those who are on sockets alone', async () => {
+  test('reaches socket-only members through one with both transports', async () => {
     const host = await start();
     const both = await inNode(several([overSockets(), overWebSocket()]));
     const server = await inNode(overSockets());
@@ -159,7 +159,7 @@ describe.each(hosts)('a member in %s, by WebSocket', (_name, start) => {
     const peer = await peerOf(both, host.address);
     await talk(both, peer);
     await vi.waitFor(() => expect(server.member(peer)?.state).toBe('alive'), 10_000);
-    // There is no way between them but through the one that knows both.
+    // They can reach each other only through the member with both transports.
     await echoed(server, peer);
     await seeOff(both, peer);
     await host.ended;
@@ -169,8 +169,8 @@ describe.each(hosts)('a member in %s, by WebSocket', (_name, start) => {
 describe.each([
   ['Deno', inDeno('both')],
   ['Bun', inBun('both')],
-])('a member in %s, by both', (_name, start) => {
-  test('is joined by one that is on sockets and by one that is on WebSocket', async () => {
+])('a member in %s, over both transports', (_name, start) => {
+  test('is joined over sockets and over WebSocket', async () => {
     const host = await start();
     const server = await inNode(overSockets());
     const service = await inNode(overWebSocket());
@@ -189,7 +189,7 @@ describe.each([
 describe.each([
   ['Deno', inDeno('socket')],
   ['Bun', inBun('socket')],
-])('a member in %s, by UDP and TCP', (_name, start) => {
+])('a member in %s, over UDP and TCP', (_name, start) => {
   test('joins a member in Node, talks, and leaves', async () => {
     const { transport, datagrams } = countingSockets();
     const node = await inNode(transport);
@@ -240,7 +240,7 @@ test('Deno, Bun, workerd and Node hold the same store', async () => {
   await Promise.all(started.map(({ ended }) => ended));
 });
 
-test('Deno, Bun, workerd and Node take turns by a lock of which Deno, Bun and Node are the voters', async () => {
+test('Deno, Bun, workerd and Node share a lock', async () => {
   const node = await inNode(overWebSocket());
   const started = await Promise.all(hosts.slice(0, 3).map(([, start]) => start(node.address)));
   const peers = await Promise.all(started.map(({ address }) => peerOf(node, address)));

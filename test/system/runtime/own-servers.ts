@@ -1,4 +1,4 @@
-/** WebSockets accepted by the servers that Deno and Bun have of their own, in place of `node:http` and `ws`. */
+/** WebSocket listeners on the built-in servers of Deno and Bun, in place of `node:http` and `ws`. */
 
 import { type BunServer, type BunWebSocketHandlers, bunWebSockets } from '../../../src/transport/websocket/bun.js';
 import type { WebSocketLike } from '../../../src/transport/websocket/connection.js';
@@ -23,7 +23,7 @@ declare const Bun: {
 
 const LOOPBACK = '127.0.0.1';
 
-/** `Deno.serve` and `Deno.upgradeWebSocket`; listened with again, it is at the port it was at before. */
+/** Uses `Deno.serve` and `Deno.upgradeWebSocket`. Listening again reuses the port. */
 export const denoServer = (): WebSocketListenFunction => {
   let port = 0;
   return async ({ accept }) => {

@@ -1,6 +1,6 @@
 /**
- * The contracts in a browser: on a page of the relay's, to which the report is posted. Leaves are what the package gives to
- * pages; their gateways are named by the page's fragment.
+ * Runs the contracts in a browser, on a page that the relay serves. Leaves use the package's browser build, and the URL's
+ * fragment lists their gateways.
  */
 import { createCluster } from '../../../src/index.browser.js';
 import { webSocketTransport as leafTransport } from '../../../src/transport/websocket/websocket.browser.js';
@@ -8,7 +8,7 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.j
 import { runContracts } from './contracts.js';
 import { relayListener } from './relay-listener.js';
 
-/** Runs them all and posts the report to `/report`; what prevents that, to `/failed`. */
+/** Posts the report to `/report`, or the error that prevented it to `/failed`. */
 export async function runOnPage(): Promise<void> {
   const relay = location.origin.replace(/^http/, 'ws');
   const post = (path: string, body: string) => fetch(path, { method: 'POST', body });
@@ -20,7 +20,7 @@ export async function runOnPage(): Promise<void> {
           name: 'websocket',
           create: () => webSocketTransport({ listen: relayListener(relay) }),
           impostor: (advertise) => webSocketTransport({ advertise, listen: relayListener(relay) }),
-          // Port 2 is bound nowhere, and browsers do not forbid it as they do 1.
+          // Nothing listens on port 2, and browsers do not block it as they do port 1.
           nobody: 'ws://127.0.0.1:2/',
           unreadable: '127.0.0.1:1',
           datagrams: false,

@@ -1,6 +1,6 @@
 /**
- * Lets a page accept WebSockets, which no browser can: somebody else accepts for it (`tools/runtimes/relay.mjs`), tells
- * it of each over a connection of its own, and joins the two when the page dials for it. For tests alone.
+ * Lets a page accept WebSockets in tests. A relay (`tools/runtimes/relay.mjs`) accepts each one, announces it over a
+ * control connection, and pipes it to a connection that the page then opens.
  */
 import type { WebSocketListenFunction } from '../../../src/transport/websocket/websocket.js';
 

@@ -1,4 +1,4 @@
-/** The runner of the contracts where there is no other: that it can fail. */
+/** Checks that the minimal contract runner can fail. */
 import { expect, test } from 'vitest';
 import { createRunner } from '../runtime/runner.js';
 
@@ -11,7 +11,7 @@ async function failed(define: (runner: ReturnType<typeof createRunner>) => void)
   return results.filter(({ ok }) => !ok).map(({ name }) => name);
 }
 
-test('what throws, rejects, does not end or leaves an error behind has failed, and the others run', async () => {
+test('throws, rejections, timeouts and uncaught errors fail one test', async () => {
   const names = await failed(({ test, uncaught }) => {
     test('fine', () => {});
     test('throws', () => {
@@ -44,7 +44,7 @@ const values = (): unknown[] => [
   ...[new Date(0), new Date(1), new Uint8Array(0), new Uint8Array(1), new Uint8Array([1])],
 ];
 
-test('equal and deepEqual take what is the same, and nothing else', async () => {
+test('equal and deepEqual accept only equal values', async () => {
   const [ones, others] = [values(), values()];
   for (const [i, one] of ones.entries()) {
     for (const [j, other] of others.entries()) {
@@ -59,7 +59,7 @@ test('equal and deepEqual take what is the same, and nothing else', async () => 
   }
 });
 
-test('ok takes what is true', async () => {
+test('ok accepts only truthy values', async () => {
   const names = await failed(({ test, assert }) => {
     for (const value of [0, '', null, undefined, false, Number.NaN]) test(String(value), () => assert.ok(value));
     for (const value of [1, 'x', {}, true]) test(String(value), () => assert.ok(value));

@@ -1,10 +1,10 @@
 /**
- * The smallest runner that the contract suites need, so that they run where no runner does: it collects their tests,
- * runs them one after another, each with a deadline, and answers with plain data.
+ * A minimal runner for the contract suites, for runtimes without one. It runs tests in sequence, each with a deadline, and
+ * returns plain data.
  */
 import type { TestApi } from '../../support/contract/assert.js';
 
-/** What became of one test. */
+/** The outcome of one test. */
 export interface Result {
   suite: string;
   name: string;
@@ -20,13 +20,13 @@ export interface Runner extends TestApi {
   suite(name: string, define: () => void): void;
   /** Runs everything collected. Never rejects. */
   run(): Promise<Result[]>;
-  /** Takes what the runtime says nobody caught; the test that runs has failed. */
+  /** Reports an uncaught error, which fails the running test. */
   uncaught(error: unknown): void;
 }
 
 /**
  * Makes an empty runner.
- * @param timeoutMs - what one test may take; one that takes longer has failed. Default as in vitest.config.ts.
+ * @param timeoutMs - the deadline of each test. Default as in vitest.config.ts.
  */
 export function createRunner(timeoutMs = 20_000): Runner {
   const collected: { suite: string; name: string; body: () => void | Promise<void> }[] = [];
@@ -83,7 +83,7 @@ const assert: TestApi['assert'] = {
   },
 };
 
-/** An error with its stack, which not every engine begins with the message. */
+/** Formats an error with its stack. Some engines omit the message from the stack. */
 function describe(error: unknown): string {
   const { stack = '' } = error instanceof Error ? error : {};
   return stack.includes(String(error)) ? stack : `${error}\n${stack}`;
@@ -93,7 +93,7 @@ function fail(actual: unknown, expected: unknown, message = 'not what was expect
   throw new Error(`${message}: ${show(actual)} where ${show(expected)} was expected`);
 }
 
-/** Structural equality of everything that a codec can carry; bytes of two classes differ only in their bytes. */
+/** Structural equality for all values of a codec. Byte arrays are compared by content, not class. */
 function same(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;

@@ -1,4 +1,4 @@
-/** The example of services that find each other, by the commands of its README: one of them dies under load, and no call fails. */
+/** Runs the service registry example with the commands of its README. One service dies under load, and no call fails. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
@@ -15,7 +15,7 @@ const PROGRAMS: Record<string, [string, ...string[]]> = {
   bun: [binary('bun/bin/bun.exe')],
 };
 
-test('services in Node, Deno and Bun find and call each other; one killed under load costs no call', async () => {
+test('services in three runtimes lose no call when one dies', async () => {
   const [, block = ''] = /^```bash\n(.*?)^```$/ms.exec(readFileSync(README, 'utf8')) ?? [];
   const ports = new Map<string, number>();
   const services: Program[] = [];

@@ -1,7 +1,7 @@
-/** What members of every kind write into their store, and how they tell what is in it, so that the same can be asked of all. */
+/** Store writes and a state dump that members in every runtime share, so that their stores can be compared. */
 import type { Store } from '../../../src/modules/store/store.js';
 
-/** Writes of one member in one round: each kind of key, some of it into what all write, some of it taken away again. */
+/** One member's writes in one round: each data type, with contended keys, deletes and expiry. */
 export function writeAs(store: Store, who: string, round: number): void {
   store.set(`of/${who}`, { who, round, big: 2n ** 60n, bytes: new Uint8Array([round]) });
   store.set('latest', `${who} ${round}`);
@@ -13,7 +13,7 @@ export function writeAs(store: Store, who: string, round: number): void {
   store.set(`passing/${who}`, round, { ttlMs: 1 });
 }
 
-/** What is in it, the same text for the same content. */
+/** The store's content as canonical text. */
 export function stateOf(store: Store): string {
   const text = (value: unknown): string =>
     JSON.stringify(value, (_, one) =>

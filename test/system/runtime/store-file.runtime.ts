@@ -1,4 +1,4 @@
-/** A store in a file of Deno and Bun: what is there after a process of theirs was killed, for Node, and for them when they go on. */
+/** A store's file, written by Deno or Bun and read after a kill, by Node and by the restarted process. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ const program = built(new URL('../../modules/store/file-member.ts', import.meta.
 test.each([
   ['Deno', DENO],
   ['Bun', BUN],
-])('a process of %s that is killed while it writes loses nothing that it called safe', async (_name, runtime) => {
+])('a killed %s process loses no write reported as saved', async (_name, runtime) => {
   const folder = await mkdtemp(join(tmpdir(), 'isogossip-store-'));
   after(() => rm(folder, { recursive: true, force: true }));
   expect(await killTimeAndAgain(4, join(folder, 'kept.store'), [...runtime, program])).toBeGreaterThan(100);
