@@ -1,4 +1,4 @@
-/** Members and leaves of each release beside those of today while one of them leaves. Skipped as `members.io.test.ts` is. */
+/** Graceful leaving between members and leaves of each release and today's. Skipped without git history. */
 import { afterEach, expect, test } from 'vitest';
 import { type Cluster, type ClusterOptions, defineRequest } from '../../../src/index.js';
 import { untilEvent } from '../../support/contract/until.js';
@@ -18,14 +18,14 @@ async function start(version: Version, options: Partial<ClusterOptions> = {}): P
   return cluster;
 }
 
-await describeReleases('who leaves', (released) => {
+await describeReleases('leaving', (released) => {
   const pairs = [
     ['released', 'today'],
     ['today', 'released'],
   ] as const;
   const versionOf = (name: Version['name']) => (name === 'today' ? today : released);
 
-  test.each(pairs)('a %s member that is asked by one of %s: nobody waits in vain', async (leaver, asker) => {
+  test.each(pairs)('a leaving %s member settles requests from a %s one', async (leaver, asker) => {
     const [a, b] = [await start(versionOf(asker)), await start(versionOf(leaver))];
     await b.join(a.address);
     await untilEvent([a, b], 'both see both', () => a.members().length === 2 && b.members().length === 2);
@@ -50,7 +50,7 @@ await describeReleases('who leaves', (released) => {
     await leaving;
   });
 
-  test.each(pairs)('a %s gateway with a leaf of %s: it goes to the other one', async (gateways, leaves) => {
+  test.each(pairs)('when a %s gateway leaves, a %s leaf moves to another', async (gateways, leaves) => {
     const version = versionOf(gateways);
     const members = [await start(version), await start(version)] as const;
     await members[1].join(members[0].address);

@@ -23,7 +23,7 @@ afterEach(async () => {
 const chat = defineMessage<string>(129);
 const double = defineRequest<number, number>(130);
 
-/** A member that answers requests and keeps what it is told. */
+/** A member that handles requests and records messages. */
 interface Talker {
   version: Version;
   cluster: Cluster;
@@ -74,7 +74,7 @@ function together(all: readonly Talker[]): Promise<void> {
   );
 }
 
-/** Each tells all, tells and asks each, and changes its metadata. */
+/** Each broadcasts, changes its metadata, and sends a message and a request to every other. */
 async function everybodyTalks(all: readonly Talker[]): Promise<void> {
   const work = all.map(async ({ cluster }) => {
     await cluster.broadcast(chat, `all ${cluster.id}`);
@@ -97,7 +97,7 @@ async function everybodyTalks(all: readonly Talker[]): Promise<void> {
   );
 }
 
-/** What a voter keeps. */
+/** A voter's storage in a file. */
 function fileOf(path: string): QuorumStorage {
   return {
     load: async () => JSON.parse(await readFile(path, 'utf8').catch(() => 'null')) ?? undefined,
@@ -125,7 +125,7 @@ await describeReleases('a released member and one of today', (released) => {
     const all: Talker[] = [];
     for (const name of names) {
       const one = await start(versionOf(name));
-      // Through the latest: each version meets the other from both sides.
+      // Joins through the previous member, so that each version is both joiner and seed.
       if (all.length > 0) await one.cluster.join((all.at(-1) as Talker).cluster.address);
       all.push(one);
     }
@@ -181,7 +181,7 @@ await describeReleases('a released member and one of today', (released) => {
       .toEqual(stores.map(() => [[0, 1, 2, 3], 10]));
   });
 
-  test('take over pages from each other’s gateways, which say what may be lost', async () => {
+  test('take over pages from each other’s gateways, and report gaps', async () => {
     const old = await start(released);
     const now = await start(today);
     await now.cluster.join(old.cluster.address);
@@ -227,7 +227,7 @@ await describeReleases('a released member and one of today', (released) => {
     }
   });
 
-  test('are of one cluster with a name only where members without one are let in', async () => {
+  test('mix named and unnamed members only with acceptUnnamed', async () => {
     const old = await start(released);
     const named = { clusterName: 'shop' };
     const strict = await start(today, named);
@@ -248,7 +248,7 @@ await describeReleases('a released member and one of today', (released) => {
     await some[2]?.cluster.join((some[0] as Talker).cluster.address);
     await together(some);
     await everybodyTalks(some);
-    // What a released member passes on has the name still.
+    // A released member preserves the name in what it relays.
     const second = await start(today, { ...named, acceptUnnamed: true });
     await second.cluster.join(old.cluster.address);
     await together([...some, second]);

@@ -1,4 +1,4 @@
-/** Members of each release and of today in one cluster by WebSocket, where each says hello as it always did. Skipped as `members.io.test.ts` is. */
+/** Members of each release and today's over WebSocket, each with its version's hello. Skipped without git history. */
 import { afterEach, expect, test } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { type Cluster, defineRequest } from '../../../src/index.js';
@@ -23,7 +23,7 @@ async function start(version: Version): Promise<Cluster> {
   return cluster;
 }
 
-/** Each of some members asks all others. */
+/** Each member of `asking` calls all others. */
 async function allAnswer(asking: readonly Cluster[], all: readonly Cluster[]): Promise<void> {
   const pairs = asking.flatMap((from) => all.filter((to) => to !== from).map((to) => [from, to] as const));
   const answers = await Promise.all(pairs.map(([from, to]) => from.request(to.id, double, 21, { timeoutMs: 3000 })));
@@ -42,7 +42,7 @@ await describeReleases('by WebSocket', (released) => {
     const isWhole = () => all.every((one) => all.every(({ id }) => one.member(id)?.state === 'alive'));
     await untilEvent(all, 'all see all', isWhole);
     await allAnswer(all, all);
-    // Strangers that claim the others' addresses.
+    // Unauthenticated peers claim the others' addresses.
     const ofToday = all.filter((_, at) => names[at] === 'today');
     for (const at of ofToday) {
       for (const { address } of all) if (address !== at.address) await rawClient(at.address, `isogossip 1 ${address}`);
