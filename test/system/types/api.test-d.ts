@@ -1,4 +1,4 @@
-/** What the compiler promises about the public API: data types flow from a definition to every use, and wrong uses do not compile. */
+/** Type tests of the public API: data types flow from a definition to every use, and wrong uses do not compile. */
 
 import {
   type Cipher,
@@ -29,7 +29,7 @@ declare const transport: Transport;
 const chat = defineMessage<{ text: string; at?: number }>(129);
 const sum = defineRequest<{ a: number; b: number }, { sum: number }>(130);
 
-test('a message carries its type to whoever hears it', () => {
+test('a listener gets the data type of its message', () => {
   expectTypeOf(chat).toEqualTypeOf<MessageType<{ text: string; at?: number }>>();
   cluster.on(chat, ({ data, from, tag, direct }) => {
     expectTypeOf(data).toEqualTypeOf<{ text: string; at?: number }>();
@@ -50,17 +50,17 @@ test('only data of that type can be sent', () => {
   void cluster.send(member.id, chat, { text: 'hello' }, { reliable: true });
   // @ts-expect-error: a wrong type
   cluster.broadcast(chat, { text: 1 });
-  // @ts-expect-error: a missing property must not make the type of the message smaller
+  // @ts-expect-error: a missing property must not change the inferred type
   cluster.broadcast(chat, {});
-  // @ts-expect-error: nor one too many make it larger
+  // @ts-expect-error: nor must an excess property
   cluster.broadcast(chat, { text: '', more: 1 });
   // @ts-expect-error: data is not optional
   cluster.broadcast(chat);
   // @ts-expect-error
   void cluster.send(member, chat, {});
-  // @ts-expect-error: a message of one member has no tag
+  // @ts-expect-error: a direct message has no tag
   void cluster.send(member, chat, { text: '' }, { tag: 'web' });
-  // @ts-expect-error: a request is no message
+  // @ts-expect-error: not a message type
   cluster.broadcast('129', { text: '' });
 });
 
@@ -69,13 +69,13 @@ test('a request carries both its types', () => {
   expectTypeOf(cluster.request(member, sum, { a: 1, b: 2 })).toEqualTypeOf<Promise<{ sum: number }>>();
   const { signal } = new AbortController();
   void cluster.request(member.id, sum, { a: 1, b: 2 }, { timeoutMs: 500, signal });
-  // @ts-expect-error: half a question
+  // @ts-expect-error: a missing property
   void cluster.request(member, sum, { a: 1 });
   // @ts-expect-error
   void cluster.request(member, sum, { a: 1, b: 2 }, { timeout: 500 });
 });
 
-test('a handler answers with what the request says', () => {
+test('a handler must return the response type', () => {
   cluster.handle(sum, ({ data, from, signal }) => {
     expectTypeOf(data).toEqualTypeOf<{ a: number; b: number }>();
     expectTypeOf(from).toEqualTypeOf<Member>();
@@ -85,11 +85,11 @@ test('a handler answers with what the request says', () => {
   cluster.handle(sum, async ({ data }) => ({ sum: data.a }));
   // @ts-expect-error: another type
   cluster.handle(sum, () => 'three');
-  // @ts-expect-error: an empty answer must not make the type of the answer smaller
+  // @ts-expect-error: an empty response must not change the inferred type
   cluster.handle(sum, () => ({}));
   // @ts-expect-error
   cluster.handle(sum, async () => ({}));
-  // @ts-expect-error: no answer at all
+  // @ts-expect-error: no response
   cluster.handle(sum, () => {});
 });
 
@@ -146,7 +146,7 @@ test('the array from members() can be sorted in place', () => {
   expectTypeOf(cluster.members().sort()).toEqualTypeOf<Member[]>();
 });
 
-test('the type of an event tells what it has', () => {
+test('events narrow by their type', () => {
   const told = (event: ClusterEvent) => {
     if (event.type === 'metadata') {
       expectTypeOf(event).toEqualTypeOf<{ readonly type: 'metadata'; readonly member: Member }>();
@@ -183,7 +183,7 @@ test('members and metadata cannot be written to', () => {
   expectTypeOf(member.protocol).toEqualTypeOf<'native' | 'v1'>();
 });
 
-test('only the transport is required, and options are what they say', () => {
+test('options are checked, and only transport is required', () => {
   expectTypeOf<Parameters<typeof createCluster>>().toEqualTypeOf<[options: ClusterOptions]>();
   expectTypeOf({ transport }).toExtend<ClusterOptions>();
   // @ts-expect-error
@@ -239,14 +239,14 @@ test('every plug-in can be written by hand', () => {
   expectTypeOf<ReturnType<Clock['schedule']>>().toEqualTypeOf<() => void>();
 });
 
-/** As pino types its loggers: levels of the application's own are taken from where the logger is used. */
+/** Mimics pino's types, which infer custom levels from where the logger is used. */
 type PinoLike<Levels extends string> = Record<
   'trace' | 'debug' | 'info' | 'warn' | 'error',
   { (fields: object, message?: string): void; (message: string, ...more: unknown[]): void }
 > & { [level in Levels]: { (fields: object, message?: string): void; (message: string, ...more: unknown[]): void } };
 declare function pinoLike<Levels extends string = never>(options?: { levels?: Levels }): PinoLike<Levels>;
 
-test('console and pino are loggers where they stand', () => {
+test('console and pino are valid loggers inline', () => {
   void createCluster({ transport, logger: pinoLike() });
   const logger: Logger = pinoLike();
   expectTypeOf(logger).toExtend<Logger>();
@@ -255,7 +255,7 @@ test('console and pino are loggers where they stand', () => {
   void createCluster({ transport, logger: { log() {} } });
 });
 
-test('the code of an error can be exhausted', () => {
+test('error codes are a closed union', () => {
   // @ts-expect-error: no such code
   const isOurs = (code: GossipErrorCode): boolean => code === 'ERR_TIMEOUT' || code === 'ERR_NOBODY';
   expectTypeOf(isOurs).parameter(0).toEqualTypeOf<GossipErrorCode>();
@@ -269,6 +269,6 @@ test('metadata may be typed by an interface', async () => {
   const service: Service = { zone: 'eu' };
   const cluster = await createCluster({ transport, metadata: service });
   cluster.setMetadata(service);
-  // @ts-expect-error: a text has no keys
+  // @ts-expect-error: a string is no object
   cluster.setMetadata('zone=eu');
 });

@@ -1,4 +1,4 @@
-/** What the compiler promises about groups: types of questions, answers and values flow through. */
+/** Type tests of groups: the types of requests, responses and values flow through. */
 
 import { type Cluster, defineMessage, defineRequest, type GossipError, type Member } from 'isogossip';
 import { createDataGroup, createGroup, type GroupAnswer } from 'isogossip/group';
@@ -8,14 +8,14 @@ declare const cluster: Cluster;
 const chat = defineMessage<{ text: string }>(129);
 const sum = defineRequest<{ a: number }, { sum: number }>(130);
 
-test('a group tells, asks and is looked at with types', () => {
+test('the members, events and calls of a group are typed', () => {
   const group = createGroup(cluster, {
     tag: 'web',
     where: { zone: 'eu', load: (load) => Number(load) < 1, at: new Date() },
   });
   for (const member of group) expectTypeOf(member).toEqualTypeOf<Member>();
   group.on('changed', ({ member, previous }) => expectTypeOf(previous).toEqualTypeOf(member));
-  // @ts-expect-error: who enters was not there before
+  // @ts-expect-error: `entered` has no `previous`
   group.on('entered', ({ previous }) => previous);
   // @ts-expect-error: no such event
   group.on('enter', () => {});
@@ -30,13 +30,13 @@ test('a group tells, asks and is looked at with types', () => {
   createGroup(cluster, { where: { zone: {} } });
 });
 
-test('an answer or an error, never both', () => {
+test('a result has a response or an error', () => {
   const one = {} as GroupAnswer<number>;
   if (one.error) expectTypeOf(one.error).toEqualTypeOf<GossipError>();
   else expectTypeOf(one.answer).toBeNumber();
 });
 
-test('a value has the type of what makes it', () => {
+test('values have the return type of create', () => {
   const group = createDataGroup(cluster, {
     create: ({ id }) => ({ id, seen: 0 }),
     update: (value) => ({ ...value, seen: value.seen + 1 }),

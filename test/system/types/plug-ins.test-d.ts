@@ -1,9 +1,9 @@
-/** What anyone needs to write a plug-in of their own: the smallest object that the compiler accepts as one. */
+/** Type tests of custom plug-ins: the smallest object that the compiler accepts for each. */
 
 import type { Cipher, Codec, Compressor, GossipError, GossipErrorCode, Logger } from 'isogossip';
 import { expectTypeOf, test } from 'vitest';
 
-test('a codec has three members and promises nothing about the type it decodes', () => {
+test('a codec has three members, and decodes to unknown', () => {
   const codec = { name: 'mine', encode: () => new Uint8Array(), decode: () => 1 };
   expectTypeOf(codec).toExtend<Codec>();
   expectTypeOf<ReturnType<Codec['decode']>>().toBeUnknown();
@@ -14,7 +14,7 @@ test('a compressor must take the limit of its output', () => {
   expectTypeOf<Compressor['decompress']>().parameters.toEqualTypeOf<[bytes: Uint8Array, bytesMax: number]>();
 });
 
-test('a cipher may answer at once or later', () => {
+test('a cipher may be synchronous or asynchronous', () => {
   expectTypeOf<(plaintext: Uint8Array) => Uint8Array>().toExtend<Cipher['seal']>();
   expectTypeOf<(plaintext: Uint8Array) => Promise<Uint8Array>>().toExtend<Cipher['seal']>();
   expectTypeOf<(plaintext: Uint8Array) => string>().not.toExtend<Cipher['seal']>();

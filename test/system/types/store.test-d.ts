@@ -1,4 +1,4 @@
-/** What the compiler promises about the store: the type of what is kept flows from a handle to every use. */
+/** Type tests of the store: a value's type flows from its handle to every use. */
 
 import type { Cluster } from 'isogossip';
 import { createStore, type Store, type StoreChange } from 'isogossip/store';
@@ -7,7 +7,7 @@ import { expectTypeOf, test } from 'vitest';
 declare const cluster: Cluster;
 declare const store: Store;
 
-test('a handle has the type of what is under its key', () => {
+test('a handle carries the type of its value', () => {
   expectTypeOf(createStore(cluster)).resolves.toEqualTypeOf<Store>();
   const register = store.register<{ n: number }>('k');
   expectTypeOf(register.get()).toEqualTypeOf<{ n: number } | undefined>();
@@ -31,7 +31,7 @@ test('a handle has the type of what is under its key', () => {
   expectTypeOf(store.counter('k').value).toBeNumber();
 });
 
-test('without a type a value is unknown, and so is that of a change', () => {
+test('untyped values and changes are unknown', () => {
   expectTypeOf(store.get('k')).toBeUnknown();
   expectTypeOf(store.get<string>('k')).toEqualTypeOf<string | undefined>();
   expectTypeOf(store.entries<number>()).toEqualTypeOf<[string, number][]>();

@@ -1,6 +1,6 @@
 /**
- * What the compiler says of the package as it is built: the promises of `test/system/types/` hold, and code of the README and the other pages
- * compiles. In one program, because what costs is reading the libraries.
+ * Compiles the type tests of this folder, and the code in the README and docs, against the built package. They share one
+ * program, because reading the libraries is the slow part.
  */
 import { readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -10,7 +10,7 @@ import { blocksOf, pages, ROOT, usesFramework } from '../../support/io/docs.js';
 import { ts } from '../../support/typescript.js';
 import { documented } from '../docs/doc-examples.js';
 
-/** What the reader of the pages has already. */
+/** Globals that the code in the docs assumes. */
 const GIVEN = `
   import type { Server } from 'node:http';
   import type { Cluster } from 'isogossip';
@@ -38,7 +38,7 @@ const GIVEN = `
     var Deno: { serve(options: object, handler: (request: Request) => Response): { shutdown(): unknown } };
   }`;
 
-/** A file for each block that is saved as one; the others of a section belong together. */
+/** One file for each block that names a file. The other blocks of a section share one. */
 function programs(): Map<string, { code: string; title: string }> {
   const files = new Map<string, { code: string; title: string }>();
   for (const { page, section, language, code, file } of pages.flatMap(blocksOf)) {
@@ -78,7 +78,7 @@ host.getSourceFile = (path, ...more) => {
   return read.get(path);
 };
 
-/** Compiles files together. @returns what the compiler objects to in each. */
+/** Compiles files together. @returns a function that lists a file's errors. */
 function compiler(paths: readonly string[], more: CompilerOptions = {}): (path: string) => string[] {
   const program = ts.createProgram([...paths, ...given.keys()], { ...options, ...more }, host);
   return (path) =>
@@ -108,7 +108,7 @@ test('TypeScript and JavaScript of the pages compile against the package', { tim
   ]) {
     expect(titles.filter((title) => title.startsWith(page)).length, page).toBeGreaterThan(1);
   }
-  // Who writes JavaScript leaves types out: what a message holds has none.
+  // JavaScript examples have no type arguments, so their message data is `unknown`.
   const inJavaScript = compiler(extension('.mjs'), { checkJs: true, strict: false });
   const problems = [
     ...extension('.ts').flatMap(compiled),

@@ -1,4 +1,4 @@
-/** A program as a user writes one who is strict about types; it is compiled against the packed package, never run. */
+/** A strictly typed user program. It is compiled against the packed package, and never run. */
 import {
   type Cluster,
   type ClusterEvent,
@@ -54,5 +54,5 @@ export async function gateway(url: string, key: Uint8Array<ArrayBuffer>): Promis
   }
 }
 
-// @ts-expect-error the data of a chat is a text
+// @ts-expect-error chat data is a string
 export const wrong = async (cluster: Cluster) => cluster.broadcast(chat, { text: 1 });
