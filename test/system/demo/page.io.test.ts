@@ -19,7 +19,7 @@ const post = (path: string, headers: Record<string, string> = { authorization: `
 
 async function openTab() {
   let response = await post('/visitors');
-  // Until the gateways are up.
+  // Waits until the gateways are up.
   while (response.status === 503) response = await post('/visitors');
   const { name, gateways } = (await response.json()) as { name: string; gateways: string[] };
   const tab = await createCluster({

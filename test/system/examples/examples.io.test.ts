@@ -1,4 +1,4 @@
-/** The examples for Node by the commands of their READMEs, as a person would run and use them. */
+/** Runs the examples for Node with the commands of their READMEs. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -10,7 +10,7 @@ import { endAll, example, type Program } from '../../support/io/program.js';
 vi.setConfig({ testTimeout: 60_000 });
 afterEach(endAll);
 
-/** The members that an example's README starts in one of its blocks, all at ports of their own. */
+/** Starts the members of one block of an example's README, on free ports. */
 async function started(name: string, block = 0): Promise<Program[]> {
   const readme = readFileSync(fileURLToPath(new URL(`../../../examples/${name}/README.md`, import.meta.url)), 'utf8');
   const blocks = [...readme.matchAll(/^```bash\n(.*?)^```$/gms)].map(([, text]) => text ?? '');
