@@ -185,6 +185,9 @@ describe('mutated frames', () => {
     assert.isBelow(heapBytes() - before, GROWTH_BYTES_MAX);
     if (only === undefined) assert.isAbove(stats.packetsReceived ?? 0, FRAMES_THROUGH_CORE / 100);
     if (only === undefined) assert.isAbove(stats.v1PacketsReceived ?? 0, FRAMES_THROUGH_CORE / 100);
+    // The pings must end: after 800 s without input, only the few regular probes are open.
+    for (let i = 0; i < 20_000; i++) member.take(0, undefined, (all[0] as Corpus).wire);
+    assert.isAtMost(member.core.stats().probesOpen ?? 0, 10);
   });
 });
 
@@ -227,7 +230,8 @@ function createMember() {
       requestsIncoming: limits.incomingRequestsMax,
       historySize: limits.historyMax + 1,
       newsWaiting: limits.membersMax * 2,
-      probesOpen: 1100,
+      // Pings for others stop at 1,024. Receipts, path tests, connection checks and suspicions each add about two per member.
+      probesOpen: 1024 + 8 * limits.membersMax,
       suspicionsRunning: limits.membersMax,
     },
     /** Gives the core a packet and runs its effects. Whatever it sends must encode, and whatever it waits for must end. */
