@@ -16,8 +16,14 @@ beforeAll(async () => {
 });
 afterAll(() => project.remove());
 
-test('the package unpacks to less than 9.5 MB', () => {
-  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(9_500_000);
+test('the package unpacks to less than 8.5 MB', () => {
+  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(8_500_000);
+});
+
+test('no script refers to a source map', () => {
+  // The package has no sources, so webpack's source-map-loader and Vitest would warn about every map.
+  const refers = (path: string) => readFileSync(join(project.installed, path), 'utf8').includes('# sourceMappingURL=');
+  expect(files.filter((path) => /\.(js|ts)$/.test(path) && refers(path))).toEqual([]);
 });
 
 test('relative links lead to files in the package', () => {

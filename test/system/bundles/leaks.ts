@@ -2,7 +2,7 @@
  * The leak check: what must not be in a page that uses a leaf over WebSocket. It reads the bundler's list of modules,
  * and the finished scripts.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import ts from 'typescript';
 import { entries, importable } from '../../../tools/entries.mjs';
 
@@ -13,11 +13,11 @@ const OWN = entries
 
 /** Returns the other entries and libraries that a bundled module contains. */
 function unwantedIn(module: string): string[] {
-  const map = `${module}.map`;
-  const sources: string[] = existsSync(map) ? JSON.parse(readFileSync(map, 'utf8')).sources : [];
   const [, library, file = ''] = /.*node_modules\/((?:@[^/]+\/)?[^/]+)\/(.*)/.exec(module.replaceAll('\\', '/')) ?? [];
   if (library !== 'isogossip') return library ? [library] : [];
-  return [file.replace(/^dist(.*)\.js$/, 'src$1.ts'), ...sources.map((path) => path.replace(/^(\.\.\/)+/, ''))].filter(
+  // esbuild starts the code of each source file with a comment that names the file.
+  const sources = readFileSync(module, 'utf8').match(/(?<=^\/\/ )(src|node_modules)\/\S+$/gm) ?? [];
+  return [file.replace(/^dist(.*)\.js$/, 'src$1.ts'), ...sources].filter(
     (path) => (importable.includes(path) && !OWN.includes(path)) || path.startsWith('node_modules/'),
   );
 }
