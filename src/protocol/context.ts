@@ -99,8 +99,8 @@ export interface Timing {
   /** The number of members asked to probe a member that has not responded (SWIM's k). */
   indirectProbes: number;
   /**
-   * A member stays suspect for at least `suspicionMult × max(1, log10 N) × probeIntervalMs` before it is
-   * declared dead.
+   * A member stays suspect for at least `suspicionMult × max(1, log10 N) × probeIntervalMs`, unless it
+   * refutes or refuses connections.
    */
   suspicionMult: number;
   /** Multiplies that time when no other member confirms the suspicion (Lifeguard). */
@@ -111,17 +111,17 @@ export interface Timing {
   gossipFanOut: number;
   /** Each membership update is sent `retransmitMult × ⌈log10(N + 1)⌉` times. */
   retransmitMult: number;
-  /** The interval at which the member table is compared with that of a random member. */
+  /** Member tables are compared with a random member every `syncIntervalMs × max(1, log10 N)`. */
   syncIntervalMs: number;
-  /** The interval at which a random dead member is probed, to recover from partitions. */
+  /** The interval for pinging a dead member, to heal partitions. Shorter after recent deaths. */
   deadProbeIntervalMs: number;
   /** How long a member that left is shown as `leaving` before it becomes `dead`. */
   leavingTimeoutMs: number;
-  /** How long dead members stay in the member table. */
+  /** How long dead members stay in the member table; leaves at most five minutes. */
   tombstoneMs: number;
   /** How long to wait for the response to a join request. */
   joinTimeoutMs: number;
-  /** The interval at which seeds are retried while the member is alone. */
+  /** The interval for retrying seeds while alone; longer once in a cluster. */
   seedRetryMs: number;
   /** The maximum error of a member's clock. Timestamps more than twice this far ahead are rejected. */
   clockDriftMaxMs: number;
