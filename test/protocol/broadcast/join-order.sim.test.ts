@@ -38,8 +38,16 @@ for (const how of ['joins', 'restarts']) {
       const joiner = how === 'joins' ? sim.addMember() : 4;
       if (how === 'restarts') sim.restart(joiner);
       sim.join(joiner, 1);
-      const first = count(50);
-      const end = count(2000);
+      let first = count(50);
+      // The joiner's cutoff is its incarnation. A sender whose clock is behind generates lower ids until it has
+      // learned that incarnation, so its broadcasts until then count as sent before the join (see guarantees.md).
+      const isKnown = () =>
+        sim.state(sender, joiner) !== 'unknown' &&
+        sim.record(sender, joiner).incarnation === sim.record(joiner, joiner).incarnation;
+      let leftMs = 2000;
+      for (; clockAheadMs < 0 && !isKnown() && leftMs > 0; leftMs -= 50) first = count(50);
+      const end = count(leftMs);
+      expect(first).toBeLessThan(end);
       sim.run(3000);
       const got = numbers(sim, joiner, startMs);
       expect(got).toEqual(sorted(got));
