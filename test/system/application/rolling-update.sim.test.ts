@@ -28,8 +28,12 @@ class Replica extends Server {
     return this.store !== undefined && this.inspect(() => this.cluster.health().ready);
   }
 
+  get storeWarnings(): string[] {
+    return this.warnings.filter((text) => text.includes('store "'));
+  }
+
   get complaints(): string {
-    return this.warnings.filter((text) => text.includes('store "')).join();
+    return this.storeWarnings.join();
   }
 }
 
@@ -109,12 +113,17 @@ for (const count of [1, 2, 3]) {
     scenario(`updating ${count} replicas ${how} probes loses no data`, async (service) => {
       const old = await service.established(count);
       const written: string[] = [];
+      /** The replicas that left while a write waited for its acks. */
+      const interrupted = new Set<Replica>();
       const write = (replica: Replica) =>
         replica.repeat('write', 250, async () => {
           const key = `${replica.name} ${replica.nowMs}`;
           const confirmed = replica.store.set(key, 1, { acks: 'majority' });
           written.push(key);
-          await confirmed;
+          await confirmed.catch((error) => {
+            if (replica.isStopping && error.code === 'ERR_CLOSED') interrupted.add(replica);
+            throw error;
+          });
         });
       for (const replica of old) replica.spawn(() => write(replica));
       const fresh: Replica[] = [];
@@ -133,7 +142,12 @@ for (const count of [1, 2, 3]) {
         expect(replica.notes).toBe(NOTES);
         expect(replica.inspect(() => written.filter((key) => !replica.store.get(key)))).toEqual([]);
       }
-      expect([...old, ...fresh].map(({ complaints }) => complaints).join('')).toBe('');
+      // leave() closes the store, which rejects a waiting write and logs that. The write stays applied, so it is
+      // among those checked above. A replica writes one key at a time, so it logs one such warning at most.
+      const unconfirmed = expect.stringContaining('a write was not confirmed {"error":"this store is closed"');
+      for (const replica of [...old, ...fresh]) {
+        expect(replica.storeWarnings).toEqual(interrupted.has(replica) ? [unconfirmed] : []);
+      }
     });
   }
 }
