@@ -11,15 +11,17 @@ const OWN = entries
   .filter(({ subpath }) => ['.', './browser', './transport/websocket'].includes(subpath))
   .map(({ source, browserSource }) => browserSource ?? source);
 
+/** Whether a path, relative to the repository, is another entry or part of a library. */
+export const isUnwanted = (path: string): boolean =>
+  (importable.includes(path) && !OWN.includes(path)) || path.startsWith('node_modules/');
+
 /** Returns the other entries and libraries that a bundled module contains. */
 function unwantedIn(module: string): string[] {
   const [, library, file = ''] = /.*node_modules\/((?:@[^/]+\/)?[^/]+)\/(.*)/.exec(module.replaceAll('\\', '/')) ?? [];
   if (library !== 'isogossip') return library ? [library] : [];
   // esbuild starts the code of each source file with a comment that names the file.
   const sources = readFileSync(module, 'utf8').match(/(?<=^\/\/ )(src|node_modules)\/\S+$/gm) ?? [];
-  return [file.replace(/^dist(.*)\.js$/, 'src$1.ts'), ...sources].filter(
-    (path) => (importable.includes(path) && !OWN.includes(path)) || path.startsWith('node_modules/'),
-  );
+  return [file.replace(/^dist(.*)\.js$/, 'src$1.ts'), ...sources].filter(isUnwanted);
 }
 
 /** What every such page must contain exactly once. */

@@ -7,9 +7,9 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { frameworks } from '../../../tools/entries.mjs';
+import { frameworks, singleFile } from '../../../tools/entries.mjs';
 import { bundlers, scripts } from './bundlers.js';
-import { leaks } from './leaks.js';
+import { isUnwanted, leaks } from './leaks.js';
 import { installPacked, type Project } from './packed.js';
 
 const PAGE = fileURLToPath(new URL('page.js', import.meta.url));
@@ -54,8 +54,17 @@ test('the react-native condition selects the same code as browser', async () => 
 test('the single file adds only the client', async () => {
   const { unpkg, jsdelivr } = JSON.parse(await readFile(join(project.installed, 'package.json'), 'utf8'));
   expect(jsdelivr).toBe(unpkg);
-  const file = join(project.installed, unpkg);
-  expect(leaks([await readFile(file, 'utf8')], [file])).toEqual(['contains src/client/index.browser.ts']);
+  expect(leaks([await readFile(join(project.installed, unpkg), 'utf8')], [])).toEqual([]);
+  // The file is minified and does not name its sources, so they are taken from a second build.
+  const { metafile } = await build({
+    entryPoints: [singleFile],
+    bundle: true,
+    write: false,
+    metafile: true,
+    format: 'esm',
+  });
+  const sources = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
+  expect(sources.filter(isUnwanted)).toEqual(['src/client/index.browser.ts']);
 });
 
 describe('the leak check finds', () => {
