@@ -5,6 +5,7 @@ import { pause } from './conditions.js';
 import type { Deployment } from './deployments/deployment.js';
 import { cutBehindStaleDns } from './deployments/episodes.js';
 import { deploy, randomEpisodes } from './deployments/plan.js';
+import type { Pod } from './deployments/service.js';
 
 const { SEED, SEEDS = 30 } = process.env;
 const NO_TIMEOUT = 0;
@@ -79,6 +80,25 @@ test(
         d.remove(old);
       }
       expect(await d.until(() => d.leader, 10_000)).toBe(true);
+    };
+    await deploy(1, scenario, { ...PLAIN, replicas: 3 });
+  },
+  NO_TIMEOUT,
+);
+
+test(
+  'a new leader adds no fourth voter beside its crashed predecessor',
+  async () => {
+    const scenario = async (d: Deployment) => {
+      await d.app.sleep(15_000);
+      // Its start-up time of 10 s ends before the next leader is elected.
+      const fourth = d.start();
+      await d.app.sleep(9000);
+      d.crash(d.leader as Pod);
+      expect(await d.until(() => d.leader?.election?.voters.includes(fourth.cluster.id), 15_000)).toBe(true);
+      d.crash(fourth);
+      await d.app.sleep(10_000);
+      expect(d.leader !== undefined).toBe(true);
     };
     await deploy(1, scenario, { ...PLAIN, replicas: 3 });
   },
