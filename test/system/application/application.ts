@@ -33,7 +33,7 @@ export interface Workload {
   gateway?(server: Server): unknown;
   client?(browser: Browser): unknown;
   /** Runs when the workloads have stopped and the cluster has settled. Reports with `app.fail`. */
-  verify?(): void;
+  verify?(): void | Promise<void>;
 }
 
 export type WorkloadClass<W extends Workload = Workload> = new (app: Application) => W;

@@ -73,7 +73,7 @@ async function play(app: Application, faults: (app: Application) => Promise<unkn
   await recover(app, 'the last fault', normal);
   app.isStopping = true;
   await app.sleep(SETTLE_MS);
-  for (const workload of app.workloads) workload.verify?.();
+  await Promise.all(app.workloads.map((workload) => workload.verify?.()));
 }
 
 /** Waits for a window in which every operation succeeds. @returns its load per active process. */

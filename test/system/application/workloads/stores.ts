@@ -3,6 +3,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { createStore, type Store } from '../../../../src/modules/store/store.js';
 import type { Application, Member, Workload } from '../application.js';
 
+/** The default of `syncIntervalMs`. */
+const SYNC_INTERVAL_MS = 10_000;
+
 export class Stores implements Workload {
   readonly expose = [{ store: 'default', write: true }];
   readonly #replicas = new Map<Member, { store: Store; written: number; confirmed: number; increments: number }>();
@@ -30,19 +33,27 @@ export class Stores implements Workload {
     });
   }
 
-  verify(): void {
-    const { app } = this;
-    const replicas = [...this.#replicas];
-    const running = replicas.filter(([{ isRunning }]) => isRunning);
-    const [first, ...others] = running.map(([member, { store }]) =>
+  /** The data of each running replica. */
+  #contents() {
+    const running = [...this.#replicas].filter(([{ isRunning }]) => isRunning);
+    return running.map(([member, { store }]) =>
       member.inspect(() => ({
         values: Object.fromEntries(store.entries<number>()),
         total: store.counter('total').value,
       })),
     );
+  }
+
+  async verify(): Promise<void> {
+    const { app } = this;
+    const replicas = [...this.#replicas];
+    const agree = () => this.#contents().every((one, _, [first]) => isDeepStrictEqual(one, first));
+    // TCP may deliver a killed member's last write long after a partition, and only to some replicas. The others get it from a sync.
+    const deadlineMs = app.nowMs + (replicas.some(([{ hasCrashed }]) => hasCrashed) ? 3 * SYNC_INTERVAL_MS : 0);
+    while (!agree() && app.nowMs < deadlineMs) await app.sleep(1000);
+    if (!agree()) app.fail(`the stores differ: ${JSON.stringify(this.#contents())}`);
+    const [first] = this.#contents();
     if (!first) return;
-    if (!others.every((other) => isDeepStrictEqual(other, first)))
-      app.fail(`the stores differ: ${JSON.stringify([first, ...others])}`);
     for (const [{ name, isRunning, joinedMs }, { written, confirmed }] of replicas) {
       const value = first.values[name] ?? 0;
       if (Number.isFinite(joinedMs) && value < (isRunning ? written : confirmed))
