@@ -29,6 +29,7 @@ test.each([
   ['a leaving voter passes its seat to a new replica', 1223],
   ['a fourth voter is not added beside a crashed one', 2214],
   ['a replica that was cut off trusts no bad release', 1168],
+  ['a bad release follows a scale-down from three replicas', 412346160],
 ])('%s', async (_, seed) => void (await deploy(seed, randomEpisodes)), NO_TIMEOUT);
 
 const PLAIN = { seed: 'all', autoRecover: false, lagMs: 0, reusesAddresses: false, skewMs: 0, leaseMs: 2000 } as const;
@@ -99,6 +100,34 @@ test(
       d.crash(fourth);
       await d.app.sleep(10_000);
       expect(d.leader !== undefined).toBe(true);
+    };
+    await deploy(1, scenario, { ...PLAIN, replicas: 3 });
+  },
+  NO_TIMEOUT,
+);
+
+test.each([
+  ['outvotes the last replica just after there were three', 0, true],
+  ['gets no vote once the start-up time has passed since there were three', 11_000, false],
+])(
+  'a bad release %s',
+  async (_, gapMs, outvotes) => {
+    const scenario = async (d: Deployment) => {
+      await d.app.sleep(15_000);
+      const [kept, second, third] = d.running as [Pod, Pod, Pod];
+      await d.stop(third);
+      await d.app.sleep(gapMs);
+      await d.stop(second);
+      expect(d.hadThree).toBe(outvotes);
+      const bad = [d.start(), d.start()];
+      await d.app.sleep(4000);
+      expect(kept.election?.voters.length).toBe(outvotes ? 3 : 1);
+      for (const pod of bad) d.crash(pod);
+      await d.app.sleep(4000);
+      expect(d.leader === kept).toBe(!outvotes);
+      // Restarts in place prove that the lost voters have stopped.
+      for (const pod of bad) d.start(pod);
+      expect(await d.until(() => d.leader, 30_000)).toBe(true);
     };
     await deploy(1, scenario, { ...PLAIN, replicas: 3 });
   },
