@@ -1,5 +1,6 @@
 /** A server gets a ban late, when the user may have been allowed again. */
 import { expect, test, vi } from 'vitest';
+import { TYPES } from '../../src/messages/message-types.js';
 import { chat, clientWorld, record } from '../client/world.js';
 
 test.each([
@@ -26,6 +27,14 @@ test.each([
   await w.wait(channels.publish('room', chat, 1));
   await w.h.clock.advance(100);
   expect([checks, seen.includes(1)]).toEqual([2, isAllowedAgain]);
+});
+
+test('a malformed disconnect is refused without a handler failure', async () => {
+  const w = await clientWorld(2);
+  const [{ cluster }, { cluster: other }] = w.servers;
+  const request = { type: TYPES.gateway.type, schema: undefined, answerSchema: undefined };
+  await expect(w.wait(cluster.request(other.id, request, { user: 7 }))).rejects.toMatchObject({ code: 'NO_TARGET' });
+  expect(other.stats().handlersFailed).toBe(0);
 });
 
 test('a late revoke fails a message in onPublish temporarily', async () => {
