@@ -78,7 +78,12 @@ async function runScripts(seed: number, isSeedDown: boolean) {
 }
 
 each('the only call of a script arrives', 3, async (seed) => {
-  expect(await runScripts(seed, false)).toEqual({ arrived: Object.keys(FIRST_CALLS), reported: [] });
+  const { arrived, reported } = await runScripts(seed, false);
+  // Calls of different scripts have no common order.
+  expect({ arrived: arrived.toSorted(), reported }).toEqual({
+    arrived: Object.keys(FIRST_CALLS).toSorted(),
+    reported: [],
+  });
 });
 
 each('a script whose seed is down is told', 1, async (seed) => {
