@@ -188,23 +188,31 @@ test('joins, restarts, crashes and rolling deployments log no warnings', 3, (see
   expect(told(sim)).toEqual([]);
 });
 
-/** The number of datagrams sent in one second. */
+/** The number of datagrams sent in one probe interval. */
 function datagrams(sim: Simulation): number {
   const before = sim.traffic().datagrams;
-  sim.run(1000);
+  sim.run(sim.at(0).core.timing.probeIntervalMs);
   return sim.traffic().datagrams - before;
 }
 
 test('a refused connection causes no probe storm', 3, (seed) => {
+  // Five members are refused: the sender, and the victim's neighbors, two on each of two rings. In one interval, each of them causes at most:
+  // - one probe with helpers: a ping and its ack, and for each of 3 helpers a request, a ping, its ack and the forwarded ack;
+  // - a ping and its ack for each retry of the broadcast, after 100, 200, 400 and 800 ms (later retries are rarer, and a stream's cause none);
+  // - a ping and its ack for each of two path tests, which are at least half an interval apart.
+  // That makes 130, and helpers add no probes of their own. The sender has no such retries unless it is a neighbor, and the first interval
+  // has only one path test. This leaves room for the few acks of periodic probes that jitter moves into the next interval.
+  const extra = 5 * (2 + 3 * 4 + 4 * 2 + 2 * 2);
   for (const jitterMs of [0, 20]) {
     const members = 100;
     const sim = connected(seed, members, { record: false, network: { jitterMs } }, 5000);
-    const quiet = datagrams(sim);
+    // A ping and an ack for each member.
+    const periodic = 2 * members;
     const victim = members - 1;
     sim.network.firewall(victim, { connections: 'refuse' });
     sim.send(0, victim, 'hello');
     sim.broadcast(1, 'hello');
-    for (let s = 0; s < 4; s++) expect(datagrams(sim)).toBeLessThan(quiet * 1.5);
+    for (let i = 0; i < 5; i++) expect(datagrams(sim)).toBeLessThanOrEqual(periodic + extra);
     expect(sim.state(0, victim)).toBe('alive');
   }
 });
