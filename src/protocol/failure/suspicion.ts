@@ -36,6 +36,8 @@ interface Suspicion {
   witnesses: Set<MemberId>;
   /** When a probe first found hard evidence: refused connections, both ours and the helpers'. */
   hardMs?: number;
+  /** Our own probe started it, and no helper has sent a nack about the suspect, so our packets may not be reaching anyone. */
+  isUnheard?: boolean;
 }
 
 export class SuspicionTable {
@@ -71,10 +73,13 @@ export class SuspicionTable {
    */
   suspect(row: MemberRow, helpers: readonly MemberId[], evidence: boolean): void {
     const { members, observer, self } = this.context;
-    if (row.state === 'alive') {
+    const isNew = row.state === 'alive';
+    if (isNew) {
       observer?.found(row, { kind: evidence ? 'connection' : 'silence', helpers: helpers.length });
       members.mergeState(row, row.incarnation, 'suspect', self.id);
     } else this.confirm(row, self.id);
+    const suspicion = this.#running.get(row.id);
+    if (suspicion && (isNew || helpers.length > 0)) suspicion.isUnheard = helpers.length === 0;
     for (const helper of helpers) this.confirm(row, helper, true);
     /** A failed connection counts as one more witness. Source: simulation, 2 of 3 members go silent; both are dead after 4 s, or 12 s without. */
     const EVIDENCE: MemberId = 'evidence';
@@ -204,7 +209,11 @@ export class SuspicionTable {
     health.declaredDead();
     this.context.observer?.found(row, { kind });
     // Every member times a leaf's suspicion itself, so only the leaf's own gateway gossips its death.
-    members.mergeState(row, row.incarnation, 'dead', self.id, row.via !== undefined && row.via !== self.id);
+    const isOthersLeaf = row.via !== undefined && row.via !== self.id;
+    // If our packets were lost, the suspect has had no time to refute, and confirmations may be echoes of our own table. So we do not
+    // gossip this death. Members that did receive the suspicion time it themselves, and those that compare tables with us start one.
+    const isUnheard = row.dialect === 'native' && this.#running.get(row.id)?.isUnheard === true;
+    members.mergeState(row, row.incarnation, 'dead', self.id, isOthersLeaf || isUnheard);
   }
 
   /**

@@ -1,5 +1,6 @@
 /** Flap damping: a member with a flapping link stays dead, while one that was only paused or partitioned returns at once. */
 import { expect } from 'vitest';
+import type { Core } from '../../../src/protocol/member.js';
 import type { Simulation } from '../../../src/testing/index.js';
 import { some, tries } from '../../support/effort.js';
 import { allSee, connected, joined, seen, until, upTo, world } from '../../support/sim/cluster.js';
@@ -48,6 +49,52 @@ test('a flapping member stays dead until its link recovers', 8, (seed) => {
       expect(backAfterMs(sim)).toBeLessThan(15_000);
     }
   }
+});
+
+/** Delivers one member's claim about a state to another member, whatever the network does. */
+function tell(sim: Simulation, to: number, from: number, about: number, state: 'alive' | 'dead', incarnation: bigint) {
+  const news = [{ kind: 'state', id: sim.id(about), incarnation, state, by: sim.id(from) }] as const;
+  sim.inject(to, { type: 'news', from: sim.id(from), news });
+}
+
+/** A cluster of 12 in which member 5 has just stopped being able to send. It still receives. */
+function muted(seed: number): Simulation {
+  const sim = cluster(seed, 12);
+  sim.flipFlop(5, { everyMs: 3_600_000, ways: 'out' });
+  return sim;
+}
+
+const accused = (sim: Simulation, as: 'suspect' | 'dead') =>
+  sim.events.filter(({ at, about, state }) => at === 5 && about !== 5 && state === as);
+
+test('each report of its own death makes a member withdraw its accusations', 5, (seed) => {
+  const sim = muted(seed);
+  const { self, news } = sim.at(5).core as Core;
+  const { incarnation } = self;
+  const report = () => tell(sim, 5, 0, 5, 'dead', incarnation);
+  report();
+  until(sim, () => accused(sim, 'suspect').length > 0, 20_000);
+  report();
+  expect(news.take().filter((one) => one.kind === 'state' && one.id !== self.id)).toEqual([]);
+  // Reports come more often than the shortest suspicion timeout, and for longer than the longest.
+  for (let s = 0; s < 20; s++) {
+    sim.run(1000);
+    report();
+  }
+  expect(accused(sim, 'dead')).toEqual([]);
+  // Flap damping would also have prevented the deaths.
+  expect(self.state).toBe('alive');
+});
+
+test('a muted member that never learns of its own death spreads no deaths', 5, (seed) => {
+  const sim = muted(seed);
+  until(sim, () => accused(sim, 'dead').length > 0, 60_000);
+  sim.flipFlop(5, undefined);
+  // As after a comparison of tables, the others learn that it is alive before any of them reports its death to it.
+  const { incarnation } = sim.at(5).core.self;
+  for (const other of sim.running()) if (other !== 5) tell(sim, other, 5, 5, 'alive', incarnation);
+  expect(backAfterMs(sim)).toBeLessThan(60_000);
+  expect(sim.events.filter(({ at, about, state }) => at !== 5 && about !== 5 && state === 'dead')).toEqual([]);
 });
 
 /** A cluster in which flap damping keeps one member dead, and that member's link has just recovered. */

@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = 'c075112a4a1699a9';
+export const TRACE_HASH = '1cef1821a7164017';
