@@ -1,5 +1,5 @@
 /**
- * Pings dead members occasionally, for as long as they stay in the member table. This heals a partition however long it lasted, and finds a
+ * Pings dead members occasionally, for as long as they stay in the member table. This heals partitions of up to `tombstoneMs`, and finds a
  * member that restarted without seeds. Most pings go to members that died recently. Source: simulation, 4 members and 60 that left long
  * ago; a member that was cut off for 30 s is back after 0.3 s, and after 11 s if all dead members are pinged equally.
  */

@@ -11,8 +11,8 @@ interface HealthContext extends Pick<Context, 'nowMs' | 'timing'> {
 
 export class LocalHealth {
   /**
-   * 0 is healthy. The probe interval and timeouts are multiplied by `1 + score`. It rises when a failed probe brings no nack from a
-   * helper, when we refute an accusation, and after this process was paused. It falls with each successful periodic probe.
+   * 0 is healthy. The probe interval and timeouts are multiplied by `1 + score`. It rises for each silent helper of a failed probe,
+   * when we refute an accusation, and after this process was paused. It falls with each successful periodic probe.
    */
   score = 0;
   /** When one of our probes last timed out. */
@@ -36,7 +36,7 @@ export class LocalHealth {
     return this.context.nowMs > this.#isolatedMs;
   }
 
-  /** Records that a packet arrived, from any member. */
+  /** Records a packet, even from an unknown sender. */
   heard(): void {
     /** Probe intervals without a packet before we count as isolated. Normally each interval brings a ping or an ack. Source: guess. */
     const SILENCE = 2;

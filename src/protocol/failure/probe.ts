@@ -3,9 +3,9 @@
  * ping it, in case only our own path is broken, and we also ping it over a connection, in case UDP is blocked. A helper that gets no ack
  * sends us a "nack". If there is still no ack at the end of the probe interval, the member becomes a suspect, and `suspicion.ts` takes over.
  *
- * A refused connection suggests that the process is gone, so we ask the helpers at once to connect too. If two of them are refused and no
- * ack arrives, that is "hard evidence", and the probe fails early. Source: simulation; a killed member of 20 is suspected after 0.09 s, or
- * 0.9 s without this.
+ * Probes start each interval (probe-order.ts), and when a connection closes or fails. A refused one suggests that the process is gone, so
+ * we ask the helpers at once to connect too. If two are refused and no ack arrives, that is "hard evidence", and the probe fails early.
+ * Source: simulation; a killed member of 20 is suspected after 0.09 s, or 0.9 s without this.
  * @source SWIM §3.1 (indirect probes); Lifeguard §III-A (nacks, local health); memberlist (the TCP fallback). Evidence is our addition.
  */
 
@@ -33,7 +33,7 @@ interface ProbeContext extends Context {
 
 /** Runs this member's probes, at most one at a time for each target. */
 export class Prober {
-  /** Probes in progress, and those that ended recently. */
+  /** Running and recently ended probes. */
   readonly #rounds = new Set<ProbeRound>();
 
   constructor(private readonly context: ProbeContext) {}
@@ -78,7 +78,7 @@ class ProbeRound implements PendingAck {
   /** The first ping was not acknowledged within the probe timeout. */
   #late = false;
   /**
-   * A finished probe is kept for a while. If it failed, a late ack still shows that the target is alive. If it succeeded, further evidence
+   * An ended probe is kept two intervals. If it failed, a late ack still shows that the target is alive. If it succeeded, further evidence
    * opens no new connection. Source: simulation; when connections break twice a second, 171 frames are sent, or 513 without this.
    */
   state: 'open' | 'answered' | 'failed' = 'open';
@@ -152,7 +152,7 @@ class ProbeRound implements PendingAck {
     return true;
   }
 
-  /** The direct ping timed out: ask helpers to ping the target, and try a connection ourselves. */
+  /** The direct ping timed out: ask helpers, and try a connection unless one has already failed. */
   #timedOut(): void {
     if (this.state !== 'open' || this.#helpers.length > 0) return;
     this.#late = true;

@@ -22,7 +22,6 @@ interface RefutationContext extends Context {
   readonly news: { addState(row: MemberRow, by: MemberId): void; retract(): void };
   readonly suspicion: { restart(): void };
   readonly goRules: { metadataChanged(): void } | undefined;
-  /** At a gateway, the host of its leaves. */
   readonly leaves: { readonly host: { receive(event: { kind: 'close' }): void } | undefined };
 }
 
@@ -110,8 +109,8 @@ export class Refutation {
     const isNewDeath = state === 'dead' && incarnation > this.#died;
     if (isNewDeath) {
       // Blame our link, unless this process was paused, a partition has just healed, or we consider the sender dead. Source: simulation, 48
-      // partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one takes 40 s. On the relay, the link is
-      // the backend, and traffic must resume as soon as that is back.
+      // partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one takes 40 s. With backend/relay.ts, the
+      // link is the backend, and traffic must resume once that is back.
       const wasLink =
         !self.address.startsWith('relay:') &&
         nowMs >= Math.max(pausedUntilMs, this.#reunitedMs + timing.probeIntervalMs * REUNION) &&

@@ -5,7 +5,7 @@
  * - If a joiner's id is active at another address, we query that address, and reject the joiner if a process responds with the id. Without this rule,
  *   both processes would be members, and their competing refutations would triple the traffic.
  * - A member that sees its own id at another address joins the process there. That process rejects it, so both learn of the conflict.
- * - A member that learns another member's new address forwards the record to the old address.
+ * - A few of those that learn a member's new address forward the record to the old address.
  *
  * Source: simulation; two clusters of 9 merge, each with a process of the same id. Both are notified after 5 ms; without the second rule after 53 s,
  * without the third after 35 s.
