@@ -106,30 +106,38 @@ test(
   NO_TIMEOUT,
 );
 
+/** Two new pods start beside the only running one, and crash. */
+async function releaseBadPods(d: Deployment, outvotes: boolean): Promise<void> {
+  const [kept] = d.running as [Pod];
+  const bad = [d.start(), d.start()];
+  await d.app.sleep(4000);
+  expect([kept.election?.voters.length, kept.locks?.voters.length]).toEqual(outvotes ? [3, 3] : [1, 1]);
+  for (const pod of bad) d.crash(pod);
+  await d.app.sleep(4000);
+  expect(d.leader === kept).toBe(!outvotes);
+  // Restarts in place prove that the lost voters have stopped.
+  for (const pod of bad) d.start(pod);
+  expect(await d.until(() => d.leader, 30_000)).toBe(true);
+}
+
 test.each([
-  ['outvotes the last replica just after there were three', 0, true],
-  ['gets no vote once the start-up time has passed since there were three', 11_000, false],
+  ['outvotes the last of three replicas just after the others left', 3, 0, true],
+  ['gets no vote once the start-up time has passed since there were three', 3, 11_000, false],
+  ['gets no vote where two replicas are expected, even just after there were three', 2, 0, false],
 ])(
   'a bad release %s',
-  async (_, gapMs, outvotes) => {
+  async (_, replicas, gapMs, outvotes) => {
     const scenario = async (d: Deployment) => {
+      if (replicas < 3) d.start();
       await d.app.sleep(15_000);
       const [kept, second, third] = d.running as [Pod, Pod, Pod];
+      expect(kept.election?.voters.length).toBe(3);
       await d.stop(third);
       await d.app.sleep(gapMs);
       await d.stop(second);
-      expect(d.hadThree).toBe(outvotes);
-      const bad = [d.start(), d.start()];
-      await d.app.sleep(4000);
-      expect(kept.election?.voters.length).toBe(outvotes ? 3 : 1);
-      for (const pod of bad) d.crash(pod);
-      await d.app.sleep(4000);
-      expect(d.leader === kept).toBe(!outvotes);
-      // Restarts in place prove that the lost voters have stopped.
-      for (const pod of bad) d.start(pod);
-      expect(await d.until(() => d.leader, 30_000)).toBe(true);
+      await releaseBadPods(d, outvotes);
     };
-    await deploy(1, scenario, { ...PLAIN, replicas: 3 });
+    await deploy(1, scenario, { ...PLAIN, replicas });
   },
   NO_TIMEOUT,
 );
