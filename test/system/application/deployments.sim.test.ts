@@ -1,7 +1,7 @@
 /** Random deployments. `SEEDS=n` runs that many, from `FROM=n` on, and lists all that fail. */
 import { expect, test } from 'vitest';
 import { RUN_SEED } from '../../support/effort.js';
-import { pause } from './conditions.js';
+import { partition, pause } from './conditions.js';
 import type { Deployment } from './deployments/deployment.js';
 import { cutBehindStaleDns } from './deployments/episodes.js';
 import { deploy, randomEpisodes } from './deployments/plan.js';
@@ -138,6 +138,26 @@ test.each([
       await releaseBadPods(d, outvotes);
     };
     await deploy(1, scenario, { ...PLAIN, replicas });
+  },
+  NO_TIMEOUT,
+);
+
+test.each([
+  ['cut off', (d: Deployment, pod: Pod) => partition(d.app, [pod], 15_000)],
+  ['paused', (d: Deployment, pod: Pod) => pause(d.app, pod, 15_000)],
+])(
+  'a replica that was %s during a scale-down gives a bad release no vote',
+  async (_, disturb) => {
+    const scenario = async (d: Deployment) => {
+      await d.app.sleep(15_000);
+      const leader = d.leader as Pod;
+      const [kept, third] = d.running.filter((pod) => pod !== leader) as [Pod, Pod];
+      await Promise.all([disturb(d, kept), d.stop(third)]);
+      await d.app.sleep(4000);
+      await d.stop(leader);
+      await releaseBadPods(d, false);
+    };
+    await deploy(1, scenario, { ...PLAIN, replicas: 3 });
   },
   NO_TIMEOUT,
 );

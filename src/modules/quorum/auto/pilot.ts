@@ -497,8 +497,7 @@ export class Pilot {
     if (replica.isPaused && nowMs >= this.#holdUntilMs && (hasGrown || nowMs >= this.#steering.settleUntilMs))
       this.input({ type: 'resume' });
     if (following) this.followedAtMs = nowMs;
-    // A replica that is cut off does not learn that the voters have become fewer.
-    if (this.voters.length >= 3) this.#steering.threeAtMs = leader ? nowMs : this.ledAtMs;
+    this.#steering.countVoters(leader !== undefined, this.ledAtMs);
     if (!leader) return;
     if (term < this.#floor) this.input({ type: 'raise', term: this.#floor });
     this.#steering.steer(replica, origin);

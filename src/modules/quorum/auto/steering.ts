@@ -2,7 +2,7 @@
 import type { ReplicaInput } from '../input.js';
 import type { Replica } from '../replica.js';
 import { startUpMs } from './choice.js';
-import { NEVER, type PilotContext } from './context.js';
+import { LOST, NEVER, type PilotContext } from './context.js';
 import type { Proofs } from './proofs.js';
 import type { Origin, Status } from './status.js';
 
@@ -19,10 +19,24 @@ export class Steering {
   settleUntilMs = NEVER;
   /** When there were last three voters or more. */
   threeAtMs = NEVER;
+  /** The latest contact with a leader, and the first one after a long time without. */
+  #ledAtMs: number | undefined;
+  #returnedAtMs = NEVER;
   #steered = { key: '', atMs: NEVER };
   #askedAllAtMs = NEVER;
 
   constructor(private readonly pilot: SteeringPilot) {}
+
+  /** Notes whether there are three voters. A replica that is cut off or paused does not learn that they became fewer. */
+  countVoters(leads: boolean, ledAtMs: number): void {
+    const { nowMs, voters, options } = this.pilot;
+    if (ledAtMs - (this.#ledAtMs ?? ledAtMs) > LOST * options.leaseMs) this.#returnedAtMs = ledAtMs;
+    this.#ledAtMs = ledAtMs;
+    if (voters.length < 3) return;
+    if (leads) this.threeAtMs = nowMs;
+    // On its return, it hears the leader before it has caught up. It asks for the voters once per lease.
+    else if (ledAtMs >= this.#returnedAtMs + options.leaseMs) this.threeAtMs = ledAtMs;
+  }
 
   steer(replica: Replica, origin: Origin): void {
     const { pilot } = this;
