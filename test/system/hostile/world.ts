@@ -12,6 +12,7 @@ import { createElection, type Election } from '../../../src/modules/election/ind
 import { createLocks, type Lock, type Locks } from '../../../src/modules/lock/index.js';
 import { createQuorum, type Quorum } from '../../../src/modules/quorum/index.js';
 import { createStore, type Store } from '../../../src/modules/store/store.js';
+import { STALLED_MS } from '../../../src/protocol/broadcast/receipts.js';
 import { Random } from '../../../src/protocol/random.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
@@ -298,11 +299,16 @@ export class World {
     await same('all have the same store', ({ store }) => [[...store.keys()].sort(), store.counter('visits').value]);
     await check('the page has the store', () => VOTERS.every((_, i) => this.pageStore.get(`key ${i}`) === 'after'));
     for (const { cluster } of this.servers) {
-      await check(`${cluster.address} is done with all`, () => {
-        const stats = cluster.stats();
-        const left = OPEN.filter((name) => stats[name] !== 0).map((name) => `${name} ${stats[name]}`);
-        return left.length === 0 || left;
-      });
+      // A broadcast queue to an unresponsive neighbor is dropped only after STALLED_MS, which may start during this wait.
+      await check(
+        `${cluster.address} is done with all`,
+        () => {
+          const stats = cluster.stats();
+          const left = OPEN.filter((name) => stats[name] !== 0).map((name) => `${name} ${stats[name]}`);
+          return left.length === 0 || left;
+        },
+        2 * STALLED_MS,
+      );
     }
     const held = this.#held as Lock;
     if (held.signal.aborted) troubles.push('a lock was lost');
