@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ca2a9b0caa2351fc, told 3abe6ce2, counters a063f9f2"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 5bc8362f0bd1630f, told b7fea6e8, counters c53d6c85"`);
 });
 
 test('Go peers among members', () => {

@@ -39,8 +39,6 @@ const REUNION = 2;
 const ANSWERED = 27;
 
 export class Refutation {
-  /** The first incarnation of this process. */
-  readonly #born: bigint;
   /** Reports of our death up to this incarnation have already been handled. */
   #died: bigint;
   /** Another death before this time suggests a flapping link. */
@@ -49,8 +47,7 @@ export class Refutation {
 
   constructor(private readonly context: RefutationContext) {
     // Ignore the deaths of earlier processes with our id.
-    this.#born = context.self.incarnation;
-    this.#died = this.#born - 1n;
+    this.#died = context.self.incarnation - 1n;
   }
 
   /** Called when a dead member is alive again. */
@@ -124,10 +121,6 @@ export class Refutation {
         this.#stayDead();
         return;
       }
-    } else if (state === 'dead' && incarnation >= this.#born && self.state !== 'dead') {
-      // The sender missed our refutation, so our packets may have been lost since the first report, and we may have accused others again.
-      // During flap damping every ack reports our death. Our suspicions must still reach their deadlines, which ping the suspects.
-      this.#wasDead();
     }
     if (self.state === 'dead') {
       if (state !== 'dead') news.addState(self, self.id);
