@@ -5,7 +5,7 @@
  */
 import type { Context } from '../context.js';
 
-interface HealthContext extends Pick<Context, 'nowMs' | 'timing'> {
+interface HealthContext extends Pick<Context, 'nowMs' | 'self' | 'timing'> {
   readonly refutation: { recover(): void };
 }
 
@@ -17,8 +17,8 @@ export class LocalHealth {
   score = 0;
   /** When one of our probes last timed out. */
   unansweredMs = Number.NEGATIVE_INFINITY;
-  /** We count as isolated from this time on, unless a packet arrives first. */
-  #isolatedMs = Number.POSITIVE_INFINITY;
+  /** When the last packet arrived. We are never isolated before the first. */
+  #heardMs = Number.POSITIVE_INFINITY;
   /** We declared a member dead while isolated. Source: simulation; when 19 of 20 die, the last knows after 47 s, or 66 s without this. */
   isAlone = false;
 
@@ -33,14 +33,17 @@ export class LocalHealth {
 
   /** No packet has arrived from anyone for a while. Source: Lifeguard's experiment; 24 false deaths, or 8,942 without this check. */
   get isIsolated(): boolean {
-    return this.context.nowMs > this.#isolatedMs;
+    /** Probe intervals without a packet before we count as isolated. Normally each interval brings a ping or an ack. Source: guess. */
+    const SILENCE = 2;
+    const { nowMs, self, timing } = this.context;
+    // During flap damping nobody probes us, so we can only count on the acks to our own probes, whose interval is stretched.
+    const stretch = self.state === 'dead' ? 1 + this.score : 1;
+    return nowMs > this.#heardMs + timing.probeIntervalMs * SILENCE * stretch;
   }
 
   /** Records a packet, even from an unknown sender. */
   heard(): void {
-    /** Probe intervals without a packet before we count as isolated. Normally each interval brings a ping or an ack. Source: guess. */
-    const SILENCE = 2;
-    this.#isolatedMs = this.context.nowMs + this.context.timing.probeIntervalMs * SILENCE;
+    this.#heardMs = this.context.nowMs;
     this.isAlone = false;
   }
 

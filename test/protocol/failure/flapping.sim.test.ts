@@ -97,6 +97,19 @@ test('a damped member revives when all others are gone', 4, (seed) => {
   expect(backAfterMs(sim)).toBeLessThan(30_000);
 });
 
+test('a damped member is not isolated between its slow probes', 4, (seed) => {
+  // If it were, an old suspicion could expire. It would then conclude that it is alone, and end the damping early.
+  const sim = deadForItsLink(seed, 8);
+  const { health, self } = sim.at(0).core as Core;
+  const isIsolated = () => {
+    // A member's clock advances only with an input or a timer.
+    sim.at(0).input({ type: 'turn-over' });
+    return health.isIsolated;
+  };
+  until(sim, () => self.state === 'alive' || isIsolated(), 90_000);
+  expect(self.state).toBe('alive');
+});
+
 test('a join through a damped member fails until it recovers', 4, (seed) => {
   const sim = deadForItsLink(seed, 8);
   const joined = sim.join(sim.addMember(), 0);
