@@ -19,21 +19,23 @@ function talking(seed: number, members: number): Simulation {
   return sim;
 }
 
-test('the cluster converges within 5 s after any outage', 3, (seed) => {
-  for (const members of some([3, 8, 100], 2)) {
-    for (const lastsMs of [10_000, 60_000, tries(600_000, 200_000)]) {
-      // These cases take ten seconds of CPU, and a connection's silence does not depend on the cluster's size.
-      if (members === 100 && lastsMs > 60_000) continue;
-      for (const cutOff of [1, Math.floor(members / 2)]) {
+// Each case is a test of its own, because together they would come close to the timeout on a busy host.
+for (const members of some([3, 8, 100], 2)) {
+  for (const lastsMs of [10_000, 60_000, tries(600_000, 200_000)]) {
+    // These cases take ten seconds of CPU, and a connection's silence does not depend on the cluster's size.
+    if (members === 100 && lastsMs > 60_000) continue;
+    for (const cutOff of new Set([1, Math.floor(members / 2)])) {
+      const outage = `${cutOff} of ${members} for ${lastsMs / 1000} s`;
+      test(`the cluster converges within 5 s after any outage: ${outage}`, 3, (seed) => {
         const sim = talking(seed, members);
         sim.partition([upTo(cutOff), upTo(members, cutOff)]);
         sim.run(lastsMs);
         sim.heal();
-        until(sim, () => sim.converged(), 5000, `${cutOff} of ${members}, for ${lastsMs / 1000} s`);
-      }
+        until(sim, () => sim.converged(), 5000);
+      });
     }
   }
-});
+}
 
 test('requests succeed as soon as a partition has healed', 3, (seed) => {
   const members = upTo(8);
