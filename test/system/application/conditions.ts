@@ -151,9 +151,20 @@ export const FIREWALLS = {
   'large packets': { datagrams: 600, connections: 600 },
 } satisfies Record<string, Firewall>;
 
+/** The firewalls of each run, including those that have ended. */
+const drops = new WeakMap<Application, { victim: Server; what: keyof typeof FIREWALLS; endMs: number }[]>();
+
 export async function drop(app: Application, victim: Server, what: keyof typeof FIREWALLS, ms: number): Promise<void> {
   app.log(`the path to ${victim.name} drops ${what} for ${ms} ms`);
   app.world.network.firewall(victim.index, FIREWALLS[what]);
+  const earlier = drops.get(app) ?? [];
+  drops.set(app, [...earlier, { victim, what, endMs: app.nowMs + ms }]);
+  // Each kind of firewall leaves one transport. Both together leave none between their victims: a lost large packet blocks the
+  // connection, and a busy connection is not replaced. With three servers, neither victim then reaches most of the others.
+  for (const other of earlier) {
+    const bothMs = Math.min(ms, other.endMs - app.nowMs);
+    if (other.what !== what && bothMs > 0) for (const one of [victim, other.victim]) void one.impaired(bothMs);
+  }
   await app.sleep(ms);
   app.world.network.firewall(victim.index, undefined);
 }
