@@ -80,8 +80,8 @@ async function runScripts(seed: number, isSeedDown: boolean) {
 each('the only call of a script arrives', 3, async (seed) => {
   const { arrived, reported } = await runScripts(seed, false);
   // Calls of different scripts have no common order.
-  expect({ arrived: arrived.toSorted(), reported }).toEqual({
-    arrived: Object.keys(FIRST_CALLS).toSorted(),
+  expect({ arrived: arrived.sort(), reported }).toEqual({
+    arrived: Object.keys(FIRST_CALLS).sort(),
     reported: [],
   });
 });
