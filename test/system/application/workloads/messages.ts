@@ -13,6 +13,8 @@ export class Messages implements Workload {
   readonly #pairs = new Map<string, { from: Member; to: Member; next: number; accepted: number[]; lost: number }>();
   /** Leaves that have reported missed messages. */
   readonly #missed = new Set<Member>();
+  /** The gateways that each leaf has used. */
+  readonly #gateways = new Map<Member, Set<string>>();
 
   constructor(private readonly app: Application) {
     this.#ledger = new Ledger(app, 'message');
@@ -45,6 +47,7 @@ export class Messages implements Workload {
   member(member: Member): void {
     const { cluster } = member;
     const gateways = new Set<string>();
+    this.#gateways.set(member, gateways);
     cluster.on('change', () => cluster.self.via && gateways.add(cluster.self.via));
     cluster.on('lost', ({ id, messages }) => {
       const to = this.app.memberOf(id);
@@ -59,7 +62,8 @@ export class Messages implements Workload {
       cluster.on(note, ({ data, from }) => {
         // A message that was reported as lost can still arrive out of order.
         const sender = this.app.memberOf(from.id) as Member;
-        const mayBeOvertaken = gateways.size > 1 && member.nowMs - data.atMs > HOLD_MS;
+        const hasSwitched = [sender, member].some((one) => (this.#gateways.get(one)?.size ?? 0) > 1);
+        const mayBeOvertaken = hasSwitched && member.nowMs - data.atMs > HOLD_MS;
         this.#ledger.receive(data, member, this.#pair(sender, member).lost === 0 && !mayBeOvertaken);
       }),
     );
