@@ -19,10 +19,7 @@ export interface AcceptsEach<Command, Question> {
 export interface AutomaticVoters {
   /** The tag of the members that may vote. Members without it, and leaves, are non-voters. */
   tag: string;
-  /**
-   * How many members with the tag must be running to found the first quorum. Below 3, two replicas
-   * that have just started never get votes beside a single voter.
-   */
+  /** How many members with the tag must be running to found the first quorum. Later it has no effect. */
   expect: number;
   /**
    * Recovers from a lost majority when `join` no longer resolves to the missing voters and all

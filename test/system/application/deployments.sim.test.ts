@@ -121,23 +121,21 @@ async function releaseBadPods(d: Deployment, outvotes: boolean): Promise<void> {
 }
 
 test.each([
-  ['outvotes the last of three replicas just after the others left', 3, 0, true],
-  ['gets no vote once the start-up time has passed since there were three', 3, 11_000, false],
-  ['gets no vote where two replicas are expected, even just after there were three', 2, 0, false],
+  ['outvotes the last replica just after there were three', 0, true],
+  ['gets no vote once the start-up time has passed since there were three', 11_000, false],
 ])(
   'a bad release %s',
-  async (_, replicas, gapMs, outvotes) => {
+  async (_, gapMs, outvotes) => {
     const scenario = async (d: Deployment) => {
-      if (replicas < 3) d.start();
       await d.app.sleep(15_000);
-      const [kept, second, third] = d.running as [Pod, Pod, Pod];
-      expect(kept.election?.voters.length).toBe(3);
+      const [, second, third] = d.running as [Pod, Pod, Pod];
       await d.stop(third);
       await d.app.sleep(gapMs);
       await d.stop(second);
+      expect(d.hadThree).toBe(outvotes);
       await releaseBadPods(d, outvotes);
     };
-    await deploy(1, scenario, { ...PLAIN, replicas });
+    await deploy(1, scenario, { ...PLAIN, replicas: 3 });
   },
   NO_TIMEOUT,
 );

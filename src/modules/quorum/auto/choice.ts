@@ -30,7 +30,7 @@ export interface Choice {
   readonly seats: number;
   /** Right after the founding: the members that took part, which vote at once. */
   readonly founders: readonly string[];
-  /** Three or more replicas are expected, and there were three voters within the start-up time. */
+  /** There were three voters within the start-up time. */
   readonly hadThree: boolean;
   /** A voter has recently crashed while it was new. */
   readonly isReleaseBad: boolean;

@@ -41,14 +41,13 @@ export class Steering {
   steer(replica: Replica, origin: Origin): void {
     const { pilot } = this;
     const { nowMs } = pilot;
-    const { leaseMs, tagged, expect } = pilot.options;
+    const { leaseMs, tagged } = pilot.options;
     const { term, log } = replica;
     const situation = {
       own: pilot.status(nowMs),
       tagged: tagged(),
       founders: nowMs < this.settleUntilMs ? this.founders : [],
-      // Where fewer are expected, a third voter was a surplus, and its seat need not be filled again.
-      hadThree: expect >= 3 && nowMs - this.threeAtMs < startUpMs(leaseMs),
+      hadThree: nowMs - this.threeAtMs < startUpMs(leaseMs),
       isGone: (id: string) => pilot.proofs.isGone(id),
     };
     const ids = pilot.peers.wanted(replica, origin, situation, nowMs);

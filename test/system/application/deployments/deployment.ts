@@ -1,4 +1,5 @@
 /** A platform such as Kubernetes: it starts and stops the pods of one service, and publishes them in DNS. */
+import { startUpMs } from '../../../../src/modules/quorum/auto/choice.js';
 import { type Application, PORT, TAG } from '../application.js';
 import * as conditions from '../conditions.js';
 import { type Job, Pod, Service } from './service.js';
@@ -38,6 +39,8 @@ export class Deployment {
   readonly #fixedIps: string[];
   readonly #records: { atMs: number; pods: Pod[] }[] = [];
   readonly #ends = new Set<() => void>();
+  /** When there were last three pods, or three voters. */
+  #threeAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     readonly app: Application,
@@ -73,6 +76,11 @@ export class Deployment {
   /** The pod that has a valid lease. */
   get leader(): Pod | undefined {
     return [...this.pods].find((pod) => pod.isRunning && pod.inspect(() => pod.election?.lease?.isValid()));
+  }
+
+  /** There were three voters within the start-up time, so two new replicas may take the seats beside a single one. */
+  get hadThree(): boolean {
+    return this.app.nowMs - this.#threeAtMs <= startUpMs(this.leaseMsMax) + PROBE_MS;
   }
 
   /** Starts a new pod. @param before - restarts the container of this pod instead. */
@@ -148,6 +156,8 @@ export class Deployment {
 
   #probe(): void {
     for (const pod of this.running) pod.isReady ||= !!pod.locks && pod.inspect(() => !!pod.election?.leader);
+    const { election, locks } = this.leader ?? {};
+    if ([election, locks].some((one) => one && one.voters.length >= 3)) this.#threeAtMs = this.app.nowMs;
     this.#publish();
     this.service.check();
     for (const check of this.#ends) check();
@@ -156,6 +166,8 @@ export class Deployment {
 
   #publish(): void {
     const all = [...this.pods];
+    // A third pod may come, vote and go between two probes.
+    if (all.length >= 3) this.#threeAtMs = this.app.nowMs;
     const onlyReady = this.setup.seed === 'ready' && all.some(({ isRunning, isReady }) => isRunning && isReady);
     const pods = onlyReady ? all.filter(({ isActive, isReady, faults }) => isActive && isReady && faults === 0) : all;
     const ipsOf = (some: Pod[] = []) => some.map(({ ip }) => ip).join();

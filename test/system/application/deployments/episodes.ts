@@ -10,7 +10,7 @@ import { type Pod, SLOW } from './service.js';
  */
 export type Promised = 'steady' | 'recovers' | 'operator';
 
-/** Makes its random choices. The episode is over when `play` resolves. */
+/** Makes its random choices. The episode is over when `play` resolves, whose own choices may lower `promised`. */
 type Episode = (d: Deployment) => { promised: Promised; play(): Promise<unknown> };
 
 export const between = (d: Deployment, min: number, max: number) => min + d.app.random.below(max - min + 1);
@@ -58,27 +58,36 @@ const crashLoop: Episode = (d) => {
 };
 
 /** The pods of a release crash 2 s after each start, until it is rolled back. */
-const badRelease: Episode = (d) => ({
-  promised: 'steady',
-  async play() {
-    const { replicas } = d.setup;
-    const makesRoom = replicas > 1 && oneOf(d, [true, false]);
-    if (makesRoom) await d.stop(victimOf(d));
-    const loop = async () => {
-      let pod: Pod | undefined;
-      for (let starts = between(d, 1, 3); starts > 0; starts--) {
+const badRelease: Episode = (d) => {
+  const episode: ReturnType<Episode> = {
+    promised: 'steady',
+    async play() {
+      const { replicas } = d.setup;
+      const makesRoom = replicas > 1 && oneOf(d, [true, false]);
+      if (makesRoom) await d.stop(victimOf(d));
+      const loop = async () => {
+        let pod: Pod | undefined;
+        for (let starts = between(d, 1, 3); starts > 0; starts--) {
+          await wait(d, 0, 3000);
+          pod = d.start(pod);
+          await d.app.sleep(2000);
+          d.crash(pod);
+        }
         await wait(d, 0, 3000);
-        pod = d.start(pod);
-        await d.app.sleep(2000);
-        d.crash(pod);
+        d.remove(pod as Pod);
+      };
+      const pods = between(d, 1, replicas);
+      // The guide's exception: the previous episode had a third replica, so this release replaces two of three.
+      if (pods >= 2 && d.running.length === 1 && d.hadThree) {
+        episode.promised = withoutProof(d);
+        d.app.log(`the release replaces two of three replicas, and the guide promises: ${episode.promised}`);
       }
-      await wait(d, 0, 3000);
-      d.remove(pod as Pod);
-    };
-    await Promise.all(times(between(d, 1, replicas), loop));
-    if (makesRoom) d.start();
-  },
-});
+      await Promise.all(times(pods, loop));
+      if (makesRoom) d.start();
+    },
+  };
+  return episode;
+};
 
 const blueGreen: Episode = (d) => ({
   promised: 'steady',

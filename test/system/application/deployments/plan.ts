@@ -66,18 +66,18 @@ async function playEpisode(d: Deployment, name: keyof typeof EPISODES): Promise<
   const { app, setup } = d;
   await expectVoters(d);
   await app.sleep(between(d, 0, 2000));
-  const { promised, play } = EPISODES[name](d);
+  const episode = EPISODES[name](d);
   const what = `${name} (${setup.replicas} replicas, seed ${setup.seed}${setup.autoRecover ? ', autoRecover' : ''})`;
-  app.log(`=== ${what} begins, and the guide promises: ${promised}`);
+  app.log(`=== ${what} begins, and the guide promises: ${episode.promised}`);
   let ledMs = app.nowMs;
   const stop = d.watch(() => {
-    if (promised !== 'steady' || d.leader) ledMs = app.nowMs;
+    if (episode.promised !== 'steady' || d.leader) ledMs = app.nowMs;
     else if (app.nowMs - ledMs > LEASES * d.leaseMsMax + PROBE_MS) app.fail(`${what}: no leader for ${LEASES} leases`);
   });
-  await play();
+  await episode.play();
   app.log(`=== ${name} is over`);
-  if (promised === 'operator') await operate(d);
-  await expectService(d, what, limitOf(d, promised));
+  if (episode.promised === 'operator') await operate(d);
+  await expectService(d, what, limitOf(d, episode.promised));
   await expectProgress(d, what);
   stop();
 }
