@@ -1,5 +1,6 @@
 /** Flap damping: a member with a flapping link stays dead, while one that was only paused or partitioned returns at once. */
 import { expect } from 'vitest';
+import type { Core } from '../../../src/protocol/member.js';
 import type { Simulation } from '../../../src/testing/index.js';
 import { some, tries } from '../../support/effort.js';
 import { allSee, connected, joined, seen, until, upTo, world } from '../../support/sim/cluster.js';
