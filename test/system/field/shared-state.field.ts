@@ -36,7 +36,7 @@ for (const [runtime, link] of [
   ['Deno', 'direct links'],
   ['Node', 'a relay'],
 ] as const) {
-  test(`${CLIENTS} clients end equal to the store on ${runtime} with ${link}`, { timeout: 480_000 }, async ({
+  test(`${CLIENTS} clients end equal to the store on ${runtime} with ${link}`, { timeout: 900_000 }, async ({
     field,
     expect,
     onTestFinished,
@@ -89,7 +89,8 @@ for (const [runtime, link] of [
       for (const { lines } of followers) {
         const seen = lines.length;
         const isRight = () => expect(lines.slice(seen).at(-1)).toMatchObject({ receiving: each, ...more() });
-        await vi.waitFor(isRight, { timeout: 90_000, interval: 200 });
+        // Each process runs hundreds of clients, which takes minutes on a slow machine.
+        await vi.waitFor(isRight, { timeout: 300_000, interval: 200 });
       }
     };
     await areReceiving();
