@@ -33,7 +33,9 @@ test('a malformed disconnect is refused without a handler failure', async () => 
   const w = await clientWorld(2);
   const [{ cluster }, { cluster: other }] = w.servers;
   const request = { type: TYPES.gateway.type, schema: undefined, answerSchema: undefined };
-  await expect(w.wait(cluster.request(other.id, request, { user: 7 }))).rejects.toMatchObject({ code: 'NO_TARGET' });
+  for (const data of [{ user: 7 }, 7, null, 'ada']) {
+    await expect(w.wait(cluster.request(other.id, request, data))).rejects.toMatchObject({ code: 'NO_TARGET' });
+  }
   expect(other.stats().handlersFailed).toBe(0);
 });
 
