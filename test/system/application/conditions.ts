@@ -138,12 +138,32 @@ export async function slowLink(app: Application, victim: Process, ms: number, bi
   victim.throttle(undefined);
 }
 
+/** The faults of each run that block one transport, including those that have ended. */
+const blocks = new WeakMap<Application, { victim: Server; what: 'UDP' | 'connections'; endMs: number }[]>();
+
+/**
+ * Records that a fault blocks one transport. Faults of both kinds leave none between their victims, because a busy connection is not
+ * replaced. With three servers, neither victim then reaches most of the others, so both count as impaired.
+ */
+function block(app: Application, victim: Server, what: 'UDP' | 'connections', ms: number): void {
+  const earlier = blocks.get(app) ?? [];
+  blocks.set(app, [...earlier, { victim, what, endMs: app.nowMs + ms }]);
+  for (const other of earlier) {
+    const bothMs = Math.min(ms, other.endMs - app.nowMs);
+    if (other.what !== what && bothMs > 0) for (const one of [victim, other.victim]) void one.impaired(bothMs);
+  }
+}
+
+/** A server replaces a silent connection within this time, or declares its peer dead. */
+const REPLACED_MS = 4000;
+
 /** The open connections of a process drop everything from now on, without closing. New ones work. */
 export async function silentConnections(app: Application, victim: Process): Promise<void> {
   app.log(`the connections of ${victim.name} go silent`);
   for (const socket of victim.sockets) socket.isSilent = true;
+  if (app.servers.includes(victim as Server)) block(app, victim as Server, 'connections', REPLACED_MS);
   // A browser has no other path, and is cut off until it notices.
-  if (!app.servers.includes(victim as Server)) await victim.impaired(20_000);
+  else await victim.impaired(20_000);
 }
 
 export const FIREWALLS = {
@@ -151,20 +171,11 @@ export const FIREWALLS = {
   'large packets': { datagrams: 600, connections: 600 },
 } satisfies Record<string, Firewall>;
 
-/** The firewalls of each run, including those that have ended. */
-const drops = new WeakMap<Application, { victim: Server; what: keyof typeof FIREWALLS; endMs: number }[]>();
-
 export async function drop(app: Application, victim: Server, what: keyof typeof FIREWALLS, ms: number): Promise<void> {
   app.log(`the path to ${victim.name} drops ${what} for ${ms} ms`);
   app.world.network.firewall(victim.index, FIREWALLS[what]);
-  const earlier = drops.get(app) ?? [];
-  drops.set(app, [...earlier, { victim, what, endMs: app.nowMs + ms }]);
-  // Each kind of firewall leaves one transport. Both together leave none between their victims: a lost large packet blocks the
-  // connection, and a busy connection is not replaced. With three servers, neither victim then reaches most of the others.
-  for (const other of earlier) {
-    const bothMs = Math.min(ms, other.endMs - app.nowMs);
-    if (other.what !== what && bothMs > 0) for (const one of [victim, other.victim]) void one.impaired(bothMs);
-  }
+  // A lost large packet blocks its connection.
+  block(app, victim, what === 'UDP' ? what : 'connections', ms);
   await app.sleep(ms);
   app.world.network.firewall(victim.index, undefined);
 }
