@@ -45,14 +45,17 @@ function talker(sim: Simulation, from: number, leaf: number) {
         sim.run(50);
       }
     },
-    unexplained() {
+    /** @param lost - the ids of sends whose loss the sender has reported. */
+    unexplained(lost: readonly number[] = []) {
       const told = resumed(sim, leaf).map(({ atMs, awayMs, missedMs }) => [atMs - awayMs, atMs - awayMs + missedMs]);
       const inGap = (atMs: number) =>
         told.some(([start = 0, end = 0]) => end > start && start - UNDER_WAY_MS < atMs && atMs <= end);
       return (['number', 'string'] as const).flatMap((type) => {
         const there = new Set(heard(sim, leaf, type));
         return said.flatMap(({ atMs, sent }, i) =>
-          there.has(i) || inGap(atMs) || (type === 'string' && sent.error) ? [] : [`${type} ${i} at ${atMs}`],
+          there.has(i) || inGap(atMs) || (type === 'string' && (sent.error || lost.includes(sent.id)))
+            ? []
+            : [`${type} ${i} at ${atMs}`],
         );
       });
     },
@@ -231,7 +234,9 @@ test('under random faults, delivers once or reports a gap', 3, (seed) => {
   const [leaf = 0] = leaves;
   const random = new Random(seed);
   const { talk, unexplained } = talker(sim, 4, leaf);
+  const lost: number[] = [];
   for (let round = 0; round < 8; round++) {
+    const lossesBefore = sim.losses.length;
     const gateway = random.below(3);
     const fault = random.below(6);
     if (fault === 0) sim.crash(gateway, random.below(2) ? 'silent' : 'killed');
@@ -252,9 +257,12 @@ test('under random faults, delivers once or reports a gap', 3, (seed) => {
     if (fault === 4) sim.page(leaf, 'visible');
     sim.heal();
     talk(random.below(8000));
+    // A paused gateway can be declared dead while its leaf stays connected. Then only the sender learns of the loss.
+    if (fault === 3)
+      lost.push(...sim.losses.slice(lossesBefore).flatMap(({ at, sends = [] }) => (at === 4 ? sends : [])));
   }
   sim.run(20_000);
-  expect(unexplained()).toEqual([]);
+  expect(unexplained(lost)).toEqual([]);
   for (const type of ['number', 'string'] as const) {
     const all = heard(sim, leaf, type);
     expect(all).toEqual([...new Set(all)]);
