@@ -69,8 +69,8 @@ export interface MemberLookup {
 /** Effects that any part may emit. */
 export type PartEffect =
   | { type: 'log'; level: 'debug' | 'info' | 'warn'; message: string; fields?: Record<string, unknown> }
-  /** Reconnect to an address, because the old connection may be dead. `close`: close the old one at once. */
-  | { type: 'renew'; address: string; close?: true }
+  /** Reconnect to an address, because the old connection may be dead. `close`: close the old one at once. `force`: even if it is busy. */
+  | { type: 'renew'; address: string; close?: true; force?: true }
   /** Request a `turn-over` input at the end of this turn of the event loop. */
   | { type: 'turn' }
   /** There is capacity again, so callers that await `broadcast()` may continue. */

@@ -174,3 +174,22 @@ test.each(['sockets', 'WebSocket'] as const)('a connection that carries a flood 
   await vi.waitFor(() => expect(to.got).toEqual([1, 2, 3]));
   expect(way.connections()).toBe(1);
 });
+
+test.each(['sockets', 'WebSocket'] as const)('force replaces a connection despite a flood: %s', async (carrier) => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  const [from, to] = [await station(carrier), await station(carrier)];
+  const way = await path(to.address);
+  await from.transport.send(way.address, frame(1), reliably);
+  await vi.waitFor(() => expect(to.got).toEqual([1]));
+  grownOld();
+  way.cut();
+  await from.transport.send(way.address, new Uint8Array(100_000).fill(2), reliably);
+  way.heal('new connections');
+  await vi.waitFor(async () => {
+    from.transport.renew?.(way.address, true);
+    await from.transport.send(way.address, frame(3), reliably);
+    expect(to.got).toContain(3);
+  });
+  way.heal();
+  await vi.waitFor(() => expect(to.got).toContain(2));
+});

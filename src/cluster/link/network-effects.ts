@@ -47,7 +47,7 @@ export function networkOf(shell: Shell): Extension {
     if (effect.type === 'renew') {
       const { transport } = link;
       if (effect.close && transport.disconnect) transport.disconnect(link.part(effect.address));
-      else transport.renew?.(link.part(effect.address));
+      else transport.renew?.(link.part(effect.address), effect.force);
     } else if (effect.type === 'lookup') void lookUp(effect.address);
     else if (effect.type === 'rejected') shell.status.rejected(effect.reason);
     else if (effect.type === 'conflict') {

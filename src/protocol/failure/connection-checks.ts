@@ -30,7 +30,11 @@ const UNCHECKED: ReadonlySet<NativePacket['type']> = new Set(['ping', 'ack', 'ne
 interface CheckContext extends Context {
   readonly pings: Pings;
   readonly prober: { ask(row: MemberRow, evidence: 'failed'): void };
-  readonly paths: { readonly congestion: Congestion; doubt(row: MemberRow, carrier: 'reliable' | 'large'): void };
+  readonly paths: {
+    readonly congestion: Congestion;
+    doubt(row: MemberRow, carrier: 'reliable' | 'large'): void;
+    losesConnections(id: MemberId): boolean;
+  };
 }
 
 /** The use of one connection since the last check. */
@@ -65,7 +69,8 @@ export class ConnectionChecks {
       // overloaded.
       if (context.nowMs < (this.#renewedUntilMs.get(row) ?? 0)) return;
       context.count('connectionsRenewed');
-      context.emit({ type: 'renew', address: row.address });
+      // The transport keeps a busy connection, and our own writes keep it busy. So insist once it is certain that nothing arrives.
+      context.emit({ type: 'renew', address: row.address, ...(paths.losesConnections(row.id) && { force: true }) });
       if (isHelping(seq) || !isActive(row)) return;
       this.#renewedUntilMs.set(row, context.nowMs + silentMs);
       paths.doubt(row, 'reliable');

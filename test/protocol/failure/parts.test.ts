@@ -244,7 +244,7 @@ test('replaces a silent connection and pings over the new one', () => {
     emit: (effect: object) => void effects.push(effect),
     prober: { ask() {} },
   });
-  const paths = { congestion: new Congestion(context), doubt() {} };
+  const paths = { congestion: new Congestion(context), doubt() {}, losesConnections: () => false };
   const connections = new ConnectionChecks(Object.assign(context, { paths }));
   Object.assign(context.connections, {
     pinged: (row: MemberRow, seq: number) => connections.pinged(row, seq),

@@ -142,8 +142,8 @@ export async function slowLink(app: Application, victim: Process, ms: number, bi
 const blocks = new WeakMap<Application, { victim: Server; what: 'UDP' | 'connections'; endMs: number }[]>();
 
 /**
- * Records that a fault blocks one transport. Faults of both kinds leave none between their victims, because a busy connection is not
- * replaced. With three servers, neither victim then reaches most of the others, so both count as impaired.
+ * Records that a fault blocks one transport. Faults of both kinds leave none between their victims, because a busy connection is
+ * replaced only while UDP works. With three servers, neither victim then reaches most of the others, so both count as impaired.
  */
 function block(app: Application, victim: Server, what: 'UDP' | 'connections', ms: number): void {
   const earlier = blocks.get(app) ?? [];

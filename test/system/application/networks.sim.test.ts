@@ -5,6 +5,7 @@ import { type Application, type Member, type Server, sleep } from './application
 import { drop, jitter, lossyLink, partition, silentConnections, slowLink } from './conditions.js';
 import { simulate } from './simulate.js';
 import { Broadcasts } from './workloads/broadcasts.js';
+import { Messages } from './workloads/messages.js';
 import { Leadership } from './workloads/voters.js';
 
 const each = seeded();
@@ -45,4 +46,20 @@ each('a slow member costs a leaf no broadcast', 1, async (seed) => {
     expect(broadcasts.received(gateway, leaf) - before).toBeGreaterThanOrEqual(400);
   };
   await simulate(seed, faults, { servers: 2, clients: 0, workloads: [Broadcasts] });
+});
+
+each('a busy connection that goes silent is replaced', 2, async (seed) => {
+  const faults = async (app: Application) => {
+    const [from, to] = app.servers as [Server, Server];
+    const messages = app.workload(Messages);
+    const send = (count: number) =>
+      from.run(async () => {
+        for (let n = 0; n < count; n++, await sleep(100)) await messages.send(from, to, 2000);
+      });
+    await send(100);
+    await silentConnections(app, to);
+    await send(150);
+    expect(messages.missing(from, to)).toBeLessThan(5);
+  };
+  await simulate(seed, faults, { clients: 0, leaves: 0, workloads: [Messages] });
 });
