@@ -87,6 +87,7 @@ export class Deployment {
   start(before?: Pod, skewMs = this.app.random.below(this.setup.skewMs + 1)): Pod {
     const { app, setup, leaseMs } = this;
     const pod = new Pod(app, 'pod');
+    pod.leaseMs = leaseMs;
     if (before) {
       Object.assign(pod, { ip: before.ip, hostname: before.hostname, skewMs: before.skewMs });
       for (const side of app.world.partitions) if (side.has(before)) (side as Set<Pod>).add(pod);

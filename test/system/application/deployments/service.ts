@@ -15,6 +15,7 @@ export const SLOW = defineRequest('slow');
 export class Pod extends Server {
   election: Election | undefined;
   locks: Locks | undefined;
+  leaseMs = 0;
   /** It has known a leader. */
   isReady = false;
   /** Pauses and cuts in progress. */
