@@ -9,6 +9,11 @@ import net from 'node:net';
 import os from 'node:os';
 import { Duplex } from 'node:stream';
 import timers from 'node:timers';
+// The library imports these on demand. A first import takes real time, and would finish at a different virtual time in each run.
+import '../../../../src/cluster/create-leaf.js';
+import '../../../../src/compressor/deflate.js';
+import '../../../../src/compressor/snappy.js';
+import '../../../../src/modules/admin/agent.js';
 import { Timer } from './event-loop.js';
 import type { Host, Socket, World } from './host.js';
 
