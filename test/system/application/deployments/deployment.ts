@@ -41,6 +41,8 @@ export class Deployment {
   readonly #ends = new Set<() => void>();
   /** When there were last three pods, or three voters. */
   #threeAtMs = Number.NEGATIVE_INFINITY;
+  /** When a pod last crashed while it was new. */
+  #newCrashMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     readonly app: Application,
@@ -83,6 +85,15 @@ export class Deployment {
     return this.app.nowMs - this.#threeAtMs <= startUpMs(this.leaseMsMax) + PROBE_MS;
   }
 
+  /** A pod is new within 30 leases of a new pod's crash, so an established one may vote alone. */
+  get distrustsPod(): boolean {
+    return this.app.nowMs - this.#newCrashMs < 30 * this.leaseMsMax && this.running.some((pod) => this.#isNew(pod));
+  }
+
+  #isNew(pod: Pod): boolean {
+    return this.app.nowMs - pod.startMs < startUpMs(this.leaseMsMax);
+  }
+
   /** Starts a new pod. @param before - restarts the container of this pod instead. */
   start(before?: Pod, skewMs = this.app.random.below(this.setup.skewMs + 1)): Pod {
     const { app, setup, leaseMs } = this;
@@ -116,6 +127,7 @@ export class Deployment {
 
   /** The container ends, and the pod stays. */
   crash(pod: Pod, how: 'kill' | 'powerOff' = 'kill'): void {
+    if (pod.isRunning && this.#isNew(pod)) this.#newCrashMs = this.app.nowMs;
     if (pod.isRunning) conditions.crash(this.app, pod, how);
     this.service.disturbedMs = Math.max(this.service.disturbedMs, this.app.nowMs);
     this.#publish();

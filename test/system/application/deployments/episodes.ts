@@ -142,7 +142,7 @@ const killDuringLeave: Episode = (d) => {
 const leasesAreClose = (d: Deployment) => d.running.every(({ leaseMs }) => leaseMs <= 2 * d.leaseMs);
 
 const crashBesideUpdate: Episode = (d) => ({
-  promised: d.setup.replicas === 3 && leasesAreClose(d) ? 'steady' : withoutProof(d),
+  promised: d.setup.replicas === 3 && leasesAreClose(d) && !d.distrustsPod ? 'steady' : withoutProof(d),
   async play() {
     const [crashed, old = d.start()] = d.app.random.sample(d.running, 2) as [Pod, Pod?];
     await Promise.all([
