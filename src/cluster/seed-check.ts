@@ -45,7 +45,7 @@ export function checkSeeds(shell: Shell, hello: (address: string, timeoutMs: num
     notReady() {
       if (otherKey && !seeds.hasMet && clock.now() < otherKey.untilMs) return [otherKey.reason];
       // Its own address has responded, but another seed may still turn out to reject it.
-      const isWaiting = seeds.isFirstJoin && contacts.alone && shell.status.connection === 'connected';
+      const isWaiting = seeds.isFirstJoin && !seeds.hasMet && contacts.alone && shell.status.connection === 'connected';
       return isWaiting ? ['waiting for the other seeds to respond'] : [];
     },
   };

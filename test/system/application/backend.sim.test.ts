@@ -29,6 +29,7 @@ sample('jobs stay safe and resume in time', 30, (seed) => runJobs(seed, randomFa
 
 test.each([
   ['a ready replica stays ready when its only peer leaves', 491],
+  ['a replica stays ready while it still waits for a dead seed', 209379870],
   ['a replica whose new listener is silent joins in time', 754],
   ['a slow connect does not delay the new record', 56],
   ['a distant replica runs jobs after a long pause', 398],
