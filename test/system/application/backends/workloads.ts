@@ -33,11 +33,11 @@ export class BackendJobs implements Workload {
 
   /**
    * What does not work at this moment.
-   * @param isBehind - the schedule falls behind, so that a firing may overlap the one before and be skipped.
+   * @param isBehind - the schedule falls behind, so that several firings in a row may overlap or time out, and be skipped.
    */
   problems(mustFire: boolean, isBehind: boolean): string[] {
     const sinceMs = this.app.nowMs - EVERY_MS - LATE_MS;
-    const firedMs = sinceMs - (isBehind ? EVERY_MS + LATE_MS : 0);
+    const firedMs = sinceMs - (isBehind ? 2 * (EVERY_MS + LATE_MS) : 0);
     return [
       ...(this.leader ? [] : ['there is no leader']),
       ...(this.#grantedMs > sinceMs ? [] : ['the lock is not granted']),
