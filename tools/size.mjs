@@ -18,7 +18,7 @@ import { entries, frameworks, singleFile } from './entries.mjs';
 const LEAF_BYTES_MAX = 40_000;
 
 /** Limit for a client in a page, likewise. */
-const CLIENT_BYTES_MAX = 23_000;
+const CLIENT_BYTES_MAX = 23_100;
 /** The single file has a leaf and a client, which share about half of the client's code. */
 const SINGLE_BYTES_MAX = 50_500;
 

@@ -278,6 +278,9 @@ export class SubscriptionState {
 
   /** Takes a piece of shared state. Without one, it clears the state. */
   sharedState(piece?: StateRound): void {
+    const last = this.#queue.at(-1) as { event?: string; value: StateRound } | undefined;
+    // Each round copies the map, so a client that is behind would never catch up. Rounds that wait together become one.
+    if (piece?.isLast && !piece.isFirst && last?.event === 'state') last.value = { ...last.value, isLast: false };
     if (piece || this.#shared?.entries.size)
       this.#push({ event: 'state', value: piece ?? { isFirst: true, isLast: true, entries: [] } });
   }

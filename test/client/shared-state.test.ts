@@ -4,6 +4,7 @@ import { defineMessage, RequestError, type Subscription } from '../../src/client
 import { json } from '../../src/codec/json.js';
 import { createStore, type Store } from '../../src/modules/store/store.js';
 import { SharedState } from '../../src/subscriptions/shared-state.js';
+import { SubscriptionState } from '../../src/subscriptions/subscription.js';
 import { chat, clientWorld, range, record } from './world.js';
 
 class Source extends Map<string, unknown> {
@@ -93,6 +94,41 @@ test('a large map is sent in fewer rounds', async () => {
   for (const at of range(100)) await w.h.clock.advance(10).then(() => source.write('0', at));
   await w.h.clock.advance(200);
   expect([values.at(-1), values.length <= 12]).toEqual([99, true]);
+});
+
+const piece = (key: string, value?: number, flags = {}) => ({
+  isFirst: false,
+  isLast: true,
+  entries: [{ key, value: value === undefined ? undefined : Uint8Array.of(value) }],
+  ...flags,
+});
+
+test.each([
+  ['rounds that wait together become one map', [piece('b', 2), piece('a'), piece('b', 3)], [[{ b: 3 }, ['b', 'a']]]],
+  [
+    'a complete round does not wait for an incomplete one',
+    [piece('a', 2), piece('b', 3, { isLast: false })],
+    [[{ a: 2 }, ['a']]],
+  ],
+  [
+    'an emptied map is shown before the next whole one',
+    [undefined, piece('a', 1, { isFirst: true })],
+    [
+      [{}, ['a']],
+      [{ a: 1 }, ['a']],
+    ],
+  ],
+])('%s', async (_, pieces, expected) => {
+  const { clock } = (await clientWorld(1)).h;
+  const owner = { clock, decode: (bytes: Uint8Array) => bytes[0], loadSnapshot() {} };
+  const state = new SubscriptionState('room', owner as never);
+  const { seen } = follow(state.subscription);
+  state.ready({ epoch: 1, time: 0 }, []);
+  state.sharedState(piece('a', 1, { isFirst: true }));
+  await clock.advance(1);
+  for (const waiting of pieces) state.sharedState(waiting);
+  await clock.advance(1);
+  expect(seen).toEqual([[{ a: 1 }, ['a']], ...expected]);
 });
 
 test('a slow browser gets the latest values in bounded memory', async () => {
