@@ -1,15 +1,18 @@
 // Many clients that follow the board. The arguments are the first user, the number of users, and the gateways.
-// Once a second it prints the digests of their maps, and the fewest keys that one has ever shown.
+// Once a second it prints how many receive, and the fewest keys that one has ever shown. After a line of input it adds
+// the digests of their maps, which take too long to compute during the writes.
 import process from 'node:process';
 import { connect } from 'isogossip/client';
 import { digestOf } from './digest.mjs';
 
 const [first, count, ...gateways] = process.argv.slice(2);
 let keysMin = Infinity;
+let wantsDigests = false;
+process.stdin.once('data', () => (wantsDigests = true));
 const pages = Array.from({ length: Number(count) }, () => ({}));
 setInterval(() => {
   const receiving = pages.filter(({ room, notes }) => room?.receiving && notes);
-  for (const page of receiving) page.digest ??= digestOf(page.notes);
+  if (wantsDigests) for (const page of receiving) page.digest ??= digestOf(page.notes);
   const digests = [...new Set(receiving.map(({ digest }) => digest))];
   console.log(JSON.stringify({ receiving: receiving.length, digests, keysMin }));
 }, 1000);

@@ -68,7 +68,7 @@ for (const [runtime, link] of [
       return replica;
     };
     const replicas: [Replica, Replica] = [start(0), start(1)];
-    const tell = (line: string, to: Replica[] = replicas) => {
+    const tell = (line: string, to: Observed<unknown>[] = replicas) => {
       for (const { child } of to) child.stdin?.write(`${line}\n`);
     };
     const areReady = async (more = {}) => {
@@ -118,6 +118,7 @@ for (const [runtime, link] of [
     await field.pause(1);
     const digests = () => [...new Set(replicas.map(({ lines }) => lines.at(-1)?.digest))];
     await poll('the replicas are equal', digests).toHaveLength(1);
+    tell('digests', followers);
     await areReceiving(() => ({ digests: digests() }));
     // Few keys are deleted, so a much smaller map came from a replica that was still loading.
     for (const { lines } of followers) expect(lines.at(-1)?.keysMin).toBeGreaterThan(0.95 * KEYS);
