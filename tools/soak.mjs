@@ -1,10 +1,12 @@
 /**
  * `npm run soak [MINUTES]`: looks for new failures with a random seed, and runs the suites that are too slow for `.ci/run`.
  * MINUTES is the time for random fault plans (default 5).
- * Prints the command that repeats each failed step.
+ * Prints each step's seconds, and the commands that repeat what failed.
  */
-import { spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
 
 const [minutes = '5', ...extra] = process.argv.slice(2);
 if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes)) || extra.length > 0) {
@@ -27,14 +29,34 @@ const steps = [
   { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
 ];
 
-const failed = [];
-for (const { env, command } of steps) {
+/** A test runs its seeds on one core, so each core gets a process with a part of the range. */
+function split(env) {
+  if (!env.SEEDS) return [env];
+  const length = availableParallelism();
+  const SEEDS = Math.ceil(env.SEEDS / length);
+  return Array.from({ length }, (_, at) => ({ FROM: env.FROM + at * SEEDS, SEEDS }));
+}
+
+const replays = [];
+
+/** @returns whether the command passed. */
+async function run(command, env) {
   const line = [...Object.entries(env).map((entry) => entry.join('=')), command].join(' ');
   console.log(`\n=== ${line}`);
-  const { status, signal } = spawnSync(command, { shell: true, stdio: 'inherit', env: { ...process.env, ...env } });
+  const child = spawn(command, { shell: true, stdio: 'inherit', env: { ...process.env, ...env } });
+  const [status, signal] = await once(child, 'exit');
   if (signal) process.exit(1);
-  if (status !== 0) failed.push(line);
+  if (status !== 0) replays.push(line);
+  return status === 0;
 }
-console.log(`\nsoak with seed ${seed}: ${failed.length} of ${steps.length} steps failed`);
-for (const line of failed) console.log(`replay: ${line}`);
-process.exitCode = failed.length === 0 ? 0 : 1;
+
+let failed = 0;
+for (const { env, command } of steps) {
+  const startedMs = performance.now();
+  const passed = (await Promise.all(split(env).map((part) => run(command, part)))).every(Boolean);
+  if (!passed) failed++;
+  console.log(`=== ${passed ? 'done' : 'FAILED'} in ${Math.round((performance.now() - startedMs) / 1000)} s`);
+}
+console.log(`\nsoak with seed ${seed}: ${failed} of ${steps.length} steps failed`);
+for (const line of replays) console.log(`replay: ${line}`);
+process.exitCode = failed === 0 ? 0 : 1;
