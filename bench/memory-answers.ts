@@ -1,4 +1,4 @@
-/** Answers the pings to some of those members, each on a socket of its own, so that whoever knows them finds them well. */
+/** Acks pings for some of the simulated members, each on its own socket, so that they stay alive. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';

@@ -1,6 +1,6 @@
 /**
- * A real member that knows thousands of others, as one does that has been in a cluster for long: whoever joins it is told of
- * them. What the others are told by TCP is taken; their pings are answered by `memory-answers.ts`.
+ * A real seed whose table has thousands of simulated members, which it sends to each joiner. It discards TCP traffic for
+ * those members, and `memory-answers.ts` acks their pings.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -22,7 +22,7 @@ const metadataBytes = withMetadata ? codec.encode(metadataOf(0)).length : 0;
 for (let n = 0; n < count; n++) {
   members.merge(recordOf(n, metadataOf(n), metadataBytes), cluster.id);
 }
-// As if others had known them long since, so that it is no news.
+// Do not gossip about them, as in a cluster that has run for long.
 news.clear();
 process.stdout.write(`${JSON.stringify({ event: 'started', metadataBytes })}\n`);
 createInterface({ input: process.stdin }).on('close', () => process.exit(0));

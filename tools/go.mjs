@@ -1,6 +1,6 @@
 /**
- * Builds the Go programs of the tests and of the bench, each from the modules that Go itself resolves. A module that Go
- * cannot get is no fault of this project: whoever needs it asks first, prints `skipped: REASON` and goes on.
+ * Builds the Go programs of the tests and of the bench, each from the modules that Go itself resolves. Callers first
+ * check that Go can fetch a module. If it cannot, they print `skipped: REASON` and continue.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync } from 'node:fs';

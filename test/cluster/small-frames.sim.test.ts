@@ -29,7 +29,7 @@ test.each(sizes)('joins and table syncs work with frames of %i bytes', async (si
   expect(unsent([...members, late])).toEqual(Array(10).fill(0));
 });
 
-test.each(sizes)('with frames of %i bytes a page gets in, and hears of everybody', async (size) => {
+test.each(sizes)('with frames of %i bytes a leaf joins and receives all members', async (size) => {
   const { harness, limits, members } = await crowded(size);
   const gateway = await createGateway(members[0] as Cluster, { url: 'ws://m0/gossip' });
   for (const own of [limits, {}]) {

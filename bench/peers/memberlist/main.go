@@ -79,7 +79,7 @@ func member(port int, join []int) error {
 		for r.queue.NumQueued() >= queuedMax {
 			time.Sleep(time.Millisecond)
 		}
-		// Its own copies come back to it: they are no news.
+		// Ignore our own broadcasts, which gossip brings back.
 		r.heard.Take(message)
 		r.queue.QueueBroadcast(rider(message))
 	})

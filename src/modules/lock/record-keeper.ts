@@ -141,7 +141,7 @@ export class RecordKeeper implements LockKeeper {
       if (result) return result.value;
       if (signal?.aborted) throw abortError(signal);
       if (this.#closing.signal.aborted) throw new GossipError('ERR_CLOSED', 'the locks were closed');
-      // The wait for a new record must neither fail `acquire()` nor count toward its session. So the client starts anew.
+      // The wait for a new record must neither fail `acquire()` nor count toward its session. So the client starts again.
       if (call.command?.type === 'open' && this.#closed && !this.#failure && !this.records.problem)
         return { type: 'gone' };
       throw new GossipError('ERR_NO_QUORUM', this.silence);

@@ -30,7 +30,7 @@ type Body =
       readonly forced: boolean;
       readonly anew: boolean;
       readonly names: readonly string[];
-      /** The candidate's wall clock. The first release omits it, and derives terms from milliseconds. */
+      /** The candidate's wall clock. Version 0.1.0 (6565b9f) omits it, and derives terms from milliseconds. */
       readonly wallMs?: number | undefined;
     }
   | {

@@ -71,7 +71,7 @@ export class Replica {
   #electionAtMs: number;
   #candidacy: Candidacy | undefined;
   #dirty = false;
-  /** The term was raised for a candidate of the first release, which derives terms from milliseconds. */
+  /** The term was raised for a candidate of 0.1.0 (6565b9f), which derives terms from milliseconds. */
   #isRaised = false;
   /** `recoverQuorum` allows this replica to start a new quorum with its saved state. */
   #recovers: boolean;
@@ -368,7 +368,7 @@ export class Replica {
       this.count('votersDiffer');
       return;
     }
-    // A candidate of the first release would derive its term from milliseconds. Rejecting it with a higher term makes
+    // A candidate of 0.1.0 (6565b9f) would derive its term from milliseconds. Rejecting it with a higher term makes
     // it count up from that term instead.
     const clockTerm = termAt(wallMs);
     const makes = message.wallMs === undefined && (lastIndex === 0 || lastTerm > clockTerm / 2);

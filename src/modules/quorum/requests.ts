@@ -32,7 +32,7 @@ export interface VoterAnswer {
   readonly voters: readonly string[];
   /** The option `voters`; empty for automatic voters. Absent before 0.2.0. */
   readonly listed?: readonly string[];
-  /** Whether the voter takes part in decisions. `ends`: it is closing. The first release omits this. */
+  /** Whether the voter takes part in decisions. `ends`: it is closing. Version 0.1.0 (6565b9f) omits this. */
   readonly standing?: Standing | 'ends';
 }
 

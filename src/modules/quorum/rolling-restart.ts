@@ -80,7 +80,7 @@ export async function untilDispensable(voter: RestartingVoter): Promise<boolean>
   // While the list of voters changes, this voter is 'awaited' and still knows what was decided.
   while (isPart(voter.standing())) {
     const told = (await voter.others()).filter((one) => one !== undefined);
-    // The first release sends no `standing`. Such voters are assumed to take part.
+    // Version 0.1.0 (6565b9f) sends no `standing`. Such voters are assumed to take part.
     const counting = told.filter(({ standing = 'counts' }) => standing === 'counts').length;
     const coming = told.some(({ standing }) => standing === 'new' || standing === 'awaited');
     const forMs = voter.now() - fromMs;

@@ -69,7 +69,7 @@ export class ConnectionChecks {
       // overloaded.
       if (context.nowMs < (this.#renewedUntilMs.get(row) ?? 0)) return;
       context.count('connectionsRenewed');
-      // The transport keeps a busy connection, and our own writes keep it busy. So insist once it is certain that nothing arrives.
+      // The transport keeps a busy connection, and our own writes keep it busy. So insist once its tests keep failing while UDP works.
       context.emit({ type: 'renew', address: row.address, ...(paths.losesConnections(row.id) && { force: true }) });
       if (isHelping(seq) || !isActive(row)) return;
       this.#renewedUntilMs.set(row, context.nowMs + silentMs);

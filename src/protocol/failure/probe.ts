@@ -222,7 +222,8 @@ class ProbeRound implements PendingAck {
       // Our link is still failing, unless the target refused us. Source: the same simulation; without this a member dies up to 6 times.
       if (this.#refusedMs === undefined) health.adjust(Number.POSITIVE_INFINITY);
     } else if (row.state === 'alive' && !this.evidence) {
-      // Each helper that sent no nack suggests a fault on our side. A target that is already suspect, or whose connection failed, does not.
+      // Each helper that sent no nack suggests a fault on our side; without helpers, the probe itself counts once. This is skipped
+      // if the target was already suspect or its connection failed.
       health.adjust(this.#helpers.length > 0 ? this.#helpers.length - this.#nacked.length : 1);
     }
     suspicion.suspect(row, this.#nacked, this.evidence);

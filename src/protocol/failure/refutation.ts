@@ -106,8 +106,8 @@ export class Refutation {
     const isNewDeath = state === 'dead' && incarnation > this.#died;
     if (isNewDeath) {
       // Blame our link, unless this process was paused, a partition has just healed, or we consider the sender dead. Source: simulation, 48
-      // partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one takes 40 s. With backend/relay.ts, the
-      // link is the backend, and traffic must resume once that is back.
+      // partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one takes 40 s. A member that uses
+      // backend/relay.ts is never damped: its link is the backend, and traffic must resume once that is back.
       const wasLink =
         !self.address.startsWith('relay:') &&
         nowMs >= Math.max(pausedUntilMs, this.#reunitedMs + timing.probeIntervalMs * REUNION) &&

@@ -226,7 +226,7 @@ export class Contacts {
     }
   }
 
-  /** Our reply to such a joiner comes back to us, or goes to whichever of us a load balancer chooses. */
+  /** Warns once that a joiner advertises our address. Our reply then comes back to us, or goes to whichever a load balancer chooses. */
   #warnOfSharedAddress(id: MemberId): void {
     if (this.#hasSharedAddress) return;
     this.#hasSharedAddress = true;

@@ -25,7 +25,7 @@ class Group {
   readonly warnings: string[] = [];
   /** The outcomes of writes with acks. */
   readonly settled: string[] = [];
-  /** Strips the message fields that the first release does not know. */
+  /** Strips the message fields that 0.1.0 (6565b9f) does not know. */
   released = new Set<number>();
 
   constructor(...options: { tombstoneMs?: number; cellsMax?: number }[]) {

@@ -153,7 +153,7 @@ for (const bytes of [10, 100_000]) {
   });
 }
 
-test('an isolated member that meets a stranger recovers missed broadcasts', 2, (seed) => {
+test('an isolated member that meets an unknown one recovers missed broadcasts', 2, (seed) => {
   const sim = joined(seed, 2);
   sim.cut(0, 1);
   sim.run(10_000);

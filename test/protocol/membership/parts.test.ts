@@ -94,7 +94,7 @@ describe('table', () => {
   });
 });
 
-describe('news', () => {
+describe('membership updates', () => {
   function queue(...others: number[]) {
     const context = fakeContext(others, { neighbours: { all: () => [] }, sync: { afterNews() {} } });
     const news = new NewsQueue(context);

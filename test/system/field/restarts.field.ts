@@ -19,7 +19,7 @@ describe.concurrent('a member that comes back', () => {
   }
 
   for (const [how, goneS, withinMs] of [
-    ['after a farewell', 0, 1000],
+    ['after a graceful leave', 0, 1000],
     ['a second after its machine is gone', 1, 2000],
   ] as const) {
     test(`under its name at another address, ${how}, joins at once`, async ({ field, expect }) => {

@@ -32,7 +32,7 @@ afterEach(cleanUp);
 const chat = defineMessage<string>(129);
 const codec = msgpack();
 
-test.each([false, true])('replayed frames are delivered once (sealed: %s)', async (sealed) => {
+test.each([false, true])('replayed frames are delivered once (encrypted: %s)', async (sealed) => {
   const victim = await startVictim({ sealed });
   const tap = recording(socketTransport({ bind: '127.0.0.1:0' }));
   const peer = await startPeer(victim, { transport: tap.transport });

@@ -61,7 +61,7 @@ const header = (more: Record<string, unknown> = {}) =>
   codec.encode({ mt: V1_TYPE.ping, si: idBytes(1), mi: timeIn(), ttl: 1, ...more });
 const pingBody = (sid: unknown = idBytes(1)) => codec.encode({ sid, addr: '127.0.0.1:1' });
 
-describe.each(KINDS)('sealed: $sealed, v1: $v1', (kind) => {
+describe.each(KINDS)('encrypted: $sealed, v1: $v1', (kind) => {
   test('broken frames', async () => {
     const victim = await startVictim(kind);
     const before = memberIds(victim);

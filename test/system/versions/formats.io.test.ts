@@ -20,7 +20,7 @@ async function start(version: Version, options: Partial<ClusterOptions> = {}): P
 }
 
 await describeReleases('formats', (released) => {
-  /** The first release drops what it cannot decode, so the join times out. */
+  /** Version 0.1.0 (6565b9f) drops what it cannot decode, so the join times out. */
   const options = released.commit === '6565b9f' ? { timing: { joinTimeoutMs: 500 } } : {};
 
   test.each([

@@ -42,7 +42,7 @@ async function leafOf(version: Version, url: string): Promise<Cluster> {
 
 function heardBy(member: Cluster): unknown[] {
   const heard: unknown[] = [];
-  // The first release also emits the messages of modules.
+  // Version 0.1.0 (6565b9f) also emits the messages of modules.
   member.on('message', ({ type, data }) => type >= 120 && heard.push(data));
   return heard;
 }

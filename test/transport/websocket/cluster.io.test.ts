@@ -68,7 +68,7 @@ for (const [name, client] of [
   ['ws', undefined],
   ['a strict client', StrictWebSocket],
 ] as const) {
-  test(`three members join, talk, and tell of a leaving, by ${name}`, async () => {
+  test(`three members join, exchange messages and leave over ${name}`, async () => {
     const [a, b, c] = [
       await start(overWebSocket(client)),
       await start(overWebSocket(client)),

@@ -34,7 +34,7 @@ export class Steering {
     this.#ledAtMs = ledAtMs;
     if (voters.length < 3) return;
     if (leads) this.threeAtMs = nowMs;
-    // On its return, it hears the leader before it has caught up. It asks for the voters once per lease.
+    // On its return, it receives from the leader before it has caught up. It asks for the voters once per lease.
     else if (ledAtMs >= this.#returnedAtMs + options.leaseMs) this.threeAtMs = ledAtMs;
   }
 
