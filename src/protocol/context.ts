@@ -88,6 +88,8 @@ export interface PacketSource {
   mayWait?: boolean;
   /** Identifies the request, if the sender is waiting for a response on the same connection. */
   exchange?: number;
+  /** The member whose stream carried the packet. */
+  hop?: MemberId;
 }
 
 /** The timing of the protocol, in milliseconds. N counts the alive and suspect members, without leaves. */

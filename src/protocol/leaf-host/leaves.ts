@@ -35,14 +35,14 @@ export class Leaves {
   }
 
   /** Delivers a packet to a leaf of this gateway. @returns the reason if that failed. */
-  handOver(packet: AddressedPacket): NotHandedOver | undefined {
-    return this.host ? this.host.send(packet) : 'unreachable';
+  handOver(packet: AddressedPacket, hop?: MemberId): NotHandedOver | undefined {
+    return this.host ? this.host.send(packet, hop) : 'unreachable';
   }
 
   /** Handles a packet addressed to another member: a leaf of this gateway, or one that has moved. */
-  deliver(packet: AddressedPacket): void {
+  deliver(packet: AddressedPacket, hop: MemberId | undefined): void {
     const { context } = this;
-    const failed = this.handOver(packet);
+    const failed = this.handOver(packet, hop);
     const row = context.members.get(packet.to);
     if (failed && failed !== 'unreachable') this.#bounce(packet, failed);
     else if (failed) {
