@@ -205,7 +205,8 @@ test('the old gateway redirects Go peers to a moved leaf', 5, (seed) => {
   until(sim, () => seenAt() !== before && sim.state(0, leaf) === 'alive', 1000);
   expect(gos.map((go) => node(cluster, go, leaf)?.address)).toEqual(gos.map(() => sim.address(0)));
   for (const go of gos) go.sendTo(leaf, `handed on for ${go.index}`, true);
-  sim.run(500);
+  // The new gateway holds messages for 500 ms, while it waits for the closed gateway's inbox.
+  sim.run(510);
   expect(sim.deliveries.filter(({ to, data }) => to === leaf && /handed on/.test(`${data}`))).toHaveLength(3);
   until(sim, () => gos.every((go) => node(cluster, go, leaf)?.address === sim.address(1)), 10_000);
   const asked = gos.map((go) => go.request(leaf, 'a'));
