@@ -18,6 +18,12 @@ const loadOf = ({ what }) => what.split(': ')[0];
 const groups = (rows) => distinct(rows.map(({ what }) => what)).map((what) => rows.filter((row) => row.what === what));
 const notes = (rows, figures) => paragraphs(flagged(rows), older(rows, figures));
 
+/** Makes `text` bold if the other system is better. Comparisons of isogossip with itself do not count. */
+function boldIfLost(text, { ours, theirs, isHigherBetter, isBaseline }) {
+  const isWorse = Number((isHigherBetter ? theirs / ours : ours / theirs).toFixed(2)) > 1;
+  return isWorse && !isBaseline ? `**${text}**` : text;
+}
+
 function sizing(rows) {
   const body = groups(rows).map(([{ sizes, ours }]) => {
     const { load, servers } = SIZES[sizes];
@@ -32,7 +38,10 @@ function sizing(rows) {
 
 function rates(rows) {
   const body = groups(rows).map((group) => {
-    const cell = (name) => group.filter(({ peer }) => peer === name).map(({ theirs }) => number(theirs))[0] ?? '–';
+    const cell = (name) => {
+      const row = group.find(({ peer }) => peer === name);
+      return row ? boldIfLost(number(row.theirs), row) : '–';
+    };
     return [marked(loadOf(group[0]), group), number(group[0].ours), ...PEERS.map(cell)];
   });
   return paragraphs(
@@ -46,7 +55,7 @@ function cpu(rows) {
     group.map((row, i) => [
       ...(i === 0 ? [marked(loadOf(row), group), number(row.ours)] : ['', '']),
       row.peer,
-      ratio(row.ours / row.theirs, row.interval),
+      boldIfLost(ratio(row.ours / row.theirs, row.interval), row),
       row.cores?.map((used) => number(used, 2)).join('/') ?? '–',
     ]),
   );
@@ -56,6 +65,7 @@ function cpu(rows) {
   return paragraphs(
     `CPU time is the sum over all servers and the broker, at the rate that the row names.${method} Above 0.6 cores, queues batch the work, and ratios tend toward 1.`,
     table(['load', 'isogossip, µs', 'compared with', 'isogossip ÷ other', 'cores, ours/theirs'], body),
+    'An isogossip server sends each message to every other server with subscribers, and tracks its acknowledgement. Socket.IO writes it to Redis once.',
   );
 }
 
@@ -66,7 +76,7 @@ function others(rows) {
     return [
       marked(what, group),
       amount(ours),
-      group.map(({ peer, theirs }) => `${peer}: ${amount(theirs)}`).join(', '),
+      group.map((row) => `${row.peer}: ${boldIfLost(amount(row.theirs), row)}`).join(', '),
     ];
   });
   const method =
@@ -74,49 +84,27 @@ function others(rows) {
   return paragraphs(
     rows.some(({ unit }) => unit === 'functions') && method,
     table(['measurement', 'isogossip', 'other'], body),
+    rows.some(({ what }) => what.includes('idle clients')) &&
+      'Gateways ping idle clients more often than Socket.IO, to notice a dead connection sooner.',
   );
 }
 
-/** Names the rows in which another system is better. Comparisons of isogossip with itself do not count. */
-export function losses(rows) {
-  const isWorse = ({ ours, theirs, isHigherBetter }) =>
-    Number((isHigherBetter ? theirs / ours : ours / theirs).toFixed(2)) > 1;
-  const lost = rows.filter((row) => !row.isBaseline && isWorse(row));
-  if (lost.length === 0) return 'No other system is better than isogossip in these rows.';
-  const name = ({ what }) => what.replace(/ (per message|with p50.*)$/, '').replace(/: (.*)/, ' ($1)');
-  const of = (peer) => lost.filter((row) => row.peer === peer).map(name);
-  return distinct(lost.map(({ peer }) => peer))
-    .map((peer) => `- To ${peer}: ${of(peer).join('; ')}.`)
-    .join('\n');
-}
-
-/** The relay's rows in which Socket.IO uses the same database, in the form that `losses` takes. */
-function relayComparisons(rows) {
-  return ['Redis', 'Postgres'].flatMap((database) => {
-    const [ours, theirs] = ['isogossip', 'Socket.IO'].map((name) =>
-      rows.find(({ what }) => what === `${name}, ${database}`),
-    );
-    if (!ours || !theirs) return [];
-    const row = (what, key) => ({
-      what: `${database} relay: ${what}`,
-      ours: ours[key],
-      theirs: theirs[key],
-      peer: 'Socket.IO',
-    });
-    return [row('CPU', 'ratio'), row('p50', 'p50Ms'), { ...row('highest rate', 'highestRate'), isHigherBetter: true }];
-  });
-}
-
 function relayed(rows, figures) {
-  const body = rows.map((row, i) => [
-    marked(row.what, [row]),
-    number(row.serversUs),
-    number(row.databaseUs),
-    i === 0 ? '1' : ratio(row.ratio, row.interval),
-    number(row.cores, 2),
-    number(row.p50Ms, 1),
-    number(row.highestRate),
-  ]);
+  const body = rows.map((row, i) => {
+    // Socket.IO is compared with isogossip on the same database.
+    const own = rows.find(({ what }) => what === row.what.replace('Socket.IO', 'isogossip')) ?? row;
+    const cell = (key, text = number(row[key])) =>
+      boldIfLost(text, { ours: own[key], theirs: row[key], isHigherBetter: key === 'highestRate' });
+    return [
+      marked(row.what, [row]),
+      cell('serversUs'),
+      cell('databaseUs'),
+      i === 0 ? '1' : cell('ratio', ratio(row.ratio, row.interval)),
+      number(row.cores, 2),
+      cell('p50Ms', number(row.p50Ms, 1)),
+      cell('highestRate'),
+    ];
+  });
   return paragraphs(
     `With a backend and no address of their own, servers send their frames through the database. This is chat on two servers, in a run of its own. CPU time per message and median latency are taken at ${rows[0].rate} messages per second. The database shares the servers' core, so a real network adds two hops.`,
     table(['system', 'servers, µs', 'database, µs', 'sum ÷ direct', 'cores', 'p50, ms', 'highest rate'], body),
@@ -156,12 +144,6 @@ export function capacity(figures) {
       paragraphs(
         relay.length > 0 && relayed(relay, figures),
         backendIdle.length > 0 && idleCommands(backendIdle, figures),
-      ),
-    ),
-    section('Where isogossip loses', rows, () =>
-      paragraphs(
-        losses([...rows, ...relayComparisons(relay)]),
-        'A server sends each message to every other server with subscribers, and tracks its acknowledgement. With Redis, it writes the message once. Gateways ping idle clients more often, to notice a dead connection sooner. In the tables below, a bold figure is better than ours.',
       ),
     ),
   );

@@ -199,6 +199,7 @@ const dated = (write) => (rows) => paragraphs(write(rows), older(ours(rows), fig
 const versions = figures.kinds.filter(({ name }) => name !== OWN).map(({ name, version }) => `${name} ${version}`);
 const page = paragraphs(
   '# Performance',
+  'A **bold** figure marks where isogossip loses to another system.',
   capacity(figures),
   section('Failure detection', figures.detect, dated(detection)),
   section('Broadcasts', figures.broadcast, dated(broadcasts)),

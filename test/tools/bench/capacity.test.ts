@@ -8,7 +8,7 @@ import {
   highestRate,
   medianLatency,
 } from '../../../bench/capacity/results.mjs';
-import { capacity, losses } from '../../../bench/page-capacity.mjs';
+import { capacity } from '../../../bench/page-capacity.mjs';
 
 const good = { sent: 100, missing: 0, isOverloaded: false, p50Ms: 2, lateMs: 1, cpuUs: 5000, elapsedUs: 10_000 };
 
@@ -92,8 +92,9 @@ describe('figures', () => {
 describe('the page', () => {
   const chat = { what: 'chat', unit: 'µs', ours: 300 };
   const rate = { what: 'rate', unit: 'messages/s', ours: 1000, isHigherBetter: true };
+  const boldIn = (figures: object) => capacity(figures).match(/\*\*.*?\*\*/g);
 
-  test('names exactly the rows that another system wins', () => {
+  test('marks exactly the rows that another system wins', () => {
     const rows = [
       { ...chat, theirs: 600, peer: 'Socket.IO' },
       { ...chat, theirs: 200, peer: 'NATS' },
@@ -101,8 +102,19 @@ describe('the page', () => {
       { ...rate, theirs: 500, peer: 'Socket.IO' },
       { ...rate, theirs: 2000, peer: 'Centrifuge' },
     ];
-    expect(losses(rows)).toBe('- To NATS: chat.\n- To Centrifuge: rate.');
-    expect(losses(rows.slice(0, 1))).toMatch(/^No other system/);
+    expect(boldIn({ chat: rows })).toEqual(['**2,000**', '**1.50**']);
+    expect(boldIn({ chat: rows.slice(0, 1) })).toBeNull();
+    expect(boldIn({ locks: [{ ...chat, unit: 'ms', theirs: 200, peer: 'etcd' }] })).toEqual(['**200 ms**']);
+  });
+
+  test('compares the relay with Socket.IO on the same database', () => {
+    const row = { serversUs: 900, databaseUs: 100, ratio: 1, cores: 0.3, p50Ms: 2, highestRate: 1000 };
+    const relay = [
+      { ...row, what: 'isogossip, Redis' },
+      { ...row, what: 'isogossip, Postgres', p50Ms: 4 },
+      { ...row, what: 'Socket.IO, Postgres', p50Ms: 3, highestRate: 500 },
+    ];
+    expect(boldIn({ relay })).toEqual(['**3.0**']);
   });
 
   test('leaves out what has no figures, and shows flags', () => {
@@ -118,8 +130,8 @@ describe('the page', () => {
       taken,
     };
     const text = capacity({ taken, chat: [row] });
-    expect(text).toContain('| chat † | 300 | NATS | 1.50 (1.40–1.60) | 0.30/0.20 |');
+    expect(text).toContain('| chat † | 300 | NATS | **1.50 (1.40–1.60)** | 0.30/0.20 |');
     expect(text).toContain('† For at least one system: late.');
-    expect(text.match(/^## .*/gm)).toEqual(['## CPU per message', '## Where isogossip loses']);
+    expect(text.match(/^## .*/gm)).toEqual(['## CPU per message']);
   });
 });
