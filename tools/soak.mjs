@@ -1,6 +1,6 @@
 /**
  * `npm run soak [MINUTES]`: looks for new failures with a random seed, and runs the suites that are too slow for `.ci/run`.
- * MINUTES is the time for random fault plans (default 5).
+ * MINUTES is the time for random fault plans (default 5). `FROM=n` repeats the soak that had seed n.
  * Prints each step's seconds, and the commands that repeat what failed.
  */
 import { spawn } from 'node:child_process';
@@ -9,12 +9,14 @@ import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 
 const [minutes = '5', ...extra] = process.argv.slice(2);
-if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes)) || extra.length > 0) {
-  console.error('usage: npm run soak [MINUTES]');
+// Only the steps that name it get `FROM`, so that a repeated soak is the same.
+const { FROM = randomInt(1_000, 900_000_000), ...inherited } = process.env;
+if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes) && /^\d+$/.test(FROM)) || extra.length > 0) {
+  console.error('usage: [FROM=SEED] npm run soak [MINUTES]');
   process.exit(2);
 }
 
-const seed = randomInt(1_000, 900_000_000);
+const seed = Number(FROM);
 const steps = [
   { env: { FROM: seed }, command: 'npx vitest run --project unit --project sim' },
   { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
@@ -43,7 +45,7 @@ const replays = [];
 async function run(command, env) {
   const line = [...Object.entries(env).map((entry) => entry.join('=')), command].join(' ');
   console.log(`\n=== ${line}`);
-  const child = spawn(command, { shell: true, stdio: 'inherit', env: { ...process.env, ...env } });
+  const child = spawn(command, { shell: true, stdio: 'inherit', env: { ...inherited, ...env } });
   const [status, signal] = await once(child, 'exit');
   if (signal) process.exit(1);
   if (status !== 0) replays.push(line);
