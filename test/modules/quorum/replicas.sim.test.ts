@@ -45,8 +45,9 @@ const SCENARIOS: Record<string, Scenario> = {
       for (const pod of some(world, Math.max(0, -more)))
         world.stage.in(random.unit() ** 4 * 200, () => world.leave(pod));
       await pass(world, 0.25);
-      // New pods vote after five leases.
-      await settle(world, more > 0 ? 10 : 5);
+      // New pods vote after five leases. Those of the previous step may still be new, if no seat was free then.
+      const youngestMs = Math.min(...world.live.map(({ ranMs }) => world.stage.nowMs - ranMs[0]));
+      await settle(world, 5 + Math.max(0, 5 - youngestMs / LEASE_MS));
     }
     expectGraceful(world);
   },
@@ -145,6 +146,7 @@ const SCENARIOS: Record<string, Scenario> = {
 
 test.each([
   [947, 'scaling keeps the quorum, also when most pods leave at once'],
+  [684698732, 'scaling keeps the quorum, also when most pods leave at once'],
   [1404, 'crashed voters are replaced while a majority is left'],
 ])('seed %i: %s', (seed, name) => (SCENARIOS[name] as Scenario)(worldOf(seed)));
 
