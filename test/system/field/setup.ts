@@ -7,19 +7,22 @@ import { transformSync } from 'esbuild';
 import type { TestProject } from 'vitest/node';
 import { install } from '../../../tools/runtimes/apt.mjs';
 import { RUN_SEED } from '../../support/effort.js';
+import { postgresPrograms } from '../../support/io/databases.js';
 import { Network } from './network.js';
 
 /** Debian's package of each tool. `dnsmasq-base` has the program alone; `dnsmasq` would also start it for the whole machine. */
 const TOOLS = {
   dnsmasq: 'dnsmasq-base',
+  initdb: 'postgresql',
   ip: 'iproute2',
   nft: 'nftables',
   nsenter: 'util-linux',
+  'redis-server': 'redis-server',
 };
 
 export default async function setup(project: TestProject): Promise<void> {
   // The tools are in these folders, which a user's PATH often lacks.
-  process.env.PATH += ':/usr/sbin:/sbin';
+  process.env.PATH += `:/usr/sbin:/sbin:${postgresPrograms()}`;
   const missing = await whatIsMissing();
   console.log(missing ? `skipped: field tests: ${missing}` : `SEED=${RUN_SEED} npm run test:field repeats this run`);
   const program = readFileSync(new URL('member.ts', import.meta.url), 'utf8');
