@@ -17,18 +17,19 @@ if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes) && /^\d+$/.test(FROM)) || 
 }
 
 const seed = Number(FROM);
+// Stale guards and missing tools show at once, so those steps come before the long ranges of seeds.
 const steps = [
-  { env: { FROM: seed }, command: 'npx vitest run --project unit --project sim' },
-  { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
-  { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
-  { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },
+  { env: {}, command: 'npx vitest run --project guards' },
   { env: { FROM: seed }, command: 'npm run test:field' },
   // `test:field` has built `dist/`.
   { env: {}, command: 'npx vitest run --project browsers-idle' },
   { env: {}, command: 'npx vitest run --project interop-idle' },
-  { env: {}, command: 'npx vitest run --project guards' },
   { env: {}, command: 'npm run sim -- --plans 300' },
   { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
+  { env: { FROM: seed }, command: 'npx vitest run --project unit --project sim' },
+  { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
+  { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
+  { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },
 ];
 
 /** A test runs its seeds on one core, so each core gets a process with a part of the range. */
