@@ -1,5 +1,5 @@
 /** Sends this member's writes to all others, in batches of a few milliseconds. */
-import type { Cell, CellData } from './cell.js';
+import { type Cell, type CellData, idOf } from './cell.js';
 import type { ReplicaContext } from './context.js';
 import { pagesOf } from './messages.js';
 
@@ -27,7 +27,11 @@ export class StoreOutbox {
     if (nowMs < this.atMs) return;
     const { replica } = this;
     const { writer } = replica.vectors;
-    for (const page of pagesOf([...this.#cells.values()].sort((a, b) => a.time - b.time))) {
+    // A tombstone follows the write that replaced its entry. In the other order, receivers would see the field deleted.
+    const timeOf = (cell: Cell) => ((cell.removed && this.#cells.get(idOf({ ...cell, writer }))) || cell).time;
+    const timed = Array.from(this.#cells.values(), (cell) => ({ cell, time: timeOf(cell) }));
+    timed.sort((a, b) => a.time - b.time || b.cell.time - a.cell.time);
+    for (const page of pagesOf(timed.map(({ cell }) => cell))) {
       const last = lastOf(writer, page);
       const b = this.toldThrough;
       const message = last > b ? { ...replica.messageOf(page, [writer]), b } : replica.messageOf(page);

@@ -23,6 +23,8 @@ class Group {
   /** Each replica receives only from its side of the partition. */
   sides: number[] = [];
   readonly warnings: string[] = [];
+  /** The fields that watchers saw deleted. */
+  readonly deleted: string[] = [];
   /** The outcomes of writes with acks. */
   readonly settled: string[] = [];
   /** Strips the message fields that 0.1.0 (6565b9f) does not know. */
@@ -68,6 +70,7 @@ class Group {
     const effects = (this.all[place] as Replica).handle(input, this.nowMs, this.unixMs(place));
     for (const effect of effects) {
       if (effect.type === 'warn') this.warnings.push(effect.message);
+      if (effect.type === 'changed' && effect.change.value === undefined) this.deleted.push(effect.change.field);
       if (effect.type === 'settled') this.settled.push(effect.error?.code ?? 'confirmed');
       if (effect.type === 'tell') {
         const message = this.#pass(place, effect.message);
@@ -111,6 +114,28 @@ class Group {
     return this.all.map(({ table }, place) => table.visible('register', key, '', this.unixMs(place)));
   }
 }
+
+test.each([
+  ['a batch of writes', 0, 2000, 10],
+  ['a sync', 1, 2000, 10],
+  ['a sync of large values', 1, 20, 60_000],
+])('%s never shows overwritten fields as deleted', (_, side, count, length) => {
+  const group = new Group({}, {});
+  const fields = Array.from({ length: count }, (_, at) => `${at}`);
+  for (const place of [0, 1]) {
+    for (const field of fields) {
+      const write = { type: 'put', kind: 'map', key: 'm', field, value: `${place}`.repeat(length), ttlMs: 0 } as const;
+      group.handle(place, { type: 'write', write, wanted: undefined });
+    }
+    group.run(1000);
+    group.sides = [0, side];
+  }
+  group.sides = [0, 0];
+  group.run(side * 30_000);
+  const [{ table }, other] = group.all as [Replica, Replica];
+  expect(group.deleted.length).toBe(0);
+  expect([table.size, table.rootAt(0)]).toEqual([2 * count, other.table.rootAt(0)]);
+});
 
 describe('a value with a time to live', () => {
   test.each([40 * DAY_MS, -40 * DAY_MS])('outlives a clock that is wrong by %i ms for a minute, at all', (wrongMs) => {
