@@ -4,7 +4,7 @@
  *
  * - A direct message arrives at most once. When its sender's streams no longer hold it, it has
  *   arrived, was rejected, or was reported as lost.
- * - Once a full member has received a broadcast of an origin, it gets those that are sent afterwards
+ * - Once a full member has received a broadcast of a process, it gets those that it sends afterwards
  *   with the same tag once and in order, or reports a gap.
  *
  * Whether a leaf gets its messages, and a member the last broadcast, is known only after faults
@@ -117,7 +117,7 @@ export class Audit {
   ended(member: Party): void {
     this.#excuse(member, [...(this.#open.get(member)?.keys() ?? [])]);
     this.#open.delete(member);
-    for (const { origin, places } of this.#series.values()) if (origin === member.index) places.clear();
+    for (const [key, { origin }] of this.#series) if (origin === member.index) this.#series.delete(key);
     this.#gap(member, undefined);
   }
 
@@ -136,6 +136,8 @@ export class Audit {
     if (!series || !(to.core instanceof Core)) return;
     const { hashes, places } = series;
     const [place, own] = [places.get(to.index), hash(message)];
+    // It was still in flight when an earlier process of its origin ended.
+    if (!place && !hashes.includes(own)) return;
     if (!place) places.set(to.index, { first: hashes.length, next: hashes.length });
     else if (hashes[place.next] === own) place.next++;
     else {

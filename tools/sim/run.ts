@@ -49,6 +49,8 @@ const SECOND_MS = 1000;
 /** The rows and members sampled at random in each periodic check. Every change is checked anyway. */
 const ROWS_EACH_LOOK = 50;
 const MEMBERS_EACH_LOOK = 5;
+/** How long a restarted member may take to deliver its first broadcasts. Source: guess, many round trips. */
+const REJOIN_MS = 2000;
 /** How long a plan's floods may take to drain before the final checks start. Source: guess. */
 const CLEAR_MS = 120_000;
 /** The time limit for the cluster to form, with leaves and v1 peers. Source: guess, above what 2,000 need. */
@@ -122,7 +124,16 @@ class Runner {
   #isOrdered(from: number, to: number | undefined): boolean {
     const world = this.#world;
     const hasMoved = (member: number) => world.isLeaf(member) && (world.sim.stats(member).attached ?? 0) > 1;
-    return !(hasMoved(from) || (to !== undefined && hasMoved(to)));
+    return !(hasMoved(from) || (to === undefined ? this.#hasRestartedBehind(from) : hasMoved(to)));
+  }
+
+  /** A member has just restarted after a step of its clock, so its first ids may be below those of its predecessor. */
+  #hasRestartedBehind(member: number): boolean {
+    const nowMs = this.#world.sim.nowMs - this.#startMs;
+    const past = this.plan.steps.filter((step) => 'member' in step && step.member === member && step.atMs <= nowMs);
+    const isRecentStart = (step: Step) =>
+      (step.do === 'restart' || step.do === 'crash') && nowMs < step.atMs + (step.forMs ?? 0) + REJOIN_MS;
+    return past.some((step) => step.do === 'set-clock') && past.some(isRecentStart);
   }
 
   #facts(): Facts {

@@ -325,6 +325,19 @@ describe('plans that once broke a rule', () => {
     expect(runPlan(plan).violations).toEqual([]);
   });
 
+  test('soak 684698250: a restart with an earlier clock loses no broadcast', () => {
+    const plan: Plan = {
+      ...planOf('steady', { members: 2, seed: 684698250, preset: 'local' }),
+      durationMs: 28_671,
+      steps: [
+        { atMs: 26_779, forMs: 500, do: 'set-clock', member: 0, aheadMs: 30_000 },
+        { atMs: 28_666, do: 'broadcast', member: 0, reliable: true, times: 9, everyMs: 1, bytes: 2000 },
+        { atMs: 28_671, forMs: 335, do: 'restart', member: 0 },
+      ],
+    };
+    expect(runPlan(plan).violations).toEqual([]);
+  });
+
   test('soak 910: a leaf skips a paused gateway before it times out', () => {
     const plan: Plan = {
       ...{ scenario: 'soak', seed: 910, members: 2, gateways: 2, leaves: 1, v1: 0, preset: 'lan', start: 'connected' },
