@@ -223,6 +223,9 @@ class Runner {
       1,
     );
     if (from === undefined) return;
+    // The views above are those of native members. A Go peer that has restarted drops messages until it knows their sender.
+    const isKnown = () => world.gos.every((go) => !world.health.isUp(go.index) || go.stateOf(from) !== 'unknown');
+    this.#runUntil(isKnown, this.#bounds.convergenceMs);
     // Best effort is enough where nothing is lost.
     world.send(from, 10, loses(this.plan.network));
     this.#runTo(world.sim.nowMs + DELIVERY_MS);
