@@ -23,6 +23,8 @@ interface Entry {
   readonly outcome: Outcome;
   /** By receiver: the process that got it. */
   readonly got: Map<number, number>;
+  /** The members for which a broadcast counts as sent before their join. */
+  readonly early: readonly number[];
   isReported: boolean;
 }
 
@@ -34,6 +36,7 @@ export class Ledger {
   readonly #gapsMs = new Map<string, number>();
   /** When each process was first seen to have joined. */
   readonly #joinedMs = new Map<string, number>();
+  #members: readonly number[] = [];
 
   /** @param isOrdered - whether the messages from one member to another must arrive in order. `to` is absent for broadcasts. */
   constructor(
@@ -45,7 +48,16 @@ export class Ledger {
   /** @param n - grows with each message. @param to - absent for a broadcast. */
   sent(n: number, from: number, to: number | undefined, outcome: Outcome): void {
     const { life } = this.sim.at(from);
-    this.#entries.set(n, { from, life, to, atMs: this.sim.nowMs, outcome, got: new Map(), isReported: false });
+    const early = to === undefined ? this.#members.filter((member) => this.#isUnknownAndAhead(member, from)) : [];
+    this.#entries.set(n, { from, life, to, atMs: this.sim.nowMs, outcome, got: new Map(), early, isReported: false });
+  }
+
+  /** Whether a sender does not know a member yet, and its clock has not reached that member's incarnation. */
+  #isUnknownAndAhead(member: number, sender: number): boolean {
+    if (this.sim.state(sender, member) !== 'unknown') return false;
+    const { core } = this.sim.at(member);
+    const { hlc, nowMs } = this.sim.at(sender).core;
+    return core instanceof Core && hlc.aheadMs(core.self.incarnation, nowMs) > 0;
   }
 
   delivered(n: number, to: number): void {
@@ -79,6 +91,7 @@ export class Ledger {
 
   /** Notes which members have joined. Call it often. */
   look(members: readonly number[]): void {
+    this.#members = members;
     for (const member of members) {
       const { core, life } = this.sim.at(member);
       if (this.#joinedMs.has(`${member} ${life}`)) continue;
@@ -129,9 +142,9 @@ export class Ledger {
     );
   }
 
-  #isOwed({ atMs }: Entry, member: number): boolean {
+  #isOwed({ atMs, early }: Entry, member: number): boolean {
     const joinedMs = this.#joinedMs.get(`${member} ${this.sim.at(member).life}`);
-    return joinedMs !== undefined && joinedMs <= atMs;
+    return joinedMs !== undefined && joinedMs <= atMs && !early.includes(member);
   }
 
   /** Whether a full member that sent or received the broadcast is still running. */
