@@ -8,7 +8,7 @@ import type { ModuleHost } from '../../cluster/module-host.js';
 export const DOWNLOAD_MS = 60_000;
 /** How long the seeds may take to respond. Source: `joinTimeoutMs`. */
 export const SEEKING_MS = 5000;
-/** How long a source that was declared dead is awaited. Source: guess, above a pause of 10 s. */
+/** How long a silent seed, or a source that was declared dead, is awaited. Source: guess, above a pause of 10 s. */
 const LOST_MS = 15_000;
 /** The pauses between checks of the seeds, and between attempts to sync. Source: guess. */
 const CHECK_MS = 100;
@@ -35,6 +35,7 @@ export class Download {
   #source: { readonly id: string; lostUntilMs?: number } | undefined;
   #hasSought = false;
   readonly #seekUntilMs: number;
+  readonly #silentUntilMs: number;
   #cancelTimer = () => {};
 
   constructor(
@@ -42,12 +43,22 @@ export class Download {
     private readonly store: DownloadingStore,
   ) {
     this.#seekUntilMs = host.clock.now() + SEEKING_MS;
+    this.#silentUntilMs = host.clock.now() + LOST_MS;
     host.onDetach(() => this.#complete());
   }
 
   /** What the download waits for, if anything. */
   get reason(): string | undefined {
-    if (this.isComplete) return undefined;
+    return this.isComplete ? undefined : (this.#syncReason ?? this.#seedReason);
+  }
+
+  /** A seed whose join has timed out may only be overloaded. It delays the member's readiness, but not `whenReady()`. */
+  get #seedReason(): string | undefined {
+    const seed = this.host.clock.now() < this.#silentUntilMs ? this.host.seeds?.silent[0] : undefined;
+    return seed && `waiting for the seed ${seed}, which does not respond but may have its data`;
+  }
+
+  get #syncReason(): string | undefined {
     const isLate = this.host.clock.now() >= this.#seekUntilMs;
     const mayIgnore = isLate && this.#hasSynced;
     const replicas = this.store.replicas();
@@ -107,11 +118,11 @@ export class Download {
   check(): void {
     if (this.isComplete) return;
     this.#cancelTimer();
-    const isDone = this.reason === undefined;
+    const isDone = this.#syncReason === undefined;
     const isSeeking = !isDone && this.#pending.length === 0;
     this.#cancelTimer = this.host.clock.schedule(isSeeking ? CHECK_MS : RETRY_MS, () => this.check());
     if (isDone) this.store.downloaded(this.#hasSynced);
-    if (isDone && !this.host.isStarting) this.#complete();
+    if (isDone && !this.host.isStarting && !this.#seedReason) this.#complete();
     else this.store.syncWith(this.#pending.filter((id) => !this.#asked.has(id)));
   }
 

@@ -171,6 +171,32 @@ scenario('whenReady() waits when the own seed responds first', async (service) =
   expect(fresh.notesWhenReady).toBe(NOTES);
 });
 
+scenario('a new replica waits for a seed that is paused', async (service, app) => {
+  const [old] = await service.established(1);
+  void pause(app, old, 10_000);
+  const fresh = service.start({ join: (own) => [own, old] });
+  await service.msUntil(() => fresh.isReady);
+  expect(fresh.notes).toBe(NOTES);
+});
+
+scenario('a seed that stays silent delays readiness by 15 s', async (service, app) => {
+  const [old] = await service.established(1, 1);
+  void pause(app, old, 20_000);
+  const fresh = service.start({ join: (own) => [own, old] });
+  expect(await service.msUntil(() => fresh.notesWhenReady === 0)).toBeLessThan(5500);
+  await app.sleep(9000);
+  const { reasons } = fresh.inspect(() => fresh.cluster.health());
+  expect(reasons).toContainEqual(expect.stringContaining(`waiting for the seed ${old.ip}:${PORT}`));
+  expect(await service.msUntil(() => fresh.isReady)).toBeLessThan(1500);
+});
+
+scenario('a seed that refuses connections does not delay readiness', async (service) => {
+  const [old] = await service.established(1, 1);
+  await service.stop(old);
+  const fresh = service.start({ join: (own) => [own, old] });
+  expect(await service.msUntil(() => fresh.isReady)).toBeLessThan(1000);
+});
+
 scenario('a store that opens after the start leaves the member ready', async (service) => {
   await service.established(1);
   const fresh = service.start({ openAfterMs: 6000 });
