@@ -19,8 +19,11 @@ afterEach(async () => {
   await Promise.all(open.splice(0).map((one) => one.close()));
 });
 
-async function start(transport: Transport): Promise<Cluster> {
-  const member = await createCluster({ transport, preset: 'local' });
+/** With this timing, a join that waits for a retry or for its timeout outlasts the test. */
+const FIRST_TRY = { joinTimeoutMs: 600_000 };
+
+async function start(transport: Transport, timing = {}): Promise<Cluster> {
+  const member = await createCluster({ transport, preset: 'local', timing });
   open.push(member);
   return member;
 }
@@ -54,10 +57,8 @@ describe.each(Object.entries(carriers))('by %s', (_name, { make, url }) => {
   test.each(['A', 'SRV'])('joins all other pods behind %s records', async (records) => {
     const port = await freePort();
     const name = records === 'A' ? url(`peers.test:${port}`) : `srv+${url('_gossip._tcp.peers.test')}`;
-    const alone = await start(make(`${ip(9)}:${port}`, names(port, [9])));
-    const startedMs = performance.now();
+    const alone = await start(make(`${ip(9)}:${port}`, names(port, [9])), FIRST_TRY);
     assert.equal(await alone.join(name), 0);
-    assert.isBelow(performance.now() - startedMs, 3000);
     // Each pod resolves a different one first.
     const orders = [
       [2, 1, 3, 4],
@@ -96,11 +97,9 @@ describe.each(Object.entries(carriers))('by %s', (_name, { make }) => {
 
 test('recognizes itself under any name', async () => {
   const port = await freePort();
-  const member = await start(socketTransport({ bind: `0.0.0.0:${port}`, advertise: `127.0.0.1:${port}` }));
-  const startedMs = performance.now();
+  const member = await start(socketTransport({ bind: `0.0.0.0:${port}`, advertise: `127.0.0.1:${port}` }), FIRST_TRY);
   for (const own of [`localhost:${port}`, `:${port}`, `127.0.0.77:${port}`])
     assert.equal(await member.join(own), 0, own);
-  assert.isBelow(performance.now() - startedMs, 3000);
 });
 
 test('reaches a pod whose name has a new address', async () => {
@@ -113,7 +112,7 @@ test('reaches a pod whose name has a new address', async () => {
   await old.join(stayed.address);
   await old.leave();
   at = ip(4);
-  const moved = await start(make());
+  const moved = await start(make(), FIRST_TRY);
   assert.equal(await moved.join(stayed.address), 1);
   await vi.waitFor(() => assert.equal(stayed.member(moved.id)?.state, 'alive'), 5000);
 });

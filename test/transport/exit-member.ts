@@ -33,3 +33,9 @@ await exchange(socketTransport({ bind: '127.0.0.1:0' }), socketTransport({ bind:
 await exchange(http(), http());
 await exchange(http({ key, cert }), http({ key, cert }));
 console.log('done');
+
+// This timer fires only while something else keeps the process running. It counts 2 s in steps, so that a pause uses up only one.
+let steps = 0;
+setInterval(() => {
+  if (++steps === 20) throw new Error(`still running because of ${process.getActiveResourcesInfo()}`);
+}, 100).unref();

@@ -106,15 +106,14 @@ test('a process ends by itself when its members have closed', { timeout: 30_000 
     env: { ...process.env, NODE_EXTRA_CA_CERTS: fixture('test-cert.pem'), TEST_KEY: fixture('test-key.pem') },
     stdio: ['pipe', 'pipe', 'inherit'],
   });
-  let doneMs = 0;
+  let output = '';
   child.stdout.on('data', (text) => {
-    if (String(text).includes('done')) doneMs = performance.now();
+    output += text;
   });
-  const exit = new Promise<number | null>((resolve) => child.once('exit', resolve));
+  const exit = new Promise<number | null>((resolve) => child.once('close', resolve));
   const tooLong = setTimeout(() => child.kill('SIGKILL'), 20_000);
   child.stdin.end(bundle.outputFiles[0]?.text);
   assert.equal(await exit, 0);
   clearTimeout(tooLong);
-  assert.ok(doneMs > 0, 'the members did their work');
-  assert.isBelow(performance.now() - doneMs, 2_000);
+  assert.equal(output, 'done\n');
 });

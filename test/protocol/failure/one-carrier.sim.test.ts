@@ -73,6 +73,11 @@ test('blocked UDP is reported when helpers respond before TCP', 3, (seed) => {
   for (const [one, other] of pairs) {
     const fields = { code: 'datagrams-lost', member: sim.id(other) };
     expect(sim.at(one).log.filter(({ level }) => level === 'warn')).toMatchObject([{ fields }]);
+    const before = sim.deliveries.length;
+    sim.send(one, other, 'direct');
+    sim.broadcast(one, 'to the other three');
+    sim.run(1000);
+    expect(sim.deliveries.length - before).toBe(4);
   }
   neverDead(sim);
 });
@@ -137,8 +142,8 @@ test('lost large packets warn once, and small ones still arrive', 3, (seed) => {
   for (let s = 0; s < 60; s++) {
     sim.send(0, victim, s);
     sim.run(1000);
+    expect(sim.deliveries.length - before).toBe(s + 1);
   }
-  expect(sim.deliveries.length - before).toBe(60);
   expect(told(sim)).toHaveLength(2);
   sim.network.firewall(victim, undefined);
   sim.run(70_000);

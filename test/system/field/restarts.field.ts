@@ -18,11 +18,11 @@ describe.concurrent('a member that comes back', () => {
     });
   }
 
-  for (const [how, goneS, withinMs] of [
-    ['after a graceful leave', 0, 1000],
-    ['a second after its machine is gone', 1, 2000],
+  for (const [how, goneS] of [
+    ['after a graceful leave', 0],
+    ['a second after its machine is gone', 1],
   ] as const) {
-    test(`under its name at another address, ${how}, joins at once`, async ({ field, expect }) => {
+    test(`under its name at another address, ${how}, its first join succeeds`, async ({ field, expect }) => {
       const start = async (name: string) => {
         const host = await field.host();
         await field.serve([host], `${name}.test`);
@@ -39,9 +39,8 @@ describe.concurrent('a member that comes back', () => {
       await moved.host.remove();
       await field.pause(goneS);
       const again = await start(moved.name);
-      const startedMs = performance.now();
+      // `dialer.test.ts` bounds how soon the others reach the new address.
       expect(await again.call('join', join)).toBeGreaterThan(0);
-      expect(performance.now() - startedMs).toBeLessThan(withinMs);
       await field.agree([again, ...stayed], 5000);
     });
   }
