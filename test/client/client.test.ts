@@ -103,7 +103,7 @@ test('the status follows the connection', async () => {
   expect(ada.log.lines[0]).toMatch(/error: .*a broken handler/);
 });
 
-test('a refused client says why, and retries at the next call', async () => {
+test('a refused client reports why, and retries at the next call', async () => {
   const w = await clientWorld(1);
   let ticket = '';
   const ada = w.client('', 0, { ticket: () => ticket });
@@ -120,7 +120,7 @@ test('a call that times out names the connection problem', async () => {
   await expect(w.wait(ada.subscribe('room', { timeoutMs: 500 }))).rejects.toEqual(code('ERR_TIMEOUT', /login is down/));
 });
 
-test('a gateway without channels says so', async () => {
+test('a gateway without channels reports the cause', async () => {
   const w = await clientWorld(1, { channels: undefined, authorizeChannel: undefined });
   await expect(w.wait(w.client('ada').subscribe('room'))).rejects.toEqual(code('ERR_REFUSED', /option channels/));
 });

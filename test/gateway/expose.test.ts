@@ -149,7 +149,7 @@ describe('members', () => {
     expect(others()).toEqual([]);
   });
 
-  test('a leaf is not told about the removal of hidden members', async () => {
+  test('a leaf receives no removals of hidden members', async () => {
     const { h, a, client } = await exposing([]);
     const [one, other] = [await client(), await client()];
     other.end();

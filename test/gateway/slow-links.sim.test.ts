@@ -129,7 +129,7 @@ describe('a server with leaves', () => {
     expect(link.connections).toBe(1);
   });
 
-  test('is told of messages that the gateway of a slow leaf has dropped', async () => {
+  test('is notified of messages dropped for a slow leaf', async () => {
     const { h, server, leaf, atLeaf } = await world(KBIT_128);
     const far = await h.member({ preset: 'lan' });
     await h.within(far.join(server.address), 5000);
@@ -144,7 +144,7 @@ describe('a server with leaves', () => {
     expect([atLeaf, lost]).toEqual([[], 6]);
   });
 
-  test('is told when the leaf goes away while send() waits', async () => {
+  test('is notified when the leaf disconnects while send() waits', async () => {
     const { h, server, leaf, link } = await world(KBIT_128);
     const sent = server.send(leaf.id, file, bytes(2 * MIB));
     sent.catch(() => {});

@@ -89,7 +89,7 @@ describe('HTTP', () => {
     expect(await get('/live/live')).toEqual([503, '{"status":"closed"}']);
   });
 
-  test('says once that fetch cannot upgrade on Node', async () => {
+  test('reports once that fetch cannot upgrade on Node', async () => {
     const error = vi.fn();
     const { fetch } = await start({ logger: { ...quiet, error } });
     const upgrade = () => fetch(new Request('http://host/gossip', { headers: { upgrade: 'websocket' } })).status;
@@ -166,7 +166,7 @@ describe('one port', () => {
     expect(plain.health().reasons).toEqual([]);
   });
 
-  test('the CLI says when it is given a gateway', async () => {
+  test('the CLI reports that it was given a gateway', async () => {
     const host = await serve(await start());
     const admin = await connectCli({ timeout: '300' }, { ISOGOSSIP_JOIN: `ws://${host}/gossip` });
     cleanups.push(() => admin.close());
@@ -216,19 +216,19 @@ describe('mistakes', () => {
     expect(await warningsOf({ bind, replicas: 2 })).toEqual([expect.stringContaining('ISOGOSSIP_JOIN')]);
   });
 
-  test('says that a seed at an HTTP port needs ws://', async () => {
+  test('reports that a seed at an HTTP port needs ws://', async () => {
     const lines = await warningsOf({ bind, join: await serve({ attach() {} }) });
     await vi.waitFor(() => expect(lines.join()).toMatch(/speaks HTTP.*write ws:\/\//), WAIT);
   });
 
-  test('says that a seed at a port for UDP and TCP needs no ws://', async () => {
+  test('reports that a UDP and TCP seed needs no ws://', async () => {
     const address = `127.0.0.1:${await freePort()}`;
     const lines = await warningsOf({ bind: address });
     await start({ key, join: `ws://${address}`, advertise: `127.0.0.1:${await freePort()}` });
     await vi.waitFor(() => expect(lines.join()).toContain('without ws://'), WAIT);
   });
 
-  test('says that attach was never called, unless it was', async () => {
+  test('reports that attach was never called, unless it was', async () => {
     const at = (host: string) => ({ key, join: `ws://${host}`, advertise: host });
     const never = await warningsOf(at(await serve({ attach() {} })));
     const elsewhere = await warningsOf(at(await serve({ attach() {} })), createServer());

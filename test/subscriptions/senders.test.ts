@@ -12,7 +12,7 @@ test('a number below the first one is late', () => {
   expect(verdicts([2, 1, 2])).toEqual(['new', 'late', 'repeated']);
 });
 
-test('tells repeats from several skipped ranges', () => {
+test('distinguishes duplicates from several skipped ranges', () => {
   expect(verdicts([1, 3, 5, 1, 2, 3, 4, 5]).slice(3)).toEqual(['repeated', 'late', 'repeated', 'late', 'repeated']);
 });
 

@@ -14,7 +14,7 @@ describe('founding', () => {
     expect(election.isLeader()).toBe(true);
   });
 
-  test('waits for the expected replicas, and says so', async () => {
+  test('waits for the expected replicas, and reports that', async () => {
     const { harness, start, settled } = deployment(3);
     const pods = [await start(), await start(), await start({ tags: [] })] as const;
     await harness.clock.advance(5000);

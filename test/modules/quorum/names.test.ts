@@ -55,7 +55,7 @@ test('reports an unknown voter with the members’ names', async () => {
   expect(absentVoters(cluster, voters.slice(0, 2))).toBe('');
 });
 
-test('an election that nobody can win says why in the log', async () => {
+test('an election that nobody can win logs the cause', async () => {
   const lines: string[] = [];
   const logger = { debug() {}, info() {}, warn: (line: string) => lines.push(line), error() {} };
   const transport = createMemoryNetwork().transport({ address: 'a:1' });

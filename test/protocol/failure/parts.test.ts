@@ -307,7 +307,7 @@ test('a late ack of a TCP-only member starts no UDP test', () => {
   expect({ incidents, datagrams }).toEqual({ incidents: [], datagrams: 0 });
 });
 
-test('tells a dead member of its death only once it responds', () => {
+test('notifies a dead member of its death only once it responds', () => {
   const context = withPings([1, 2], { contacts: { contact() {} } });
   const rows = [1, 2].map(context.row);
   const members = Object.assign(context.members, { gone: () => rows, atAddress: () => [] });

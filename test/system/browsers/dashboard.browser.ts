@@ -113,7 +113,7 @@ test('filters and pages through 1,000 members by keyboard', async () => {
   expect(trouble).toEqual([]);
 });
 
-test('plots rates, and says why its data is stale', async () => {
+test('plots rates, and shows why its data is stale', async () => {
   const { page, data, app, server } = await open(few());
   await expect.poll(() => panel(page, 'Cluster traffic'), SOON).toMatch(/direct [1-9]/);
   expect(await page.locator('.curve').first().getAttribute('d')).toMatch(/^M\d/);

@@ -113,7 +113,7 @@ test('v1 peers and a preset can be added to any scenario', async () => {
   expect(JSON.parse(out)).toMatchObject({ v1: 1, preset: 'local', violations: [] });
 });
 
-test('a broken rule is told with a smaller plan, which can be replayed', async () => {
+test('a broken rule prints a smaller plan to replay', async () => {
   breakDetection();
   const failed = await sim('--scenario', 'steady', '--members', '4');
   expect(failed.code).toBe(1);
@@ -125,7 +125,7 @@ test('a broken rule is told with a smaller plan, which can be replayed', async (
   expect(again.progress).toMatch(/sees \d+ dead, was suspect\nBROKEN healthy-declared-dead at \d+ ms: /);
 });
 
-test('a soak that breaks a rule stops and says how to see it again', async () => {
+test('a failing soak stops and prints its replay command', async () => {
   breakDetection();
   const { code, out } = await sim('--plans', '20', '--seed', '5');
   expect(code).toBe(1);
@@ -156,7 +156,7 @@ test('a cluster through churn and a partition gives figures for the page of them
   expect(Math.max(deathMs, wholeMs)).toBeLessThan(10_000);
 });
 
-test('without arguments it explains itself; with wrong ones it says what is wrong', async () => {
+test('prints usage without arguments, and names invalid ones', async () => {
   const help = await sim();
   expect(help.code).toBe(0);
   for (const name of Object.keys(SCENARIOS)) expect(help.out).toContain(`\n  ${name} `);
