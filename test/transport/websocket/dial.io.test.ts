@@ -489,9 +489,9 @@ test('close ends in time although a peer does not answer', async () => {
   });
   await a.transport.send(url, new Uint8Array(4), SEND);
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
-  const closed = a.transport.close();
+  const closed = vi.fn();
+  void a.transport.close().then(closed);
   await vi.advanceTimersByTimeAsync(1999);
-  // Timers that are still pending never fire now.
   vi.useRealTimers();
-  await expect(closed).resolves.toBeUndefined();
+  expect(closed).toHaveBeenCalled();
 });
