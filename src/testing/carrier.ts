@@ -123,17 +123,9 @@ export class Carrier {
       this.#take(from, place, frame);
     };
     if (alone) {
-      const ignore = () => {};
       const place = this.#places.get(to);
       if (place && this.#isSilent(from, place, frame.length)) this.sent(from, place.index, frame);
-      else
-        this.#connect(
-          from,
-          to,
-          frame,
-          ignore,
-          (one) => this.#isProxyDown(from, one, sentMs) || this.#take(from, one, frame),
-        );
+      else this.sendSingle(from, to, frame);
       return;
     }
     /** An open connection accepts a frame even when the path is blocked. */
@@ -163,6 +155,16 @@ export class Carrier {
       },
       held,
     );
+  }
+
+  /** Sends one frame on a new connection, as to a Go peer. Unlike an open connection, a dial fails while the path is blocked. */
+  sendSingle(from: Place, to: string, frame: Uint8Array, done: (error?: GossipError) => void = () => {}): void {
+    const sentMs = this.nowMs;
+    this.#connect(from, to, frame, done, (place) => {
+      const isLost = this.#isSilent(from, place, frame.length) || this.#isProxyDown(from, place, sentMs);
+      if (!isLost) this.#take(from, place, frame);
+      done();
+    });
   }
 
   /**

@@ -501,7 +501,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
         dequeue?.();
         taken?.(error);
       };
-      this.owner.carrier.send(this, this.address, address, frame, effect.reliable, taken && done, effect.alone);
+      if (isQueued && effect.packet.dialect === 'v1') this.owner.carrier.sendSingle(this, address, frame, done);
+      else this.owner.carrier.send(this, this.address, address, frame, effect.reliable, taken && done, effect.alone);
     }
   }
 

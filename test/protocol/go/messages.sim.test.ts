@@ -251,3 +251,20 @@ test('delivers the first messages of a joining Go peer', 20, (seed) => {
   sim.run(6000);
   expect(arrivals(cluster, 'hello')).toEqual([0, 1, 2, 3]);
 });
+
+test('a Go peer receives broadcasts right after its host reboots', 3, (seed) => {
+  const cluster = mixed(seed, 1, 1);
+  const { sim } = cluster;
+  const go = cluster.gos[0] as GoLikePeer;
+  sim.broadcast(0, 'before', { reliable: true });
+  sim.run(100);
+  go.crash('silent');
+  sim.broadcast(0, 'while it is down', { reliable: true });
+  sim.run(3500);
+  go.restart();
+  go.join(sim.address(0));
+  sim.run(200);
+  sim.broadcast(0, 'after', { reliable: true });
+  sim.run(200);
+  expect(go.deliveries.map(({ data }) => data)).toEqual(['before', 'after']);
+});
