@@ -74,8 +74,10 @@ export class Leaves {
       return;
     }
     if (this.host?.review(row) || !isActive(row)) return;
-    if (this.context.members.get(row.via)) this.#lookAfter(row);
-    else this.context.schedule(GATEWAY_UNKNOWN_MS, () => this.#lookAfter(row));
+    const gateway = this.context.members.get(row.via);
+    if (gateway && isActive(gateway)) this.#lookAfter(row);
+    // If the gateway is gone, read the rest of the packet first: the record that names a new gateway follows the leaf's new state.
+    else this.context.schedule(gateway ? 0 : GATEWAY_UNKNOWN_MS, () => this.#lookAfter(row));
   }
 
   /** Suspects a leaf whose gateway is gone, or does not know the leaf. */

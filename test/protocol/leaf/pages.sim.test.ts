@@ -1,5 +1,6 @@
 /** A leaf is not declared dead too early when its page is hidden, frozen or cached, or its machine sleeps. */
 import { expect } from 'vitest';
+import { type MemberRow, toRecord } from '../../../src/protocol/membership/row.js';
 import { Random } from '../../../src/protocol/random.js';
 import { activeView, PING_MS, seen, until, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
@@ -169,4 +170,42 @@ test('a late attach does not reclaim a leaf that moved', 3, (seed) => {
   expect(sim.gatewayOf(leaf)).toBe(1);
   expect(sim.stats(leaf).attached).toBe(2);
   expect(seen(sim, leaf, backMs)).toEqual([]);
+});
+
+test('showing a page never delays leaving a stalled connection', 3, (seed) => {
+  const abandonedAfterMs = (shownMs?: number) => {
+    const { sim, leaves } = world(seed, { gateways: 2 });
+    const [leaf = 0] = leaves;
+    const cutMs = sim.nowMs;
+    sim.cut(leaf, 0);
+    if (shownMs) {
+      sim.run(shownMs);
+      sim.page(leaf, 'visible');
+    }
+    sim.run(15_000);
+    const lost = sim.events.find(({ at, about, state }) => at === leaf && about === leaf && state === 'suspect');
+    return (lost?.atMs ?? Number.NaN) - cutMs;
+  };
+  const usualMs = abandonedAfterMs();
+  for (const earlyMs of [100, 500]) expect(abandonedAfterMs(usualMs - earlyMs)).toBe(usualMs);
+  expect(abandonedAfterMs(usualMs - 1100)).toBeLessThan(usualMs);
+});
+
+test('a moved leaf is not suspected again for its dead gateway', 3, (seed) => {
+  const { sim, leaves } = world(seed, { gateways: 2 });
+  const [leaf = 0] = leaves;
+  sim.cut(leaf, 1);
+  sim.crash(0, 'killed');
+  const row = sim.at(2).core.members.get(sim.id(leaf)) as MemberRow;
+  until(sim, () => row.state === 'suspect', 10_000);
+  const incarnation = row.incarnation + 1n;
+  const by = sim.id(1);
+  const record = { ...toRecord(row, true), via: by, state: 'alive', incarnation, version: row.version + 1n } as const;
+  // Gossip sends the newest update first, so the state precedes the record that names the new gateway.
+  const news = [
+    { kind: 'state', id: row.id, state: 'alive', incarnation, by },
+    { kind: 'record', record },
+  ] as const;
+  sim.at(2).input({ type: 'packet', packet: { type: 'news', from: by, news }, source: { reliable: false } });
+  expect([row.via, row.state]).toEqual([by, 'alive']);
 });
