@@ -28,7 +28,7 @@ import { exclusively } from '../../../tools/exclusively.mjs';
 /** The releases without streams, named messages, channels, clients, rings, schedules and automatic voters. */
 export const BEFORE_0_2 = ['6565b9f', '5be66b6'] as const;
 /** Version 0.2.0 and later. */
-export const SINCE_0_2 = ['f7286fc', '48d913d'] as const;
+export const SINCE_0_2 = ['f7286fc', '48d913d', '39f1671c'] as const;
 /** The commits whose programs, members and stored files must keep working with today's. */
 const RELEASES = [...BEFORE_0_2, ...SINCE_0_2] as const;
 type Commit = (typeof RELEASES)[number];
