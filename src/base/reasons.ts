@@ -23,3 +23,5 @@ export const PRESENCE_FULL = 6;
 export const WRONG_CLOCK = 7;
 /** Replaces {@link OTHER} when the member that rejects a join is still starting itself. */
 export const SENDER_STARTING = 8;
+/** A leaf's options do not fit the cluster, so no login can get it admitted. */
+export const MISMATCH = 9;

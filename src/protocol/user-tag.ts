@@ -3,3 +3,8 @@
  * So a broadcast, group or store with that tag covers all tabs and devices of one user.
  */
 export const USER_TAG = 'user=';
+
+/** The user that a leaf's tags name. */
+export function userOf(tags: readonly string[]): string | undefined {
+  return tags.find((tag) => tag.startsWith(USER_TAG))?.slice(USER_TAG.length);
+}

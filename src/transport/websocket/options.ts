@@ -55,6 +55,7 @@ export interface WebSocketTransportOptions {
   /**
    * Gateway URLs, in order of preference. This makes the member a leaf: it accepts no connections,
    * and takes part through one of these gateways. Cannot be combined with `advertise` or `listen`.
+   * In a browser, a URL may be a path such as `/gossip`.
    */
   gateways?: string | readonly string[];
   /**

@@ -1,0 +1,18 @@
+/** The option `gateways`, which is the same for clients and leaves. */
+import { invalid } from '../url-address.js';
+import { checkUrl } from './links.js';
+
+/** @throws GossipError `ERR_ADDRESS` unless it is a path or a WebSocket URL. */
+export function checkGateway(gateway: string): void {
+  const [, host] = /^http(s?:\/\/[^/?#]+)\/?$/i.exec(gateway) ?? [];
+  if (host) throw invalid(gateway, `write the whole URL, such as ws${host}/gossip`);
+  if (!gateway.startsWith('/')) checkUrl(gateway);
+}
+
+/** Resolves a path against the page or worker. The URL of a worker from a Blob is `blob:` and its origin. */
+export function toUrl(gateway: string): string {
+  const base = globalThis.location?.href?.replace(/^blob:/, '');
+  return gateway.startsWith('/') && base?.startsWith('http')
+    ? new URL(gateway, base).href.replace('http', 'ws')
+    : gateway;
+}
