@@ -15,6 +15,7 @@ export default {
     'test/system/field/member.ts',
     'test/system/interop/leaf-member.ts',
     'tools/{lint,release}.mjs',
+    'tools/complete-file.ts',
     'tools/sim/main.ts',
     'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},server-program}.ts',
   ],
