@@ -4,16 +4,20 @@
  */
 import { expect, test, vi } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.js';
+import { clientStreams, connect } from '../../../src/client/index.js';
 import type { Cluster } from '../../../src/cluster/cluster.js';
 import { createCluster } from '../../../src/cluster/create-cluster.js';
 import type { Member } from '../../../src/cluster/events.js';
-import { defineMessage, defineRequest } from '../../../src/messages/message.js';
+import { defineMessage, defineRequest, defineStream } from '../../../src/messages/message.js';
+import { createChannels } from '../../../src/modules/channel/index.js';
+import { createStore } from '../../../src/modules/store/store.js';
 import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../../src/transport/transport.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
+import { blocksOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
-import { after, runEdgeExample, runExample } from './members-hosts.js';
+import { after, runEdgeExample, runExample, runInWorkerd } from './members-hosts.js';
 
 const chat = defineMessage<string>('chat');
 const echo = defineRequest<unknown, string>('echo');
@@ -79,20 +83,26 @@ test.each([
   await service.ended;
 });
 
-const SECRETS = { KEY: Buffer.from(KEY).toString('base64'), TICKET: 'a secret' };
+const SECRETS = { KEY: Buffer.from(KEY).toString('hex'), TICKET: 'a secret' };
 
-test('the edge example does not start without its key', async () => {
+test.each([
+  ['not set', {}],
+  ['invalid', { KEY: `${SECRETS.KEY}0` }],
+])('the edge example reports a key that is %s', async (problem, key) => {
   const port = await freePort();
-  await runEdgeExample(port, { TICKET: SECRETS.TICKET });
+  await runEdgeExample(port, { TICKET: SECRETS.TICKET, ...key });
   const response = await fetch(`http://127.0.0.1:${port}/`);
-  expect([response.status, await response.text()]).toEqual([503, 'the secret KEY is not set\n']);
+  expect([response.status, await response.text()]).toEqual([
+    503,
+    expect.stringContaining(`the secret KEY is ${problem}`),
+  ]);
   const outsider = await start(overWebSocket(), 'outsider');
   await expect(outsider.join(`ws://127.0.0.1:${port}/member`)).rejects.toMatchObject({ code: 'ERR_JOIN_FAILED' });
 });
 
 test.each([
   ['set', SECRETS],
-  ['missing', { KEY: SECRETS.KEY }],
+  ['missing', { KEY: Buffer.from(KEY).toString('base64') }],
 ])('the edge example shows outsiders nothing, with its ticket %s', async (_name, secrets) => {
   const port = await freePort();
   await runEdgeExample(port, secrets);
@@ -102,6 +112,40 @@ test.each([
   for (const ticket of [undefined, 'a Secret', 'undefined']) {
     await expect(attach(`ws://127.0.0.1:${port}/gossip`, ticket)).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
   }
+});
+
+/** Checks that a client of a Durable Object gets the messages and store writes of `node`, and a stream. */
+async function expectLobby(node: Cluster, port: number) {
+  const client = connect({ gateways: [`ws://127.0.0.1:${port}/gossip`], ticket: SECRETS.TICKET });
+  after(() => client.close());
+  const channels = createChannels(node);
+  const store = await createStore(node, { serverOnly: true });
+  const received: unknown[] = [];
+  const lobby = await client.subscribe('lobby');
+  lobby.on(chat, ({ data }) => received.push(data));
+  lobby.on('state', (entries) => received.push(entries.get('topic')));
+  store.map('lobby').set('topic', 'Ideas');
+  await channels.publish('lobby', chat, 'hello');
+  for await (const number of await clientStreams(client).open(defineStream('countdown'), null)) received.push(number);
+  await vi.waitFor(() => expect(received).toEqual(expect.arrayContaining(['Ideas', 'hello', 3, 2, 1])), 15_000);
+  await expect(client.subscribe('other')).rejects.toMatchObject({ code: 'ERR_REFUSED' });
+  return { client, store };
+}
+
+test('the documented Durable Object serves members and clients', async () => {
+  const program = blocksOf('docs/integrations/cloudflare.md')[0]?.code.replace(
+    'env.CLUSTER_KEY',
+    `' ${SECRETS.KEY}\\n'`,
+  );
+  const sessions = `const sessions = { find: (ticket) => ticket === '${SECRETS.TICKET}' && { id: 'ada' } };`;
+  const port = await freePort();
+  await runInWorkerd(program + sessions, port);
+  const node = await createCluster({ transport: overWebSocket(), cipher: aesGcm([KEY]) });
+  after(() => node.close());
+  await vi.waitFor(() => node.join(`ws://127.0.0.1:${port}/member`), { timeout: 15_000, interval: 200 });
+  expect(node.members({ state: 'alive' }).map(({ address }) => address)).toContain(`ws://127.0.0.1:${port}/member`);
+  await expectLobby(node, port);
+  await expect(attach(`ws://127.0.0.1:${port}/gossip`, 'wrong')).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
 });
 
 test('the edge object joins over WebSocket and admits pages', async () => {
@@ -118,4 +162,9 @@ test('the edge object joins over WebSocket and admits pages', async () => {
   expect(await named(node, 'leaf')).toMatchObject({ id: leaf.id, via: member.id });
   await heard(leaf, node, 'from the page');
   await heard(node, leaf, 'to the page');
+
+  const { client, store } = await expectLobby(node, port);
+  await client.request(defineRequest('setTopic'), 'Plans');
+  await vi.waitFor(() => expect(store.map('lobby').get('topic')).toBe('Plans'), 15_000);
+  await expect(client.request(defineRequest('setTopic'), 7)).rejects.toMatchObject({ code: 'invalid' });
 });

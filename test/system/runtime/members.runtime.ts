@@ -2,12 +2,9 @@
  * Full members in Deno, Bun and workerd with members in Node: joins and messages in both directions, mixed transports, and
  * leaving.
  */
-import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
 import Client from 'ws';
-import { aesGcm } from '../../../src/cipher/aes-gcm.js';
 import { type Cluster, createCluster } from '../../../src/index.js';
 import { createLocks } from '../../../src/modules/lock/index.js';
 import { createStore } from '../../../src/modules/store/store.js';
@@ -16,7 +13,6 @@ import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../../src/transport/transport.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
-import { freePort } from '../../support/io/free-port.js';
 import { keepsNumber, lockAdd, lockStart } from './lock-behaviour.js';
 import {
   add,
@@ -31,7 +27,7 @@ import {
   storeState,
   storeWrite,
 } from './members-behaviour.js';
-import { after, inBun, inDeno, inWorkerd, runInWorkerd, type StartHost } from './members-hosts.js';
+import { after, inBun, inDeno, inWorkerd, type StartHost } from './members-hosts.js';
 import { stateOf, writeAs } from './store-behaviour.js';
 
 const overSockets = () => socketTransport({ bind: '127.0.0.1:0' });
@@ -259,16 +255,4 @@ test('Deno, Bun, workerd and Node share a lock', async () => {
   expect(Math.min(...tokens)).toBeGreaterThan(first.token);
   for (const peer of peers) await seeOff(node, peer);
   await Promise.all(started.map(({ ended }) => ended));
-});
-
-test('the documented Durable Object is a member that can be joined', async () => {
-  const page = readFileSync(new URL('../../../docs/integrations/cloudflare.md', import.meta.url), 'utf8');
-  const [, program = ''] = /^```js\n(.*?)^```$/ms.exec(page) ?? [];
-  const port = await freePort();
-  const key = randomBytes(32);
-  await runInWorkerd(program.replace('env.CLUSTER_KEY', `'${key.toString('hex')}'`), port);
-  const node = await createCluster({ transport: overWebSocket(), preset: 'local', cipher: aesGcm([key]) });
-  after(() => node.close());
-  await vi.waitFor(() => node.join(`ws://127.0.0.1:${port}/`), { timeout: 15_000, interval: 200 });
-  await peerOf(node, `ws://127.0.0.1:${port}/`);
 });
