@@ -77,6 +77,8 @@ export type Input =
   | { type: 'forget'; id: MemberId }
   /** The result of a `ticket` effect. */
   | { type: 'ticket'; attempt: number; ticket: string | GossipError }
+  /** At a leaf: ends its connections, and authenticates again. Settles as `join` does. */
+  | { type: 'reconnect'; ref: number }
   /** An event of a leaf's connection, at its gateway. */
   | { type: 'leaf'; event: LeafEvent }
   /** A long transfer to or from an address has made progress. */
