@@ -4,7 +4,7 @@ import { Server as HttpsServer } from 'node:https';
 import { Server as TlsServer } from 'node:tls';
 import { formatHostPort } from '../transport/address.js';
 import { CLOSE, closeSocket, refuseSocket, type WebSocketLike } from '../transport/websocket/connection.js';
-import { addRoute, hasForeignListener } from '../transport/websocket/routes.node.js';
+import { addRoute } from '../transport/websocket/routes.node.js';
 import { createUpgrader } from '../transport/websocket/upgrader.node.js';
 import type {
   AcceptedInfo,
@@ -22,8 +22,7 @@ export class Endpoint {
   constructor(
     readonly path: string,
     readonly url: string,
-    /** It belongs to a gateway without `authorize`, and has not warned of that yet. */
-    private admitsAll = false,
+    _admitsAll?: boolean,
   ) {}
 
   /** The option `listen` of its owner. */
@@ -44,17 +43,8 @@ export class Endpoint {
     const context = this.#context;
     if (!context) return;
     // The server's origin is not known until it listens.
-    const accept: typeof context.accept = (socket, info) => {
-      // In 0.3.0, such a listener could refuse visitors.
-      if (this.admitsAll && hasForeignListener(server)) {
-        this.admitsAll = false;
-        context.warn?.(
-          `every visitor may connect at ${this.path}, because the server's own upgrade listeners do not see that path; ` +
-            'check logins in option authorize, or pass authorize: () => true',
-        );
-      }
-      return context.accept(socket, { ...info, url: originOf(server) + info?.url });
-    };
+    const accept: typeof context.accept = (socket, info) =>
+      context.accept(socket, { ...info, url: originOf(server) + info?.url });
     const upgrader = createUpgrader({ ...context, accept }, '', this.path);
     const remove = addRoute(server, upgrader, (message) => context.warn?.(message), true);
     this.#routes.push(remove, upgrader.close);

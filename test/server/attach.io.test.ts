@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { createServer, get, type Server as HttpServer } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
-import type { AddressInfo, Server as NetServer } from 'node:net';
+import type { AddressInfo, Server as NetServer, Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { WebSocketServer } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
 import { connect } from '../../src/client/index.js';
 import { createCluster, defineRequest } from '../../src/index.js';
 import { startServer } from '../../src/server/server.node.js';
@@ -39,7 +39,18 @@ async function status(port: number | string, path: string, headers = {}): Promis
   return response.resume().statusCode;
 }
 
-test('a catch-all WebSocket server never sees the gateway’s path', async () => {
+const response = (status: number) => `HTTP/1.1 ${status} Text\r\n\r\n`;
+
+/** Resolves with the status of a handshake, or 0 if there is none. */
+function handshake(port: number, path = '/gossip'): Promise<number | undefined> {
+  const socket = new WebSocket(`ws://127.0.0.1:${port}${path}`);
+  return new Promise<number | undefined>((resolve) => {
+    socket.on('open', () => resolve(101)).on('error', () => resolve(0));
+    socket.on('unexpected-response', (_request, { statusCode }) => resolve(statusCode));
+  }).finally(() => socket.terminate());
+}
+
+test('a catch-all WebSocket server cannot take the gateway’s sockets', async () => {
   const { server } = await start();
   const http = createServer();
   server.attach(http);
@@ -65,18 +76,89 @@ test('after close, only the probes stay ours', async () => {
   expect([await status(port, '/gossip'), await status(port, '/gossip/ready')]).toEqual([200, 503]);
 });
 
-test.each([
-  ['warns once', true, {}, 1],
-  ['is silent without a listener', false, {}, 0],
-  ['is silent with authorize', true, { authorize: () => true }, 0],
-])('a gateway that bypasses upgrade listeners %s', async (_name, hasListener, options, count) => {
-  const { server, warnings } = await start(options);
-  const http = createServer();
-  if (hasListener) http.on('upgrade', (_request, socket) => socket.destroy());
+test.each<[string, (socket: Socket) => unknown, number]>([
+  ['destroys the socket', (socket) => socket.destroy(new Error('unknown path')), 1],
+  ['ends the socket', (socket) => socket.end(), 1],
+  ['responds with 400', (socket) => socket.end(response(400)), 1],
+  ['responds with 404', (socket) => socket.end(response(404)), 1],
+  ['responds with 101', (socket) => socket.write(response(101)), 0],
+  ['only sets options', (socket) => socket.setNoDelay().setTimeout(1).setEncoding('utf8'), 0],
+])('a listener that %s refuses nobody', async (_name, act, count) => {
+  const { server, warnings } = await start({ authorize: () => true });
+  const http = createServer().on('upgrade', (_request, socket) => act(socket as Socket));
   server.attach(http);
   const port = await listen(http);
   expect([await greet(port), await greet(port)]).toEqual(['gateway', 'gateway']);
   expect(warnings()).toEqual(Array(count).fill(expect.stringContaining('option authorize')));
+});
+
+test.each<[string, (socket: Socket) => unknown, number]>([
+  ['401', (socket) => socket.write(response(401)) && socket.destroy(), 401],
+  ['a redirect', (socket) => socket.end(response(302)), 302],
+  ['a login page', (socket) => socket.write(response(200)), 200],
+  ['a status in pieces', (socket) => [...response(403)].map((byte) => socket.write(byte)), 403],
+  ['an exception', () => JSON.parse('no session'), 500],
+  ['a rejection', () => Promise.reject(new Error('no session')), 500],
+])('a listener behind a router refuses with %s', async (_name, act, status) => {
+  const { server, warnings } = await start();
+  const http = createServer().on('upgrade', (_request, socket) => socket.end(response(404)));
+  server.attach(http);
+  http.on('upgrade', function checkLogin(_request, socket) {
+    return act(socket as Socket);
+  });
+  const port = await listen(http);
+  expect([await handshake(port), await handshake(port)]).toEqual([status, status]);
+  expect(warnings().slice(1)).toEqual([expect.stringMatching(/2 \(checkLogin\) refused .* to exempt \/gossip/)]);
+});
+
+test('a late refusal disconnects the visitor', async () => {
+  const { server, warnings } = await start();
+  const http = createServer();
+  server.attach(http);
+  const visitor = new WebSocket(`ws://127.0.0.1:${await listen(http)}/gossip`);
+  const [[, socket]] = await Promise.all([once(http, 'upgrade'), once(visitor, 'open')]);
+  socket.write(response(401));
+  await Promise.all([once(visitor, 'close'), once(socket, 'close')]);
+  expect(warnings()).toEqual([expect.stringContaining('only option authorize can safely wait')]);
+});
+
+test('a response through request.socket refuses the visitor', async () => {
+  const { server } = await start();
+  const http = createServer().on('upgrade', ({ socket }) => socket.write(response(401)));
+  server.attach(http);
+  const headers = { connection: 'Upgrade', upgrade: 'websocket' };
+  const [refusal] = await once(
+    get({ host: '127.0.0.1', port: await listen(http), path: '/gossip', headers }),
+    'response',
+  );
+  expect([refusal.statusCode, await refusal.toArray()]).toEqual([401, []]);
+});
+
+test('a visitor cannot forge a header that a listener sets', async () => {
+  const authorize = vi.fn((_visitor: { headers: Headers }) => true);
+  const { server } = await start({ authorize });
+  const http = createServer().on('upgrade', ({ headers }, socket) => {
+    headers['x-user'] = `guest at ${(socket as Socket).remoteAddress}`;
+    delete headers['x-role'];
+  });
+  server.attach(http);
+  class Forging extends WebSocket {
+    constructor(url: string, protocols?: string[]) {
+      super(url, protocols, { headers: { 'x-user': 'ada', 'x-role': 'admin' } });
+    }
+  }
+  const client = connect({ gateways: `ws://127.0.0.1:${await listen(http)}/gossip`, WebSocket: Forging as never });
+  await client.ready().finally(() => client.close());
+  const seen = authorize.mock.calls.map(([{ headers }]) => [headers.get('x-user'), headers.get('x-role')]);
+  expect(seen).toEqual([['guest at 127.0.0.1', null]]);
+});
+
+test('a login check never sees the members’ path', async () => {
+  const http = createServer().on('upgrade', (_request, socket) => socket.end(response(401)));
+  const port = await listen(http);
+  const { server } = await start({ advertise: `ws://127.0.0.1:${port}`, key: 'ab'.repeat(32) });
+  server.attach(http);
+  expect([await handshake(port), await handshake(port, '/gossip/members')]).toEqual([401, 101]);
 });
 
 test('upgrades that a second server forwards reach the gateway', async () => {

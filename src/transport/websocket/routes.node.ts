@@ -10,6 +10,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { GossipError } from '../../base/errors.js';
 import type { UpgradeListener } from '../http/server.node.js';
+import { acceptAfterListeners } from './upgrade-checks.node.js';
 import { hookUpgrades, type UpgradeRules } from './upgrade-hooks.node.js';
 import { isWebSocket, pathOf, type Upgrader } from './upgrader.node.js';
 
@@ -25,8 +26,9 @@ const FOREIGN_MS = 10_000;
 
 /**
  * Serves one path of a server.
- * @param isExact - whether other listeners never see its path, and it never touches another. Otherwise
- *   they may reject a WebSocket at its path first, and it rejects those at other paths that they leave.
+ * @param isExact - whether other listeners never get its sockets, and it never touches another path. They can still
+ *   refuse a gateway's visitors, but never see members, which have no login. Otherwise they may take a WebSocket at
+ *   its path first, and it rejects those at other paths that they leave.
  * @returns a function that removes the route.
  * @throws {GossipError} `ERR_ADDRESS_IN_USE` if a gateway and a transport would share the path.
  */
@@ -45,7 +47,10 @@ export function addRoute(
     }
     warn(`${conflict}; new connections go to the newer one. Close the old member, for example on hot reload`);
   }
-  const route: Route = { path, isGateway, accept: isExact ? upgrader.accept : undefined };
+  const accept = isGateway
+    ? acceptAfterListeners(server, () => foreignListeners(server), upgrader, warn)
+    : upgrader.accept;
+  const route: Route = { path, isGateway, accept: isExact ? accept : undefined };
 
   const listener = (request: IncomingMessage, stream: Duplex, head: Buffer): void => {
     const routes = routesOf(server);
@@ -60,7 +65,7 @@ export function addRoute(
     if (match) {
       // Wait for the other listeners: `ws` throws if a connection is upgraded twice.
       process.nextTick(() => (isHandled() ? upgrader.intercepted() : upgrader.accept(request, stream, head)));
-    } else if (!hasForeignListener(server)) {
+    } else if (foreignListeners(server).length === 0) {
       upgrader.notFound(request, stream, head);
     } else {
       const timer = setTimeout(() => isHandled() || upgrader.notFound(request, stream, head), FOREIGN_MS).unref();
@@ -74,9 +79,9 @@ export function addRoute(
   return () => server.removeListener('upgrade', listener);
 }
 
-/** Whether a server has an `upgrade` listener that is not ours. */
-export function hasForeignListener(server: Server): boolean {
-  return server.listeners('upgrade').length > routesOf(server).length;
+/** The `upgrade` listeners that are not ours. One that was added with `once` removes itself when it is called. */
+function foreignListeners(server: Server): UpgradeListener[] {
+  return server.rawListeners('upgrade').filter((listener) => !(ROUTE in listener)) as UpgradeListener[];
 }
 
 function rulesOf(server: Server): UpgradeRules {

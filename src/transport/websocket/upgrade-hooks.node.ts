@@ -10,7 +10,7 @@ import type { UpgradeListener } from '../http/server.node.js';
 
 /** What the hooks ask about a server's listeners. */
 export interface UpgradeRules {
-  /** The listener that gets a request without any other listener seeing it. */
+  /** The listener that gets a request in place of all others. */
   ownerOf(request: IncomingMessage): UpgradeListener | undefined;
   /** How many listeners to hide, for the request that is being parsed, or else from the application. */
   hidden(request?: IncomingMessage): number;

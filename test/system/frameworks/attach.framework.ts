@@ -57,15 +57,15 @@ async function overHttp2(origin: string, path: string): Promise<number> {
 }
 
 test.each([
-  ...['http', 'http2', 'fastify', 'hono'].flatMap((host) => [
+  ...['http', 'http2', 'ws', 'fastify', 'hono'].flatMap((host) => [
     [host, 'node'],
     [host, 'node26'],
   ]),
-  ...['http', 'hono'].flatMap((host) => [
+  ...['http', 'ws', 'fastify', 'hono'].flatMap((host) => [
     [host, 'bun'],
     [host, 'deno'],
   ]),
-])('attach owns exactly its paths of %s on %s', async (host, runtime) => {
+])('attach respects the routes and login of %s on %s', async (host, runtime) => {
   const [command, ...args] = runtimes[runtime] as [string, ...string[]];
   const env = { KEY_FILE: fixture('key'), CERT_FILE: fixture('cert'), NO_COLOR: '1' };
   const program = new Program(command, [...args, 'host.js', host], env, project.folder);
@@ -106,6 +106,12 @@ test.each([
     expect(await send(`${origin}/gossip/live`, headers)).toBe('200 {"status":"connected"}');
   expect(await send(`${origin}/gossip`, H2C)).toMatch(/^426 /);
   if (host === 'http2') expect(await overHttp2(origin, '/gossip')).toBe(426);
+  if (!host.startsWith('http')) {
+    expect(await send(`${origin}/gossip`, { ...HANDSHAKE, cookie: 'wrong' })).toMatch(/^401 /);
+    const late = new WebSocket(`${origin}/gossip`, { headers: { cookie: 'late' } }).on('error', () => {});
+    // The gateway's own timeout would send a close frame.
+    expect(await new Promise((resolve) => late.on('close', resolve))).toBe(1006);
+  }
   expect(await client.request(defineRequest('hello'), null)).toBe('gateway');
   expect(statuses).toEqual([]);
 

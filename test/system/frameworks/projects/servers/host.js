@@ -20,7 +20,21 @@ async function listen(server) {
   return server;
 }
 
+/** Whether the application's login refuses a visitor, at once or after a lookup. */
+async function isRefused(cookie) {
+  if (cookie === 'late') await sleep(100);
+  return cookie !== undefined;
+}
+
 const HOSTS = {
+  async ws() {
+    const server = createServer(echo);
+    new (await import('ws')).WebSocketServer({ server }).on('connection', (socket) => socket.send('own'));
+    server.on('upgrade', async (request, socket) => {
+      if (await isRefused(request.headers.cookie)) socket.end('HTTP/1.1 401 Unauthorized\r\n\r\n');
+    });
+    return listen(server);
+  },
   http: () => listen(createServer(echo)),
   http2() {
     const [key, cert] = [process.env.KEY_FILE, process.env.CERT_FILE].map((path) => readFileSync(path));
@@ -29,6 +43,9 @@ const HOSTS = {
   async fastify() {
     const app = (await import('fastify')).default();
     await app.register((await import('@fastify/websocket')).default);
+    app.addHook('onRequest', async (request, reply) => {
+      if (await isRefused(request.headers.cookie)) return reply.code(401).send();
+    });
     app.addHook('onRequest', () => sleep(5));
     app.get('/own', { websocket: true }, (socket) => socket.send('own'));
     app.all('/api', (request) => `app:${request.body ?? ''}`);
@@ -38,6 +55,9 @@ const HOSTS = {
   async hono() {
     const app = new (await import('hono')).Hono();
     const { injectWebSocket, upgradeWebSocket } = (await import('@hono/node-ws')).createNodeWebSocket({ app });
+    app.use(async (context, next) =>
+      (await isRefused(context.req.header('cookie'))) ? context.body(null, 401) : next(),
+    );
     app.get(
       '/own',
       upgradeWebSocket(() => ({ onOpen: (_event, socket) => socket.send('own') })),
