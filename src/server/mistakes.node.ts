@@ -2,17 +2,19 @@
 import process from 'node:process';
 import { readAddresses } from '../base/read-options.js';
 import { isLoopback, parseAddress, parseBind } from '../transport/address.js';
-import { type Environment, VARIABLES } from './environment.node.js';
+import { type Environment, readVariable, VARIABLES } from './environment.node.js';
 
-/** Returns a warning for each mistake. They never contain a variable's value, which may be a key. */
+/**
+ * Returns a warning for each mistake. They never contain a variable's value, which may be a key.
+ * @param backendOption - the option `backend` as it was given.
+ */
 export function findMistakes(
   settings: { join?: unknown; bind?: unknown; advertise?: unknown; backend?: unknown },
   environment: Environment,
+  backendOption?: unknown,
 ): string[] {
-  const warnings: string[] = [];
-  const unknown = unknownVariables(environment);
-  if (unknown.length > 0)
-    warnings.push(`ignoring ${unknown.join(', ')}; the valid variables are ${Object.values(VARIABLES).join(', ')}`);
+  const variables = listVariables(environment);
+  const warnings = [...nameMistakes(variables), ...backendMistakes(backendOption, variables)];
   if (settings.bind === undefined && readAddresses(settings.join).some(isRemote)) {
     warnings.push(
       'this member listens only on loopback, so seeds on other hosts cannot reach it; ' +
@@ -44,16 +46,56 @@ export async function findWorkerMistake(seeds: readonly string[], bind: string):
   );
 }
 
-function unknownVariables(environment: Environment): string[] {
+function listVariables(environment: Environment): Environment {
+  const read = (names: () => string[]) => {
+    try {
+      return Object.fromEntries(names().map((name) => [name, environment[name]]));
+    } catch {
+      // Deno refuses to list the variables if only some of them are allowed, and to read the others.
+      return {};
+    }
+  };
+  // Windows ignores the case of names, so it finds ours even if it lists them in lower case.
+  const known = Object.values(VARIABLES).map((name) => read(() => [name]));
+  return Object.assign(
+    read(() => Object.keys(environment)),
+    ...known,
+  );
+}
+
+function nameMistakes(variables: Environment): string[] {
   const known: string[] = Object.values(VARIABLES);
-  try {
-    return Object.keys(environment).filter(
-      (name) => name.startsWith('ISOGOSSIP_') && !known.includes(name) && !isServiceLink(name, environment[name]),
-    );
-  } catch {
-    // Deno refuses to list the variables if only some of them are allowed.
-    return [];
+  const warnings: string[] = [];
+  const unknown: string[] = [];
+  for (const [name, value] of Object.entries(variables)) {
+    // This also removes a byte order mark.
+    const meant = name.trim().toUpperCase();
+    if (!meant.startsWith('ISOGOSSIP_') || (variables[meant] === value && known.includes(meant))) continue;
+    if (name.startsWith('\ufeff'))
+      warnings.push(`ignoring ${meant}, because a byte order mark precedes it; save its file as UTF-8 without BOM`);
+    else if (known.includes(meant)) warnings.push(`ignoring the variable "${name}"; rename it to ${meant}`);
+    else if (!isServiceLink(name, value)) unknown.push(name);
   }
+  if (unknown.length > 0) warnings.push(`ignoring ${unknown.join(', ')}; the valid variables are ${known.join(', ')}`);
+  return warnings;
+}
+
+function backendMistakes(option: unknown, variables: Environment): string[] {
+  const given = option ?? variables[VARIABLES.backend];
+  if (typeof given !== 'string') return [];
+  const source = option === undefined ? VARIABLES.backend : 'option backend';
+  const url = readVariable({ [VARIABLES.backend]: given }, 'backend');
+  if (url === undefined) {
+    return [
+      `${source} is empty, so this member has no backend, and without seeds every replica leads and runs every job; ` +
+        'set it to a URL before the start, or remove it',
+    ];
+  }
+  if (!/^file:.*(["'`“”‘’]|\s#)/is.test(url)) return [];
+  return [
+    `${source} contains quotes or a comment, which become part of the directory's name, ` +
+      'so replicas with the plain path form another cluster; write only file:DIRECTORY',
+  ];
 }
 
 /** Kubernetes sets these variables for each Service, whose name may start with `isogossip`. */
