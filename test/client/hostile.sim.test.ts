@@ -21,6 +21,8 @@ const NAMES = [
 ];
 const TYPES = ['chat', 'chat', 'chat', 'ask', 'hidden', '__proto__', 1, 120, 121, 123, 200];
 
+const contentOf = (channel: string) => (/^evil:(?!write-only$)/.test(channel) ? 'own' : 'GOOD content');
+
 const SEEDS = range(tries(4, 1)).map((at) => RUN_SEED + at);
 
 test.each(SEEDS)('no byte of one tenant reaches the other, seed %i', async (seed) => {
@@ -31,8 +33,14 @@ test.each(SEEDS)('no byte of one tenant reaches the other, seed %i', async (seed
   const w = await clientWorld(2, {
     authorizeChannel: async ({ user }, name) => {
       await new Promise<void>((done) => w.h.clock.schedule(below(30), done));
+      if (name === 'evil:write-only') return { write: true };
       return name.startsWith('internal:') || name.startsWith(`${user?.split('/')[0]}:`);
     },
+    snapshot: (_from, name) => contentOf(name),
+    sharedState: (_from, name) => ({
+      entries: () => new Map([['key', contentOf(name)]]).entries(),
+      watch: () => () => {},
+    }),
     onPublish: ({ id, from, channel }) => saved.push({ id, user: from.user, channel }),
   });
   for (const { cluster } of w.servers) cluster.handle(ask, ({ from }) => from.user);
@@ -79,19 +87,26 @@ test.each(SEEDS)('no byte of one tenant reaches the other, seed %i', async (seed
         kind: 'subscribe',
         call,
         subscription: ++last,
-        channel: pick(['evil:room', pick(NAMES)]),
+        channel: pick(['evil:room', 'evil:write-only', pick(NAMES)]),
         position: earlier,
         presence,
       };
     };
-    const publish = (): ToGateway => ({ kind: 'publish', call, subscription, seq: below(5), type, payload });
-    return pick<() => ToGateway>([
-      ...[subscribe, subscribe, publish, publish, publish],
-      () => ({ kind: 'request', call, type, payload }),
-      () => ({ kind: 'presence', subscription, state: payload }),
-      () => ({ kind: 'unsubscribe', subscription }),
-      () => pick<ToGateway>([{ kind: 'ping' }, { kind: 'pong' }, { ...hello, ticket: 'GOOD/ada' }]),
-    ])();
+    // The type requires an entry for each packet of `TO_GATEWAY`, and so for every new one.
+    const packets: Record<ToGateway['kind'], [weight: number, create: () => ToGateway]> = {
+      hello: [1, () => ({ ...hello, ticket: 'GOOD/ada' })],
+      subscribe: [12, subscribe],
+      publish: [18, () => ({ kind: 'publish', call, subscription, seq: below(5), type, payload })],
+      request: [6, () => ({ kind: 'request', call, type, payload })],
+      presence: [6, () => ({ kind: 'presence', subscription, state: payload })],
+      unsubscribe: [6, () => ({ kind: 'unsubscribe', subscription })],
+      ping: [2, () => ({ kind: 'ping' })],
+      pong: [2, () => ({ kind: 'pong' })],
+      leave: [1, () => ({ kind: 'leave' })],
+      snapshot: [6, () => ({ kind: 'snapshot', subscription })],
+      state: [6, () => ({ kind: 'state', subscription, isWanted: below(4) > 0 })],
+    };
+    return pick(Object.values(packets).flatMap(([weight, create]) => range(weight).map(() => create)))();
   };
 
   await connect();
@@ -130,5 +145,7 @@ test.each(SEEDS)('no byte of one tenant reaches the other, seed %i', async (seed
   ).toEqual([]);
   // The attack was not simply turned away at the door.
   expect(forged.length).toBeGreaterThan(5);
-  expect(packets.map(({ kind }) => kind)).toEqual(expect.arrayContaining(['ready', 'presence', 'failed', 'refused']));
+  expect(packets.map(({ kind }) => kind)).toEqual(
+    expect.arrayContaining(['ready', 'presence', 'failed', 'refused', 'snapshot', 'state']),
+  );
 });
