@@ -176,6 +176,7 @@ export const CORE_METRICS = {
   leavesEvicted: count('connection', 'Connections that were not admitted yet, and were closed to make room'),
   foreignOrigins: count('connection', 'Cross-origin connections that this gateway refused'),
   leafFramesMalformed: count('frame', 'Malformed frames from leaf members'),
+  leafFramesNotCompressed: count('frame', 'Frames sent uncompressed because the gateway or the user was above a rate'),
   leafPacketsEarly: count('packet', 'Packets from leaf members that this gateway had not admitted yet'),
   leafPacketsRefused: count('packet', 'Packets refused because leaf members are not allowed to send them'),
   leafOverRate: count('message', 'Messages from leaf members above the gateway rate limit'),

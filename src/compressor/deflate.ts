@@ -13,6 +13,12 @@ const EXPANSION_MAX = 1032;
  * `STEP_BYTES × EXPANSION_MAX` bytes. Source: guess, 4 MiB.
  */
 const STEP_BYTES = 4096;
+/**
+ * A stream may have one deflate block for this many bytes of output, and a few more. Each block costs a code table,
+ * so a megabyte of empty ones would take minutes. Source: zlib ends a block after 16,383 symbols, and fflate later.
+ */
+const BLOCK_BYTES = 16_000;
+const SPARE_BLOCKS = 4;
 
 /**
  * Creates the deflate compressor. It compresses better than Snappy but is slower, and Go peers do not
@@ -53,6 +59,7 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
     out.set(chunk, length);
     length += chunk.length;
   });
+  limitBlocks(inflater, SPARE_BLOCKS + declared / BLOCK_BYTES);
   try {
     for (let at = LENGTH_BYTES; at < bytes.length; at += STEP_BYTES) {
       inflater.push(bytes.subarray(at, at + STEP_BYTES), at + STEP_BYTES >= bytes.length);
@@ -63,6 +70,23 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
   }
   if (length !== declared) throw refuse('is shorter than it declares');
   return out;
+}
+
+/**
+ * fflate has no such option, so this watches its state. It sets `f` whenever it stops reading a block, and `l` is
+ * then empty if the block has ended. A test fails if an update of fflate changes that.
+ */
+function limitBlocks(inflater: Inflate, blocksMax: number): void {
+  const state = (inflater as unknown as { s: { l?: unknown } }).s;
+  let blocks = 0;
+  let isFinal = 0;
+  Object.defineProperty(state, 'f', {
+    get: () => isFinal,
+    set(value: number) {
+      isFinal = value;
+      if (!state.l && ++blocks > blocksMax) throw refuse('has too many parts for its size');
+    },
+  });
 }
 
 function refuse(what: string): GossipError {

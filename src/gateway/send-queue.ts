@@ -8,7 +8,9 @@ import type { Clock } from '../base/clock.js';
 import { supports } from '../base/features.js';
 import { BUFFER_BYTES } from '../base/memory-costs.js';
 import { type WebSocketConnection, type WebSocketLike, WRITTEN } from '../transport/websocket/connection.js';
+import { hasOnePayload } from '../wire/client-packets.js';
 import type { Batches } from './batches.js';
+import type { GatewayCompression } from './compression.js';
 import type { Account } from './limits/accounts.js';
 import { type Frame, QueuedFrames } from './limits/shared-frames.js';
 
@@ -42,6 +44,8 @@ interface Connection {
 export class SendQueue extends Cadence {
   /** Set at admission. */
   account: Account | undefined;
+  /** Set at admission, if the browser has the member's compressor. */
+  compression: GatewayCompression | undefined;
   countedBytes = 0;
   /** {@link Batches} will flush it. */
   isScheduled = false;
@@ -89,9 +93,14 @@ export class SendQueue extends Cadence {
   /**
    * Queues a frame, which must not be changed afterwards.
    * @param isUrgent - a small frame may overtake those that wait for a slow link.
+   * @param hasPayload - it is a leaf's packet with a payload, and may be compressed.
    * @returns a promise that resolves when the queue is short, or `undefined` if the frame was batched or dropped.
    */
-  send(frame: Frame, kind: FrameKind = 'plain', isUrgent = false): Promise<void> | undefined {
+  send(original: Frame, kind: FrameKind = 'plain', isUrgent = false, hasPayload = false): Promise<void> | undefined {
+    const frame =
+      this.compression && (hasPayload || hasOnePayload(original))
+        ? this.compression.compress(original, kind === 'response' ? this.account : undefined)
+        : original;
     if (kind === 'batched' || kind === 'following') {
       if (this.#batch) this.#batch.push(frame);
       else this.#batch = [frame];
@@ -148,6 +157,7 @@ export class SendQueue extends Cadence {
     this.#frames?.trim(0);
     this.account?.close(this);
     this.account = undefined;
+    this.compression = undefined;
   }
 
   /** Updates the socket's limits. Getters would turn each connection's options into a slow hash table. */

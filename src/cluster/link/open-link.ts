@@ -5,6 +5,7 @@
 
 import type { CounterName } from '../../base/core-metrics.js';
 import { errorMessage, type GossipError, type GossipErrorCode, toGossipError } from '../../base/errors.js';
+import type { FrameCompression } from '../../base/frame-compression.js';
 import type { ResolvedLogger } from '../../base/logger.js';
 import { isUrgentFromLeaf } from '../../messages/message-types.js';
 import { addressParts } from '../../protocol/addresses.js';
@@ -32,6 +33,8 @@ export class OpenLink {
   gateway: { readonly url: string; isAdmitted?: true } | undefined;
   /** Sees each frame first, because a leaf's channels have frames of their own. @returns whether it consumed the frame. */
   divert: ((frame: Uint8Array, source: FrameSource) => boolean) | undefined;
+  /** At a leaf with a compressor. */
+  compression: (() => FrameCompression) | undefined;
   /** Frames that the transport has not accepted yet. A leaving member waits for them. */
   #unsettled = 0;
   #onSettled = () => {};
@@ -47,6 +50,7 @@ export class OpenLink {
   host(logger: ResolvedLogger): TransportHost {
     return {
       logger,
+      compression: this.compression,
       limits: this.wire.env.limits,
       receive: (frame, source) => this.receive(frame, source),
       disconnected: (address) => this.owner?.input({ type: 'disconnected', address }),

@@ -12,6 +12,8 @@ const OVERHEAD_BYTES = 512;
 const FIELDS_BYTES = 64;
 /** Missed messages are sent in frames of about this size. */
 const BATCH_BYTES = 16 * 1024;
+/** Batches are not compressed, so toward a browser with a compressor, a payload of this size gets its own frame. */
+const ALONE_BYTES = 2 * OVERHEAD_BYTES;
 /**
  * A resume repeats what the browser has received since its last position. So a position follows this many
  * bytes of messages, after a delay that bounds how many positions are sent.
@@ -72,16 +74,18 @@ export class Resume {
     const { clients, connection } = this;
     const batchBytes = supports(this.session, 'batches') ? BATCH_BYTES : 0;
     let freeBytes = connection.limits.queueBytesMax / 2 - (connection.queue.backlogBytes * 2) / 3;
+    const isAlone = ({ payload }: ChannelMessage) => connection.queue.compression && payload.length >= ALONE_BYTES;
     const frames: Frame[] = [];
     for (let start = 0, end = 0; start < missed.length; start = end) {
       const first = missed[end++] as ChannelMessage;
       for (let bytes = first.payload.length; end < missed.length; end++) {
         bytes += (missed[end] as ChannelMessage).payload.length + FIELDS_BYTES;
-        if (bytes > batchBytes) break;
+        if (bytes > batchBytes || isAlone(first) || isAlone(missed[end] as ChannelMessage)) break;
       }
       const messages = missed.slice(start, end);
       const frame = messages.length > 1 ? clients.encode({ kind: 'messages', messages }) : clients.messageFrame(first);
-      freeBytes -= frame.length + OVERHEAD_BYTES;
+      // A compressor must not make a replay fail. This overhead fits into the other half of the queue.
+      freeBytes -= frame.length + (isAlone(first) ? 0 : OVERHEAD_BYTES);
       if (freeBytes < 0) return undefined;
       frames.push(frame);
     }

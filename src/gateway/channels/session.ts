@@ -23,7 +23,7 @@ import {
 import { decodeValue } from '../../wire/env.js';
 import { type LeafPolicy, tooLarge } from '../admission.js';
 import type { Connection } from '../connection.js';
-import { type Account, Intake, type Job } from '../limits/accounts.js';
+import { type Account, EXCESS_BYTES_MAX, Intake, type Job } from '../limits/accounts.js';
 import { Allowance } from '../limits/allowance.js';
 import type { Frame } from '../limits/shared-frames.js';
 import type { Clients, Types } from './clients.js';
@@ -50,8 +50,6 @@ const FINISH_MS = 3000;
 const REQUESTS_MIN = 4;
 /** Encoding this many bytes takes about as long as one delivery. */
 const ENCODE_BYTES = 256;
-/** This far above its user's limit, a client is disconnected, as even refusals cannot queue. Two frames. */
-const EXCESS_BYTES_MAX = 8 * 1024 * 1024;
 const UTF8 = /* @__PURE__ */ new TextEncoder();
 
 /** 96 bits of a hash, as 16 characters. */

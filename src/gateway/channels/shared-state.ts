@@ -140,8 +140,10 @@ export class StateFeed {
       const isLast = at === entries.length;
       const frame = session.clients.encode({ kind: 'state', isFirst, isLast, entries: piece });
       isFirst = false;
+      // Charged afterwards, because nothing is compressed for a user in debt.
+      const sent = session.respond(subscription, frame);
       session.account.spend(bytes / ENCODE_BYTES + piece.length / 4);
-      return session.respond(subscription, frame);
+      return sent;
     };
     // Only a new list waits for memory. The other pieces free it.
     do await this.#inTurn(at === 0 && !this.#changes, sendPiece);

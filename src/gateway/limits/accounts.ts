@@ -56,6 +56,10 @@ const READ_BURST_MS = 100;
 const REPLAY_BURST_MS = 60_000;
 /** Paused sockets that are resumed in one turn. Each may have a full window of packets to read. */
 const RESUMED_MAX = 2;
+/** Decompression pauses a user's reads for twice its time, up to this. Longer times are pauses of the process. */
+const READ_WORK_MS_MAX = 2000;
+/** This far above its user's limit, a browser is disconnected, as even refusals cannot queue. Two frames. */
+export const EXCESS_BYTES_MAX = 8 * 1024 * 1024;
 /** How often packets that wait for a rate are tried again. */
 const RETRY_MS = 10;
 
@@ -206,6 +210,15 @@ export class Account {
     return this.all.excessResponseBytes >= 0 || !this.#hasRoom(this.#heldBytes, false, 'response');
   }
 
+  get mayRead(): boolean {
+    return (this.#reads?.available(this.all.options.clock.now()) ?? 0) >= 0;
+  }
+
+  /** Whether the user is above `deliveriesPerS`. */
+  get isInDebt(): boolean {
+    return (this.#deliveries?.available(this.all.options.clock.now()) ?? 1) <= 0;
+  }
+
   get mayReplay(): boolean {
     return (this.#replays?.available(this.all.options.clock.now()) ?? 0) >= 0;
   }
@@ -233,7 +246,7 @@ export class Account {
     if (job.holds === 'response' ? this.isFull : job.holds && !this.#hasRoom(heldBytes, isSmall, job.holds))
       return false;
     if (job.holds === 'request' && this.#requests >= options.requestsMax) return false;
-    const isInDebt = (job.receivers || !isSmall) && (this.#deliveries?.available(options.clock.now()) ?? 1) <= 0;
+    const isInDebt = (job.receivers || !isSmall) && this.isInDebt;
     if (!isInDebt && !(yields && this.isResting) && (job.take?.() ?? true)) return true;
     slice.wakeIn(RETRY_MS);
     return false;
@@ -300,11 +313,15 @@ export class Account {
     this.spend(deliveriesOf(receivers, bytes));
   }
 
-  /** Counts a message from a socket; even one that is refused was parsed. Above the rate, all sockets are paused. */
-  read(bytes: number): void {
+  /**
+   * Counts a message from a socket; even one that is refused was parsed. Above the rate, all sockets are paused.
+   * @param workMs - the time that decompressing it took.
+   */
+  read(bytes: number, workMs = 0): void {
     const nowMs = this.all.options.clock.now();
     this.#reads ??= new TokenBucket(1000, READ_BURST_MS);
-    this.#reads.spend((1000 * (bytes + READ_BYTES)) / readBytesPerS(this.limits), nowMs);
+    const readMs = (1000 * (bytes + READ_BYTES)) / readBytesPerS(this.limits);
+    this.#reads.spend(Math.max(readMs, Math.min(2 * workMs, READ_WORK_MS_MAX)), nowMs);
     if (this.#reads.available(nowMs) >= 0 || this.#paused?.size === this.connections.length) return;
     const isNew = !this.#paused;
     this.#paused ??= new Set();

@@ -1,0 +1,39 @@
+/** A compressor at one side only, with a released browser or gateway at the other. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { deflate } from '../../../src/compressor/deflate.js';
+import { bothWays, describeReleases, isEarly, today } from './versions.js';
+
+const TEXT = 'the quick brown fox '.repeat(6000);
+
+await describeReleases('compression', (released) => {
+  test.each(bothWays(released))('is not used at a $name gateway', async (server, browser) => {
+    const compress = vi.fn(deflate().compress);
+    const compressor = { ...deflate(), compress };
+    const transport = server['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
+    const cluster = await server['.'].createCluster({ transport, compressor });
+    onTestFinished(() => cluster.close());
+    const served = server['.'].defineRequest<string, string>(200);
+    cluster.handle(served, ({ data }) => data);
+    const { url } = await server['./gateway'].createGateway(cluster, {
+      listen: server['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
+      ...(!isEarly(server) && { expose: [served] }),
+    });
+    const own = browser === today ? { compressor } : {};
+    const echo = browser['.'].defineRequest<string, string>(200);
+    const gateways = [url];
+    const leaf = await browser['.'].createCluster({
+      transport: browser['./transport/websocket'].webSocketTransport({ gateways }),
+      ...own,
+    });
+    onTestFinished(() => leaf.close());
+    await leaf.join();
+    expect(await leaf.request(cluster.id, echo, TEXT)).toBe(TEXT);
+    expect(cluster.member(leaf.id)?.tags).toEqual([]);
+    if (!isEarly(released)) {
+      const client = browser['./client'].connect({ gateways, ...own });
+      onTestFinished(() => client.close());
+      expect(await client.request(echo, TEXT)).toBe(TEXT);
+    }
+    expect(compress).not.toHaveBeenCalled();
+  });
+});
