@@ -10,5 +10,5 @@ export * from '../src/isogossip.browser.js';
 export { createChannels } from '../src/modules/channel/index.browser.js';
 export { indexedDbStorage } from '../src/modules/store/indexed-db.js';
 export { createStore } from '../src/modules/store/store.js';
-export { createStreams, defineStream } from '../src/modules/streams/index.js';
+export { createStreams } from '../src/modules/streams/index.js';
 export { sharedTabs } from '../src/transport/tabs/shared-tabs.js';

@@ -13,7 +13,7 @@ const moved = defineMessage<Place>('moved');
 const animals = ['Badger', 'Fox', 'Hare', 'Lynx', 'Otter', 'Owl', 'Stoat', 'Vole'];
 const name = `${animals[Math.floor(Math.random() * animals.length)]} ${Math.floor(Math.random() * 1000)}`;
 const cluster = await createCluster({
-  transport: webSocketTransport({ gateways: [`ws://${location.host}/gossip`] }),
+  transport: webSocketTransport({ gateways: '/gossip' }),
   metadata: { name, colour: `hsl(${Math.floor(Math.random() * 360)} 80% 40%)` },
 });
 

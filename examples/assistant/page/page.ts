@@ -11,7 +11,7 @@ const input = element<HTMLInputElement>('prompt');
 const ask = element<HTMLButtonElement>('ask');
 
 // The replica that served this page comes first.
-const client = connect({ gateways: [...new Set([`ws://${location.host}/gossip`, ...GATEWAYS])] });
+const client = connect({ gateways: ['/gossip', ...GATEWAYS.filter((url) => new URL(url).host !== location.host)] });
 const streams = clientStreams(client);
 let shown: Question | undefined;
 

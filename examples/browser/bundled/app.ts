@@ -3,7 +3,7 @@ import { webSocketTransport } from 'isogossip/transport/websocket';
 
 const title = defineRequest<null, string>('title');
 const cluster = await createCluster({
-  transport: webSocketTransport({ gateways: [`ws://${location.host}/gossip`] }),
+  transport: webSocketTransport({ gateways: '/gossip' }),
   metadata: { name: `bundled ${Math.floor(Math.random() * 1000)}` },
 });
 cluster.handle(title, () => document.title);

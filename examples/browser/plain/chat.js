@@ -8,7 +8,7 @@ const list = (id, items) =>
 
 const name = `page ${Math.floor(Math.random() * 1000)}`;
 const cluster = await createCluster({
-  transport: webSocketTransport({ gateways: [`ws://${location.host}/gossip`] }),
+  transport: webSocketTransport({ gateways: '/gossip' }),
   metadata: { name },
 });
 const chat = defineMessage('chat');
