@@ -97,6 +97,22 @@ describe('commands', () => {
     expect(program.printed).toMatch(words ? /all \d+ rules held/ : /--scenario/);
   });
 
+  test("the membership guide's members join, leave and crash", async () => {
+    const page = 'docs/guide/membership.md';
+    const { start } = await tutorial(page);
+    const ada = start('watch.mjs Ada');
+    const first = await ada.prints(/Ada has process id.*\n/);
+    const ben = start('watch.mjs Ben');
+    await ada.prints(/Ben has joined/);
+    const cyd = start('watch.mjs Cyd');
+    await ada.prints(/Cyd has joined/);
+    ben.kill('SIGINT');
+    await ada.prints(/Ben has left/);
+    cyd.kill('SIGKILL');
+    await ada.prints(/Cyd is dead\n/);
+    expect(ada.printed).toBe(first + block(page, 'text'));
+  });
+
   test('the services of the tutorial find each other and leave', async () => {
     const { start } = await tutorial('docs/start.md');
     const [ada, ben] = [start('service.mjs Ada'), start('service.mjs Ben')];
