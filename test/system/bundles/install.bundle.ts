@@ -4,8 +4,10 @@ import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { blocksOf, ROOT } from '../../support/io/docs.js';
+import { freePort } from '../../support/io/free-port.js';
+import { endAll, Program } from '../../support/io/program.js';
 
 const run = promisify(execFile);
 const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund'];
@@ -26,6 +28,7 @@ beforeAll(async () => {
   await git('add', '--all');
   await git('commit', '--quiet', '--message', 'All');
 });
+afterEach(endAll);
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 
 /** Runs the README's first program, and the CLI, in a project that has the package. */
@@ -38,6 +41,25 @@ async function tryIn(cwd: string): Promise<void> {
   // A member that a program commands leaves when its input ends.
   member.child.stdin?.end();
   expect((await member).stdout).toMatch(/^\{"event":"started",.*\n\{"event":"stopped"\}\n$/);
+}
+
+/** Runs the README's server, and its pages as Node programs with a `location`. The job runs every second. */
+async function tryServerIn(cwd: string): Promise<void> {
+  const port = await freePort();
+  const code = (part: string) => blocksOf('README.md').find((one) => one.code.includes(part))?.code as string;
+  const start = (program: string) => new Program(process.execPath, ['--input-type=module', '-e', program], {}, cwd);
+  const open = (part: string) => start(`globalThis.location = new URL('http://127.0.0.1:${port}/');${code(part)}`);
+  const server = start(
+    code('startServer(')
+      .replace('3000', `${port}, '127.0.0.1', () => console.log('listening')`)
+      .replace("'* ", "'* * "),
+  );
+  await server.prints(/listening/);
+  const [client, leaf] = [open('connect('), open('webSocketTransport(')];
+  await leaf.prints(/2 members/);
+  open('webSocketTransport(');
+  await leaf.prints(/hello from a tab/);
+  await client.prints(/from one replica, to every browser/);
 }
 
 test('from a git URL', async () => {
@@ -58,4 +80,5 @@ test('from a clone, with the commands of the README', async () => {
   await run('git', ['checkout', 'build.mjs'], { cwd: repository });
   expect((await run('git', ['status', '--porcelain'], { cwd: repository })).stdout).toBe('');
   await tryIn(join(repository, 'hello'));
+  await tryServerIn(join(repository, 'hello'));
 });
