@@ -37,7 +37,7 @@ export function throughGateway(use: UseConnection): SendCall {
         calls.add({ kind: 'request', call: calls.nextNumber, type, payload }, settle, { timeoutMs });
       });
     const run = subscriptions.decode(await request(STREAM_CALL, subscriptions.encode(call), CALL_MS));
-    const opener = subscriptions.line?.user;
+    const opener = subscriptions.admitted?.user;
     const { clock } = subscriptions.host;
     const link: StreamLink = {
       clock,
@@ -50,7 +50,7 @@ export function throughGateway(use: UseConnection): SendCall {
       decode: (bytes) => subscriptions.decode(bytes),
       read: (read, timeoutMs) => request(STREAM_READ, READ.encode(read), timeoutMs),
       checkUser() {
-        if (subscriptions.line?.user === opener) return subscriptions.nextUserCall < Infinity;
+        if (subscriptions.admitted?.user === opener) return subscriptions.nextUserCall < Infinity;
         throw new GossipError('ERR_REFUSED', 'the user has changed since the stream was opened');
       },
     };

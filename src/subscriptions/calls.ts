@@ -43,6 +43,7 @@ export interface Line {
   readonly user: string | undefined;
   /** The gateway's revision. Check `supports(line, feature)` when sending: the next gateway may be older. */
   readonly revision?: number | undefined;
+  readonly isOfLeaf?: boolean;
   /** @param isUrgent - it may overtake packets that wait for a slow link. */
   send(packet: ToGateway, isUrgent?: boolean): void;
 }
@@ -246,7 +247,11 @@ export class Calls {
         if (bytesOf(call) > line.terms.payloadBytesMax) {
           const limit = `the gateway's limits.payloadBytesMax (${line.terms.payloadBytesMax}); startServer calls that option connectionLimits`;
           this.cancel(call, new GossipError('ERR_TOO_LARGE', `data of ${bytesOf(call)} bytes exceeds ${limit}`));
-        } else if (packet.kind === 'subscribe' && !packet.channel && !supports(line, 'inboxes')) {
+        } else if (
+          packet.kind === 'subscribe' &&
+          !packet.channel &&
+          !supports(line, line.isOfLeaf ? 'leafInboxes' : 'inboxes')
+        ) {
           const message = 'the gateway does not support sendToUser; upgrade isogossip on the server';
           this.cancel(call, new GossipError('ERR_REFUSED', message));
         } else if (!window.hasRoom(call, line.terms)) {

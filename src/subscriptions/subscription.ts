@@ -281,7 +281,8 @@ export class SubscriptionState {
     const last = this.#queue.at(-1) as { event?: string; value: StateRound } | undefined;
     // Each round copies the map, so a client that is behind would never catch up. Rounds that wait together become one.
     if (piece?.isLast && !piece.isFirst && last?.event === 'state') last.value = { ...last.value, isLast: false };
-    if (piece || this.#shared?.entries.size)
+    const isDue = (item: Queued) => 'event' in item && item.event === 'state' && !this.#discarded?.has(item);
+    if (piece || this.#shared?.entries.size || [...this.#batch, ...this.#queue].some(isDue))
       this.#push({ event: 'state', value: piece ?? { isFirst: true, isLast: true, entries: [] } });
   }
 

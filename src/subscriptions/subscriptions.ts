@@ -64,8 +64,8 @@ export class Subscriptions {
   readonly #changed = new Set<Entry>();
   #stopPresenceTimer: (() => void) | undefined;
   #stopMoveTimer: (() => void) | undefined;
-  /** The latest connection. */
-  line: Line | undefined;
+  /** The latest admission. */
+  admitted: Pick<Line, 'user'> | undefined;
   /** Calls from this number on were made after `reconnect()`, for the user of the next connection. */
   nextUserCall = Infinity;
 
@@ -140,20 +140,24 @@ export class Subscriptions {
     return entry.state.subscription;
   }
 
-  /** Starts to use a connection. */
-  begin(line: Line): void {
-    const { calls } = this;
-    if (this.line && this.line.user !== line.user) {
+  /** A gateway has admitted a user. A leaf learns that before its channels have a connection. */
+  admit(user: string | undefined): void {
+    if (this.admitted && this.admitted.user !== user) {
       const error = new GossipError('ERR_REFUSED', 'the user changed before the call was confirmed');
-      calls.fail(error, ({ kind, call }) => kind !== 'subscribe' && call < this.nextUserCall);
+      this.calls.fail(error, ({ kind, call }) => kind !== 'subscribe' && call < this.nextUserCall);
       for (const entry of this.#entries.values()) {
         // It would attribute the next user's messages to this one.
         entry.echo = undefined;
         if (entry.state.position) entry.state.changeUser();
       }
     }
-    this.line = line;
+    this.admitted = { user };
     this.nextUserCall = Infinity;
+  }
+
+  /** Starts to use a connection. */
+  begin(line: Line): void {
+    this.admit(line.user);
     this.#selected = 0;
     this.interrupt();
     for (const entry of this.#entries.values()) {
@@ -161,7 +165,7 @@ export class Subscriptions {
       entry.stopRetryTimer?.();
       if (!entry.call) this.#subscribe(entry);
     }
-    calls.begin(line);
+    this.calls.begin(line);
   }
 
   /** The application has given up the connection, and the next one may have another user. */
@@ -214,6 +218,11 @@ export class Subscriptions {
     }
   }
 
+  /** Empties the shared state if a refusal by all gateways may mean a logout, in this tab or in another. */
+  clearState({ temporary }: GossipError): void {
+    if (!temporary || this.nextUserCall < Infinity) for (const { state } of this.#entries.values()) state.sharedState();
+  }
+
   /**
    * Fails the calls that wait for a gateway, because all have refused. Subscriptions resume later.
    * Temporary refusals are retried within seconds, so they fail messages only as often as denials do.
@@ -222,8 +231,6 @@ export class Subscriptions {
     const nowMs = this.host.clock.now();
     const keepsMessages = error.temporary && nowMs - this.#refusedMs < REFUSED_RETRY_MS;
     if (!keepsMessages) this.#refusedMs = nowMs;
-    // A logout. After other refusals, the previous connection may still deliver changes.
-    if (this.nextUserCall < Infinity) for (const { state } of this.#entries.values()) state.sharedState();
     this.calls.fail(error, (packet) =>
       packet.kind === 'subscribe' ? !packet.position : packet.kind === 'request' || !keepsMessages,
     );

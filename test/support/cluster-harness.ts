@@ -125,7 +125,9 @@ export class Harness {
       WebSocket: Dial,
       ...(ticket && { ticket }),
     });
-    return closing(await createLeaf({ transport, preset: 'local', clock: this.clock, seed: ++this.#made, ...options }));
+    return closing(
+      await createLeaf({ transport, preset: 'local', logger: {}, clock: this.clock, seed: ++this.#made, ...options }),
+    );
   }
 
   /** Creates a gateway on a member, and returns a leaf that has joined through it. */

@@ -105,6 +105,7 @@ export class OpenLink {
     } catch (error) {
       sent = Promise.reject(error);
     }
+    const { gateway } = this;
     this.#unsettled++;
     const settle = () => --this.#unsettled || this.#onSettled();
     sent.then(
@@ -114,7 +115,9 @@ export class OpenLink {
       },
       (error) => {
         settle();
-        this.notSent(address, options, error, done, ping);
+        // The failure of a connection that a leaf has abandoned must not end its next one to the same URL.
+        if (gateway !== this.gateway) this.guard(() => done?.(toGossipError(error, 'ERR_UNREACHABLE')));
+        else this.notSent(address, options, error, done, ping);
       },
     );
   }

@@ -4,7 +4,7 @@ import { NO_METADATA } from '../../base/metadata.js';
 import { ReadOnly } from '../../base/read-only.js';
 import type { MembershipChange } from '../../protocol/effect.js';
 import type { KnownMember } from '../../protocol/membership/row.js';
-import { USER_TAG } from '../../protocol/user-tag.js';
+import { userOf } from '../../protocol/user-tag.js';
 import type { ClusterEvent, Member } from '../events.js';
 
 interface List {
@@ -56,7 +56,7 @@ export class MemberView {
       return known;
     }
     // Only members behind a gateway have a user: the gateway sets this tag, and nobody else can.
-    const user = row.via && row.tags.find((tag) => tag.startsWith(USER_TAG))?.slice(USER_TAG.length);
+    const user = row.via && userOf(row.tags);
     const member: Member = Object.freeze({
       ...(user && { user }),
       id: row.id,

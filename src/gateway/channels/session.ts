@@ -492,7 +492,7 @@ export class ChannelSession implements SubscriberSession {
     const { port } = this.clients.options;
     const { subscription, channel } = packet;
     try {
-      if (channel || this.isOfLeaf) checkChannelName(channel);
+      if (channel) checkChannelName(channel);
       if (this.#subscribers.has(subscription)) throw new Error('a subscription number was used twice');
     } catch (error) {
       this.#expel('leafFramesMalformed', errorMessage(error));

@@ -1,5 +1,6 @@
 /** The part of `Channels` that differs between servers and leaves. Its arguments are already checked. */
 import type { GossipError } from '../../base/errors.js';
+import type { MessageType } from '../../messages/message.js';
 import type { ChannelPort } from '../../subscriptions/port.js';
 import type { Subscription } from '../../subscriptions/subscription.js';
 
@@ -34,6 +35,7 @@ export interface Backend {
   subscribe(name: string, options: SubscribeOptions): Promise<Subscription>;
   publish(name: string, type: string | number, data: unknown): Promise<void>;
   sendToUser(user: string, type: string | number, data: unknown): Promise<void>;
+  on(event: MessageType<unknown> | 'gap', handler: (value: never) => unknown): () => void;
   count(name: string): Promise<ChannelCount>;
   isOnline(user: string): Promise<boolean>;
   revoke(user: string, name: string): Promise<void>;

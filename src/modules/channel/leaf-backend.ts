@@ -2,6 +2,7 @@
 import { GossipError } from '../../base/errors.js';
 import { ModuleHost } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
+import type { MessageType } from '../../messages/message.js';
 import type { Subscription } from '../../subscriptions/subscription.js';
 import type { Backend, SubscribeOptions } from './backend.js';
 import { LeafConnector } from './leaf-connector.js';
@@ -34,6 +35,10 @@ export class LeafBackend implements Backend {
 
   publish(name: string, type: string | number, data: unknown): Promise<void> {
     return this.connector.publish(name, type, data);
+  }
+
+  on(event: MessageType<unknown> | 'gap', handler: (value: never) => unknown): () => void {
+    return this.connector.on(event, handler);
   }
 
   sendToUser(): never {

@@ -3,8 +3,10 @@
 import { GossipError, memberClosed } from '../../base/errors.js';
 import { CLIENT_REVISION } from '../../base/features.js';
 import { type ModuleHost, settingsOf } from '../../cluster/module-host.js';
+import type { MessageType } from '../../messages/message.js';
 import type { Subscription } from '../../subscriptions/subscription.js';
 import { type SubscribeOptions, Subscriptions } from '../../subscriptions/subscriptions.js';
+import { UserInbox } from '../../subscriptions/user-inbox.js';
 import { isClientFrame, TO_CLIENT, TO_GATEWAY, type ToClient, type ToGateway } from '../../wire/client-packets.js';
 import { Writer } from '../../wire/native/bytes.js';
 
@@ -16,6 +18,11 @@ export class LeafConnector {
   /** The connection on which the hello was sent. */
   #url: string | undefined;
   #isUsed = false;
+  /** A refusal has failed the calls. The next call starts another attempt, instead of waiting for a minute. */
+  #isRefused = false;
+  readonly #inbox: UserInbox;
+  /** The calls of `join()` and `reconnect()` that wait for the inbox. */
+  readonly #waiting: (() => void)[] = [];
 
   constructor(private readonly host: ModuleHost) {
     const { clock, codec } = settingsOf(host.cluster);
@@ -31,13 +38,29 @@ export class LeafConnector {
         if (url === this.#url) this.#receive(TO_CLIENT.decode(frame));
         return true;
       },
-      (url) => {
-        if (url !== this.#url) return;
-        this.#url = undefined;
-        this.#abandon();
-        this.subscriptions.lost(new GossipError('ERR_UNREACHABLE', `the connection to gateway ${url} has ended`));
-      },
+      (url) => url === this.#url && this.#lost(`the connection to gateway ${url} has ended`),
     );
+    const { subscriptions } = this;
+    const inbox = new UserInbox(subscriptions, () => {
+      for (const resolve of this.#waiting.splice(0)) resolve();
+    });
+    this.#inbox = inbox;
+    if (host.cluster.self.via) subscriptions.admit(host.cluster.self.user);
+    host.duringLogin({
+      reconnecting: () => {
+        this.#lost('reconnect() was called');
+        subscriptions.discard();
+        inbox.restart();
+      },
+      listening: () => (inbox.isStarting ? new Promise<void>((resolve) => this.#waiting.push(resolve)) : undefined),
+      perform: (effect) => {
+        if (effect.type === 'refused') this.#refused(effect.error, effect.failsCalls);
+        else if (effect.type === 'admitted') {
+          this.#isRefused = false;
+          subscriptions.admit(effect.user);
+        }
+      },
+    });
     // Every admission changes the leaf's own entry.
     host.cluster.on('change', () => this.#greet());
   }
@@ -46,8 +69,7 @@ export class LeafConnector {
   subscribe(channel: string, options?: SubscribeOptions): Promise<Subscription> {
     if (this.host.closed.aborted) return Promise.reject(memberClosed());
     const subscription = this.subscriptions.subscribe(channel, options);
-    this.#isUsed = true;
-    this.#greet();
+    this.#use();
     return subscription;
   }
 
@@ -60,16 +82,21 @@ export class LeafConnector {
       return refused;
     }
     const published = this.subscriptions.publish(channel, type, data);
-    this.#isUsed = true;
-    this.#greet();
+    this.#use();
     return published;
+  }
+
+  on(event: MessageType<unknown> | 'gap', handler: (value: never) => unknown): () => void {
+    if (this.host.closed.aborted) throw memberClosed();
+    const remove = this.#inbox.on(event, handler);
+    this.#use();
+    return remove;
   }
 
   /** For streams, which share this connection. */
   use(): [Subscriptions, AbortSignal] {
-    this.#isUsed = !this.host.closed.aborted;
     // After the call has been queued, so that a gateway that is too old fails it.
-    queueMicrotask(() => this.#greet());
+    queueMicrotask(() => this.#use());
     return [this.subscriptions, this.host.closed];
   }
 
@@ -79,6 +106,29 @@ export class LeafConnector {
     this.#send({ kind: 'leave' });
     this.#url = undefined;
     this.subscriptions.close(memberClosed());
+  }
+
+  #use(): void {
+    this.#isUsed = !this.host.closed.aborted;
+    // If the attempt fails too, the call gets its error.
+    if (this.#isRefused) this.host.cluster.join().catch(() => {});
+    this.#isRefused = false;
+    this.#greet();
+  }
+
+  #lost(why: string): void {
+    this.#url = undefined;
+    this.#abandon();
+    this.subscriptions.lost(new GossipError('ERR_UNREACHABLE', why));
+  }
+
+  #refused(error: GossipError, failsCalls: boolean): void {
+    const { subscriptions } = this;
+    this.#isRefused = failsCalls;
+    subscriptions.calls.problem = error;
+    subscriptions.lost(error);
+    subscriptions.clearState(error);
+    if (failsCalls) subscriptions.refused(error);
   }
 
   /** Fails the stream calls that may have run on this connection. */
@@ -96,7 +146,9 @@ export class LeafConnector {
     if (gateway && !host.supports(gateway.id, 'channels')) {
       const message = `gateway ${url} does not support channels; upgrade isogossip on the server`;
       subscriptions.calls.problem = new GossipError('ERR_REFUSED', message);
-      subscriptions.refused(subscriptions.calls.problem);
+      // Another object, because the inbox does not log the problem of a connection.
+      subscriptions.refused(new GossipError('ERR_REFUSED', message));
+      this.#inbox.settle();
     }
     if (url === this.#url) return;
     this.#abandon();
@@ -112,7 +164,7 @@ export class LeafConnector {
 
   #receive(packet: ToClient): void {
     const { subscriptions } = this;
-    if (packet.kind === 'welcome') subscriptions.begin({ ...packet, send: (one) => this.#send(one) });
+    if (packet.kind === 'welcome') subscriptions.begin({ ...packet, isOfLeaf: true, send: (one) => this.#send(one) });
     else if (packet.kind === 'move') subscriptions.calls.pause(packet.lastRequest, this);
     else subscriptions.receive(packet);
   }

@@ -1,4 +1,4 @@
-/** The option `gateways`, which is the same for clients and leaves. */
+/** How clients and leaves reach their gateways. */
 import { invalid } from '../url-address.js';
 import { checkUrl } from './links.js';
 
@@ -15,4 +15,9 @@ export function toUrl(gateway: string): string {
   return gateway.startsWith('/') && base?.startsWith('http')
     ? new URL(gateway, base).href.replace('http', 'ws')
     : gateway;
+}
+
+/** Keeps the WebSocket class of `sharedTabs` from reusing a socket that was opened with the old cookies. */
+export function renewSockets(Socket: object | undefined): void {
+  (Socket as { renew?(): void } | undefined)?.renew?.();
 }

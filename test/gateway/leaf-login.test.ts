@@ -1,0 +1,223 @@
+/** What a login does to the things that only a leaf has. `test/client/reconnect.test.ts` has the shared cases. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { GatewayInput } from '../../src/gateway/gateway.js';
+import { createCluster, defineMessage } from '../../src/index.js';
+import { createChannels } from '../../src/modules/channel/index.js';
+import { createLocks } from '../../src/modules/lock/index.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
+import { openLeaf, slowSchema } from '../client/both-kinds.js';
+import { ask, chat, clientWorld, range } from '../client/world.js';
+import { code } from '../support/cluster-harness.js';
+import { PairSocket } from '../support/socket-pair.js';
+
+/** Ada's leaf. `received` has what the first server's handlers got, and `seen` what the leaf's did. */
+async function start(options: GatewayInput = {}) {
+  const w = await clientWorld(2, { expose: undefined, ...options });
+  const login = { user: 'ada' };
+  const { leaf, route } = await openLeaf(w, async () => login.user);
+  await w.wait(leaf.join());
+  await w.h.clock.advance(1000);
+  const received: string[] = [];
+  const seen: unknown[] = [];
+  const [server] = w.servers;
+  server.cluster.on(chat, ({ data, from }) => received.push(`${data} as ${from.user}`));
+  server.cluster.handle(ask, ({ data, from }) => received.push(`${data} as ${from.user}`));
+  leaf.on(chat, ({ data }) => seen.push(data));
+  const logIn = (user: string) => {
+    login.user = user;
+    return leaf.reconnect();
+  };
+  const { id } = server.cluster;
+  const callAll = () =>
+    Promise.all(
+      [leaf.broadcast(chat, 1), leaf.send(id, chat, 2), leaf.request(id, ask, 3)].map((call) =>
+        call.then(
+          () => 'sent',
+          (error) => error.code,
+        ),
+      ),
+    );
+  return { w, leaf, route, login, logIn, callAll, received, seen, ...server };
+}
+
+test.each([
+  ['ada', 'sent', ['1 as ada', '2 as ada', '3 as ada']],
+  ['ben', 'ERR_REFUSED', []],
+])("Ada's calls wait through a denial, until %s logs in", async (user, result, expected) => {
+  const { w, leaf, login, gateway, callAll, received } = await start();
+  login.user = '';
+  await w.wait(gateway.disconnect({ user: 'ada' }));
+  const calls = callAll();
+  await w.h.clock.advance(2000);
+  login.user = user;
+  await w.wait(leaf.join());
+  expect([await w.wait(calls), received.sort()]).toEqual([Array(3).fill(result), expected]);
+});
+
+test('unconfirmed calls are not repeated as the next user', async () => {
+  const { w, route, login, callAll, received } = await start();
+  login.user = 'ben';
+  route.socket.terminate();
+  expect([await w.wait(callAll()), received]).toEqual([['ERR_REFUSED', 'ERR_REFUSED', 'ERR_UNREACHABLE'], []]);
+});
+
+test('calls between two logins never go out as the second', async () => {
+  const { w, logIn, callAll, received } = await start();
+  const [, results] = await w.wait(Promise.all([logIn('ben'), callAll(), logIn('cyd')]));
+  expect([results, received]).toEqual([Array(3).fill('ERR_REFUSED'), []]);
+});
+
+test.each([
+  ['ada', 'private'],
+  ['ben', 'ERR_HANDLER'],
+])("Ada's handler responds after %s has logged in", async (user, result) => {
+  const { w, leaf, logIn, cluster } = await start();
+  leaf.handle(ask, () => new Promise((done) => w.h.clock.schedule(1000, () => done('private'))));
+  const response = cluster.request(leaf.id, ask, null).catch((error) => error.code);
+  await w.h.clock.advance(100);
+  await w.wait(logIn(user));
+  expect(await w.wait(response)).toBe(result);
+  expect(await w.wait(cluster.request(leaf.id, ask, null))).toBe('private');
+});
+
+test.each([0, 1])('gateway %i replays direct messages only to their user', async (to) => {
+  for (const user of ['ada', 'ben']) {
+    const { w, leaf, route, logIn, cluster, seen } = await start();
+    await w.wait(logIn('').catch(() => {}));
+    await w.wait(cluster.send(leaf.id, chat, 'for ada'));
+    await w.wait(cluster.broadcast(chat, 'for ada', { tag: 'user=ada' }));
+    route.to = to;
+    leaf.on('gap', () => seen.push('GAP'));
+    await w.wait(logIn(user));
+    await w.h.clock.advance(2000);
+    await w.wait(cluster.send(leaf.id, chat, 'later'));
+    await w.h.clock.advance(6000);
+    expect(seen).toEqual(user === 'ada' ? ['for ada', 'for ada', 'later'] : ['GAP', 'later']);
+  }
+});
+
+test('a renewal as another user ends the former connection', async () => {
+  const { w, leaf, login, route } = await start();
+  const former = route.socket;
+  login.user = 'ben';
+  void w.stop(w.servers[0]);
+  await w.h.until(() => leaf.self.user === 'ben', 2000);
+  expect(former.readyState).toBeGreaterThan(1);
+});
+
+test('a gap replaces messages that wait for a schema or handler', async () => {
+  const { w, leaf, logIn, cluster, seen } = await start();
+  const [slow, early] = [defineMessage('slow', slowSchema(w)), defineMessage('early')];
+  leaf.on(slow, () => seen.push('slow'));
+  leaf.on('gap', () => seen.push('GAP'));
+  for (const type of [slow, early]) await w.wait(cluster.send(leaf.id, type, 1));
+  await w.wait(logIn('').catch(() => {}));
+  leaf.on(early, () => seen.push('early'));
+  await w.h.clock.advance(1000);
+  expect(seen).toEqual(['GAP']);
+});
+
+test('a logout discards what waits behind busy handlers', async () => {
+  const { w, leaf, logIn, cluster, seen } = await start();
+  leaf.handle(ask, () => seen.push('request'));
+  const waiting: (() => unknown)[] = [];
+  const busy = vi.spyOn(leaf.shell.backlog, 'add').mockImplementation((_, run) => void waiting.push(run));
+  for (const n of range(3)) void cluster.send(leaf.id, chat, n);
+  const response = cluster.request(leaf.id, ask, null).catch((error) => error.code);
+  await w.h.until(() => waiting.length === 4, 1000);
+  busy.mockRestore();
+  await w.wait(logIn('ada'));
+  for (const run of waiting) run();
+  expect([await w.wait(response), seen]).toEqual(['ERR_UNREACHABLE', []]);
+});
+
+test('a handler may log in and publish at once', async () => {
+  const { w, leaf, logIn, cluster, channels, seen } = await start();
+  (await w.wait(channels.subscribe('room'))).on(chat, ({ from }) => seen.push(from.user));
+  const room = await w.wait(createChannels(leaf).subscribe('room'));
+  leaf.on(chat, () => Promise.all([logIn('ben'), room.publish(chat, 1)]));
+  await w.wait(cluster.send(leaf.id, chat, 'switch'));
+  await w.h.clock.advance(1000);
+  expect(seen).toEqual(['switch', 'ben']);
+});
+
+test("the next user does not inherit the former's tags", async () => {
+  const { w, leaf, logIn } = await start({
+    authorize: ({ ticket: user }) => (user === 'ada' ? { user, tags: ['admin'] } : { user }),
+  });
+  await w.wait(logIn('ben'));
+  expect(leaf.self.tags).toEqual(['user=ben']);
+});
+
+test('metadata, locks and open stores stay with the tab', async () => {
+  const { w, leaf, logIn, cluster } = await start();
+  const open = (name: string) => Promise.all([createStore(cluster, { name }), createStore(leaf, { name })]);
+  const [kept, closed] = [await open('kept'), await open('closed')];
+  const voters = [cluster.id];
+  await w.wait(Promise.resolve(createLocks(cluster, { voters })));
+  const lock = await w.wait((await createLocks(leaf, { voters })).acquire('row'), 60_000);
+  leaf.setMetadata({ name: 'Ada' });
+  await w.wait(logIn('').catch(() => {}));
+  for (const [, own] of [kept, closed]) await own.map('notes').set('draft', 1);
+  await w.wait(closed[1].close());
+  await w.wait(logIn('ben'));
+  await w.h.clock.advance(60_000);
+  expect([kept, closed].map(([servers]) => servers.map('notes').get('draft'))).toEqual([1, undefined]);
+  expect([cluster.member(leaf.id)?.metadata, lock.signal.aborted]).toEqual([{ name: 'Ada' }, false]);
+});
+
+test('calls reject when the cluster name is missing', async () => {
+  const w = await clientWorld(1, {}, { clusterName: 'shop' });
+  const { leaf, subscribe } = await openLeaf(w, async () => 'ada');
+  for (const call of [() => leaf.broadcast(chat, 1), () => leaf.broadcast(chat, 2), () => subscribe('room')])
+    await expect(w.wait<unknown>(call(), 100)).rejects.toEqual(code('ERR_REFUSED', /clusterName/));
+});
+
+test('sendToUser and tagged broadcasts reach only their own handlers', async () => {
+  const { w, leaf, cluster, channels, seen } = await start();
+  const own = createChannels(leaf);
+  const inbox: unknown[] = [];
+  own.on(chat, ({ data }) => inbox.push(data));
+  await w.wait(leaf.join());
+  await w.wait(
+    Promise.all([channels.sendToUser('ada', chat, 'user'), cluster.broadcast(chat, 'tag', { tag: 'user=ada' })]),
+  );
+  await w.h.clock.advance(500);
+  await own.close();
+  await w.wait(channels.sendToUser('ada', chat, 'closed'));
+  await w.h.clock.advance(500);
+  expect([inbox, seen]).toEqual([['user'], ['tag']]);
+});
+
+test("a guest cannot read a user's messages by claiming its tag", async () => {
+  const w = await clientWorld(1, { expose: undefined, authorize: () => true });
+  const { leaf, on } = await openLeaf(w, async () => '', { tags: ['user=ada'] });
+  const handler = vi.fn();
+  on(chat, handler);
+  await w.wait(leaf.join());
+  for (const user of ['ada', leaf.id]) await w.wait(w.servers[0].channels.sendToUser(user, chat, 1));
+  await w.h.clock.advance(500);
+  expect(handler).not.toHaveBeenCalled();
+});
+
+test('a full member refuses reconnect and channels.on', async () => {
+  const [{ cluster, channels }] = (await clientWorld(1)).servers;
+  await expect(cluster.reconnect()).rejects.toEqual(code('ERR_OPTION', /only at a leaf/));
+  expect(() => channels.on(chat, () => {})).toThrow('only at a leaf');
+});
+
+test('reconnect renews the socket that tabs share', async () => {
+  const WebSocket = Object.assign(class extends PairSocket {}, { renew: vi.fn() });
+  const leaf = await createCluster({ transport: webSocketTransport({ gateways: 'wss://balancer/', WebSocket }) });
+  await Promise.all([expect(leaf.reconnect()).rejects.toEqual(code('ERR_CLOSED')), leaf.close()]);
+  expect(WebSocket.renew).toHaveBeenCalledOnce();
+});
+
+test('a path is resolved against the page, if any', () => {
+  const urls = () => webSocketTransport({ gateways: '/gossip' }).gateways?.urls;
+  expect(urls).toThrow('only in a page or worker');
+  vi.stubGlobal('location', new URL('https://example.com/rooms/1#top'));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  expect(urls()).toEqual(['wss://example.com/gossip']);
+});
