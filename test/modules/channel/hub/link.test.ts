@@ -1,5 +1,6 @@
 /** When hubs send frames, and how they confirm messages. */
 import { describe, expect, test } from 'vitest';
+import type { HubLink } from '../../../../src/modules/channel/hub/link.js';
 import { Hubs, type Sent } from './hubs.js';
 
 describe.each([
@@ -172,4 +173,25 @@ test('idle hubs answer the heartbeats of a busy one', () => {
     return hubs.advance(1000, 500);
   }).flat();
   expect(sent.filter(({ from, to }) => from === 1 && to === 0).length).toBeGreaterThanOrEqual(9);
+});
+
+test('a link’s time and epoch wait for queued messages', () => {
+  const hubs = new Hubs(2);
+  hubs.reaches = false;
+  const link = hubs.all[1]?.mesh.links.get('0') as HubLink;
+  for (let i = 0; i < 150; i++) hubs.publish(0, 'ada', 'room', 90_000);
+  // The frames so far have filled the window. The next ones are sent while older messages are queued.
+  const first = hubs.sent.splice(0);
+  for (const { data } of first) hubs.all[1]?.receive('0', data, false);
+  const { time } = link;
+  link.epoch = 0;
+  const seen = new Set<string>();
+  hubs.advance(200, 5, {
+    passes() {
+      if (hubs.messages[1]?.length !== 150) seen.add(`${link.time} ${link.epoch}`);
+      return true;
+    },
+  });
+  expect([...seen]).toEqual([`${time} 0`]);
+  expect([link.time > time, link.epoch]).toEqual([true, first[0]?.epoch]);
 });
