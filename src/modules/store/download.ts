@@ -1,8 +1,10 @@
 /**
  * The first download of a store at a full member. It is complete after a sync with a replica that has finished its own.
- * Replicas that start together have none to wait for, so a sync with each of the others is also enough.
+ * Replicas that start together have none to wait for, so a sync with each of the others is also enough. One that
+ * does not respond is not awaited if another has synced with it.
  */
 import type { ModuleHost } from '../../cluster/module-host.js';
+import { REPLICAS_MAX } from './version-vectors.js';
 
 /** How long after the join a download may delay readiness. Source: guess, 64 MiB at 10 Mbit/s. */
 export const DOWNLOAD_MS = 60_000;
@@ -26,10 +28,12 @@ interface DownloadingStore {
 export class Download {
   /** False also while a starting member has nothing to wait for, because it may still meet a replica with data. */
   isComplete = false;
-  /** Members that were downloading themselves at their latest response. */
-  readonly #loading = new Set<string>();
+  /** Members that were downloading themselves at their latest response, each with the members that it has synced with. */
+  readonly #loading = new Map<string, readonly unknown[]>();
   /** Members that have nothing more to offer. `ignores`: it excludes this member, or still reads its disk. */
   readonly #asked = new Map<string, 'synced' | 'without' | 'ignores'>();
+  /** Members whose latest comparison got no response. */
+  readonly #silent = new Set<string>();
   #pending: string[] = [];
   /** The latest member that has offered complete data. */
   #source: { readonly id: string; lostUntilMs?: number } | undefined;
@@ -52,6 +56,10 @@ export class Download {
     return this.isComplete ? undefined : (this.#syncReason ?? this.#seedReason);
   }
 
+  get syncedWith(): string[] {
+    return [...this.#asked].flatMap(([id, state]) => (state === 'synced' ? id : [])).slice(0, REPLICAS_MAX);
+  }
+
   /** A seed whose join has timed out may only be overloaded. It delays the member's readiness, but not `whenReady()`. */
   get #seedReason(): string | undefined {
     const seed = this.host.clock.now() < this.#silentUntilMs ? this.host.seeds?.silent[0] : undefined;
@@ -64,12 +72,20 @@ export class Download {
     const replicas = this.store.replicas();
     // A replica that has gone may have passed its data to the others since they were asked.
     if (this.#pending.some((id) => !replicas.includes(id))) this.#asked.clear();
-    this.#pending = replicas.filter((id) => !this.#asked.has(id) || (this.#asked.get(id) === 'ignores' && !mayIgnore));
-    const hint = isLate ? "; the link may be slow, or the replicas' limits, members option or clocks may differ" : '';
+    this.#pending = replicas.filter((id) =>
+      this.#asked.has(id) ? this.#asked.get(id) === 'ignores' && !mayIgnore : !this.#isCovered(id),
+    );
+    const hint = isLate ? "; the link may be slow, or the replicas' members option or clocks may differ" : '';
     if (this.#pending.length > 0) return `downloading its data from ${this.#pending.slice(0, 3).join(', ')}${hint}`;
     if (this.#awaitsSource()) return `downloading its data from ${this.#source?.id}, which no longer responds`;
     this.#hasSought ||= isLate || (this.host.cluster.status !== 'connecting' && !this.host.seeds?.isTrying);
     return this.#hasSought ? undefined : 'waiting for seeds that may have its data';
+  }
+
+  /** Whether a silent member's data has arrived through another one. */
+  #isCovered(id: string): boolean {
+    if (!this.#silent.has(id) || id === this.#source?.id) return false;
+    return this.syncedWith.some((other) => this.#loading.get(other)?.includes(id));
   }
 
   /** A source that was declared dead during the download may only be paused. */
@@ -85,17 +101,26 @@ export class Download {
   }
 
   get #hasSynced(): boolean {
-    return [...this.#asked.values()].includes('synced');
+    return this.syncedWith.length > 0;
   }
 
   /** Takes a member's response to a comparison. */
-  responded(member: string, state: 'complete' | 'loading' | 'without' | 'ignores'): void {
+  responded(member: string, state: 'complete' | 'loading' | 'without' | 'ignores', syncedWith?: unknown): void {
     if (this.isComplete) return;
+    this.#silent.delete(member);
     if (state === 'complete' && !this.host.cluster.member(member)?.via) this.#source = { id: member };
-    if (state === 'loading') this.#loading.add(member);
+    if (state === 'loading')
+      this.#loading.set(member, Array.isArray(syncedWith) ? syncedWith.slice(0, REPLICAS_MAX) : []);
     else this.#loading.delete(member);
     if (state === 'without' || state === 'ignores') this.#asked.set(member, state);
     if (state === 'without') this.check();
+  }
+
+  /** A comparison has got no response. */
+  failed(member: string): void {
+    if (this.isComplete || !this.#pending.includes(member)) return;
+    this.#silent.add(member);
+    if (this.#isCovered(member)) this.check();
   }
 
   /** A member has begun a comparison, so it has the store open now. */
@@ -103,7 +128,7 @@ export class Download {
     if (this.#asked.get(member) !== 'synced' && this.#asked.delete(member)) this.check();
   }
 
-  /** This replica has everything that a full member had. */
+  /** This replica has everything that a full member had, as far as it fits. */
   synced(member: string): void {
     if (this.isComplete) return;
     this.#asked.set(member, 'synced');

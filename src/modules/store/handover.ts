@@ -5,7 +5,7 @@
 import { sleep } from '../../base/deadline.js';
 import { LEAVE_MS, type ModuleHost, STARTING_MS } from '../../cluster/module-host.js';
 import { PULL_MS } from './anti-entropy.js';
-import { type PullAnswer, type PullMessage, QUESTIONS, record } from './messages.js';
+import { number, type PullAnswer, type PullMessage, QUESTIONS, record } from './messages.js';
 import type { Replica } from './replica.js';
 
 /** The pause between two comparisons with one member. Source: guess, below the delay before it syncs. */
@@ -14,9 +14,14 @@ const POLL_MS = 200;
 const QUICK_POLLS = 4;
 /** How long a silent member is awaited if another one has the data. Source: guess, above a busy event loop. */
 const SILENT_MS = 2000;
+/** The share of a limit from which a table counts as full. Source: guess. */
+const FULL_SHARE = 0.9;
 
-/** `leaves`: it does not remain. `without`: it shares no such store. `silent`: it has given no usable response. */
-type State = 'has' | 'lacks' | 'leaves' | 'without' | 'silent';
+/**
+ * `full`: it has all that fits its limits. `leaves`: it does not remain. `without`: it shares no such store.
+ * `silent`: it has given no usable response.
+ */
+type State = 'has' | 'lacks' | 'full' | 'leaves' | 'without' | 'silent';
 
 export class Handover {
   readonly #states = new Map<string, State>();
@@ -24,8 +29,8 @@ export class Handover {
   readonly #sleepers = new Set<() => void>();
   /** The members that have just joined, and until when they may open the store. */
   readonly #starting = new Map<string, number>();
-  /** The members that have fetched only a part of what they requested. */
-  readonly #downloading = new Set<string>();
+  /** The members that have fetched only a part of what they requested, and when. */
+  readonly #downloading = new Map<string, number>();
   /** The store's time up to which the others must have everything. */
   #through = 0;
   #startMs = 0;
@@ -54,7 +59,7 @@ export class Handover {
 
   /** A member has fetched a page of entries. */
   pulled(member: string, { p }: PullMessage, { d }: PullAnswer): void {
-    if (d < p.length) this.#downloading.add(member);
+    if (d < p.length) this.#downloading.set(member, this.host.clock.now());
     else this.#downloading.delete(member);
   }
 
@@ -122,17 +127,31 @@ export class Handover {
     const { host, replica } = this;
     // On a slow link, the request waits behind a page of entries.
     const how = { timeoutMs: PULL_MS };
-    const message = { ...replica.antiEntropy.comparison(id), z: 1 };
+    const message = { ...replica.antiEntropy.comparison(id), z: this.#through };
     const response = await host.cluster.request(id, QUESTIONS.compare, message, how);
     if (this.isWithout(response)) return 'without';
     const { has } = replica.readHas(response);
-    const { p, z } = record(response);
+    const { p, q, z } = record(response);
     if (z !== undefined) return 'leaves';
-    return p === undefined || (has.get(replica.vectors.writer) ?? 0) >= this.#through ? 'has' : 'lacks';
+    if (p === undefined || (has.get(replica.vectors.writer) ?? 0) >= this.#through) return 'has';
+    return (q === undefined ? this.#seemsFull(id) : number(q) >= this.#through) ? 'full' : 'lacks';
+  }
+
+  /** Releases up to 0.4.0 do not report that they are full. One that does not fetch is taken to be if this one is. */
+  #seemsFull(id: string): boolean {
+    const { counters, options, table } = this.replica;
+    const share = Math.max(table.size / options.limits.cellsMax, table.bytes / options.limits.bytesMax);
+    const isIdle = this.host.clock.now() >= Math.max(this.#startMs, this.#downloading.get(id) ?? 0) + SILENT_MS;
+    return isIdle && !!counters.refusedFull && share >= FULL_SHARE;
   }
 
   #report(): void {
     const { host } = this;
+    if (!this.#isSafe && [...this.#states.values()].includes('full'))
+      host.log(
+        'warn',
+        "could not hand over entries that exceed the other replicas' limits; raise option limits to keep them",
+      );
     const late = this.#awaited();
     // A member that was declared dead may only be cut off from this one.
     const isLost = (id: string) => !this.#isSafe && host.cluster.member(id)?.state === 'dead';

@@ -154,7 +154,7 @@ test('is not synced by a missing or invalid response', () => {
   expect(synced(one.handle({ type: 'tick' }, START_MS + 10_000))).toBe(false);
 });
 
-test('refused entries prevent syncing and adopting the watermark', () => {
+test('refused entries prevent adopting the vector and watermark', () => {
   for (const [limits, atMs] of [
     [{ cellsMax: 2 }, START_MS],
     [{ keyBytesMax: 2 }, START_MS],
@@ -164,7 +164,8 @@ test('refused entries prevent syncing and adopting the watermark', () => {
     const [one, other] = [replica('a', limits), replica('b')];
     for (const key of ['k', 'l', 'long']) write(other, key, atMs);
     other.raiseFloor(1);
-    expect(synced(compare(one, other, START_MS + 2000))).toBe(false);
+    // Nothing waits for entries that cannot fit.
+    expect(synced(compare(one, other, START_MS + 2000))).toBe(atMs === START_MS);
     expect(one.table.floor).toBe(0);
     expect(one.vectors.tell(0)[1]).toEqual([0, 0]);
   }
@@ -567,8 +568,8 @@ test('a leaving replica interrupts a comparison with a leaf', () => {
 });
 
 test('a download does not refetch refused entries at once', () => {
-  const [one, other] = [replica('a', { cellsMax: 1 }), replica('b')];
-  for (const key of ['x', 'y']) write(other, key, START_MS);
+  const [one, other] = [replica('a'), replica('b')];
+  write(other, 'from the future', START_MS + 120_000);
   expect(synced(compare(one, other, START_MS))).toBe(false);
   expect(asks(one.handle({ type: 'sync', members: ['other'] }, START_MS))).toEqual([]);
 });

@@ -1,8 +1,8 @@
 /** The first download and the handover, in cases that a rolling update rarely reaches. */
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { Download } from '../../../src/modules/store/download.js';
-import { createStore } from '../../../src/modules/store/store.js';
+import { createStore, type Store, type StoreOptions } from '../../../src/modules/store/store.js';
 import { createTestCluster } from '../../../src/testing/index.js';
 
 function downloadFrom(...replicas: string[]) {
@@ -42,7 +42,7 @@ test('a download resumes when a member opens the store', () => {
   expect(download.reason).toBe('downloading its data from late');
 });
 
-test('a small handover needs no timer', async ({ onTestFinished }) => {
+test('a small handover needs no timer', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   await using cluster = await createTestCluster(2);
@@ -54,4 +54,85 @@ test('a small handover needs no timer', async ({ onTestFinished }) => {
   await own.set('third', 3);
   await leaving.leave();
   expect(other.keys().sort()).toEqual(['first', 'second', 'third']);
+});
+
+async function replicas(count: number, options?: StoreOptions) {
+  vi.useFakeTimers();
+  const cluster = await createTestCluster(count);
+  onTestFinished(() => cluster.close().finally(() => vi.useRealTimers()));
+  const stores = await Promise.all(cluster.members.map((member) => createStore(member, options)));
+  return { cluster, first: cluster.members[0] as Cluster, stores: stores as [Store, Store, ...Store[]] };
+}
+
+async function resolvesWithin(ms: number, promise: Promise<unknown>): Promise<boolean> {
+  let isResolved = false;
+  void promise.then(() => (isResolved = true));
+  await vi.advanceTimersByTimeAsync(ms);
+  return isResolved;
+}
+
+/** Three replicas that have refused each other's last writes. */
+async function fullCache(options: StoreOptions) {
+  const world = await replicas(3, options);
+  await world.stores[0].set('shared', 'old');
+  await vi.advanceTimersByTimeAsync(6000);
+  for (const [index, store] of world.stores.entries()) {
+    expect(() => {
+      for (let n = 0; ; n++) store.set(`${index}/${n}`, 'x'.repeat(20_000));
+    }).toThrow('full');
+  }
+  await vi.advanceTimersByTimeAsync(30_000);
+  return world;
+}
+
+test.each([{ cellsMax: 20 }, { bytesMax: 500_000 }])('a store at %j delays no start or leave', async (limits) => {
+  const { cluster, first } = await fullCache({ limits });
+  const added = await cluster.add();
+  const store = await createStore(added, { limits: { cellsMax: 10 } });
+  expect(await resolvesWithin(500, store.whenReady())).toBe(true);
+  expect([store.keys().length, added.health().ready]).toEqual([10, true]);
+  const warn = vi.spyOn(first.logger, 'warn');
+  expect(await resolvesWithin(500, first.leave())).toBe(true);
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining('could not hand over entries'));
+});
+
+test('a full replica still fetches the updates that fit', async () => {
+  const { first, stores } = await fullCache({ limits: { cellsMax: 8 } });
+  vi.spyOn(first, 'broadcast').mockResolvedValue();
+  await stores[0].set('shared', 'new');
+  expect(await resolvesWithin(500, first.leave())).toBe(true);
+  expect(stores[1].get('shared')).toBe('new');
+});
+
+test('a handover gives up on full replicas of older releases', async () => {
+  const { first } = await fullCache({ limits: { cellsMax: 8 } });
+  const request = first.request.bind(first) as (...values: unknown[]) => Promise<object>;
+  Object.assign(first, { request: async (...values: unknown[]) => ({ ...(await request(...values)), q: undefined }) });
+  const left = first.leave();
+  expect([await resolvesWithin(1500, left), await resolvesWithin(1500, left)]).toEqual([false, true]);
+});
+
+test('a download skips a value that is too large', async () => {
+  const { cluster, stores } = await replicas(1);
+  await Promise.all([stores[0].set('large', 'x'.repeat(200)), stores[0].set('small', 1)]);
+  const store = await createStore(await cluster.add(), { limits: { valueBytesMax: 100 } });
+  expect([await resolvesWithin(500, store.whenReady()), store.keys()]).toEqual([true, ['small']]);
+});
+
+test.each([0.1, 0.5, 0.9])('a replacement does not await a crashed replica: %d', async (choice) => {
+  const { cluster, first, stores } = await replicas(3);
+  await stores[0].set('price', 3);
+  await vi.advanceTimersByTimeAsync(1000);
+  await cluster.crash(first);
+  const store = await createStore(await cluster.add(), { random: () => choice });
+  expect([await resolvesWithin(1000, store.whenReady()), store.get('price')]).toEqual([true, 3]);
+});
+
+test('a download skips only silent replicas that another covers', () => {
+  const { download } = downloadFrom('old', 'new', 'crashed', 'alive');
+  download.check();
+  download.responded('new', 'loading', ['crashed', 'alive']);
+  for (const id of ['old', 'crashed']) download.failed(id);
+  download.synced('new');
+  expect(download.reason).toBe('downloading its data from old, alive');
 });

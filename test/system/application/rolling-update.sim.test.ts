@@ -206,7 +206,10 @@ scenario('a store that opens after the start leaves the member ready', async (se
 
 scenario('a download that cannot finish delays readiness by 60 s', async (service, app) => {
   const [old] = await service.established(1, 20);
-  const fresh = service.start({ store: { limits: { cellsMax: 10 } } });
+  // Its clock is an hour behind, so it refuses every entry.
+  const schedule = (ms: number, run: () => void) => clearTimeout.bind(null, setTimeout(run, ms));
+  const clock = { now: () => app.nowMs, epochMs: old.inspect(() => Date.now()) - app.nowMs - 3_600_000, schedule };
+  const fresh = service.start({ store: { clock } });
   await app.sleep(59_000);
   expect(fresh.inspect(() => fresh.cluster.health())).toMatchObject({
     ready: false,
@@ -214,7 +217,7 @@ scenario('a download that cannot finish delays readiness by 60 s', async (servic
   });
   await app.sleep(2000);
   expect(fresh.isReady).toBe(true);
-  expect(fresh.complaints).toMatch(/downloading .*limits.* ready anyway/);
+  expect(fresh.complaints).toMatch(/downloading .*clocks.* ready anyway/);
   expect(await service.stop(old)).toBeLessThan(26_500);
   expect(old.complaints).toContain(`could not hand over its data to ${fresh.cluster.id}`);
 });
