@@ -1,25 +1,69 @@
-/** The limit on the number of deflate blocks. */
-import { deflateRawSync } from 'node:zlib';
+/** The deflate decoder, against fflate's and zlib's encoders and zlib's decoder. */
+import { constants, deflateRawSync, inflateRawSync } from 'node:zlib';
+import fc from 'fast-check';
+import { deflateSync } from 'fflate';
 import { expect, test } from 'vitest';
-import { deflate } from '../../src/compressor/deflate.js';
+import { inflate } from '../../src/compressor/inflate.js';
+import { tries } from '../support/effort.js';
 
-const { compress, decompress } = deflate();
+/** Skewed bytes, which get long codes, and copies at all distances. */
+function sample(size: number, symbols: number, copyShare: number): Uint8Array {
+  const bytes = new Uint8Array(size);
+  for (let at = 0; at < size; ) {
+    const distance = Math.ceil(Math.min(at, 32_768) * Math.random() ** 3);
+    const end = Math.random() < copyShare ? at + 300 * Math.random() ** 3 : 0;
+    for (; at < end; at++) bytes[at] = bytes[at - distance] as number;
+    bytes[at++] = -Math.log(Math.random()) * symbols;
+  }
+  return bytes;
+}
+
+const samples = (sizeMax: number) =>
+  fc
+    .tuple(fc.oneof(fc.nat(300), fc.nat(sizeMax)), fc.constantFrom(0, 1, 5, 30, 9999), fc.constantFrom(0, 0.02, 0.9))
+    .map((shape) => sample(...shape));
+
+test('decodes what fflate and zlib encode', () => {
+  const settings = [{}, { level: 0 }, { strategy: constants.Z_FIXED }, { strategy: constants.Z_HUFFMAN_ONLY }];
+  const property = fc.property(samples(100_000), (bytes) =>
+    [deflateSync(bytes), ...settings.map((one) => deflateRawSync(bytes, one))].every(
+      (block) => Buffer.compare(inflate(block, bytes.length), bytes) === 0,
+    ),
+  );
+  fc.assert(property, { numRuns: tries(60) });
+});
+
+test('agrees with zlib on damaged input that it accepts', () => {
+  const property = fc.property(samples(2000), fc.nat(), fc.nat(7), (bytes, at, bit) => {
+    const block = deflateSync(bytes).map((byte, index, all) => (index === at % all.length ? byte ^ (1 << bit) : byte));
+    let expected: Uint8Array | undefined;
+    try {
+      expected = inflateRawSync(block);
+    } catch {}
+    try {
+      const result = inflate(block, (expected ?? bytes).length);
+      return !expected || Buffer.compare(result, expected) === 0;
+    } catch (error) {
+      return !expected && (error as { code?: string }).code === 'ERR_COMPRESSED';
+    }
+  });
+  fc.assert(property, { numRuns: tries(1500) });
+});
 
 test('a stream of many empty blocks is refused', () => {
   // Four empty blocks with the fixed code take five bytes.
-  const empty = (count: number) =>
-    Array(count / 4)
-      .fill([2, 8, 32, 128, 0])
-      .flat();
-  const valid = compress(new Uint8Array(50_000));
-  const padded = (count: number) => Uint8Array.of(...valid.subarray(0, 4), ...empty(count), ...valid.subarray(4));
-  expect(decompress(padded(4), 50_000)).toHaveLength(50_000);
-  expect(() => decompress(padded(8), 50_000)).toThrow(/too many parts/);
+  const padded = (count: number) =>
+    Uint8Array.of(
+      ...Array(count / 4)
+        .fill([2, 8, 32, 128, 0])
+        .flat(),
+      ...deflateSync(new Uint8Array(100)),
+    );
+  expect(inflate(padded(16), 100)).toHaveLength(100);
+  expect(() => inflate(padded(20), 100)).toThrow(/too many parts/);
 });
 
-test.each([2, 16, 40, 256])('the output of fflate and zlib fits, with %i symbols', (symbols) => {
-  const bytes = new Uint8Array(600_000).map(() => Math.random() * symbols);
-  const own = compress(bytes);
-  for (const block of [own, Buffer.concat([own.subarray(0, 4), deflateRawSync(bytes)])])
-    expect(Buffer.compare(decompress(block, bytes.length), bytes)).toBe(0);
+test('a code with too many symbols is refused', () => {
+  // The header gives four symbols a code of one bit.
+  expect(() => inflate(Uint8Array.of(5, 0, 146, 4), 100)).toThrow(/invalid code/);
 });
