@@ -14,6 +14,7 @@ import {
   measureRuntimes,
 } from './capacity/rooms.mjs';
 import { measureCodecs } from './codec.mjs';
+import { measureCompression } from './compression.mjs';
 import { measureDetection } from './detect.mjs';
 import { measureIdle } from './idle.mjs';
 import { measureLeaves } from './leaves.mjs';
@@ -174,6 +175,13 @@ export const PARTS = {
     quick: { turns: 1, rounds: 1, roundMs: 50 },
   },
   start: { measure: measureStart, table: tables.startTable, full: { rounds: 15 }, quick: { rounds: 3 } },
+  compression: {
+    isOptional: true,
+    measure: measureCompression,
+    table: tables.compressionTable,
+    full: { jsonBytes: 1_000_000 },
+    quick: { jsonBytes: 50_000 },
+  },
   leaves: {
     isOptional: true,
     measure: ({ numbers, ...options }) => measureLeaves(numbers, options),

@@ -179,6 +179,17 @@ export function scaleTable(rows) {
   return table(['of', '', 'usual size', 'ten times', 'ratio'], body);
 }
 
+/** The bytes that a client receives, without and with a compressor. */
+export function compressionTable(rows) {
+  const body = rows.map(({ what, plainBytes, deflateBytes }) => [
+    what,
+    whole(plainBytes),
+    whole(deflateBytes),
+    fixed(deflateBytes / plainBytes, 2),
+  ]);
+  return table(['sent as', 'bytes', 'with deflate', 'ratio'], body);
+}
+
 /** CPU time of a ring's operations, beside those of `hashring`. */
 export function ringTable(rows) {
   const body = rows.map(({ members, what, error, oursUs, hashringUs }) => [
