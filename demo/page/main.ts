@@ -118,12 +118,15 @@ async function run(welcome: Welcome): Promise<void> {
     select.value = wanted.some(({ id }) => id === chosen) ? chosen : '';
   }
 
+  let wasAway = false;
   const onEvent = (event: ClusterEvent) => {
     const now = personOf(event.member, cluster, welcome);
     const before = told.get(now.id);
     if (event.type === 'removed') told.delete(now.id);
     else told.set(now.id, now);
-    const lines = wordsFor(event, now, before, nameOf);
+    const lines = wordsFor(event, now, before, nameOf, wasAway);
+    if (event.type === 'resumed') wasAway = false;
+    else if (now.mine && now.state === 'suspect') wasAway = true;
     for (const line of lines) note(line);
   };
   for (const type of ['joined', 'state', 'metadata', 'left', 'removed', 'resumed'] as const) cluster.on(type, onEvent);

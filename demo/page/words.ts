@@ -9,12 +9,14 @@ export type Line = readonly [sign: State | 'note', text: string];
  * Tells what happened.
  *
  * @param before - the one it happened to as it was last shown; absent for a newcomer
+ * @param wasAway - this tab has lost its gateway since the last `resumed` event
  */
 export function wordsFor(
   event: ClusterEvent,
   now: Person,
   before: Person | undefined,
   nameOf: (id: string) => string,
+  wasAway: boolean,
 ): Line[] {
   const { name, kind, via, mine } = now;
   const whose = mine ? 'Your' : `${name}'s`;
@@ -36,10 +38,13 @@ export function wordsFor(
       if (event.previous !== 'leaving') lines.push(['note', `${name} was removed from the member list`]);
       break;
     case 'resumed':
-      lines.push([
-        'alive',
-        `You reconnected after ${(event.awayMs / 1000).toFixed(1)} s via ${via ? nameOf(via) : 'a gateway'}`,
-      ]);
+      // A second event for one outage only corrects `missedMs`: the former gateway did not pass on its messages.
+      if (wasAway)
+        lines.push([
+          'alive',
+          `You reconnected after ${(event.awayMs / 1000).toFixed(1)} s via ${via ? nameOf(via) : 'a gateway'}`,
+        ]);
+      if (event.missedMs > 0) lines.push(['note', 'Messages sent to you during the outage may be lost']);
       break;
     case 'metadata':
       if (!before) break;

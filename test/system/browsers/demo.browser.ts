@@ -101,6 +101,10 @@ describe('three browsers side by side', () => {
         expect(count(await one.read('Members'), name)).toBe(1);
         await sees(one, 'Events', new RegExp(`${gateway} is dead`));
       }
+      if (browser === names[0]) {
+        await sees(me(), 'Events', /may be lost/);
+        expect((await me().read('Events')).match(/You reconnected/g)).toHaveLength(1);
+      }
       await me().press(`Restart ${gateway}`);
       for (const one of visitors.values())
         await sees(one, 'Members', new RegExp(`${gateway} gateway(, leader)?\\s+alive`));
