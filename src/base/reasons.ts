@@ -25,3 +25,5 @@ export const WRONG_CLOCK = 7;
 export const SENDER_STARTING = 8;
 /** A leaf's options do not fit the cluster, so no login can get it admitted. */
 export const MISMATCH = 9;
+/** A closing gateway is behind on broadcasts, so its leaves are too. */
+export const BEHIND = 10;

@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames e0e338cd304e721f, told 5d95efd8, counters 9ab8d6cd"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 3a6b5ff883c3f2d4, told 5d95efd8, counters 9ab8d6cd"`);
 });

@@ -83,6 +83,12 @@ export class PendingGrafts {
     return this.#pending.size;
   }
 
+  /** For how long the oldest pending message has been missing, or 0. */
+  get lagMs(): number {
+    const [oldest] = this.#pending.values();
+    return oldest ? this.context.nowMs - oldest.sinceMs : 0;
+  }
+
   /**
    * A peer has a message that we lack.
    * @param isBlocking - a later message has arrived and waits for it.

@@ -1,0 +1,125 @@
+/**
+ * Names the broadcasts that a replay omits: of each sender, the latest one for the leaf. A gateway cannot know how far
+ * the leaf's former gateway was behind, so the leaf checks that it has them (`leaf/gap-check.ts`).
+ */
+import type { MemberId } from '../../base/member-id.js';
+import { readNamed } from '../../messages/message-types.js';
+import type { MessageName, Omitted } from '../../wire/packet.js';
+import { unpack } from '../broadcast/bundle.js';
+import type { Held } from '../broadcast/message-cache.js';
+import { isAddressed, isListed, type Listener } from './audience.js';
+import type { GatewayContext, Withholds } from './gateway-context.js';
+
+/** The most headers kept of broadcasts that have left the cache. Source: guess, about 1 MB. */
+const EVICTED_MAX = 4096;
+/** The longest list that the wire format allows. */
+const ENTRIES_MAX = 1024;
+/** The encoded size of an entry of the list, rounded up. */
+const ENTRY_BYTES = 32;
+/** The largest age that the wire format can encode. */
+const AGE_MAX_MS = 0xffffffff;
+
+/** A broadcast, and when it arrived here. */
+export interface Arrival extends MessageName {
+  readonly atMs: number;
+}
+
+/** What decides which leaves receive a broadcast. `key` is its name or numeric type. */
+interface Header extends Arrival {
+  readonly tag: string;
+  readonly messageType: number;
+  readonly key: number | string;
+}
+
+/** The broadcasts that were considered for a replay. */
+interface Selection {
+  readonly replayed: ReadonlyMap<MemberId, ReadonlySet<bigint>>;
+  /** Those that did not fit. */
+  readonly cut: readonly Arrival[];
+}
+
+export class OmittedBroadcasts {
+  /** The latest evicted broadcast of each sender, tag and type, oldest first. */
+  readonly #evicted = new Map<string, Header>();
+  /** Computed once for all leaves, because `withholds` may decode the payload. */
+  readonly #headers = new WeakMap<Held, Header[]>();
+  /** There may be no record of broadcasts up to this time. */
+  unknownMs: number;
+
+  constructor(
+    private readonly core: Pick<GatewayContext, 'members' | 'nowMs' | 'tree'>,
+    private readonly withholds: Withholds | undefined,
+  ) {
+    this.unknownMs = core.tree.cache.lostMs;
+  }
+
+  evicted(held: Held): void {
+    for (const header of this.#headers.get(held) ?? this.#read(held)) {
+      const kind = `${header.origin} ${header.messageType} ${header.tag.length} ${header.tag}${header.key}`;
+      this.#evicted.delete(kind);
+      this.#evicted.set(kind, header);
+    }
+    while (this.#evicted.size > EVICTED_MAX) {
+      const [kind, { atMs }] = this.#evicted.entries().next().value as [string, Header];
+      this.#evicted.delete(kind);
+      this.unknownMs = Math.max(this.unknownMs, atMs);
+    }
+  }
+
+  /**
+   * @param sinceMs - the leaf is known to have the broadcasts that arrived before this time.
+   * @returns the list, newest first, and the time up to which it may be incomplete.
+   */
+  list(
+    leaf: Listener,
+    { replayed, cut }: Selection,
+    sinceMs: number,
+    bytesMax: number,
+  ): Pick<Omitted, 'latest'> & { unknownMs: number } {
+    const { members, nowMs, tree } = this.core;
+    const bySender = new Map<MemberId, Arrival>();
+    const isLater = ({ origin, messageId }: MessageName) => messageId > (bySender.get(origin)?.messageId ?? 0n);
+    const add = (header: Header) => {
+      const { origin, messageId, atMs } = header;
+      const sender = members.get(origin);
+      // A leaf forgets the broadcasts of a member that was removed, even if it has joined again.
+      if (!sender || atMs < Math.max(sinceMs, sender.sinceMs - 1) || replayed.get(origin)?.has(messageId)) return;
+      if (isLater(header) && isListed(leaf, sender, header.messageType, header.key) && isAddressed(leaf, header)) {
+        bySender.set(origin, header);
+      }
+    };
+    for (const one of cut) if (isLater(one)) bySender.set(one.origin, one);
+    for (const held of tree.cache.since(sinceMs)) {
+      if (!isLater(held)) continue;
+      const headers = this.#headers.get(held) ?? this.#read(held);
+      this.#headers.set(held, headers);
+      headers.forEach(add);
+    }
+    this.#evicted.forEach(add);
+    const all = [...bySender.values()].sort((a, b) => b.atMs - a.atMs);
+    const [unlisted] = all.splice(Math.min(ENTRIES_MAX, Math.floor(bytesMax / ENTRY_BYTES)));
+    return {
+      latest: all.map(({ origin, messageId, atMs }) => ({ origin, messageId, ageMs: ageOf(atMs, nowMs) })),
+      unknownMs: Math.max(this.unknownMs, unlisted?.atMs ?? this.unknownMs),
+    };
+  }
+
+  /** The last message of each type in a bundle, without those that no leaf may receive. */
+  #read(held: Held): Header[] {
+    const { origin, tag, atMs } = held;
+    const sender = this.core.members.get(origin);
+    if (!sender) return [];
+    const headers = new Map<number | string, Header>();
+    for (const [i, { messageType, payload }] of [...unpack(held).entries()].reverse()) {
+      const key = readNamed(messageType, payload)?.key ?? '';
+      if (headers.has(key) || this.withholds?.({ type: 'broadcast', messageType, payload }, sender, true)) continue;
+      headers.set(key, { origin, messageId: held.messageId + BigInt(i), atMs, tag, messageType, key });
+    }
+    return [...headers.values()];
+  }
+}
+
+/** The time since `atMs`, as the wire format can encode it. */
+export function ageOf(atMs: number, nowMs: number): number {
+  return Math.min(Math.floor(nowMs - atMs), AGE_MAX_MS);
+}
