@@ -7,7 +7,7 @@ import { type ask, clientWorld } from './world.js';
 
 export const KINDS = ['client', 'leaf'] as const;
 
-type World = Awaited<ReturnType<typeof clientWorld>>;
+type World = Pick<Awaited<ReturnType<typeof clientWorld>>, 'h' | 'route' | 'servers'>;
 type Options = { logger?: object | undefined; gateways?: string[] } & Pick<ClusterOptions, 'clusterName' | 'tags'>;
 
 /** A leaf that has not connected yet, with the calls of a client. */

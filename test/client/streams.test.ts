@@ -1,11 +1,12 @@
 /** Streamed responses in browsers: order, resuming, owners, limits, and how they end. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Turns } from '../../src/base/turns.js';
 import { clientStreams, defineStream, RequestError } from '../../src/client/index.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { createStreams } from '../../src/modules/streams/index.js';
 import { moduleRequest } from '../../src/modules/wire-types.js';
 import { emptyPage, PAGE, PAGE_CHUNKS_MAX, READ } from '../../src/wire/stream-reads.js';
+import { KINDS, openLeaf } from './both-kinds.js';
 import { collect, custom, numbers, portOf, streamWorld } from './streams-world.js';
 import { ask, chat, clientWorld, range } from './world.js';
 
@@ -191,33 +192,41 @@ test('a browser without a user cannot pass an id', async () => {
   expect(await w.wait(collect(streams.open(numbers, { count: 1 }, { id: 'a' })).done)).toEqual(['ERR_REFUSED']);
 });
 
-test.each([{}, { id: 'a' }])('a change of user ends the reader of %j', async (options) => {
-  const w = await streamWorld();
-  let user = 'ada';
-  const client = w.client('', 0, { ticket: () => user });
-  const waiting = collect(clientStreams(client).open(numbers, slow, options));
-  const paused = (await w.wait(clientStreams(client).open(numbers, { count: 9 }))).getReader();
-  await w.wait(paused.read());
-  await w.h.clock.advance(250);
-  const before = [...waiting.seen];
-  user = 'eve';
-  void client.reconnect();
-  const next = paused.read().catch(({ code }) => code);
-  expect(await w.wait(Promise.all([waiting.done, next]))).toEqual([
-    [0, ...before.slice(1), 'ERR_REFUSED'],
-    'ERR_REFUSED',
-  ]);
-});
+describe.each(KINDS)('at a %s', (kind) => {
+  async function start() {
+    const w = await streamWorld();
+    let user = 'ada';
+    const ticket = async () => user;
+    const browser = kind === 'leaf' ? await openLeaf(w, ticket) : w.client('', 0, { ticket });
+    const logIn = (next: string) => {
+      user = next;
+      browser.reconnect().catch(() => {});
+    };
+    return { w, logIn, streams: 'leaf' in browser ? createStreams(browser.leaf) : clientStreams(browser) };
+  }
 
-test('a logout ends a kept reader at once', async () => {
-  const w = await streamWorld();
-  let user = 'ada';
-  const client = w.client('', 0, { ticket: () => user });
-  const { done } = collect(clientStreams(client).open(numbers, slow, { id: 'a' }));
-  await w.h.clock.advance(250);
-  user = '';
-  client.reconnect().catch(() => {});
-  expect(await w.wait(done, 1000)).toEqual([0, 1, 'ERR_REFUSED']);
+  test.each([{}, { id: 'a' }])('a change of user ends the reader of %j', async (options) => {
+    const { w, logIn, streams } = await start();
+    const waiting = collect(streams.open(numbers, slow, options));
+    const paused = (await w.wait(streams.open(numbers, { count: 9 }))).getReader();
+    await w.wait(paused.read());
+    await w.h.clock.advance(250);
+    const before = [...waiting.seen];
+    logIn('eve');
+    const next = paused.read().catch(({ code }) => code);
+    expect(await w.wait(Promise.all([waiting.done, next]))).toEqual([
+      [0, ...before.slice(1), 'ERR_REFUSED'],
+      'ERR_REFUSED',
+    ]);
+  });
+
+  test('a logout ends a kept reader at once', async () => {
+    const { w, logIn, streams } = await start();
+    const { done } = collect(streams.open(numbers, slow, { id: 'a' }));
+    await w.h.clock.advance(250);
+    logIn('');
+    expect(await w.wait(done, 1000)).toEqual([0, 1, 'ERR_REFUSED']);
+  });
 });
 
 test('cancel and resume wait for an earlier open', async () => {

@@ -1,9 +1,12 @@
 /** What a login does to the things that only a leaf has. `test/client/reconnect.test.ts` has the shared cases. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
-import { createCluster, defineMessage } from '../../src/index.js';
+import { createCluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
+import { createGroup } from '../../src/modules/group/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
+import { createQuorum } from '../../src/modules/quorum/quorum.js';
+import { createRing } from '../../src/modules/ring/index.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { openLeaf, slowSchema } from '../client/both-kinds.js';
@@ -13,7 +16,7 @@ import { PairSocket } from '../support/socket-pair.js';
 
 /** Ada's leaf. `received` has what the first server's handlers got, and `seen` what the leaf's did. */
 async function start(options: GatewayInput = {}) {
-  const w = await clientWorld(2, { expose: undefined, ...options });
+  const w = await clientWorld(2, { expose: undefined, ...options }, { tags: ['server'] });
   const login = { user: 'ada' };
   const { leaf, route } = await openLeaf(w, async () => login.user);
   await w.wait(leaf.join());
@@ -97,6 +100,24 @@ test.each([0, 1])('gateway %i replays direct messages only to their user', async
   }
 });
 
+test('groups, rings and quorums do not retry as the next user', async () => {
+  const { w, leaf, logIn, cluster } = await start();
+  const [hangs, missing] = [defineRequest('hangs'), defineRequest('missing')];
+  const users: unknown[] = [];
+  for (const server of w.servers) server.cluster.handle(hangs, ({ from }) => new Promise(() => users.push(from.user)));
+  const machine = { apply: () => 0, snapshot: () => 0, restore() {} };
+  const quorum = await createQuorum(leaf, { name: 'total', voters: [cluster.id], machine, clock: w.h.clock });
+  const results = Promise.allSettled([
+    createGroup(leaf).requestAny(hangs, null),
+    createRing(leaf, { tag: 'server' }).request('key', missing, null),
+    quorum.propose(1),
+  ]);
+  await w.h.clock.advance(100);
+  await w.wait(logIn('ben'));
+  const refused = { status: 'rejected', reason: code('ERR_REFUSED') };
+  expect([await w.wait(results), users]).toEqual([Array(3).fill(refused), ['ada']]);
+});
+
 test('a renewal as another user ends the former connection', async () => {
   const { w, leaf, login, route } = await start();
   const former = route.socket;
@@ -154,9 +175,9 @@ test('metadata, locks and open stores stay with the tab', async () => {
   const { w, leaf, logIn, cluster } = await start();
   const open = (name: string) => Promise.all([createStore(cluster, { name }), createStore(leaf, { name })]);
   const [kept, closed] = [await open('kept'), await open('closed')];
-  const voters = [cluster.id];
-  await w.wait(Promise.resolve(createLocks(cluster, { voters })));
-  const lock = await w.wait((await createLocks(leaf, { voters })).acquire('row'), 60_000);
+  const options = { voters: [cluster.id], clock: w.h.clock };
+  await w.wait(createLocks(cluster, options));
+  const lock = await w.wait((await createLocks(leaf, options)).acquire('row'), 60_000);
   leaf.setMetadata({ name: 'Ada' });
   await w.wait(logIn('').catch(() => {}));
   for (const [, own] of [kept, closed]) await own.map('notes').set('draft', 1);

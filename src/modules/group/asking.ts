@@ -1,6 +1,7 @@
 /** Requests to a group: to all members, or to one at a time until one responds. */
 import { whenAborted } from '../../base/drive.js';
 import { GossipError, type GossipErrorCode } from '../../base/errors.js';
+import { loginGuard } from '../../cluster/module-host.js';
 import type { Cluster, Member, MemberId, RequestType } from '../../index.js';
 import { RequestError } from '../../messages/request-error.js';
 
@@ -78,8 +79,10 @@ export class Asking {
     options: AskOptions,
   ): Promise<GroupAnswer<A>[]> {
     const answers: GroupAnswer<A>[] = [];
+    const checkLogin = loginGuard(this.cluster);
     await pooled(members, async (member, index) => {
       try {
+        checkLogin();
         const response = await this.cluster.request(member, request, data, options);
         answers[index] = { member, response, answer: response };
       } catch (error) {
@@ -94,9 +97,11 @@ export class Asking {
   async any<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions): Promise<A> {
     const tried = new Set<MemberId>();
     let failure = new GossipError('ERR_UNKNOWN_MEMBER', 'no other member is in the group');
+    const checkLogin = loginGuard(this.cluster);
     for (;;) {
       const member = this.#next(tried);
       if (!member) throw failure;
+      checkLogin();
       if (tried.size > 0) this.again++;
       tried.add(member.id);
       try {

@@ -1,7 +1,7 @@
 /** Sends a request to the owner of a slot, and again to the current owner for as long as it certainly has not run. */
 import { sleep } from '../../base/deadline.js';
 import { abortError, GossipError } from '../../base/errors.js';
-import { type Encoded, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
+import { type Encoded, loginGuard, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import { RequestError } from '../../index.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
 import type { Owners } from './owners.js';
@@ -61,6 +61,7 @@ export class Router {
     const { host, peers, wire } = this;
     const { cluster, clock } = host;
     const deadlineMs = clock.now() + timeoutMs;
+    const checkLogin = loginGuard(cluster);
     let missing: GossipError | undefined;
     for (let attempt = 0; ; attempt++) {
       let owner = this.owners.of(slot);
@@ -72,6 +73,7 @@ export class Router {
       }
       if (this.#isClosed) throw new GossipError('ERR_CLOSED', 'this ring is closed');
       if (signal?.aborted) throw abortError(signal);
+      checkLogin();
       if (!owner && attempt === 0) throw this.#noOwner();
       const mode = owner && modeOf(owner.id);
       if (owner && mode && clock.now() < deadlineMs) {
