@@ -55,20 +55,27 @@ test("the guide's recipe logs in and out on two devices", SLOW, async () => {
   const url = `http://127.0.0.1:${await new Program(process.execPath, ['routes.mjs'], {}, folder).prints(/^port (\d+)/m)}`;
   const notify = (n: number) => fetch(`${url}/notify`, { method: 'POST', body: String(n) });
   const has = (page: Page, notices: string[]) => expect.poll(() => page.evaluate('notices'), SOON).toEqual(notices);
-  // Each page has a context, and so cookies, of its own.
-  const [laptop, phone] = [await browser.newPage(), await browser.newPage()];
+  // Each device has a context, and so cookies, of its own.
+  const context = await browser.newContext();
+  const [laptop, otherTab, phone] = [await context.newPage(), await context.newPage(), await browser.newPage()];
+  await otherTab.goto(url);
+  const otherTabIs = (state: string) =>
+    expect.poll(() => otherTab.evaluate("client.status + ' ' + client.user"), { timeout: 5000 }).toBe(state);
   for (const page of [laptop, phone]) {
     await page.goto(url);
     await expect.poll(() => page.evaluate('client.status'), SOON).toBe('refused');
     await page.evaluate("logIn({ user: 'ada' })");
   }
+  await otherTabIs('connected ada');
   await notify(1);
   await has(laptop, ['ada1']);
   await laptop.evaluate('logOut()');
   expect(await laptop.evaluate('client.status')).toBe('refused');
+  await otherTabIs('refused ada');
   await notify(2);
   await has(phone, ['ada1', 'ada2']);
   await laptop.evaluate("logIn({ user: 'ben' })");
+  await otherTabIs('connected ben');
   await notify(3);
   await has(phone, ['ada1', 'ada2', 'ada3']);
   await expect.poll(() => laptop.evaluate('notices.at(-1)'), SOON).toBe('ben3');

@@ -1,37 +1,103 @@
 /** Logins, logouts and reasons between browsers and gateways of different versions. */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { bothWays, describeReleases, SINCE_0_2, today, type Version } from './versions.js';
+import { recorder } from '../../support/cluster-harness.js';
+import { bothWays, describeReleases, isEarly, SINCE_0_2, today, type Version } from './versions.js';
 
 const SOON = { timeout: 10_000 };
+const chat = today['.'].defineMessage<string>(200);
 
 async function startGateway(version: Version) {
   const transport = version['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
   const cluster = await version['.'].createCluster({ transport, preset: 'local' });
   onTestFinished(() => cluster.close());
-  const chat = version['.'].defineMessage<string>('chat');
-  const channels = version['./channels'].createChannels(cluster);
+  const channels = version['./channels']?.createChannels(cluster);
   const gateway = await version['./gateway'].createGateway(cluster, {
     listen: version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
-    channels,
-    expose: [chat],
-    authorize: ({ ticket }) => (ticket.startsWith('no') ? ticket : { user: ticket }),
-    authorizeChannel: () => true,
+    authorize: ({ ticket }) => (ticket.startsWith('no') ? ticket : { tags: [`user=${ticket}`] }),
+    ...(!isEarly(version) && { channels, expose: [{ message: chat, direct: true }], authorizeChannel: () => true }),
   });
-  return { gateway, publish: (text: string) => channels.publish('room', chat, text) };
+  return { cluster, gateway, publish: (text: string) => channels.publish('room', chat, text) };
 }
+
+async function startLeaf(version: Version, url: string) {
+  const login = { ticket: 'ada' };
+  const transport = version['./transport/websocket'].webSocketTransport({
+    gateways: [url],
+    ticket: () => login.ticket,
+  });
+  const logger = recorder();
+  const leaf = await version['.'].createCluster({ transport, logger });
+  onTestFinished(() => leaf.close());
+  await leaf.join();
+  return { leaf, login, logger };
+}
+
+await describeReleases('logins of leaves with a released version', (released) => {
+  test("a released gateway never gets one user's calls as another's", async () => {
+    const { cluster, gateway } = await startGateway(released);
+    const { leaf, login } = await startLeaf(today, gateway.url);
+    const seen: string[] = [];
+    cluster.on(chat, ({ data, from }) => seen.push(`${data} ${from.tags}`));
+    const sendAs = (ticket: string) => {
+      login.ticket = ticket;
+      const calls = [leaf.reconnect(), leaf.send(cluster.id, chat, ticket)];
+      return Promise.all(
+        calls.map((call) =>
+          call.then(
+            () => 'ok',
+            (error) => error.code,
+          ),
+        ),
+      );
+    };
+    expect(await sendAs('no session')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
+    expect((await Promise.all([sendAs('ada'), sendAs('ben')])).flat()).toEqual(['ok', 'ERR_REFUSED', 'ok', 'ok']);
+    await expect.poll(() => seen, SOON).toEqual(['ben user=ben']);
+  });
+
+  test('a released leaf returns as the next user', async () => {
+    const { cluster, gateway } = await startGateway(today);
+    const { leaf, login } = await startLeaf(released, gateway.url);
+    const seen: unknown[] = [];
+    leaf.on(chat, ({ data }) => seen.push(data));
+    login.ticket = 'ben';
+    await gateway.disconnect({ user: 'ada' });
+    const user = () => leaf.join().then(() => cluster.member(leaf.id)?.user);
+    await expect.poll(user, SOON).toBe('ben');
+    await cluster.send(leaf.id, chat, 'for ben');
+    await expect.poll(() => seen, SOON).toEqual(['for ben']);
+  });
+
+  test('listening for sendToUser logs an error and stays connected', async () => {
+    const { gateway } = await startGateway(released);
+    const { leaf, logger } = await startLeaf(today, gateway.url);
+    today['./channels'].createChannels(leaf).on(chat, () => {});
+    await leaf.join();
+    expect(JSON.stringify(logger.fields)).toContain('upgrade isogossip on the server');
+    await leaf.reconnect();
+    expect(leaf.stats().attached).toBe(2);
+  });
+});
 
 await describeReleases(
   'logins with a released version',
   (released) => {
-    test('reconnect and disconnect work at a released gateway', async () => {
+    test.each(['client', 'leaf'])('a %s resumes across logins at a released gateway', async (kind) => {
       const { gateway, publish } = await startGateway(released);
       let ticket = 'ada';
-      const client = connect({ gateways: gateway.url, ticket: () => ticket, logger: {}, random: () => 0.99 });
+      const options = { gateways: gateway.url, ticket: () => ticket };
+      const client =
+        kind === 'client'
+          ? connect({ ...options, logger: {}, random: () => 0.99 })
+          : await today['.'].createCluster({
+              transport: today['./transport/websocket'].webSocketTransport(options),
+              logger: {},
+            });
       onTestFinished(() => client.close());
-      const room = await client.subscribe('room');
+      const room = await ('self' in client ? today['./channels'].createChannels(client) : client).subscribe('room');
       const seen: string[] = [];
-      room.on(today['.'].defineMessage<string>('chat'), ({ data }) => seen.push(data));
+      room.on(chat, ({ data }) => seen.push(data));
       room.on('gap', () => seen.push('gap'));
       await Promise.all([client.reconnect(), publish('reconnected')]);
       await expect.poll(() => seen, SOON).toEqual(['reconnected']);
@@ -42,7 +108,9 @@ await describeReleases(
       await expect(client.reconnect()).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: false });
       ticket = 'ben';
       await client.reconnect();
-      await expect.poll(() => [client.user, seen.at(-1), room.receiving], SOON).toEqual(['ben', 'gap', true]);
+      await expect
+        .poll(() => [('self' in client ? client.self : client).user, seen.at(-1), room.receiving], SOON)
+        .toEqual(['ben', 'gap', true]);
     });
 
     test.each(bothWays(released))('a $name browser takes no denial for temporary', async (ofBrowser, ofGateway) => {
@@ -50,7 +118,7 @@ await describeReleases(
       const options = { gateways: [gateway.url], ticket: 'no: that id is in use (temporary)' };
       const client = ofBrowser['./client'].connect({ ...options, logger: {} });
       const transport = ofBrowser['./transport/websocket'].webSocketTransport(options);
-      const leaf = await ofBrowser['.'].createCluster({ transport });
+      const leaf = await ofBrowser['.'].createCluster({ transport, logger: recorder() });
       onTestFinished(async () => void (await Promise.all([client.close(), leaf.close()])));
       for (const connected of [() => leaf.join(), () => client.subscribe('room')]) {
         const error = await connected().catch((thrown) => thrown);
