@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { defineMessage, defineRequest } from 'isogossip';
+import { deflate } from 'isogossip/compressor/deflate';
 import { startServer } from 'isogossip/server';
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
@@ -15,8 +16,10 @@ const { outputFiles } = await build({
   write: false,
   logLevel: 'error',
 });
+const library = (name) => readFile(new URL(name, import.meta.resolve('isogossip/browser')));
 const files = {
-  '/isogossip.js': ['text/javascript', () => readFile(here('../../dist/isogossip.browser.js'))],
+  '/isogossip.js': ['text/javascript', () => library('isogossip.browser.js')],
+  '/isogossip.complete.js': ['text/javascript', () => library('isogossip.complete.js')],
   '/client/': ['text/html', () => readFile(here('client/index.html'))],
   '/client/notes.js': ['text/javascript', () => readFile(here('client/notes.js'))],
   '/plain/': ['text/html', () => readFile(here('plain/index.html'))],
@@ -30,9 +33,20 @@ const http = createServer(async ({ url }, response) => {
   response.end(read ? await read() : 'not found: try /client/, /plain/ or /bundled/\n');
 });
 
+// Maps tickets to users. These are public, so replace them with your own sessions.
+const users = new Map([
+  ['ticket-of-ada', 'ada'],
+  ['ticket-of-ben', 'ben'],
+]);
+
 const title = defineRequest('title');
 const server = await startServer({
   metadata: { name: 'server' },
+  compressor: deflate(), // for the tabs that have it too
+  authorize({ ticket }) {
+    if (!ticket) return true; // a guest
+    return users.has(ticket) ? { user: users.get(ticket) } : 'unknown ticket';
+  },
   authorizeChannel: (_from, name) => name === 'board',
   // Tabs may do only this.
   expose: [

@@ -2,11 +2,14 @@
 import { createServer } from 'node:http';
 import process from 'node:process';
 import { defineMessage, defineRequest } from 'isogossip';
+import { deflate } from 'isogossip/compressor/deflate';
 import { startServer } from 'isogossip/server';
 
 const echo = defineRequest('echo');
 const server = await startServer({
   metadata: { name: 'deno' },
+  compressor: deflate(), // for the members and browsers that have it too
+  authorizeChannel: (_from, name) => name === 'lobby',
   expose: [echo, { message: defineMessage('chat'), broadcast: true }], // browsers may do only this
 });
 server.cluster.handle(echo, ({ data }) => `Deno ${Deno.version.deno} received ${JSON.stringify(data)}`);

@@ -1,9 +1,11 @@
 import { createCluster, defineRequest, type Member } from 'isogossip';
+import { deflate } from 'isogossip/compressor/deflate';
 import { webSocketTransport } from 'isogossip/transport/websocket';
 
 const title = defineRequest<null, string>('title');
 const cluster = await createCluster({
   transport: webSocketTransport({ gateways: '/gossip' }),
+  compressor: deflate(),
   metadata: { name: `bundled ${Math.floor(Math.random() * 1000)}` },
 });
 cluster.handle(title, () => document.title);

@@ -1,4 +1,4 @@
-import { createCluster, defineMessage, defineRequest, webSocketTransport } from '/isogossip.js';
+import { createCluster, defineMessage, defineRequest, deflate, webSocketTransport } from '/isogossip.complete.js';
 
 const element = (id) => document.getElementById(id);
 const list = (id, items) =>
@@ -8,27 +8,39 @@ const list = (id, items) =>
 
 const name = `page ${Math.floor(Math.random() * 1000)}`;
 const cluster = await createCluster({
-  transport: webSocketTransport({ gateways: '/gossip' }),
+  transport: webSocketTransport({ gateways: '/gossip', ticket: () => element('ticket').value }),
+  compressor: deflate(),
   metadata: { name },
 });
+// Only `user` comes from the server. A tab can put any name in its metadata.
+const nameOf = ({ user, metadata }) => user ?? `guest ${metadata.name}`;
+
 const chat = defineMessage('chat');
 let lines = [];
 const say = (who, text) => {
   lines = [...lines.slice(-49), `${who}: ${text}`];
   list('chat', lines);
 };
-cluster.on(chat, ({ data, from }) => say(from.metadata.name, data));
+cluster.on(chat, ({ data, from }) => say(nameOf(from), data));
+cluster.on('gap', () => say('warning', 'messages may be missing'));
 cluster.handle(defineRequest('title'), () => document.title);
 element('form').addEventListener('submit', (event) => {
   event.preventDefault();
   const { value } = element('text');
-  cluster.broadcast(chat, value);
-  say(name, value);
+  cluster.broadcast(chat, value).then(
+    () => say(nameOf(cluster.self), value),
+    (error) => say('not sent', error.message),
+  );
   element('text').value = '';
 });
 
+// The gateway checks the ticket only when a tab connects.
+element('ticket').addEventListener('change', () =>
+  cluster.reconnect().catch((error) => say('not logged in', error.message)),
+);
+
 const show = () => {
-  element('state').textContent = cluster.status === 'connected' ? `I am ${name}` : 'looking for a gateway …';
+  element('state').textContent = cluster.status === 'connected' ? `I am ${nameOf(cluster.self)}` : 'not connected';
   list(
     'members',
     cluster.members().map(({ metadata, state }) => `${metadata.name}: ${state}`),

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { deflate } from '../../../src/compressor/deflate.js';
 import { defineMessage, defineStream } from '../../../src/messages/message.js';
@@ -17,9 +17,9 @@ const PAGE = `<!doctype html><title>page</title><p role="status"></p>
 
   const show = (text) => document.querySelector('p').append(text + ';');
   addEventListener('error', ({ message }) => show(message));
-  const gateways = [location.origin.replace('http', 'ws') + '/gossip'];
-  const leaf = await iso.createCluster({ transport: iso.webSocketTransport({ gateways }) });
-  const client = iso.connect({ gateways });
+  const compressor = iso.deflate();
+  const leaf = await iso.createCluster({ transport: iso.webSocketTransport({ gateways: '/gossip' }), compressor });
+  const client = iso.connect({ gateways: '/gossip', compressor });
 
   const store = await iso.createStore(leaf, { name: 'board' });
   await store.whenReady();
@@ -40,6 +40,8 @@ const http = createServer(({ url }, response) => {
   response.setHeader('content-type', isLibrary ? 'text/javascript' : 'text/html');
   response.end(isLibrary ? readFileSync(COMPLETE) : PAGE);
 });
+const sockets: Socket[] = [];
+http.on('connection', (socket) => sockets.push(socket));
 let server: Server;
 
 beforeAll(async () => {
@@ -74,5 +76,7 @@ test.concurrent.for(['chromium', 'firefox'] as const)(
     const page = await browser.newPage();
     await page.goto(`http://127.0.0.1:${(http.address() as AddressInfo).port}/`);
     await expect.poll(() => page.getByRole('status').textContent(), { timeout: 20_000 }).toBe('Plans;100000;2;1;2;1;');
+    // The message of 100 kB was compressed.
+    expect(Math.max(...sockets.map(({ bytesRead }) => bytesRead))).toBeLessThan(20_000);
   },
 );

@@ -56,9 +56,9 @@ test('leaves join, chat, send requests and leave', async () => {
   const read = (page: Page, name: string) => () => page.getByRole('list', { name }).innerText();
   const table = () => bundled.getByRole('table').innerText();
 
-  await sees(() => fox.getByRole('status').innerText(), /^I am page \d+$/);
-  await sees(() => owl.getByRole('status').innerText(), /^I am page \d+$/);
-  const nameOf = async (page: Page) => (await page.getByRole('status').innerText()).slice('I am '.length);
+  await sees(() => fox.getByRole('status').innerText(), /^I am guest page \d+$/);
+  await sees(() => owl.getByRole('status').innerText(), /^I am guest page \d+$/);
+  const nameOf = async (page: Page) => (await page.getByRole('status').innerText()).slice('I am guest '.length);
   const [foxName, owlName] = [await nameOf(fox), await nameOf(owl)];
   const bundledName = await bundled.getByLabel('My name').inputValue();
   for (const name of ['server', foxName, owlName, bundledName]) {
@@ -73,7 +73,7 @@ test('leaves join, chat, send requests and leave', async () => {
 
   await fox.getByLabel('Say something').fill('good morning');
   await fox.getByRole('button', { name: 'Send' }).click();
-  for (const page of [fox, owl]) await sees(read(page, 'Chat'), new RegExp(`^${foxName}: good morning$`));
+  for (const page of [fox, owl]) await sees(read(page, 'Chat'), new RegExp(`^guest ${foxName}: good morning$`));
 
   await bundled.getByLabel('My name').fill('Badger');
   await bundled.getByLabel('My name').press('Enter');
@@ -93,6 +93,18 @@ test('clients count each other and share notes', async () => {
   await pages[0].getByRole('button', { name: 'Add' }).click();
   for (const page of pages) await sees(() => page.getByRole('list').innerText(), /^buy tea$/);
   expect(objections).toEqual([]);
+});
+
+test('a leaf shows a refused login, and then logs in', async () => {
+  const page = await open(server.lines[1] ?? '');
+  const status = () => page.getByRole('status').innerText();
+  await sees(status, /^I am guest/);
+  await page.getByLabel('Log in as').selectOption('a stranger');
+  await sees(() => page.getByRole('list', { name: 'Chat' }).innerText(), /not logged in: .*unknown ticket/);
+  await page.getByLabel('Log in as').selectOption('Ada');
+  await sees(status, /^I am ada$/);
+  await page.getByLabel('Log in as').selectOption('a guest');
+  await sees(status, /^I am guest/);
 });
 
 test('Ctrl-C ends the server while pages are open', async () => {
