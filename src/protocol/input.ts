@@ -43,6 +43,8 @@ export type Input =
   | { type: 'send-failed'; address: string; reliable: boolean; error: GossipError; ping?: number | undefined }
   /** The other side closed a connection, or it broke. */
   | { type: 'disconnected'; address: string }
+  /** Our own link may be down, so silence proves nothing about others for this long. It replaces the previous time. */
+  | { type: 'offline'; forMs: number }
   /** Direct packets to a member have got no ack. */
   | { type: 'overdue'; id: MemberId }
   /** Our address has changed. */

@@ -35,6 +35,11 @@ export class DirectPackets {
     this.#link.direct = this;
   }
 
+  /** Whether this member's own link may be the cause of its peers' silence. */
+  get isOffline(): boolean {
+    return this.#core.nowMs < this.#core.health.offlineUntilMs;
+  }
+
   /** False on a path that carries only datagrams. */
   reaches(to: MemberId): boolean {
     return !this.#core.paths.losesConnections(to);

@@ -17,6 +17,8 @@ export class LocalHealth {
   score = 0;
   /** When one of our probes last timed out. */
   unansweredMs = Number.NEGATIVE_INFINITY;
+  /** Until this time, no full member is suspected or declared dead, because the transport doubts its own link. */
+  offlineUntilMs = Number.NEGATIVE_INFINITY;
   /** When the last packet arrived. We are never isolated before the first. */
   #heardMs = Number.POSITIVE_INFINITY;
   /** We declared a member dead while isolated. Source: simulation; when 19 of 20 die, the last knows after 47 s, or 66 s without this. */

@@ -214,8 +214,8 @@ class ProbeRound implements PendingAck {
       health.adjust(this.#late && context.self.state === 'dead' ? 0 : -1);
       return;
     }
-    // This process was paused, so the missing ack proves nothing.
-    if (nowMs < context.pausedUntilMs) return;
+    // This process was paused or offline, so the missing ack proves nothing.
+    if (nowMs < Math.max(context.pausedUntilMs, health.offlineUntilMs)) return;
     context.count('probesFailed');
     if (!isActive(row)) return;
     if (context.self.state === 'dead') {

@@ -182,6 +182,7 @@ export class SuspicionTable {
     else if (
       // This process was paused. Source: simulation; without this, one of 10 members wakes and declares all others dead.
       nowMs < pausedUntilMs ||
+      (nowMs < health.offlineUntilMs && row.via !== self.id) ||
       // It has since sent a packet that cannot be a replay. Source: simulation, one of 16 is briefly muted; 68 false deaths, or 73 without.
       row.heardMs > suspicion.startMs ||
       // Its refutation waits in the queue of a slow or congested link.
