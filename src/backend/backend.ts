@@ -9,9 +9,20 @@ export interface Backend {
   readonly label: string;
   /** @internal Whether its `Database` has `listen` and `publish`. */
   readonly hasRelay: boolean;
+  /** @internal The source of its URL, if that is a function. The label is then unknown until the first connect. */
+  readonly provide?: BackendUrlProvider;
   /** @internal Opens the connection for commands. */
   connect(options: ConnectOptions): Promise<Database>;
 }
+
+/**
+ * Returns the URL of Postgres or Redis with the current credentials. It is called each time that the member connects.
+ * An exception, a missing URL, or another server, database, schema or `sslmode` is logged, and the call is repeated.
+ */
+export type BackendUrlProvider = () => string | undefined | PromiseLike<string | undefined>;
+
+/** @internal The database has refused one call, and the connection still works. */
+export class RefusedError extends Error {}
 
 /** @internal */
 export interface ConnectOptions {
@@ -43,12 +54,16 @@ export interface Stored {
 export type RelayMessage = readonly [name: string, bytes: Uint8Array];
 
 /**
- * @internal One connection, which never reconnects or repeats a command. Calls may overlap. After a rejection it is
- * closed and not used again. The message of an error names the cause and the fix, and never contains the password.
+ * @internal One connection, which never reconnects or repeats a command. Calls may overlap. After a rejection other
+ * than {@link RefusedError}, it is closed and not used again. The message of an error names the cause and the fix, and
+ * never contains the password.
  */
 export interface Database {
-  /** Adds or renews an entry, which expires by the backend's clock. A `ttlMs` of 0 removes it. */
-  register(entry: Registration, ttlMs: number): Promise<void>;
+  /**
+   * Adds or renews an entry, which expires by the backend's clock. A `ttlMs` of 0 removes it.
+   * @returns why records cannot be written now, if the adapter knows.
+   */
+  register(entry: Registration, ttlMs: number): Promise<string | undefined>;
   /** The entries that have not expired, at most {@link REGISTERED_MAX}. It creates nothing, because the CLI calls it. */
   registered(): Promise<Registration[]>;
   /** @param known - a version whose value the caller has. */

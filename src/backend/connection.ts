@@ -1,13 +1,16 @@
-/** A member's connection to its backend. It puts a timeout on each call, and reconnects after any failure. */
+/** A member's connection to its backend. It puts a timeout on each call, and reconnects after a failure. */
 import type { Clock } from '../base/clock.js';
 import { sleep, within } from '../base/deadline.js';
+import { whenAborted } from '../base/drive.js';
 import { errorMessage, GossipError, shorten } from '../base/errors.js';
 import type { Records } from '../modules/lock/record.js';
-import type { Backend, Database, Stored } from './backend.js';
+import { type Backend, type Database, RefusedError, type Registration, type Stored } from './backend.js';
 
 /** The timeout of a connect and of a call. Source: guess; a silent connection must be replaced within 10 s. */
 export const CALL_MS = 4000;
-/** The least time between two connects. Source: guess. */
+/** How long a connect that has timed out may still succeed. Source: two name servers that time out after 5 s each. */
+const SLOW_CONNECT_MS = 15_000;
+/** The least time between two connects, and the delay of a refused call's error. Source: guess. */
 const RECONNECT_MS = 1000;
 /** A failure that lasts is logged again after this time. */
 const LOG_AGAIN_MS = 60_000;
@@ -18,13 +21,28 @@ interface Attempt {
   readonly opened: Promise<Database>;
 }
 
+/** One call of the adapter's `connect`. */
+interface Dial {
+  readonly startMs: number;
+  /** Closes its sockets. */
+  readonly ended: AbortController;
+  readonly opened: Promise<Database>;
+}
+
 export class Connection implements Records {
-  /** Why the latest call failed, if it did. */
-  problem: string | undefined;
-  /** Runs on each new connection, before any call. */
-  prepare: (database: Database) => Promise<void> = async () => {};
+  /** Runs on each new connection, before any call. It must limit its steps, and a second connect to `connectMs`. */
+  prepare: (database: Database, connectMs: number) => Promise<void> = async () => {};
   log: (problem: string) => void = () => {};
   #attempt: Attempt | undefined;
+  /** Why the latest call failed, unless it was only refused. */
+  #failure: string | undefined;
+  /** Why the database refuses writes. Reads and the relay may succeed meanwhile. */
+  #refusal: string | undefined;
+  /**
+   * A connect that has timed out, and competes with the next ones. So a slow server is reached without a longer timeout,
+   * which would delay the recovery from a silent one.
+   */
+  #slow: Dial | undefined;
   #connectAtMs = Number.NEGATIVE_INFINITY;
   #logged = { problem: '', atMs: 0 };
   #isClosed = false;
@@ -37,6 +55,19 @@ export class Connection implements Records {
 
   get label(): string {
     return this.backend.label;
+  }
+
+  /** Why the backend cannot be used, or only in part. */
+  get problem(): string | undefined {
+    return this.#failure ?? this.#refusal;
+  }
+
+  get hasSlowConnect(): boolean {
+    return this.#slow !== undefined;
+  }
+
+  get isDown(): boolean {
+    return this.#failure !== undefined;
   }
 
   /** Aborts when the present connection ends. */
@@ -53,12 +84,28 @@ export class Connection implements Records {
       const database = await opened;
       ended.signal.throwIfAborted();
       const result = await this.limit(call(database), ended.signal);
-      this.problem = undefined;
+      this.#failure = undefined;
       return result;
     } catch (error) {
+      // The errors have no `cause`, because a driver's error may contain the password.
+      if (error instanceof RefusedError) {
+        const refusal = this.#report(error);
+        this.#refusal = refusal;
+        // Callers retry at once.
+        await sleep(this.clock, RECONNECT_MS, { signals: [ended.signal] });
+        throw new GossipError('ERR_UNREACHABLE', refusal);
+      }
       ended.abort(error);
-      throw this.#isClosed ? closed() : this.#fail(ended.signal.reason);
+      if (this.#isClosed) throw closed();
+      this.#failure = this.#report(ended.signal.reason);
+      throw new GossipError('ERR_UNREACHABLE', this.#failure);
     }
+  }
+
+  /** Each renewal also finds out whether the database still refuses writes. */
+  async register(entry: Registration, ttlMs: number): Promise<void> {
+    const refusal = await this.use((database) => database.register(entry, ttlMs));
+    this.#refusal = refusal && this.#report(refusal);
   }
 
   read(name: string, known: string | undefined): Promise<Stored> {
@@ -70,17 +117,18 @@ export class Connection implements Records {
   }
 
   /** Puts the timeout of one call on a step of the present connection. */
-  limit<T>(work: Promise<T>, signal = this.ended): Promise<T> {
-    return within(this.clock, CALL_MS, { work, signals: [signal] }, `no response in ${CALL_MS / 1000} s`);
+  limit<T>(work: Promise<T>, signal = this.ended, ms = CALL_MS): Promise<T> {
+    return within(this.clock, ms, { work, signals: [signal] }, `no response in ${Math.round(ms / 1000)} s`);
   }
 
   close(): void {
     this.#isClosed = true;
     this.#attempt?.ended.abort();
+    this.#slow?.ended.abort();
   }
 
   #connect(): Attempt {
-    const { backend, clusterName, clock } = this;
+    const { clock } = this;
     const ended = new AbortController();
     const { signal } = ended;
     const open = async () => {
@@ -88,24 +136,45 @@ export class Connection implements Records {
       if (waitMs > 0) await sleep(clock, waitMs, { signals: [signal] });
       signal.throwIfAborted();
       this.#connectAtMs = clock.now() + RECONNECT_MS;
-      const lost = (error: Error) => ended.abort(error);
-      const database = await this.limit(backend.connect({ clusterName, signal, lost }), signal);
-      await within(clock, 2 * CALL_MS, { work: this.prepare(database), signals: [signal] });
+      const dial = await this.#firstDial(signal);
+      whenAborted(signal, () => dial.ended.abort());
+      whenAborted(dial.ended.signal, () => ended.abort(dial.ended.signal.reason));
+      const database = await dial.opened;
+      await this.prepare(database, CALL_MS + Math.min(clock.now() - dial.startMs, SLOW_CONNECT_MS));
       return database;
     };
     return { ended, opened: open() };
   }
 
-  /** The error has no `cause`, because a driver's error may contain the password. */
-  #fail(error: unknown): GossipError {
+  /** Starts a connect. Resolves with it or with the slow one, whichever ends first, and closes the other. */
+  async #firstDial(signal: AbortSignal): Promise<Dial> {
+    const { backend, clusterName, clock } = this;
+    const ended = new AbortController();
+    const opened = backend.connect({ clusterName, signal: ended.signal, lost: (error) => ended.abort(error) });
+    const dials = [...(this.#slow ? [this.#slow] : []), { startMs: clock.now(), ended, opened }];
+    this.#slow = undefined;
+    let kept: Dial | undefined;
+    try {
+      kept = await this.limit(Promise.race(dials.map((dial) => dial.opened.then(() => dial))), signal);
+      return kept;
+    } catch (error) {
+      if ((error as GossipError).code === 'ERR_TIMEOUT' && !this.#isClosed)
+        kept = this.#slow = dials.find(({ startMs }) => clock.now() - startMs < SLOW_CONNECT_MS);
+      throw error;
+    } finally {
+      for (const dial of dials) if (dial !== kept) dial.ended.abort();
+    }
+  }
+
+  /** Logs a problem unless it has just been logged. @returns its text. */
+  #report(error: unknown): string {
     const problem = `cannot use the backend ${this.label}: ${shorten(errorMessage(error))}`;
     const atMs = this.clock.now();
-    this.problem = problem;
     if (problem !== this.#logged.problem || atMs - this.#logged.atMs >= LOG_AGAIN_MS) {
       this.#logged = { problem, atMs };
       this.log(problem);
     }
-    return new GossipError('ERR_UNREACHABLE', problem);
+    return problem;
   }
 }
 

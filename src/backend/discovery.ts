@@ -90,7 +90,7 @@ export class Discovery {
   close(): Promise<void> {
     const { connection } = this;
     const remove = async (cluster: Cluster | undefined) => {
-      if (cluster && this.#entries && !connection.problem) {
+      if (cluster && this.#entries && !connection.isDown) {
         const work = connection.use((database) => database.register(entryOf(cluster), 0));
         // After a failure, the entry expires.
         await sleep(connection.clock, CLOSE_MS, { work }).catch(() => {});
@@ -109,7 +109,7 @@ export class Discovery {
     while (!closed.aborted) {
       try {
         // In this order, one of two members that start together sees the other.
-        await connection.use((database) => database.register(entryOf(cluster), ENTRY_MS));
+        await connection.register(entryOf(cluster), ENTRY_MS);
         const isLate = this.#failure !== undefined && !this.#entries;
         // An outage may have removed the entries of members with data. They reconnect within the timeout of a call.
         if (isLate && cluster.status === 'connecting') await sleep(connection.clock, RENEW_MS, { signals: [closed] });

@@ -45,7 +45,7 @@ function openCluster(root: string): Database {
   // A removal must not overtake a renewal.
   const inOrder = oneAtATime();
   return {
-    register: (entry, ttlMs) => inOrder(() => register(members, entry, ttlMs)).catch(fail),
+    register: (entry, ttlMs) => inOrder(() => register(members, entry, ttlMs)).then(() => undefined, fail),
     registered: () => inNextTurn(() => liveEntries(members, false).slice(0, REGISTERED_MAX)),
     read: (name, known) => inNextTurn(() => read(folderOf(name), (version) => version !== known)),
     write: (name, expected, value) => write(folderOf(name), expected, value).catch(ifMissing).catch(fail),

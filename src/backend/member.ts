@@ -31,6 +31,7 @@ export async function createBackendMember(
   );
   const cluster = await create({ ...options, transport, join: [...readAddresses(options.join), BACKEND_SEED] });
   connection.log = (problem) => cluster.logger.error(`${problem}; retrying`);
+  if (transport instanceof Relay) transport.onOffline = (forMs) => cluster.shell.input({ type: 'offline', forMs });
   setRecords(cluster, connection);
   isolate(() => discovery.start(cluster));
   return cluster;

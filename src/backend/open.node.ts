@@ -1,26 +1,31 @@
 /** Turns the value of `backend` or `ISOGOSSIP_BACKEND` into an adapter, and loads its driver. */
 import { errorMessage, GossipError } from '../base/errors.js';
-import type { Backend } from './backend.js';
+import type { Backend, BackendUrlProvider } from './backend.js';
 import { fileBackend } from './file.node.js';
 import { createPostgresBackend } from './postgres.node.js';
 import { createRedisBackend } from './redis.node.js';
-import { readDirectory, readServerUrl, schemeOf } from './url.node.js';
+import { rotatingBackend } from './rotating.node.js';
+import { readDirectory, readServerUrl, type ServerUrl, schemeOf } from './url.node.js';
 
 /**
- * Validates a URL, and does not connect. An adapter is returned unchanged.
+ * Validates a URL, and does not connect. An adapter is returned unchanged, and a function is not called yet.
  * @param source - names the setting in errors.
  * @throws GossipError `ERR_OPTION`, which never contains the password.
  */
-export async function readBackend(value: string | Backend, source: string): Promise<Backend> {
+export async function readBackend(value: string | Backend | BackendUrlProvider, source: string): Promise<Backend> {
+  if (typeof value === 'function') return rotatingBackend(value, (url) => serverBackend(url, source));
   if (typeof (value as Partial<Backend> | null)?.connect === 'function' && (value as Backend).label) {
     return value as Backend;
   }
   const scheme = schemeOf(value, source);
   if (scheme === 'file') return fileBackend(readDirectory(value as string, source));
-  const url = readServerUrl(value as string, source, scheme);
-  return scheme === 'postgres'
-    ? createPostgresBackend(url, await loadDriver('pg', scheme, source))
-    : createRedisBackend(url, await loadDriver('ioredis', scheme, source));
+  return serverBackend(readServerUrl(value as string, source, scheme), source);
+}
+
+async function serverBackend(url: ServerUrl, source: string): Promise<Backend> {
+  return url.kind === 'postgres'
+    ? createPostgresBackend(url, await loadDriver('pg', url.kind, source))
+    : createRedisBackend(url, await loadDriver('ioredis', url.kind, source));
 }
 
 /** The name is a variable, so that bundlers do not look for a driver that the program does not have. */

@@ -22,7 +22,7 @@ export async function findMembers(
   const backend = await readBackend(url, source);
   const open = () => new Connection(backend, clusterName, systemClock());
   const list = async (connection: Connection) => {
-    const entries = await connection.use((database) => database.registered()).catch(explain);
+    const entries = await retryOnce(connection, () => connection.use((database) => database.registered()));
     if (entries.length > 0) return entries;
     const name = clusterName ? `the cluster "${clusterName}"` : 'a cluster without a name';
     const fix = 'start a replica, or set ISOGOSSIP_CLUSTER_NAME as the replicas do';
@@ -36,11 +36,18 @@ export async function findMembers(
   const transport = relay ?? direct(addresses[0] as string);
   const lookUp = async () => {
     // The dashboard looks the members up again when they do not respond, which may be due to its own listener.
-    await relay?.checkListener().catch(explain);
+    if (relay) await retryOnce(connection, () => relay.checkListener());
     return list(connection);
   };
   addSeed(transport, lookUp, () => connection.close());
   return { transport, join: [BACKEND_SEED] };
+}
+
+/** Gives a slow connect the time of a second call. */
+function retryOnce<T>(connection: Connection, call: () => Promise<T>): Promise<T> {
+  return call()
+    .catch((error) => (connection.hasSlowConnect ? call() : Promise.reject(error)))
+    .catch(explain);
 }
 
 /** The adapters name no fix for an outage, because members only wait for its end. */

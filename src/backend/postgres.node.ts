@@ -4,20 +4,19 @@
  */
 import { randomUUID } from 'node:crypto';
 import { codeOf, driverError, type Fix, oneAtATime, PASSWORD_FIX, storedName } from './adapter.node.js';
-import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX } from './backend.js';
+import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX, RefusedError } from './backend.js';
 import { connectClient, type PostgresDriver } from './postgres-client.node.js';
 import { channelOf, fromPayloads, toPayloads } from './postgres-notify.node.js';
+import { type Choice, hidesRows, type Row, Tables, tableIn } from './postgres-table.node.js';
 import type { ServerUrl } from './url.node.js';
 
-type Row = Record<string, string | null>;
+/** Builds a statement whose first parameter is the cluster. `outdated` is the condition of the table's {@link Choice}. */
+type Statement = (table: string, outdated: string) => string;
+/** What a statement needs. With `nothing`, a missing table counts as empty. */
+type Needs = 'nothing' | 'table' | 'records';
 
-const COLUMNS =
-  '(cluster text, kind text, name text, value text not null, version text, expires timestamptz, ' +
-  'primary key (cluster, kind, name))';
-
-const NO_TABLE = '42P01';
-/** Another replica has just created the table, its row type or their catalog entries. */
-const CREATED_TWICE = ['42P07', '42710', '23505'];
+/** The table or its schema is missing. */
+const MISSING = ['42P01', '3F000'];
 /** The statement was rolled back. That happens if the database's default isolation is above `read committed`. */
 const NOT_SERIALIZABLE = '40001';
 const ATTEMPTS_MAX = 10;
@@ -38,102 +37,97 @@ export function createPostgresBackend(url: ServerUrl, driver: PostgresDriver): B
   return { label: url.label, hasRelay: true, connect: (options) => connect(url, driver, options) };
 }
 
-/** The statements that let a role use the table without owning it. */
-function grants(schema: string, table: string, role: string): string {
-  return (
-    `create schema if not exists ${schema}; create table if not exists ${table} ${COLUMNS}; ` +
-    `alter table ${table} enable row level security; grant usage on schema ${schema} to ${role}; ` +
-    `grant select, insert, update, delete on ${table} to ${role}; ` +
-    `drop policy if exists ${role} on ${table}; create policy ${role} on ${table} to ${role} using (true);`
-  );
-}
-
-/** An expression for whether row-level security may hide rows from this role, which Postgres does without an error. */
-function hidesRows(table: string): string {
-  return `row_security_active('${table}'::regclass) and (
-    select bool_and(polpermissive) and bool_or(polcmd = '*' and pg_get_expr(polqual, polrelid) = 'true')
-    from pg_policy where polrelid = '${table}'::regclass
-    and exists (select from unnest(polroles) id where case id when 0 then true else pg_has_role(id, 'usage') end)
-  ) is not true`;
-}
-
 async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectOptions): Promise<Database> {
   const cluster = storedName(options.clusterName);
-  const schema = `"${url.parameters.get('schema') || 'public'}"`;
-  const table = `${schema}.isogossip`;
-  const fixes = [...FIXES];
   const fail = (error: unknown): never => {
-    throw driverError(error, url.password, fixes);
+    throw driverError(error, url.password, FIXES);
   };
-  const lost = (error: unknown) => options.lost(driverError(error, url.password, fixes));
+  const lost = (error: unknown) => options.lost(driverError(error, url.password, FIXES));
   const open = () => connectClient(driver, url, options.signal, lost).catch(fail);
 
   const client = await open();
   const inOrder = oneAtATime();
-  const query = (text: string, values?: unknown[]) => inOrder(() => client.query<Row>(text, values));
+  const query = async (text: string, values?: unknown[]) => (await client.query<Row>(text, values)).rows;
 
   // A statement that waits for a lock outlives its client, so each retry would take one more of the server's connections.
   // A pooler reports another process id, and would pass the setting on to the application's sessions.
-  const { rows } = await query(
+  const rows = await query(
     `select quote_ident(current_user) as role, current_setting('transaction_read_only') as readonly,
     case when pg_backend_pid()::text = $1 then set_config('lock_timeout', '3s', false) end`,
     [(client as { processID?: number }).processID],
   ).catch(fail);
   if (rows[0]?.readonly === 'on') fail(new Error('the database is a standby, or read-only'));
-  fixes.unshift([
-    /^(42501|3F000)|row-level security/,
-    `As an administrator, run: ${grants(schema, table, String(rows[0]?.role))}`,
-  ]);
+  const tables = new Tables(query, cluster, String(rows[0]?.role), url.parameters.get('schema') || 'public');
+  let choice: Choice | undefined;
 
-  /** Runs a statement on the table, whose first parameter is the cluster. Without `creates`, a missing table is empty. */
-  async function run(text: string, values: unknown[], creates = true): Promise<Row[]> {
-    for (let attempt = 1; ; attempt++) {
+  /** @returns `undefined` if the statement has to run again, with a new choice. */
+  async function attempt(statement: Statement, values: unknown[], needs: Needs): Promise<Row[] | undefined> {
+    const isNew = !choice;
+    choice ??= await tables.choose();
+    if (!choice) return needs === 'nothing' ? [] : void (await tables.create());
+    const { schema, outdated, conflict, hasLeftovers } = choice;
+    if (needs === 'records' && isNew && conflict) throw new RefusedError(conflict);
+    if (needs === 'records' && hasLeftovers) return void (await tables.removeLeftovers());
+    const found = await query(statement(tableIn(schema), outdated), [cluster, ...values]);
+    if (found[0]?.hidden === 'true') throw new Error(`row-level security hides the rows of ${tableIn(schema)}`);
+    return found[0]?.outdated === 'true' && (needs === 'records' || !isNew) ? undefined : found;
+  }
+
+  async function retry(statement: Statement, values: unknown[], needs: Needs): Promise<Row[]> {
+    for (let count = 1; ; count++) {
       try {
-        return (await query(text, [cluster, ...values])).rows;
+        const found = await attempt(statement, values, needs);
+        if (found) return found;
+        if (count >= ATTEMPTS_MAX) throw new Error('the tables named isogossip keep changing');
+        choice = undefined;
       } catch (error) {
-        const isMissing = [NO_TABLE, '3F000'].includes(codeOf(error));
-        if (isMissing && !creates) return [];
-        if (attempt === ATTEMPTS_MAX || !(isMissing || codeOf(error) === NOT_SERIALIZABLE)) fail(error);
-        if (!isMissing) continue;
-        // Statements in one query are one transaction.
-        await query(`create table ${table} ${COLUMNS}; alter table ${table} enable row level security`).catch(
-          (cause) => CREATED_TWICE.includes(codeOf(cause)) || fail(cause),
-        );
+        if (error instanceof RefusedError) throw error;
+        const isMissing = MISSING.includes(codeOf(error));
+        if (isMissing) choice = undefined;
+        if (count < ATTEMPTS_MAX && (isMissing || codeOf(error) === NOT_SERIALIZABLE)) continue;
+        throw driverError(error, url.password, [[/^(42501|3F000)|row-level security/, tables.rightsFix()], ...FIXES]);
       }
     }
   }
 
+  const run: typeof retry = (...args) => inOrder(() => retry(...args));
+
   /** Returns the matching rows, or one row of nulls. */
-  async function select(columns: string, condition: string, values: unknown[], creates: boolean): Promise<Row[]> {
-    const found = await run(
-      `select ${columns}, (${hidesRows(table)})::text as hidden
+  function select(columns: string, condition: string, values: unknown[], needs: Needs): Promise<Row[]> {
+    return run(
+      (table, outdated) => `select ${columns}, (${hidesRows(table)})::text as hidden, ${outdated}::text as outdated
       from (select) one left join ${table} on cluster = $1 and ${condition}`,
       values,
-      creates,
+      needs,
     );
-    if (found[0]?.hidden === 'true') fail(new Error(`row-level security hides the rows of ${table}`));
-    return found;
   }
 
   return {
     async register({ id, address }, ttlMs) {
       if (ttlMs === 0) {
-        await run(`delete from ${table} where cluster = $1 and kind = 'member' and name = $2`, [id], false);
-        return;
+        await run(
+          (table) => `delete from ${table} where cluster = $1 and kind = 'member' and name = $2`,
+          [id],
+          'nothing',
+        );
+        return undefined;
       }
       await run(
-        `with expired as (delete from ${table} where (cluster, kind, name) in (
+        (table, outdated) => `with expired as (delete from ${table} where (cluster, kind, name) in (
           select cluster, kind, name from ${table}
           where cluster = $1 and kind = 'member' and name <> $2 and expires < now() for update skip locked))
         insert into ${table} (cluster, kind, name, value, expires)
         values ($1, 'member', $2, $3, now() + $4::float8 * interval '1 millisecond')
-        on conflict (cluster, kind, name) do update set value = excluded.value, expires = excluded.expires`,
+        on conflict (cluster, kind, name) do update set value = excluded.value, expires = excluded.expires
+        returning ${outdated}::text as outdated`,
         [id, address, ttlMs],
+        'table',
       );
+      return choice?.conflict;
     },
     async registered() {
       const live = `kind = 'member' and expires > now() order by expires desc limit ${REGISTERED_MAX}`;
-      const found = await select('name, value', live, [], false);
+      const found = await select('name, value', live, [], 'nothing');
       return found.flatMap(({ name, value }) => (name ? [{ id: name, address: String(value) }] : []));
     },
     async read(name, known) {
@@ -142,7 +136,7 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
         case when version is distinct from $3 then value end as value`,
         "kind = 'record' and name = $2",
         [storedName(name), known],
-        true,
+        'records',
       );
       return { nowMs: Number(row?.now), version: row?.version ?? undefined, value: row?.value ?? undefined };
     },
@@ -150,14 +144,16 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
       const values = [storedName(name), value, randomUUID()];
       const [row] = await (expected === undefined
         ? run(
-            `insert into ${table} (cluster, kind, name, value, version) values ($1, 'record', $2, $3, $4)
-            on conflict do nothing returning version`,
+            (table, outdated) => `insert into ${table} (cluster, kind, name, value, version)
+            select $1::text, 'record', $2, $3, $4 where not ${outdated} on conflict do nothing returning version`,
             values,
+            'records',
           )
         : run(
-            `update ${table} set value = $3, version = $4
-            where cluster = $1 and kind = 'record' and name = $2 and version = $5 returning version`,
+            (table, outdated) => `update ${table} set value = $3, version = $4
+            where cluster = $1 and kind = 'record' and name = $2 and version = $5 and not ${outdated} returning version`,
             [...values, expected],
+            'records',
           ));
       return row?.version ?? undefined;
     },
@@ -170,7 +166,7 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     },
     async publish(messages) {
       const text = 'select count(pg_notify(channel, payload)) from unnest($1::text[], $2::text[]) t(channel, payload)';
-      await query(text, toPayloads(messages)).catch(fail);
+      await inOrder(() => query(text, toPayloads(messages))).catch(fail);
     },
   };
 }

@@ -8,7 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Redis, RedisOptions } from 'ioredis';
 import { driverError, type Fix, PASSWORD_FIX, storedName } from './adapter.node.js';
-import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX } from './backend.js';
+import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX, RefusedError } from './backend.js';
 import type { ServerUrl } from './url.node.js';
 
 /** @internal The default export of `ioredis`. */
@@ -16,15 +16,22 @@ export type RedisDriver = new (options: RedisOptions) => Redis;
 
 const NOW = "local time = redis.call('time') local now = time[1] * 1000 + math.floor(time[2] / 1000)";
 
-/** A field is a member's id, and its value is `EXPIRY ADDRESS`. The hash expires with its last entry. */
+/**
+ * A field is a member's id, and its value is `EXPIRY ADDRESS`. The hash expires with its last entry. Replicas must also
+ * find each other in a full Redis, which lets a script write once it has deleted. The script then returns the error.
+ */
 const REGISTER = `${NOW}
-redis.call('hset', KEYS[1], ARGV[1], string.format('%.0f ', now + ARGV[3]) .. ARGV[2])
+local entry = string.format('%.0f ', now + ARGV[3]) .. ARGV[2]
+local reply = redis.pcall('hset', KEYS[1], ARGV[1], entry)
+local refusal = type(reply) == 'table' and reply.err
+if refusal then redis.call('hdel', KEYS[1], ARGV[1]) redis.call('hset', KEYS[1], ARGV[1], entry) end
 local all, last = redis.call('hgetall', KEYS[1]), 0
 for i = 1, #all, 2 do
   local expiry = tonumber(string.match(all[i + 1], '^%d+')) or 0
   if expiry <= now then redis.call('hdel', KEYS[1], all[i]) else last = math.max(last, expiry) end
 end
-redis.call('pexpireat', KEYS[1], string.format('%.0f', last))`;
+redis.call('pexpireat', KEYS[1], string.format('%.0f', last))
+return refusal`;
 
 const REGISTERED = `${NOW}
 local all, live = redis.call('hgetall', KEYS[1]), {}
@@ -49,6 +56,9 @@ const RIGHTS =
 
 /** How a first command fails when only one side uses TLS. */
 const WRONG_SCHEME = /ECONNRESET|Connection is closed|Protocol error|wrong version number/;
+
+/** Redis is out of memory, disk space or replicas, and still delivers messages. */
+const NO_WRITES = /\b(OOM|MISCONF|NOREPLICAS)\b/;
 
 const fixesFor = (url: ServerUrl): Fix[] => [
   [/WRONGPASS|NOAUTH|invalid password/, PASSWORD_FIX],
@@ -125,12 +135,18 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
   await client.del('isogossip:probe-a', 'isogossip:probe-b').catch(failAtStart);
   watch(client);
 
+  const failScript = (error: unknown): never => {
+    const { message } = convert(error);
+    if (NO_WRITES.test(message)) throw new RefusedError(message);
+    return fail(error);
+  };
   const run = <Result>(script: string, key: string, ...values: (string | number)[]) =>
-    client.eval(script, 1, `${prefix}:${key}`, ...values).catch(fail) as Promise<Result>;
+    client.eval(script, 1, `${prefix}:${key}`, ...values).catch(failScript) as Promise<Result>;
 
   return {
     async register({ id, address }, ttlMs) {
-      await run(REGISTER, 'members', id, address, ttlMs);
+      const refusal = await run<string | null>(REGISTER, 'members', id, address, ttlMs);
+      return refusal ? convert(refusal).message : undefined;
     },
     async registered() {
       return (await run<[string, string][]>(REGISTERED, 'members')).map(([id, address]) => ({ id, address }));

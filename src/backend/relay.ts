@@ -5,6 +5,7 @@
  */
 import { isolate } from '../base/async-context.js';
 import { sleep, within } from '../base/deadline.js';
+import { whenAborted } from '../base/drive.js';
 import { checkBytes, GossipError } from '../base/errors.js';
 import { QueuedBytes, unpinned } from '../transport/send-queues.js';
 import type { Carriage, Own, SendOptions, Transport, TransportHost } from '../transport/transport.js';
@@ -21,6 +22,12 @@ const BATCH_BYTES = 256 * 1024;
 const TEST_MS = CALL_MS - 1000;
 /** The listener is tested after each such period in which nothing arrives. Source: simulation, to heal within 10 s. */
 const QUIET_MS = 1000;
+/** A test or a batch that takes this long suggests an outage. Source: guess, three round trips to a distant server. */
+const LATE_MS = 500;
+/** How long a member without its connection keeps its peers. Source: an outage of 10 s, and 10 s to heal. */
+const OFFLINE_MS = 20_000;
+/** How long it keeps them after its own return. Source: theirs may first wait for a silent connect to time out. */
+const RETURN_MS = CALL_MS + 2000;
 const CLOSE_MS = 1000;
 const NOT_DELIVERED = 'a test message of the relay did not arrive';
 const POOLER =
@@ -41,6 +48,8 @@ export function isRelayAddress(address: string): boolean {
 export class Relay implements Transport {
   readonly name = 'relay';
   readonly datagramBytesMax = 0;
+  /** Reports for how long, from now, the silence of other members may be due to the backend. */
+  onOffline: (forMs: number) => void = () => {};
   readonly #own = crypto.getRandomValues(new Uint8Array(HEAD_BYTES - 1));
   readonly #ownName = toName(this.#own);
   /** The batches that wait. One more may be in flight. */
@@ -50,6 +59,12 @@ export class Relay implements Transport {
   #tail: Promise<unknown> = Promise.resolve();
   #host: Own<TransportHost> | undefined;
   #hasReceived = false;
+  /** When the batch in flight was sent. */
+  #sentMs = Number.POSITIVE_INFINITY;
+  /** Since when the connection has been in doubt. Any message ends that, unless a batch is stuck. */
+  #doubtedMs: number | undefined;
+  /** When the others will have returned from the latest outage. */
+  #returnMs = Number.NEGATIVE_INFINITY;
   /** Why a test fails. A test that has passed rules out a pooler. */
   #failure = POOLER;
   /** Tests that overlap share it. */
@@ -65,12 +80,13 @@ export class Relay implements Transport {
 
   async start(host: TransportHost): Promise<string> {
     this.#host = host;
-    this.connection.prepare = async (database) => {
+    this.connection.prepare = async (database, connectMs) => {
       // Small urgent frames are added to a full batch.
       const bytesMax = host.limits.frameBytesMax + 2 * BATCH_BYTES;
       const listening = database.listen?.(this.#ownName, bytesMax, (bytes) => this.#receive(bytes));
-      if (listening) await this.connection.limit(listening);
+      if (listening) await this.connection.limit(listening, this.connection.ended, connectMs);
       await this.#test(database);
+      whenAborted(this.connection.ended, () => this.#host && this.#doubt());
     };
     isolate(() => this.#watch());
     return SCHEME + this.#ownName;
@@ -85,10 +101,30 @@ export class Relay implements Transport {
   #watch(): void {
     this.#hasReceived = false;
     this.#cancelWatch = this.connection.clock.schedule(QUIET_MS, () => {
+      if (!this.#hasReceived || this.#isStuck) this.#doubt();
       // The connection logs a failure.
       if (!this.#hasReceived) this.checkListener().catch(() => {});
       this.#watch();
     });
+  }
+
+  get #isStuck(): boolean {
+    return this.connection.clock.now() - this.#sentMs >= LATE_MS;
+  }
+
+  /** A peer would be declared dead before a test has timed out, so the doubt starts with the test. */
+  #doubt(): void {
+    if (this.#doubtedMs !== undefined) return;
+    this.#doubtedMs = this.connection.clock.now();
+    this.onOffline(OFFLINE_MS);
+  }
+
+  #endDoubt(): void {
+    if (this.#doubtedMs === undefined || this.#isStuck) return;
+    const nowMs = this.connection.clock.now();
+    if (nowMs - this.#doubtedMs >= LATE_MS) this.#returnMs = nowMs + RETURN_MS;
+    this.#doubtedMs = undefined;
+    this.onOffline(Math.max(0, this.#returnMs - nowMs));
   }
 
   /** Uses the connection for commands, because a listener gets its own message even through a pooler. */
@@ -97,7 +133,8 @@ export class Relay implements Transport {
       this.#onReceived = resolve;
     });
     const work = this.#nextMessage;
-    await database.publish?.([[this.#ownName, this.#encode([])]]);
+    const sent = database.publish?.([[this.#ownName, this.#encode([])]]);
+    if (sent) await this.connection.limit(sent);
     await within(this.connection.clock, TEST_MS, { work, signals: [this.connection.ended] }, this.#failure);
     this.#failure = NOT_DELIVERED;
   }
@@ -131,9 +168,13 @@ export class Relay implements Transport {
         messages.push([name, this.#encode(list)]);
         for (const { length } of list) this.#queued.remove(length);
       }
+      this.#sentMs = this.connection.clock.now();
       return this.connection.use(async (database) => database.publish?.(messages));
     });
-    this.#tail = sent.catch(() => {});
+    const done = () => {
+      this.#sentMs = Number.POSITIVE_INFINITY;
+    };
+    this.#tail = sent.then(done, done);
     const batch = { frames, bytes: 0, sent };
     this.#batches.push(batch);
     return batch;
@@ -158,6 +199,7 @@ export class Relay implements Transport {
     const host = this.#host;
     if (!host) return;
     this.#hasReceived = true;
+    this.#endDoubt();
     this.#nextMessage = undefined;
     this.#onReceived();
     const view = new DataView(buffer, byteOffset, length);

@@ -10,6 +10,7 @@ import { GossipError } from '../base/errors.js';
 
 /** The address and credentials of a Postgres or Redis server. Keep it in closures, where inspection does not reach. */
 export interface ServerUrl {
+  readonly kind: 'postgres' | 'redis';
   readonly label: string;
   /** A name, an IP address without brackets, or the path of a Unix socket. */
   readonly host: string;
@@ -46,7 +47,7 @@ function decode(text: string): string {
 export function schemeOf(value: unknown, source: string): 'postgres' | 'redis' | 'file' {
   const text = typeof value === 'string' ? clean(value) : '';
   if (/^postgres(ql)?:\/\//i.test(text)) return 'postgres';
-  if (/^rediss?:\/\//i.test(text)) return 'redis';
+  if (/^(redis|valkey)s?:\/\//i.test(text)) return 'redis';
   if (/^file:/i.test(text)) return 'file';
   if (VARIABLE.test(text)) throw invalid(source, UNEXPANDED);
   const forms = 'postgres://USER:PASSWORD@HOST/DATABASE, redis://:PASSWORD@HOST, rediss://… or file:DIRECTORY';
@@ -109,11 +110,12 @@ export function readServerUrl(value: string, source: string, kind: 'postgres' | 
   }
 
   const name = kind === 'redis' ? scheme.toLowerCase() : kind;
-  const sslmode = readSslMode(name, parameters, source);
+  const sslmode = readSslMode(name.replace('valkey', 'redis'), parameters, source);
   const tls = () => tlsOptions(sslmode, parameters, source);
   tls();
   const shown = host.startsWith('/') ? encodeURIComponent(host) : host.includes(':') ? `[${host}]` : host;
   return {
+    kind,
     label: `${name}://${shown}:${port}${database && `/${database}`}`,
     host,
     port,

@@ -32,6 +32,11 @@ export interface StartServerOptions<Entry extends Exposed = Exposed>
   replicas?: number | undefined;
   /** The option of automatic voters with this name, for `cron` and `whileLeader`. Default: `false`. */
   autoRecover?: boolean | undefined;
+  /**
+   * The option of `createLocks` with this name, for `cron` and `whileLeader`. With a higher value, a leader survives
+   * longer pauses and outages, and a crashed one is replaced later. A hot reload does not change it. Default: 15,000.
+   */
+  sessionTtlMs?: number | undefined;
 }
 
 /** The subset of a `node:http` or `node:https` server that is needed. */
@@ -53,8 +58,9 @@ export interface Server extends AsyncDisposable {
   readonly gateway: Gateway;
   /**
    * Serves browsers, other members and health probes on a server of `node:http` or `node:https`, or of
-   * `node:http2` with `allowHTTP1`, which need not listen yet. Its own listeners never see these paths, and get
-   * all other requests as before. After `close()`, only the probes stay ours.
+   * `node:http2` with `allowHTTP1`, which need not listen yet. Its own `upgrade` listeners see a browser's request
+   * first, and refuse it with any status but 101, 400 or 404. They never see members. All other paths work as before.
+   * After `close()`, only the probes stay ours.
    */
   attach(httpServer: HttpServerLike): void;
   /**

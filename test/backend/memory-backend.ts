@@ -1,6 +1,6 @@
 /** A backend in memory, with faults that a test switches on. It uses the platform's timers, which tests replace. */
 import { afterEach, beforeEach, vi } from 'vitest';
-import type { Backend, ConnectOptions, Database } from '../../src/backend/backend.js';
+import { type Backend, type ConnectOptions, type Database, RefusedError } from '../../src/backend/backend.js';
 import { type BackendMemberOptions, createBackendMember } from '../../src/backend/member.js';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { type Cluster, createCluster } from '../../src/index.js';
@@ -14,8 +14,10 @@ class MemoryBackend {
   readonly entries = new Map<string, { id: string; address: string; untilMs: number }>();
   readonly listeners = new Map<string, (bytes: Uint8Array) => void>();
   readonly connections = new Set<ConnectOptions>();
-  /** `down` refuses connections, `silent` never responds, and `pooler` delivers no message. */
-  fault: 'down' | 'silent' | 'pooler' | undefined;
+  /** `down` refuses connections, `silent` never responds, `pooler` delivers no message, and `full` writes no record. */
+  fault: 'down' | 'silent' | 'pooler' | 'full' | undefined;
+  /** How much longer than a command each connect takes, also that of a listener. */
+  connectMs = 0;
   /** This many of the next writes take effect, and get no response. */
   lostResponses = 0;
   /** Writes wait until this time, as for a slow disk. */
@@ -39,12 +41,18 @@ class MemoryBackend {
       await wait(latencyMs);
       return result;
     };
+    const connect = <T>(command: () => T) =>
+      this.connectMs ? wait(this.connectMs).then(() => run(command)) : run(command);
     const open = (options: ConnectOptions): Database => {
+      options.signal.throwIfAborted();
       this.connections.add(options);
       options.signal.addEventListener('abort', () => this.connections.delete(options));
       return {
         register: (entry, ttlMs) =>
-          run(() => void this.entries.set(entry.id, { ...entry, untilMs: Date.now() + ttlMs })),
+          run(() => {
+            this.entries.set(entry.id, { ...entry, untilMs: Date.now() + ttlMs });
+            return this.fault === 'full' ? 'OOM' : undefined;
+          }),
         registered: () => run(() => [...this.entries.values()].filter(({ untilMs }) => untilMs > Date.now())),
         read: (name, known) =>
           run(() => {
@@ -53,6 +61,7 @@ class MemoryBackend {
           }),
         write: (name, expected, value) =>
           run(async () => {
+            if (this.fault === 'full') throw new RefusedError('OOM');
             if (Date.now() < this.stalledUntilMs) await wait(this.stalledUntilMs - Date.now());
             if (this.records.get(name)?.version !== expected) return undefined;
             const version = String(++this.#version);
@@ -60,7 +69,7 @@ class MemoryBackend {
             return this.lostResponses > 0 && this.lostResponses-- ? never() : version;
           }),
         listen: (name, _bytesMax, receive) =>
-          run(() => void this.listeners.set(name, (bytes) => options.signal.aborted || receive(bytes))),
+          connect(() => void this.listeners.set(name, (bytes) => options.signal.aborted || receive(bytes))),
         publish: (messages) =>
           run(() => {
             if (this.fault !== 'pooler')
@@ -68,7 +77,7 @@ class MemoryBackend {
           }),
       };
     };
-    return { label: 'memory://test', hasRelay: true, connect: (options) => run(() => open(options)) };
+    return { label: 'memory://test', hasRelay: true, connect: (options) => connect(() => open(options)) };
   }
 }
 

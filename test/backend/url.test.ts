@@ -13,7 +13,7 @@ import { startCluster, startServer } from '../../src/server/server.node.js';
 // `startServer` loads it on demand, which would count toward a test's timeout.
 import '../../src/server/start-server.node.js';
 
-const parse = (url: string) => readServerUrl(url, 'the URL', /redis/i.test(url) ? 'redis' : 'postgres');
+const parse = (url: string) => readServerUrl(url, 'the URL', /redis|valkey/i.test(url) ? 'redis' : 'postgres');
 const everything = (value: unknown) => inspect(value, { depth: 10, showHidden: true });
 
 afterEach(() => void vi.unstubAllEnvs());
@@ -26,6 +26,8 @@ test.each([
   ['postgres://app:hunter2@/shop?host=/cloudsql/a:b:c', 'postgres://%2Fcloudsql%2Fa%3Ab%3Ac:5432/shop'],
   ['postgres://app:hunter2@%2Frun%2Fpg/shop', 'postgres://%2Frun%2Fpg:5432/shop'],
   ['redis://:hunter2@cache', 'redis://cache:6379'],
+  ['valkey://:hunter2@cache', 'valkey://cache:6379'],
+  ['Valkeys://app:hunter2@cache/1', 'valkeys://cache:6379/1'],
   ['redis://hunter2@cache/', 'redis://cache:6379'],
   ['REDISS://app:hunter2@cache:6380/2?family=6', 'rediss://cache:6380/2'],
 ])('%j has a label without its password', async (url, label) => {

@@ -3,12 +3,14 @@
  * @module
  */
 import pg from 'pg';
-import type { Backend } from '../../backend/backend.js';
+import type { Backend, BackendUrlProvider } from '../../backend/backend.js';
 import { createPostgresBackend } from '../../backend/postgres.node.js';
+import { rotatingBackend } from '../../backend/rotating.node.js';
 import { readServerUrl } from '../../backend/url.node.js';
 
 /**
- * Creates the value of the option `backend` from a `postgres://` or `postgresql://` URL. It does not connect yet.
+ * Creates the value of the option `backend` from a `postgres://` or `postgresql://` URL, or from a
+ * function that returns one with the current credentials. It does not connect yet.
  * A server that runs beside its `node_modules` can pass the URL itself. Both need `npm install pg`.
  *
  * @example
@@ -21,6 +23,7 @@ import { readServerUrl } from '../../backend/url.node.js';
  * ```
  * @throws GossipError `ERR_OPTION` if the URL is missing or invalid.
  */
-export function postgresBackend(url: string | undefined): Backend {
+export function postgresBackend(url: string | BackendUrlProvider | undefined): Backend {
+  if (typeof url === 'function') return rotatingBackend(url, (next) => createPostgresBackend(next, pg), 'postgres');
   return createPostgresBackend(readServerUrl(url ?? '', 'the URL of postgresBackend', 'postgres'), pg);
 }

@@ -3,12 +3,14 @@
  * @module
  */
 import Redis from 'ioredis';
-import type { Backend } from '../../backend/backend.js';
+import type { Backend, BackendUrlProvider } from '../../backend/backend.js';
 import { createRedisBackend } from '../../backend/redis.node.js';
+import { rotatingBackend } from '../../backend/rotating.node.js';
 import { readServerUrl } from '../../backend/url.node.js';
 
 /**
- * Creates the value of the option `backend` from a `redis://` or `rediss://` URL. It does not connect yet.
+ * Creates the value of the option `backend` from a `redis://`, `rediss://`, `valkey://` or `valkeys://` URL, or from a
+ * function that returns one with the current credentials. It does not connect yet.
  * A server that runs beside its `node_modules` can pass the URL itself. Both need `npm install ioredis`.
  *
  * @example
@@ -21,6 +23,7 @@ import { readServerUrl } from '../../backend/url.node.js';
  * ```
  * @throws GossipError `ERR_OPTION` if the URL is missing or invalid.
  */
-export function redisBackend(url: string | undefined): Backend {
+export function redisBackend(url: string | BackendUrlProvider | undefined): Backend {
+  if (typeof url === 'function') return rotatingBackend(url, (next) => createRedisBackend(next, Redis), 'redis');
   return createRedisBackend(readServerUrl(url ?? '', 'the URL of redisBackend', 'redis'), Redis);
 }

@@ -31,7 +31,7 @@ async function postgres(tls: boolean) {
   const server = await startPostgres({ tls });
   return {
     ...server,
-    empty: () => server.sql('drop table if exists isogossip'),
+    empty: () => server.sql('drop table if exists public.isogossip, isogossip.isogossip'),
     connections: async () =>
       (await server.sql("select from pg_stat_activity where application_name = 'isogossip'")).length,
   };

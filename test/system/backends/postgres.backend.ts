@@ -26,15 +26,15 @@ async function createDatabase() {
 
 const fixOf = (message: string) => /As an administrator, run: (.*)/.exec(message)?.[1] ?? expect.unreachable(message);
 
-test.each(['read committed', 'serializable'])('ten replicas create one protected table: %s', async (level) => {
+test.each(['read committed', 'serializable'])('ten replicas create one private table: %s', async (level) => {
   const { sql, role, adminUrl } = await createDatabase();
   await sql(`alter database ${role} set default_transaction_isolation = '${level}'`);
   const clients = await Promise.all(Array.from({ length: 10 }, () => connect(adminUrl, 'shop')));
   expect(await clients[0]?.registered()).toEqual([]);
-  const tables = "select rowsecurity from pg_tables where tablename like 'isogossip%'";
+  const tables = "select schemaname, rowsecurity from pg_tables where tablename like 'isogossip%'";
   expect(await sql(tables)).toEqual([]);
   await Promise.all(clients.map((client, i) => client.register({ id: `m${i}`, address: 'here' }, 60_000)));
-  expect(await sql(tables)).toEqual([{ rowsecurity: true }]);
+  expect(await sql(tables)).toEqual([{ schemaname: 'isogossip', rowsecurity: false }]);
   expect(await clients[0]?.registered()).toHaveLength(10);
 });
 
@@ -42,7 +42,7 @@ test('a renewal deletes expired entries', async () => {
   const database = await connect(plain.url, 'sweep');
   await database.register({ id: 'dead', address: 'here' }, 0.001);
   await database.register({ id: 'live', address: 'here' }, 60_000);
-  expect(await plain.sql("select name from isogossip where cluster = 'sweep'")).toEqual([{ name: 'live' }]);
+  expect(await plain.sql("select name from isogossip.isogossip where cluster = 'sweep'")).toEqual([{ name: 'live' }]);
 });
 
 test.each(['', '?schema=My-app'])('the SQL in the error gives a role its rights: %j', async (query) => {
@@ -54,6 +54,7 @@ test.each(['', '?schema=My-app'])('the SQL in the error gives a role its rights:
 test('rows that a policy hides are an error, not a missing record', async () => {
   const { sql, role, url, adminUrl } = await createDatabase();
   await (await connect(adminUrl, 'shop')).write('locks', undefined, 'held');
+  await sql('alter table isogossip.isogossip set schema public; alter table isogossip enable row level security');
   await sql(`grant usage on schema public to ${role}; grant all on isogossip to ${role}`);
   const database = await connect(url, 'shop');
   expect(await failure(database.registered())).toMatch(/row-level security hides/);
@@ -68,6 +69,8 @@ test('a role that may create tables needs no more', async () => {
   const { sql, role, url } = await createDatabase();
   await sql(`grant usage, create on schema public to ${role}`);
   await useAll(url);
+  const tables = await sql("select schemaname, rowsecurity from pg_tables where tablename = 'isogossip'");
+  expect(tables).toEqual([{ schemaname: 'public', rowsecurity: true }]);
 });
 
 test("URLs with providers' parameters or a Unix socket work", async () => {
@@ -93,7 +96,7 @@ test('a statement stops waiting for a locked table', async () => {
   const migration = new pg.Client(plain.url);
   onTestFinished(() => migration.end());
   await migration.connect();
-  await migration.query('begin; lock table isogossip');
+  await migration.query('begin; lock table isogossip.isogossip');
   expect(await failure(database.registered())).toMatch(/lock timeout. End the transaction/);
 });
 

@@ -1,8 +1,10 @@
 /** What is particular to Redis: rights, replicas, Redis Cluster, database numbers and TLS. */
 import { expect, onTestFinished, test } from 'vitest';
+import { RefusedError } from '../../../src/backend/backend.js';
 import { CERTIFICATE, PASSWORD, startRedis } from '../../support/io/databases.js';
 import { freePort } from '../../support/io/free-port.js';
 import { connect, failure, useAll } from './kinds.js';
+import { echo, reasons, SOON, startPair } from './members.js';
 
 async function start(options?: Parameters<typeof startRedis>[0]) {
   const server = await startRedis(options);
@@ -65,6 +67,40 @@ test('a certificate is verified unless sslmode=require', async () => {
   expect(await failure(connect(url))).toMatch(/self.signed.*sslmode=require.*skips verification/);
   await useAll(`${url}?sslrootcert=${CERTIFICATE}`);
   expect(await failure(connect(url.replace('rediss', 'redis')))).toMatch(/needs rediss:/);
+});
+
+test('valkey URLs work, and valkeys verifies the certificate', async () => {
+  const [plain, secure] = await Promise.all([start(), start({ tls: true })]);
+  await useAll(plain.url.replace('redis', 'valkey'));
+  const url = secure.url.replace('redis', 'valkey');
+  await useAll(url);
+  expect(await failure(connect(url.replace('?sslmode=require', '')))).toMatch(/self.signed/);
+});
+
+test('a full Redis refuses records, and replicas still meet', async () => {
+  const server = await start();
+  await server.call('config', 'set', 'maxmemory', '1');
+  const [a, b] = await startPair(server.url);
+  expect(await a.request(b.id, echo, 'hello')).toBe('hello');
+  expect(reasons(a)).toMatch(/OOM.*raise its maxmemory/);
+  const database = await connect(server.url);
+  const refusal = await database.register({ id: 'a', address: 'here' }, 60_000);
+  // Each change of the text would be logged.
+  await expect(database.write('locks', undefined, 'x')).rejects.toStrictEqual(new RefusedError(refusal));
+  await server.call('config', 'set', 'maxmemory', '0');
+  await expect.poll(() => reasons(a), SOON).toBe('');
+});
+
+test('a member reconnects with the password from its function', async () => {
+  const server = await start();
+  let password = 'first';
+  const rotate = () => server.call('acl', 'setuser', 'shop', 'on', 'resetpass', `>${password}`, '+@all', '~*', '&*');
+  await rotate();
+  const [a, b] = await startPair('', { backend: async () => `redis://shop:${password}@127.0.0.1:${server.port}` });
+  password = 'second';
+  await rotate();
+  expect(await server.call('client', 'kill', 'user', 'shop')).toBe(4);
+  await expect.poll(() => a.request(b.id, echo, 'again'), SOON).toBe('again');
 });
 
 test('an error that repeats the login omits the password', async () => {

@@ -1,0 +1,85 @@
+import { expect, test } from 'vitest';
+import { defineMessage } from '../../src/index.js';
+import { createChannels } from '../../src/modules/channel/index.js';
+import { createLocks } from '../../src/modules/lock/index.js';
+import { pass, withBackend } from './memory-backend.js';
+
+const world = withBackend();
+const DIRECT = defineMessage<number>('direct');
+const ALL = defineMessage<number>('all');
+
+test.each([
+  [2, 'down', 3000],
+  [3, 'down', 10_000],
+  [2, 'silent', 1500],
+  [3, 'silent', 10_000],
+] as const)('%i members lose nothing when %s for %i ms', async (size, fault, ms) => {
+  const [a, b] = await Promise.all([world.start(), world.start({ latencyMs: 20 })]);
+  for (let n = 2; n < size; n++) createChannels(await pass(330).then(() => world.start()));
+  const [sender, subscribed] = [createChannels(a), createChannels(b).subscribe('room')];
+  // The hubs become idle, and the outage starts at another phase of the timers.
+  await pass(12_000 + ms);
+  const seen = { direct: [] as number[], all: [] as number[], room: [] as number[], faults: [] as unknown[] };
+  const fail = (what: unknown) => void seen.faults.push(String(what));
+  b.on(DIRECT, ({ data }) => void seen.direct.push(data));
+  b.on(ALL, ({ data }) => void seen.all.push(data));
+  (await subscribed).on(ALL, ({ data }) => seen.room.push(data));
+  (await subscribed).on('gap', () => fail('gap'));
+  for (const one of [a, b]) one.on('state', ({ member }) => member.state === 'dead' && fail('dead'));
+  if (fault === 'down') world.backend.stop();
+  else world.backend.fault = fault;
+  const sent = Array.from({ length: 200 }, (_, n) => n);
+  for (const n of sent) {
+    if (n * 100 === ms) world.backend.fault = undefined;
+    for (const call of [a.send(b.id, DIRECT, n), a.broadcast(ALL, n), sender.publish('room', ALL, n)]) call.catch(fail);
+    await pass(100);
+  }
+  await pass(10_000);
+  expect([...new Set(seen.faults)]).toEqual([]);
+  expect(seen).toMatchObject({ direct: sent, all: sent, room: sent });
+});
+
+test('a crashed peer is still found dead within 5 s', async () => {
+  const [a, b] = await Promise.all([world.start(), world.start({ latencyMs: 80 })]);
+  await pass(2000);
+  void a.close();
+  await pass(5000);
+  expect(b.member(a.id)?.state).toBe('dead');
+});
+
+test.each([5000, 11_000])('connects that always take %i ms succeed', async (connectMs) => {
+  world.backend.connectMs = connectMs;
+  const members = await Promise.all([world.start(), world.start()]);
+  await pass(2 * connectMs + 7000);
+  expect(members.map((one) => [one.health().ready, one.members().length])).toEqual(Array(2).fill([true, 2]));
+  expect(world.backend.connections.size).toBe(2);
+});
+
+test('closing a member ends its slow connects', async () => {
+  world.backend.connectMs = 8000;
+  const member = await world.start();
+  await pass(4500);
+  void member.close();
+  await pass(20_000);
+  expect(world.backend.connections.size).toBe(0);
+});
+
+test('refused writes stop locks, and keep the connection', async () => {
+  const member = await world.start();
+  const acquired = (await createLocks(member)).acquire('job');
+  await pass(17_000);
+  const { backend } = world;
+  const [connection] = backend.connections;
+  Object.assign(backend, { fault: 'full', commands: 0 });
+  await pass(13_000);
+  for (let second = 0; second < 17; second++) {
+    await pass(1000);
+    expect(member.health()).toMatchObject({ ready: true, reasons: [expect.stringMatching(/OOM/)] });
+  }
+  expect([(await acquired).signal.aborted, connection?.signal.aborted]).toEqual([true, false]);
+  expect(world.errors.filter((line) => line.includes('OOM'))).toHaveLength(1);
+  expect(backend.commands).toBeLessThan(150);
+  backend.fault = undefined;
+  await pass(6000);
+  expect(member.health().reasons).toEqual([]);
+});

@@ -1,0 +1,61 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
+import { type StartClusterOptions, startCluster, startServer } from '../../src/server/server.node.js';
+// These are loaded on demand, which would count toward a test's timeout.
+import '../../src/index.node.js';
+import '../../src/server/start-server.node.js';
+
+const key = 'ab'.repeat(32);
+
+/** @returns the warnings about ignored options. */
+async function startTwice(first: StartClusterOptions, second: StartClusterOptions): Promise<string[]> {
+  const warnings: string[] = [];
+  const start = (options: StartClusterOptions) =>
+    startCluster({ env: {}, ...options, logger: { warn: (line) => void warnings.push(line) } });
+  const cluster = await start(first);
+  onTestFinished(() => cluster.close());
+  expect(await start(second)).toBe(cluster);
+  return warnings.filter((line) => line.includes('ignored'));
+}
+
+test.each<[string, StartClusterOptions, StartClusterOptions]>([
+  ['metadata', { metadata: { name: 'Ben' } }, { metadata: { name: 'Cyd' } }],
+  ['tags', {}, { tags: ['api'] }],
+  ['key', { key }, { key: 'cd'.repeat(32) }],
+  ['cipher', {}, { cipher: aesGcm([new Uint8Array(32).fill(1)]) }],
+  ['acceptVersion', { acceptVersion: () => true }, { acceptVersion: () => false }],
+  ['backend', { key, backend: () => '' }, { key, backend: () => undefined }],
+])('a second call warns that it ignores %s', async (name, first, second) => {
+  expect(await startTwice(first, second)).toEqual([expect.stringContaining(`ignored the options ${name};`)]);
+});
+
+test('a hot reload with equal options causes no warning', async () => {
+  const created = () => ({
+    cipher: aesGcm([new Uint8Array(32).fill(1)]),
+    signal: new AbortController().signal,
+    backend: () => undefined,
+    acceptVersion: () => true,
+    setup() {},
+  });
+  const [first, second] = [{ metadata: { a: 1, b: 2 } }, { metadata: { b: 2, a: 1 } }];
+  expect(await startTwice({ ...created(), ...first }, { ...created(), ...second })).toEqual([]);
+});
+
+test('a server takes sessionTtlMs from its first call', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'isogossip-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const warnings: string[] = [];
+  const options = { env: {}, backend: `file:${folder}`, logger: { warn: (line: string) => void warnings.push(line) } };
+  await expect(startServer({ ...options, sessionTtlMs: 15 })).rejects.toThrow(/sessionTtlMs is 15; it must be/);
+  const server = await startServer({ ...options, sessionTtlMs: 1000 });
+  onTestFinished(() => server.close());
+  const startMs = performance.now();
+  await new Promise((resolve) => server.whileLeader('main', resolve));
+  // A new record stays closed for one session.
+  expect(performance.now() - startMs).toBeLessThan(14_000);
+  await startServer({ ...options, sessionTtlMs: 2000 });
+  expect(warnings.filter((line) => line.includes('ignored'))).toEqual([expect.stringContaining('sessionTtlMs')]);
+});
