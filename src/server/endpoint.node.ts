@@ -22,7 +22,6 @@ export class Endpoint {
   constructor(
     readonly path: string,
     readonly url: string,
-    _admitsAll?: boolean,
   ) {}
 
   /** The option `listen` of its owner. */
