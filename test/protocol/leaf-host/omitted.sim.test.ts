@@ -128,8 +128,8 @@ test('a lagging gateway hands over to a new one with a gap', 4, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 1 });
   const [leaf = 0] = leaves;
   sim.run(7000);
-  sim.network.throttle(0, 100_000);
-  broadcast(sim, 40, 60_000, 50);
+  sim.network.throttle(0, 400_000);
+  broadcast(sim, 80, 60_000, 10);
   const next = sim.addMember();
   sim.gateway(next);
   sim.join(next, 4);
@@ -138,6 +138,19 @@ test('a lagging gateway hands over to a new one with a gap', 4, (seed) => {
   sim.handOver(0);
   sim.run(30_000);
   expect(gaps(sim, leaf)).toBe(1);
+});
+
+test('detects a missing broadcast that has left the cache', 1, (seed) => {
+  let isHidden = false;
+  const { sim, leaf } = start(seed, { sees: () => !isHidden });
+  isHidden = true;
+  broadcast(sim, 1, 10, 1000);
+  isHidden = false;
+  sim.run(65_000);
+  broadcast(sim, 1, 10, 100, 'others');
+  sim.handOver(0);
+  sim.run(5000);
+  expect([received(sim, leaf), gaps(sim, leaf)]).toEqual([0, 1]);
 });
 
 test('random lags and repeated moves lose nothing silently', 10, (seed) => {
