@@ -6,6 +6,8 @@ export const STARTING_MS = 5000;
 
 /** Something that a starting member waits for. */
 interface StartCondition {
+  /** The kind of the module that waits. */
+  readonly kind: string;
   /** How long after the join the wait ends in any case. */
   readonly timeoutMs: number;
   /** Why the member is not ready, or `undefined`. */
@@ -21,6 +23,19 @@ export function isStarting(shell: Shell): boolean {
   return sinceJoinMs(shell) < STARTING_MS;
 }
 
+/** The waits that have not ended. They are stored on the member, which the ESM and CommonJS copies share. */
+function conditionsOf(shell: Shell): Set<StartCondition> {
+  const slots = shell as unknown as Record<symbol, Set<StartCondition>>;
+  const key = Symbol.for('isogossip.startConditions');
+  slots[key] ??= new Set();
+  return slots[key];
+}
+
+/** Whether a store that was opened at the start still keeps the member unready. */
+export function isLoadingStores(shell: Shell): boolean {
+  return [...conditionsOf(shell)].some(({ kind, reason }) => kind === 'store' && reason() !== undefined);
+}
+
 /**
  * Keeps a starting member unready while a condition gives a reason. After the start, a wait can go on but not begin.
  * @returns a function that ends the wait.
@@ -31,6 +46,7 @@ export function waitAtStart(shell: Shell, condition: StartCondition): () => void
   const end = () => {
     cancel();
     remove();
+    conditionsOf(shell).delete(condition);
   };
   const notReady = () => {
     const reason = condition.reason();
@@ -38,6 +54,7 @@ export function waitAtStart(shell: Shell, condition: StartCondition): () => void
     return reason === undefined ? [] : [reason];
   };
   const remove = shell.extend({ notReady });
+  conditionsOf(shell).add(condition);
   const schedule = (untilMs: number) => {
     const delayMs = Math.ceil(Math.min(STARTING_MS, untilMs - sinceJoinMs(shell)));
     cancel = shell.options.clock.schedule(delayMs, check);

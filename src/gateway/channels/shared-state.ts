@@ -2,9 +2,11 @@
  * Sends the option `sharedState` to one subscription, in rounds. The first has all entries, and each later one the
  * latest values of the keys that changed during the round before. The browser shows a round when it is complete.
  */
+
 import { isolate } from '../../base/async-context.js';
 import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
+import { isLoadingStores } from '../../cluster/starting.js';
 import { RequestError } from '../../messages/request-error.js';
 import type { StateEntry } from '../../wire/client-packets.js';
 import { Intake } from '../limits/accounts.js';
@@ -86,8 +88,7 @@ export class StateFeed {
         'sharedState returned no object with entries() and watch() for the channel',
       );
     // A browser that has moved here would see the state go back to an empty one.
-    while (shell.notReady().some((reason) => reason.startsWith('store ')) && !signal.aborted)
-      await sleep(clock, STARTING_CHECK_MS, { signals: [signal] });
+    while (isLoadingStores(shell) && !signal.aborted) await sleep(clock, STARTING_CHECK_MS, { signals: [signal] });
     if (signal.aborted) return;
     const unwatch = source.watch((key, value) => this.#changed(key, value));
     signal.addEventListener('abort', () => {

@@ -11,7 +11,8 @@ import type { ProposeOptions } from '../quorum/index.js';
 import { type Answer, type Command, LOCK_LIMITS, type Question } from './commands.js';
 import { Firings } from './firings.js';
 import type { LocksHost } from './locks.js';
-import { decodeRecord, encodeRecord, type Records } from './record.js';
+import { decodeRecord, encodeRecord, type LockRecord, type Records } from './record.js';
+import { isRolledBack } from './rollback.js';
 import { SessionExpiry } from './session-expiry.js';
 import { LockTable } from './table.js';
 import type { LockKeeper } from './table-client.js';
@@ -59,6 +60,8 @@ export class RecordKeeper implements LockKeeper {
   readonly #closing = new AbortController();
   /** The record that the table equals. It is absent while the table has changes that may not be stored. */
   #stored: { readonly version: string; readonly value: string } | undefined;
+  /** What each later open record must follow from. */
+  #latest: LockRecord | undefined;
   #head = { term: 0, longestMs: 0 };
   /** The longest session that this member knows. */
   #longestMs: number;
@@ -83,8 +86,9 @@ export class RecordKeeper implements LockKeeper {
     this.#failedMs = host.clock.now();
     // The member itself reports a backend that it cannot use.
     const problems = () => (this.#failure && !records.problem ? [this.#failure] : []);
-    const shown = { backend: records.label, automatic: false, leader: null, token: null, leads: true, voters: [] };
-    host.operate({ problems, describe: () => ({ ...shown, problems: problems(), held: this.#table.held() }) });
+    const shown = { automatic: false, leader: null, token: null, leads: true, voters: [] };
+    const describe = () => ({ backend: records.label, ...shown, problems: problems(), held: this.#table.held() });
+    host.operate({ problems, describe });
     void this.#run();
   }
 
@@ -191,7 +195,7 @@ export class RecordKeeper implements LockKeeper {
     const retry = () => this.options.random() * 2 * (clock.now() - readMs);
     // A missing record may have had holders. It is never rebuilt from memory, which may be out of date.
     if (version === undefined) return this.#replace(undefined, 0).then(retry);
-    if (value !== undefined) this.#load(version, value);
+    if (value !== undefined && !this.#load(version, value, nowMs)) return this.#discard(version).then(retry);
     const calls = waiting.filter((call) => this.#calls.has(call));
     const { term, longestMs } = this.#head;
     if (term === 0) {
@@ -205,6 +209,9 @@ export class RecordKeeper implements LockKeeper {
     }
     this.#closed = undefined;
     this.#judge();
+    // Queries do not wait for a write that keeps conflicting.
+    if (this.#conflictMs !== undefined && !skipsRead)
+      for (const call of calls) if (call.question) this.#answer(call, term);
     const hasCommands = this.#verdicts.size > 0 || calls.some(({ command }) => command);
     if (hasCommands && !(await this.#commit(calls, !skipsRead))) return this.#conflicted(readMs) + retry();
     this.#conflictMs = undefined;
@@ -227,29 +234,43 @@ export class RecordKeeper implements LockKeeper {
     return `locks/${this.options.name}`;
   }
 
-  /** @throws GossipError `ERR_STORAGE` */
-  #load(version: string, value: string): void {
+  /** @returns false if the record has lost writes. @throws GossipError `ERR_STORAGE` */
+  #load(version: string, value: string, nowMs: number): boolean {
     this.#stored = undefined;
-    const { term, longestMs, table } = decodeRecord(value);
-    this.#table.restore(table);
-    this.#stored = { version, value };
-    this.#head = { term, longestMs };
+    const record = decodeRecord(value);
+    const { term, longestMs, table } = record;
     this.#longestMs = Math.max(
       this.#longestMs,
       term === 0 ? longestMs : 0,
       ...table.sessions.map(({ ttlMs }) => ttlMs),
     );
+    if (term > 0 && isRolledBack(record, this.#latest)) return false;
+    // A closed record opens with a higher term than the last, unless the backend's clock was set back.
+    this.#latest = { ...record, term: term || Math.min((this.#latest?.term ?? 0) + 1, termAt(nowMs)) };
+    this.#table.restore(table);
+    this.#stored = { version, value };
+    this.#head = { term, longestMs };
     // The member that wrote a grant may not have reached this one.
     for (const { number, member, grants } of table.sessions)
       if (member === this.host.cluster.id && grants.length > 0) this.#tell(number);
+    return true;
   }
 
-  /** Writes an empty table. The next round reads the outcome. */
-  async #replace(version: string | undefined, term: number): Promise<void> {
+  /** A record that has lost writes may lack holders, tokens and firings, so it is treated like a missing one. */
+  async #discard(version: string): Promise<void> {
+    if (!(await this.#replace(version, 0))) return;
+    const effect = `so all locks end and none is granted for ${this.#longestMs / 1000} s`;
+    const fix = 'make it keep acknowledged writes (Redis: appendonly yes and appendfsync always)';
+    this.host.warn(`the backend ${this.records.label} has returned to an older state, ${effect}; ${fix}`);
+  }
+
+  /** Writes an empty table. The next round reads the outcome. @returns false if another write came first. */
+  async #replace(version: string | undefined, term: number): Promise<boolean> {
     this.#stored = undefined;
     const value = encodeRecord({ term, longestMs: this.#longestMs, table: new LockTable().snapshot() });
     const written = await this.records.write(this.#recordName, version, value);
     if (written !== undefined && term === 0) this.#closed = { version: written, sinceMs: this.host.clock.now() };
+    return written !== undefined;
   }
 
   /** Responds for a closed record, which has no session and skips each firing. New sessions go on waiting. */
@@ -289,12 +310,14 @@ export class RecordKeeper implements LockKeeper {
     const { term } = this.#head;
     const verdicts = [...this.#verdicts.values()].map((verdict) => table.apply(verdict, term));
     const commands = calls.flatMap((call) => (call.command ? { call, ...table.apply(call.command, term) } : []));
-    const value = encodeRecord({ ...this.#head, table: table.snapshot() });
+    const record = { ...this.#head, table: table.snapshot() };
+    const value = encodeRecord(record);
     // Without a read, only the write shows that the table is up to date.
     const isSame = hasRead && value === before.value;
     const version = isSame ? before.version : await this.records.write(this.#recordName, before.version, value);
     if (version === undefined) return false;
     this.#stored = { version, value };
+    this.#latest = record;
     this.#verdicts.clear();
     for (const { call, answer } of commands) this.#resolve(call, answer);
     for (const session of new Set([...verdicts, ...commands].flatMap(({ granted }) => granted))) this.#tell(session);
