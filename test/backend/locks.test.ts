@@ -299,7 +299,7 @@ test('firings during a full stop are reported as missed', async () => {
   const logger = { debug: ignore, info: ignore, warn: (text: string) => void warnings.push(text), error: ignore };
   for (const _ of ['before', 'after']) {
     const cluster = await world.start({ logger });
-    once(await createLocks(cluster), 'job', '*/5 * * * * *', ignore);
+    once(await createLocks(cluster), 'job', '*/5 * * * * *', ignore, { graceMs: 5000 });
     await pass(30_000);
     void cluster.leave();
     await pass(20_000);

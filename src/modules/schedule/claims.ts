@@ -23,7 +23,7 @@ const END_MS = 3000;
  */
 const SILENT_TTLS = 8;
 
-type LastFiring = Awaited<ReturnType<Locks['lastFiring']>>;
+export type LastFiring = Awaited<ReturnType<Locks['lastFiring']>>;
 
 /** A firing that this member may run. */
 export interface Grant {
@@ -58,25 +58,31 @@ interface RunState {
   readonly ledMs: number;
 }
 
+interface ClaimHandlers {
+  /** This member has taken a firing. `previousMs` is the last one that was granted before. */
+  onTaken(atMs: number, previousMs: number): void;
+  onRead(latest: LastFiring): void;
+}
+
 export class Claims {
-  /** Whether the leader of the voters records runs, which 0.2.0 does not. */
-  #recordsRuns = false;
+  /** The last result of {@link latest}. */
+  known: LastFiring | undefined;
   /** The latest firing whose start this member has recorded. */
   #recordedMs = 0;
 
-  /** @param onTaken - called when this member has taken a firing, with the last one that was granted before. */
   constructor(
     private readonly locks: Locks,
     private readonly name: string,
     private readonly settings: Settings,
     private readonly commands: Capacity['commands'],
-    private readonly onTaken: (atMs: number, previousMs: number) => void,
+    private readonly handlers: ClaimHandlers,
   ) {}
 
   /** Returns the latest firing that any member has claimed, and the unfinished runs. */
   async latest(): Promise<LastFiring> {
     const latest = await this.locks.lastFiring(this.#key());
-    this.#recordsRuns = latest.records !== undefined;
+    this.known = latest;
+    this.handlers.onRead(latest);
     return latest;
   }
 
@@ -197,7 +203,8 @@ export class Claims {
 
   /** Without this record the run is as safe, but other members may not notice if it is interrupted. */
   async #recordStart(atMs: number, token: number): Promise<void> {
-    if (!this.#recordsRuns) return;
+    // A leading voter of 0.2.0 records no runs.
+    if (!this.known?.records) return;
     this.#recordedMs = Math.max(this.#recordedMs, atMs);
     await this.locks.recordRun(this.#key(), atMs, token, START_MS).catch(() => {});
   }
@@ -234,7 +241,7 @@ export class Claims {
     try {
       claim = await this.locks.claimFiring(this.#key(), atMs, {
         lock: this.#runLock(atMs),
-        onTaken: (previousMs) => this.onTaken(atMs, previousMs),
+        onTaken: (previousMs) => this.handlers.onTaken(atMs, previousMs),
         onLocked: (token) => {
           started = this.#recordStart(atMs, token);
         },

@@ -35,6 +35,5 @@ export function once(
   if (typeof locks?.claimFiring !== 'function')
     throw new GossipError('ERR_OPTION', 'the first argument must be the result of await createLocks()');
   checkArguments(name, expression, run);
-  if (locks.isClosed) throw new GossipError('ERR_CLOSED', 'the locks were closed');
   return new Schedule(locks, name, expression, run, readSettings(options));
 }

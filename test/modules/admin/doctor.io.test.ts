@@ -95,6 +95,20 @@ function declare(version: Version, directions: readonly ('in' | 'out')[]): void 
 describe('doctor', () => {
   declare(today, ['in', 'out']);
 
+  test.concurrent('names the overdue schedules of a ready member', async (context) => {
+    const { start, doctor } = setUp(context);
+    const member = await start();
+    const locks = await today['./lock'].createLocks(member, { voters: [member.address] });
+    vi.spyOn(locks, 'lastFiring').mockReturnValue(new Promise(() => {}));
+    for (const name of ['job-1', 'job-2'])
+      today['./schedule'].once(locks, name, '* * * * * *', () => {}, { graceMs: 1 });
+    await vi.waitUntil(() => member.health().reasons.join().includes('are overdue'), { timeout: 10_000 });
+    const message = context.expect.stringContaining('schedules "locks/job-1", "locks/job-2" are overdue');
+    context
+      .expect([await doctor(), member.health().ready])
+      .toMatchObject([[{ code: 'health-warning', message }], true]);
+  });
+
   test.concurrent('finds lost datagrams of the largest size', async (context) => {
     const { socket, start, doctor, joined } = setUp(context);
     const inner = socket();

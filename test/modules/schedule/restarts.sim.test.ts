@@ -114,7 +114,7 @@ test('once() refuses a schedule beyond the limit', async () => {
     const locks = pod.locks as Locks;
     await pod.run(async () => {
       // The service has one schedule of its own.
-      for (let n = 2; n < 10_000; n++) Capacity.of(locks).add();
+      for (let n = 2; n < 10_000; n++) Capacity.of(locks).add({} as never);
       const last = once(locks, 'last', '@daily', () => {});
       expect(() => once(locks, 'more', '@daily', () => {})).toThrow(code('ERR_OVERLOADED', /10000 schedules/));
       await last.close();

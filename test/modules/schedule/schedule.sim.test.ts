@@ -134,11 +134,8 @@ describe('firings that do not run', () => {
     expect([times(), events]).toEqual([[10, 30, 40], ['missed 20-20']]);
   });
 
-  test('a new member waits for a slow one, and reports a stuck one', async () => {
-    for (const [stallMs, ran, reported] of [
-      [3000, range(1, 14), []],
-      [9000, [1, ...range(4, 14)], ['missed 2-3']],
-    ] as const) {
+  test('a new member runs the firings of a slow or stuck one', async () => {
+    for (const stallMs of [3000, 9000]) {
       const { locks, start, times, events, until, pause } = await jobs(4);
       const slow = locks[3] as Locks;
       const lastFiring = slow.lastFiring.bind(slow);
@@ -148,7 +145,7 @@ describe('firings that do not run', () => {
       await until(3.5);
       start(0, EACH_SECOND);
       await until(14.9);
-      expect([times(), events]).toEqual([ran, reported]);
+      expect([times(), events]).toEqual([range(1, 14), []]);
     }
   });
 
@@ -204,21 +201,23 @@ describe('options', () => {
     const { start, shifted, times, events, until } = await jobs(3);
     let sleptMs = 0;
     start(0, EACH_TEN, { ...options, clock: shifted(() => sleptMs) });
+    await until(0.5);
     sleptMs = 42_000;
     await until(12);
     expect([times(), events]).toEqual([ran, reported]);
   });
 
   test.each([
-    ['none', [10, 50], 'missed 20-40'],
-    ['last', [10, 40, 50], 'missed 20-30'],
-  ] as const)('catchUp %s after a time without any runner', async (catchUp, ran, reported) => {
+    ['none', 4000, [10, 50], 'missed 20-40'],
+    ['last', 4000, [10, 40, 50], 'missed 20-30'],
+    ['none', 20_000, [10, 30, 40, 50], 'missed 20-20'],
+  ] as const)('catchUp %s and graceMs %i after a time without runners', async (catchUp, graceMs, ran, reported) => {
     const { h, start, times, events, until } = await jobs(3);
     const first = start(0, EACH_TEN, { catchUp });
     await until(11);
     await h.within(first.close(), 100);
     await until(45);
-    for (const by of [1, 2]) start(by, EACH_TEN, { catchUp });
+    for (const by of [1, 2]) start(by, EACH_TEN, { catchUp, graceMs });
     await until(56);
     expect([times(), events]).toEqual([ran, [reported]]);
   });

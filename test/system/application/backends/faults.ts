@@ -34,7 +34,7 @@ function linksOf(site: Site, servers: readonly Server[] | undefined): Link[] {
   return [...site.backend.links].filter(({ host }) => servers?.includes(host as Server) ?? true);
 }
 
-async function outage(site: Site, kind: Outage['kind'], hosts: Server[] | undefined, ms = duration(site)) {
+export async function outage(site: Site, kind: Outage['kind'], hosts: Server[] | undefined, ms = duration(site)) {
   const { app, backend } = site;
   const one = { kind, hosts };
   app.log(`the backend is ${kind} for ${namesOf(hosts)} for ${ms} ms`);
@@ -74,7 +74,23 @@ function flush({ app, backend }: Site): void {
   backend.entries.clear();
 }
 
-/** No fault returns a record to an older state, which is documented as unsafe. */
+/**
+ * The database restarts from a snapshot. This overlaps no other fault, because only a replica that has seen the lost
+ * writes can notice it.
+ * @param meanwhile - what happens after the snapshot.
+ */
+export async function rollBack(site: Site, meanwhile = () => site.app.sleep(duration(site))): Promise<void> {
+  const { app, backend } = site;
+  await wait(site, 0, 15_000);
+  const snapshot = [...backend.records];
+  await meanwhile();
+  const over = outage(site, 'refused', undefined, site.between(10, site.oneOf([1000, 15_000])));
+  app.log('the backend returns to its snapshot');
+  backend.records.clear();
+  for (const [name, record] of snapshot) backend.records.set(name, record);
+  await over;
+}
+
 export const BACKEND_FAULTS = {
   refused: (site) => outage(site, 'refused', oneOrAll(site)),
   silent: (site) => outage(site, 'silent', oneOrAll(site)),

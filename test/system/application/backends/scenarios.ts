@@ -17,6 +17,7 @@ export async function runJobs(seed: number, faults: Faults, setup?: Partial<Setu
     await app.sleep(site.between(0, 4) === 0 ? 10 : 17_000);
     await faults(site);
     await site.expectRecovery();
+    await app.workload(BackendJobs).verify();
   });
 }
 

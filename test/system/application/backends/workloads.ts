@@ -4,6 +4,7 @@ import { createLocks } from '../../../../src/modules/lock/index.js';
 import { Jobs } from '../../../../src/server/jobs.js';
 import { Reloads } from '../../../../src/server/reloads.js';
 import { type Application, type Server, sleep, type Workload } from '../application.js';
+import { Schedules } from '../workloads/schedules.js';
 import { Exclusive } from '../workloads/voters.js';
 
 const EVERY_MS = 2000;
@@ -21,10 +22,13 @@ export class BackendJobs implements Workload {
   readonly #runs: { atMs: number; token: number; startMs: number }[] = [];
   readonly #leadership: Exclusive;
   readonly #lock: Exclusive;
+  readonly #jobs = new Map<Server, Jobs>();
+  readonly #schedules: Schedules;
 
   constructor(private readonly app: Application) {
     this.#leadership = new Exclusive(app, 'leadership');
     this.#lock = new Exclusive(app, 'lock');
+    this.#schedules = new Schedules(app, 'server');
   }
 
   get leader(): Server | undefined {
@@ -48,6 +52,7 @@ export class BackendJobs implements Workload {
   async server(server: Server): Promise<void> {
     const { app } = this;
     const jobs = new Jobs(server.cluster, new Reloads(), { replicas: undefined, autoRecover: false });
+    this.#jobs.set(server, jobs);
     jobs.whileLeader('main', ({ signal, token }) => {
       app.log(`${server.name} leads`);
       signal.addEventListener('abort', () => app.log(`${server.name} stops leading`));
@@ -55,7 +60,7 @@ export class BackendJobs implements Workload {
       const isPaused = () => app.nowMs < (this.pausedUntilMs.get(server) ?? 0) + TURN_MS;
       this.#leadership.taken(server, token, () => !signal.aborted && !isPaused());
     });
-    await jobs.cron('job', `*/${EVERY_MS / 1000} * * * * *`, ({ at, token }) => {
+    await this.cron(server, 'job', `*/${EVERY_MS / 1000} * * * * *`, ({ at, token }) => {
       this.#started(server, at, token);
       return sleep(500);
     });
@@ -73,6 +78,14 @@ export class BackendJobs implements Workload {
       this.#leadership.check();
       await lock.release();
     }
+  }
+
+  async cron(server: Server, ...args: Parameters<Jobs['cron']>): Promise<void> {
+    this.#schedules.add(server, await (this.#jobs.get(server) as Jobs).cron(...args));
+  }
+
+  verify(): Promise<void> {
+    return this.#schedules.expectIdle();
   }
 
   #started(server: Server, at: Date, token: number): void {

@@ -60,6 +60,7 @@ export async function randomEpisodes(d: Deployment): Promise<void> {
   const names = Object.keys(d.isFixed ? WITHOUT_SURGE : EPISODES) as (keyof typeof EPISODES)[];
   const wanted = names.find((name) => name === process.env.EPISODE);
   for (let left = oneOf(d, [1, 1, 2]); left > 0; left--) await playEpisode(d, wanted ?? oneOf(d, [...names, 'storm']));
+  await d.service.schedules.expectIdle();
 }
 
 async function playEpisode(d: Deployment, name: keyof typeof EPISODES): Promise<void> {

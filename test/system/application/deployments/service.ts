@@ -4,6 +4,7 @@ import { createElection, type Election } from '../../../../src/modules/election/
 import { createLocks, type Locks, type LocksOptions } from '../../../../src/modules/lock/index.js';
 import { once, type ScheduledRun, type ScheduleOptions } from '../../../../src/modules/schedule/index.js';
 import { type Application, Server, sleep } from '../application.js';
+import { Schedules } from '../workloads/schedules.js';
 import { Exclusive } from '../workloads/voters.js';
 
 export const JOB_EVERY_MS = 5000;
@@ -42,6 +43,7 @@ export class Service {
   /** Until then a process or the network has failed, so the end of a run may not have been recorded. */
   disturbedMs = -1;
   readonly runs: Run[] = [];
+  readonly schedules: Schedules;
   /** The events of the schedule. */
   readonly events: { event: string; at: Date; pod: Pod }[] = [];
   /** The first run whose token is comparable with new ones. */
@@ -55,6 +57,7 @@ export class Service {
   ) {
     this.#leadership = new Exclusive(app, 'leadership');
     this.#lock = new Exclusive(app, 'lock');
+    this.schedules = new Schedules(app, 'locks');
   }
 
   /** Runs inside the pod, once it has its member. */
@@ -115,6 +118,7 @@ export class Service {
       return run(pod, one);
     };
     const schedule = once(locks, 'job', cron, job, options);
+    this.schedules.add(pod, schedule);
     for (const event of ['skipped', 'missed', 'failed'] as const)
       schedule.on(event, ({ at }) => this.events.push({ event, at, pod }));
   }

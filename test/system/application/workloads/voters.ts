@@ -4,6 +4,7 @@ import { createLocks } from '../../../../src/modules/lock/index.js';
 import { once } from '../../../../src/modules/schedule/index.js';
 import { type Application, type Process, type Server, sleep, TAG, type Workload } from '../application.js';
 import { Unavailable } from '../operations.js';
+import { Schedules } from './schedules.js';
 
 /** Checks that at most one process holds something at a time, and that its fencing tokens grow. */
 export class Exclusive {
@@ -77,9 +78,11 @@ export class Jobs implements Workload {
   /** The `skipped` and `missed` events since the first run. */
   readonly skipped: unknown[] = [];
   readonly #lock: Exclusive;
+  readonly #schedules: Schedules;
 
   constructor(private readonly app: Application) {
     this.#lock = new Exclusive(app, 'lock');
+    this.#schedules = new Schedules(app, 'locks');
   }
 
   async server(server: Server): Promise<void> {
@@ -98,11 +101,16 @@ export class Jobs implements Workload {
       this.#started({ atMs: at.getTime(), token });
       return sleep(50);
     });
+    this.#schedules.add(server, schedule);
     for (const event of ['skipped', 'missed'] as const)
       schedule.on(event, (what) => this.runs.length > 0 && this.skipped.push(what));
     server.repeat('schedule', 1000, () => {
       if (Date.now() - (this.runs.at(-1)?.atMs ?? 0) > 3000) throw new Unavailable('the job has not run for 3 s');
     });
+  }
+
+  verify(): Promise<void> {
+    return this.#schedules.expectIdle();
   }
 
   #started(run: Jobs['runs'][number]): void {

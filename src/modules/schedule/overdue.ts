@@ -1,0 +1,64 @@
+/**
+ * Finds overdue schedules for `health()`. It compares the timetable with the runs that are known to have started, so
+ * it does not depend on why one did not start, or on the schedule's loop.
+ */
+import type { Locks } from '../lock/index.js';
+import type { Timetable } from './timetable.js';
+
+/** How long after `graceMs` a member may learn of another's run. Source: guess, a late claim and the next query. */
+const NOTICE_MS = 2000;
+const NAMES_MAX = 20;
+
+/** How far the runs of one schedule have got, on any member. */
+export class Progress {
+  /** The token of the schedule's lock when a firing last counted. Firings are skipped while that holder stays. */
+  #heldToken: number | undefined;
+  #claimedMs = 0;
+
+  /** @param dueMs - the first firing after the latest one that is known to have started. */
+  constructor(
+    readonly name: string,
+    public dueMs: number,
+    private readonly timetable: Timetable,
+    private readonly graceMs: number,
+    private readonly now: () => number,
+  ) {}
+
+  get isOverdue(): boolean {
+    return this.now() > this.dueMs + this.graceMs + NOTICE_MS;
+  }
+
+  /** No firing up to this time is awaited any more. */
+  advance(atMs: number): void {
+    if (atMs >= this.dueMs) this.dueMs = this.timetable.after(atMs);
+  }
+
+  /** Takes the runs of other members from the schedule's record. */
+  observe({ atMs = 0, isPending, heldToken, records }: Awaited<ReturnType<Locks['lastFiring']>>): void {
+    const nowMs = this.now();
+    const isNew = atMs !== this.#claimedMs;
+    this.#claimedMs = atMs;
+    if (atMs > nowMs) {
+      // A member whose clock is ahead counts for as long as it goes on claiming.
+      if (isNew) this.advance(nowMs);
+      return;
+    }
+    const runs = records?.runs ?? [];
+    this.advance(Math.max(records?.doneMs ?? 0, ...runs.map(([runMs]) => runMs)));
+    if (isPending || (heldToken && heldToken === this.#heldToken)) return;
+    this.#heldToken = heldToken;
+    // A member of 0.2.0 records no run.
+    if (!runs.some(([, token]) => token === heldToken)) this.advance(atMs);
+  }
+}
+
+/** Returns one reason for all overdue schedules, or none. */
+export function describeOverdue(schedules: Iterable<Progress>): string[] {
+  const overdue = [...schedules].filter(({ isOverdue }) => isOverdue);
+  if (overdue.length === 0) return [];
+  const names = overdue.slice(0, NAMES_MAX).map(({ name }) => `"${name}"`);
+  const rest = overdue.length > NAMES_MAX ? ` and ${overdue.length - NAMES_MAX} more` : '';
+  const subject = overdue.length > 1 ? `schedules ${names.join(', ')}${rest} are` : `schedule ${names[0]} is`;
+  const since = new Date(Math.min(...overdue.map(({ dueMs }) => dueMs))).toISOString();
+  return [`${subject} overdue since ${since}, until the next run starts; search the replicas' logs for the name`];
+}

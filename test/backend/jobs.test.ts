@@ -1,0 +1,295 @@
+/** Jobs on a backend that is slow, away or back with an older state, and on replicas that restart. */
+import { describe, expect, test, vi } from 'vitest';
+import { ModuleHost } from '../../src/cluster/module-host.js';
+import type { Cluster } from '../../src/index.js';
+import { createLocks, type Locks } from '../../src/modules/lock/index.js';
+import { type Records, recordsOf } from '../../src/modules/lock/record.js';
+import { once, type ScheduleOptions } from '../../src/modules/schedule/index.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { Jobs } from '../../src/server/jobs.js';
+import { Reloads } from '../../src/server/reloads.js';
+import { pass, withBackend } from './memory-backend.js';
+
+const world = withBackend();
+const START_MS = Date.UTC(2030, 0, 1);
+const RECORD = 'locks/locks';
+const open = async (latencyMs = 1) => createLocks(await world.start({ latencyMs }));
+const until = (second: number) => pass(START_MS + second * 1000 - Date.now());
+const secondOf = (at: Date) => (+at - START_MS) / 1000;
+const overdue = (cluster: Cluster) => cluster.health().reasons.filter((reason) => reason.includes('overdue'));
+const jobsOf = (cluster: Cluster) => new Jobs(cluster, new Reloads(), { replicas: 1, autoRecover: false });
+
+/** One job, with its times in seconds from the start. */
+function job(expression: string, options: ScheduleOptions = {}, run?: () => unknown) {
+  vi.setSystemTime(START_MS);
+  const runs: number[] = [];
+  const delaysMs: number[] = [];
+  const reported = new Set<number>();
+  const start = async (latencyMs = 1) => {
+    const locks = await open(latencyMs);
+    const record = ({ at }: { at: Date }) => {
+      runs.push(secondOf(at));
+      delaysMs.push(Date.now() - +at);
+      return run?.();
+    };
+    const schedule = once(locks, 'job', expression, record, options);
+    schedule.on('skipped', ({ at }) => reported.add(secondOf(at)));
+    schedule.on('missed', ({ since, at }) => {
+      for (let second = secondOf(since); second <= secondOf(at); second++) reported.add(second);
+    });
+    return locks;
+  };
+  return { runs, delaysMs, reported, start };
+}
+
+/** @returns a function that restores the present record. */
+function backUp(): () => void {
+  const { records } = world.backend;
+  const saved = records.get(RECORD);
+  return () => saved && records.set(RECORD, saved);
+}
+
+async function acquire(locks: Locks, withinMs = 100) {
+  const lock = locks.acquire('lock', { timeoutMs: withinMs });
+  await pass(withinMs);
+  return lock;
+}
+
+describe('a record that returns to an older state', () => {
+  test('a released lock is granted again, with a higher token', async () => {
+    const locks = await open();
+    const first = await acquire(locks, 17_000);
+    const restore = backUp();
+    void first.release();
+    await pass(100);
+    restore();
+    expect((await acquire(locks, 18_000)).token).toBeGreaterThan(first.token);
+    expect(locks.cluster.health().reasons).toEqual([expect.stringMatching(/has returned to an older state/)]);
+  });
+
+  test('a forgotten holder stops before the next one starts', async () => {
+    const [a, b] = [await open(), await open()];
+    await pass(17_000);
+    const restore = backUp();
+    const first = await acquire(a);
+    await pass(1100);
+    restore();
+    const next = b.acquire('lock').then(({ token }) => [first.signal.aborted, token > first.token]);
+    await pass(18_000);
+    expect(await next).toEqual([true, true]);
+  });
+
+  test('repeated rollbacks do not make a new replica repeat firings', async () => {
+    const { runs, start } = job('*/5 * * * * *');
+    await start();
+    await until(31);
+    const restore = backUp();
+    for (const second of [41, 47]) {
+      await until(second);
+      restore();
+      await pass(1100);
+      await start();
+    }
+    await until(76);
+    expect(runs.filter((at) => at >= 30)).toEqual([30, 35, 40, 65, 70, 75]);
+  });
+
+  test('calls that a replica of 0.4.0 has lost close the record', async () => {
+    const lock = await acquire(await open(), 17_000);
+    const record = JSON.parse(world.backend.records.get(RECORD)?.value ?? '');
+    record.table.sessions.push({ ...record.table.sessions[0], number: ++record.table.last, key: 'old', turn: 9 });
+    world.backend.records.set(RECORD, { version: 'old', value: JSON.stringify(record) });
+    await pass(6000);
+    expect(lock.signal.aborted).toBe(true);
+  });
+});
+
+describe('a job that falls behind', () => {
+  test.each([
+    [1, 150, 1],
+    [3, 80, 1],
+    [3, 80, 2],
+    [2, 150, 1],
+  ])('%i replicas %i ms away keep running a job every %i s', async (replicas, latencyMs, period) => {
+    const { runs, delaysMs, reported, start } = job(`*/${period} * * * * *`, { graceMs: 10_000 });
+    for (let n = 0; n < replicas; n++) await start(latencyMs);
+    await until(25);
+    world.backend.stop();
+    await until(40);
+    world.backend.fault = undefined;
+    await until(105);
+    const due = Array.from({ length: 40 / period }, (_, n) => 50 + n * period);
+    expect(due.filter((at) => runs.includes(at)).length).toBeGreaterThanOrEqual(10);
+    expect(due.filter((at) => !runs.includes(at) && !reported.has(at))).toEqual([]);
+    expect(runs).toEqual([...new Set(runs)].sort((a, b) => a - b));
+    expect(Math.max(...delaysMs)).toBeLessThanOrEqual(11_000);
+  });
+
+  test.each([
+    [3, 170, 3],
+    [1, 600, 2],
+  ])('%i replicas with calls delayed by %i ms still finish claims', async (replicas, slowMs, runsMin) => {
+    const { runs, delaysMs, start } = job('*/2 * * * * *', { graceMs: 10_000 });
+    let latencyMs = 1;
+    const delay = () => new Promise((resolve) => setTimeout(resolve, latencyMs));
+    for (let n = 0; n < replicas; n++) {
+      const locks = await start();
+      const lead = (): Promise<void> =>
+        locks.acquire('leader').then(
+          ({ signal }) => signal.addEventListener('abort', lead),
+          () => {},
+        );
+      void lead();
+      // On Postgres, each call waits behind one of the relay.
+      const records = recordsOf(locks.cluster) as Records;
+      const [read, write] = [records.read.bind(records), records.write.bind(records)];
+      records.read = (...args) =>
+        delay()
+          .then(() => read(...args))
+          .finally(delay);
+      records.write = (...args) =>
+        delay()
+          .then(() => write(...args))
+          .finally(delay);
+    }
+    await until(20.5);
+    world.backend.stop();
+    await until(34);
+    world.backend.fault = undefined;
+    latencyMs = slowMs;
+    await until(47.5);
+    const { length } = runs;
+    await until(67.5);
+    expect(runs.length - length).toBeGreaterThanOrEqual(runsMin);
+    expect(Math.max(...delaysMs)).toBeLessThanOrEqual(11_000);
+  });
+
+  test('all firings within graceMs run after an outage', async () => {
+    const { runs, start } = job('* * * * * *', { graceMs: 10_000 });
+    await start();
+    await until(25.004);
+    world.backend.stop();
+    await until(45);
+    world.backend.fault = undefined;
+    await until(50.5);
+    expect(runs.slice(-14)).toEqual(Array.from({ length: 14 }, (_, n) => 37 + n));
+  });
+});
+
+describe('all replicas restart', () => {
+  test.each([
+    ['a firing in between runs once', 40, 52, [25, 50], 0],
+    ['a firing that ran is not repeated', 51, 53, [25, 50], 0],
+    ['a schedule without a record starts with its next firing', 20, 52, [], 0],
+    ['a firing beyond graceMs is reported at once', 40, 81, [25], 1],
+  ])('%s', async (_, stopsAt, startsAt, ran, warnings) => {
+    const { runs, start } = job('25,50 0 0 * * *');
+    const old = await start();
+    await until(stopsAt);
+    void old.cluster.leave();
+    await until(startsAt);
+    const [{ cluster }] = [await start(), await start()];
+    await until(85);
+    expect([runs, overdue(cluster).length]).toEqual([ran, warnings]);
+  });
+});
+
+describe('overdue schedules', () => {
+  test('every replica names a job that hangs, and stays ready', async () => {
+    let finish = () => {};
+    const hangs = new Promise<void>((resolve) => (finish = resolve));
+    const { start } = job('*/5 * * * * *', { graceMs: 5000 }, () => hangs);
+    const all = [await start(), await start(20)].map(({ cluster }) => cluster);
+    await until(30);
+    expect(all.flatMap(overdue)).toEqual([]);
+    for (await until(38); Date.now() < START_MS + 50_000; await pass(1000))
+      for (const one of all)
+        expect([one.health().ready, overdue(one)]).toEqual([true, [expect.stringMatching(/"locks\/job" is overdue/)]]);
+    finish();
+    await until(57);
+    expect(all.flatMap(overdue)).toEqual([]);
+  });
+
+  test.each<[string, (locks: Locks) => unknown]>([
+    ['an outage', () => world.backend.stop()],
+    ['a lost record', () => world.backend.records.clear()],
+    ['a lock that is never released', (locks) => locks.acquire('once/job')],
+    ['a clock that was far ahead', (locks) => locks.claimFiring('once/job', Date.now() + 1e8, { lock: 'other' })],
+    ['a claim that never returns', (locks) => vi.spyOn(locks, 'claimFiring').mockReturnValue(new Promise(() => {}))],
+  ])('a schedule is overdue after %s', async (_, fault) => {
+    const locks = await job('*/2 * * * * *', { graceMs: 3000 }).start();
+    await until(25);
+    expect(overdue(locks.cluster)).toEqual([]);
+    fault(locks);
+    await until(35);
+    expect(overdue(locks.cluster)).toHaveLength(1);
+  });
+
+  test('a replica that was cut off learns that another ran', async () => {
+    const { start } = job('25 0 0 * * *', { graceMs: 3000 });
+    const [cut] = [await start(), await start()];
+    await until(20);
+    const read = vi.spyOn(cut, 'lastFiring').mockRejectedValue(new Error('no response'));
+    await until(31);
+    expect(overdue(cut.cluster)).toHaveLength(1);
+    read.mockRestore();
+    await until(37);
+    expect(overdue(cut.cluster)).toEqual([]);
+  });
+
+  test('many overdue schedules share one reason until they close', async () => {
+    const locks = await open();
+    world.backend.stop();
+    const all = Array.from({ length: 25 }, (_, n) => once(locks, `${n}`, '* * * * * *', () => {}, { graceMs: 500 }));
+    await pass(4000);
+    expect(overdue(locks.cluster)).toEqual([expect.stringMatching(/"locks\/19" and 5 more are overdue/)]);
+    for (const schedule of all) void schedule.close();
+    await pass(10_000);
+    expect(overdue(locks.cluster)).toEqual([]);
+  });
+});
+
+describe('a new replica with stores', () => {
+  async function besideOld() {
+    const old = await world.start();
+    const jobs = jobsOf(old);
+    jobs.whileLeader('old', () => {});
+    await pass(22_000);
+    return { old, jobs };
+  }
+
+  test('jobs see the whole store, although it opens after them', async () => {
+    const full = await createStore((await besideOld()).old);
+    for (let n = 0; n < 100; n++) full.set(`${n}`, n);
+    const cluster = await world.start({ latencyMs: 100 });
+    const jobs = jobsOf(cluster);
+    const seen = new Set<string>();
+    jobs.whileLeader('new', () => seen.add(`leader ${store.keys().length}`));
+    void jobs.cron('new', '* * * * * *', () => seen.add(`cron ${store.keys().length}`));
+    const store = await createStore(cluster);
+    await pass(10_000);
+    expect(seen).toEqual(new Set(['leader 100', 'cron 100']));
+  });
+
+  test.each([
+    ['jobs wait 60 s for a store that never loads', 'store', 0, 60],
+    ['jobs do not wait for a store opened later', 'store', 6000, 0],
+    ['jobs do not wait for other modules', 'quorum', 0, 0],
+  ])('%s', async (_, kind, afterMs, seconds) => {
+    void (await besideOld()).jobs.cron('shared', '*/5 * * * * *', () => {});
+    const cluster = await world.start();
+    await pass(afterMs);
+    new ModuleHost(cluster, { kind }).notReadyAtStart(60_000, () => 'loading');
+    const [jobs, lead, run] = [jobsOf(cluster), vi.fn(), vi.fn()];
+    jobs.whileLeader('new', lead);
+    void jobs.cron('new', '* * * * * *', run);
+    const shared = await jobs.cron('shared', '*/5 * * * * *', () => {});
+    await pass(seconds * 990);
+    expect([cluster.stats()['locks.locksGranted'] ?? 0, overdue(cluster).join().includes('shared')]).toEqual([
+      0,
+      false,
+    ]);
+    await pass(2000);
+    expect([lead.mock.calls.length, run.mock.calls.length > 0, shared.stats().missed]).toEqual([1, true, 0]);
+  });
+});
