@@ -1,0 +1,72 @@
+/** An upgrade from 0.4.0 and its rollback, on each real backend. */
+import { test, vi } from 'vitest';
+import { describeReleases, today, type Version } from '../versions/versions.js';
+import { KINDS, newName } from './kinds.js';
+import { alive, echo, optionsFor, SHORT, SOON } from './members.js';
+
+function declare(released: Version): void {
+  test.concurrent.for(KINDS)(
+    'replicas share traffic, locks and jobs on $name',
+    async (kind, { expect, onTestFinished }) => {
+      const database = await kind.start();
+      onTestFinished(() => database.close());
+      const clusterName = newName();
+      const leaders: { by: string; token: number; signal: AbortSignal; wasAlone: boolean }[] = [];
+      const runs: { by: string; atMs: number; token: number }[] = [];
+
+      async function start(version: Version) {
+        const server = await version['./server'].startServer(optionsFor(database.url, clusterName));
+        onTestFinished(() => server.close());
+        const { cluster } = server;
+        const { createLocks } = version['./lock'];
+        cluster.handle(echo, ({ data }) => data);
+        // A new record stays closed for one session, so the first replica creates both with a short one.
+        const createRecord = async (name: string) => {
+          const locks = await createLocks(cluster, { name, ...SHORT });
+          await vi.waitFor(() => locks.withLock('opened', () => {}), SOON);
+          await locks.close();
+        };
+        if (leaders.length === 0) await Promise.all(['server', 'locks'].map(createRecord));
+        server.whileLeader('main', (lead) => {
+          leaders.push({ by: cluster.id, ...lead, wasAlone: leaders.every(({ signal }) => signal.aborted) });
+        });
+        await server.cron('tick', '* * * * * *', ({ at, token }) => runs.push({ by: cluster.id, atMs: +at, token }));
+        return { server, cluster, locks: await createLocks(cluster) };
+      }
+
+      const works = ({ id }: { id: string }) =>
+        vi.waitUntil(() => leaders.at(-1)?.by === id && runs.at(-1)?.by === id, SOON);
+      // 0.4.0 starts first, because it would not find the schema that today's code creates in a new Postgres database.
+      let old = await start(released);
+      await works(old.cluster);
+      for (const version of [today, released]) {
+        const next = await start(version);
+        await vi.waitUntil(() => alive(old.cluster) === 1 && alive(next.cluster) === 1, SOON);
+        expect(next.cluster.address.startsWith('relay:')).toBe(kind.hasRelay);
+        const text = 'x'.repeat(20_000);
+        expect(await next.cluster.request(old.cluster.id, echo, text)).toBe(text);
+
+        const held = await old.locks.acquire('shared');
+        expect(await next.locks.tryAcquire('shared')).toBeUndefined();
+        const [passed] = await Promise.all([next.locks.acquire('shared'), held.release()]);
+        expect(passed.token).toBeGreaterThan(held.token);
+        await passed.release();
+
+        const { length } = runs;
+        await vi.waitUntil(() => runs.length >= length + 2, SOON);
+        await old.server.close();
+        await works(next.cluster);
+        old = next;
+      }
+      expect(leaders.map(({ wasAlone }) => wasAlone)).toEqual([true, true, true]);
+      for (const series of [
+        leaders.map(({ token }) => token),
+        runs.map(({ token }) => token),
+        runs.map(({ atMs }) => atMs),
+      ])
+        expect(series).toEqual([...new Set(series)].sort((a, b) => a - b));
+    },
+  );
+}
+
+await describeReleases('an upgrade and a rollback', declare, ['39f1671c']);
