@@ -104,6 +104,31 @@ test('a full replica still fetches the updates that fit', async () => {
   expect(stores[1].get('shared')).toBe('new');
 });
 
+test('a handover includes entries that fit only after deletions', async () => {
+  const { first, stores } = await replicas(2, { limits: { bytesMax: 3_000_000 } });
+  const [own, other] = stores;
+  for (let n = 0; n < 59; n++) await own.set(`old${n}`, 'x'.repeat(50_000));
+  await vi.advanceTimersByTimeAsync(6000);
+  vi.spyOn(first, 'broadcast').mockResolvedValue();
+  for (const key of own.keys()) await own.delete(key);
+  for (let n = 0; n < 59; n++) await own.set(`new${n}`, 'x'.repeat(50_000));
+  const keys = own.keys().sort();
+  expect([await resolvesWithin(500, first.leave()), other.keys().sort()]).toEqual([true, keys]);
+});
+
+test('a handover includes updates behind pages of refused entries', async () => {
+  const { cluster, first, stores } = await replicas(2, { limits: { bytesMax: 3_000_000 } });
+  const keys = [...'0123456789'].map((n) => `s${n}`);
+  for (const key of keys) await stores[0].set(key, 'old');
+  await vi.advanceTimersByTimeAsync(6000);
+  for (const member of cluster.members) vi.spyOn(member, 'broadcast').mockResolvedValue();
+  for (const [index, store] of stores.entries())
+    for (let n = 0; n < 59; n++) store.set(`${index}/${n}`, 'x'.repeat(50_000));
+  for (const key of keys) await stores[0].set(key, 'new');
+  expect(await resolvesWithin(500, first.leave())).toBe(true);
+  expect(keys.filter((key) => stores[1].get(key) !== 'new')).toEqual([]);
+});
+
 test('a handover gives up on full replicas of older releases', async () => {
   const { first } = await fullCache({ limits: { cellsMax: 8 } });
   const request = first.request.bind(first) as (...values: unknown[]) => Promise<object>;
