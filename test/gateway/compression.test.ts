@@ -5,6 +5,7 @@ import { clientStreams } from '../../src/client/index.js';
 import type { Compressor } from '../../src/compressor/compressor.js';
 import { deflate } from '../../src/compressor/deflate.js';
 import { snappy } from '../../src/compressor/snappy.js';
+import { GatewayCompression } from '../../src/gateway/compression.js';
 import type { Gateway, GatewayInput } from '../../src/gateway/gateway.js';
 import type { ClusterOptions } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
@@ -264,6 +265,19 @@ test('a gateway limits its compression, and then recovers', async () => {
   browsers[0]?.room.on('snapshot', () => loaded++);
   await w.h.clock.advance(100);
   expect([loaded, w.server.cluster.stats().leafFramesNotCompressed]).toEqual([8, 2]);
+});
+
+test('slow compression takes about half of the thread', () => {
+  let [nowMs, busyMs] = [0, 0];
+  const compress = () => {
+    nowMs += 40;
+    busyMs += 40;
+    return new Uint8Array(1);
+  };
+  const options = { clock: { now: () => nowMs } as never, compressBytesMin: 0, skipped() {}, failed() {} };
+  const compression = new GatewayCompression({ ...deflate(), compress }, options);
+  for (; nowMs < 30_000; nowMs += 10) compression.compress(new Uint8Array(10_000), undefined);
+  expect(busyMs / nowMs).toBeCloseTo(0.5, 1);
 });
 
 test('fuzzed envelopes end at most their own connection', async () => {
