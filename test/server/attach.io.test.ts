@@ -111,6 +111,14 @@ test.each<[string, (socket: Socket) => unknown, number]>([
   expect(warnings().slice(1)).toEqual([expect.stringMatching(/2 \(checkLogin\) refused .* to exempt \/gossip/)]);
 });
 
+test('a socket without a listener limit causes no warning', async () => {
+  const { server } = await start();
+  const http = createServer().on('connection', (socket) => socket.setMaxListeners(0));
+  server.attach(http.on('upgrade', () => {}));
+  using emitWarning = vi.spyOn(process, 'emitWarning');
+  expect([await handshake(await listen(http)), emitWarning.mock.calls]).toEqual([101, []]);
+});
+
 test('a late refusal disconnects the visitor', async () => {
   const { server, warnings } = await start();
   const http = createServer();

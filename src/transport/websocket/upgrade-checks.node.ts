@@ -36,7 +36,7 @@ export function acceptAfterListeners(
     const shown = withoutNativeHandle(request);
     let refusedBy: UpgradeListener | undefined;
     let isLate = false;
-    socket.on('error', () => {}).setMaxListeners(socket.getMaxListeners() + checks.length);
+    socket.on('error', () => {}).setMaxListeners((socket.getMaxListeners() || Infinity) + checks.length);
 
     for (const [index, listener] of checks.entries()) {
       const who = `the HTTP server's upgrade listener ${index + 1}${listener.name && ` (${listener.name})`}`;
