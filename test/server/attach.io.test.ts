@@ -124,8 +124,9 @@ test('a late refusal disconnects the visitor', async () => {
   const http = createServer();
   server.attach(http);
   const visitor = new WebSocket(`ws://127.0.0.1:${await listen(http)}/gossip`);
-  const [[, socket]] = await Promise.all([once(http, 'upgrade'), once(visitor, 'open')]);
+  const [[request, socket]] = await Promise.all([once(http, 'upgrade'), once(visitor, 'open')]);
   socket.write(response(401));
+  expect(request.socket.destroyed).toBe(true);
   await Promise.all([once(visitor, 'close'), once(socket, 'close')]);
   expect(warnings()).toEqual([expect.stringContaining('only option authorize can safely wait')]);
 });

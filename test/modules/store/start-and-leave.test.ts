@@ -105,7 +105,8 @@ test('a full replica still fetches the updates that fit', async () => {
 });
 
 test('a handover includes entries that fit only after deletions', async () => {
-  const { first, stores } = await replicas(2, { limits: { bytesMax: 3_000_000 } });
+  // The next periodic sync comes too late.
+  const { first, stores } = await replicas(2, { limits: { bytesMax: 3_000_000 }, random: () => 0.99 });
   const [own, other] = stores;
   for (let n = 0; n < 59; n++) await own.set(`old${n}`, 'x'.repeat(50_000));
   await vi.advanceTimersByTimeAsync(6000);
