@@ -40,7 +40,7 @@ export interface GossipProviderProps {
 /** The result of {@link useStatus}. */
 export interface ConnectionState {
   readonly status: Exclude<ClientStatus, 'idle'> | ClusterStatus;
-  /** Why a client is not connected. For a leaf, see `cluster.health()`. */
+  /** Why a client is not connected, or why a leaf was refused. */
   readonly error: GossipError | undefined;
 }
 
@@ -99,9 +99,24 @@ function provide({ client, cluster, channels }: GossipProviderProps): Provided {
       if (source) return source.subscribe(name, options);
       throw new TypeError('a leaf needs <GossipProvider channels={createChannels(cluster)}>');
     },
-    onStatus: (handler) => client?.on('status', handler) ?? cluster?.on('status', handler) ?? nothing,
+    onStatus: (handler) => client?.on('status', handler) ?? onLeafStatus(cluster, handler),
   });
   return { client, cluster, shared };
+}
+
+/** Calls `handler` for each new status or refusal, as a client's `status` event does. */
+function onLeafStatus(cluster: Cluster | undefined, handler: (event: { status: string }) => void): () => void {
+  if (!cluster) return nothing;
+  let { refusal } = cluster;
+  const stopStatus = cluster.on('status', handler);
+  const stopChange = cluster.on('change', () => {
+    if (refusal !== cluster.refusal) handler(cluster);
+    refusal = cluster.refusal;
+  });
+  return () => {
+    stopStatus();
+    stopChange();
+  };
 }
 
 function useProvided(): Provided {
@@ -187,7 +202,7 @@ export function useStatus(): ConnectionState {
     (notify: () => void) => {
       // A failed first attempt sets the error without changing the status.
       if (client?.status === 'idle' || client?.status === 'connecting') client.whenReady().catch(notify);
-      return client?.on('status', notify) ?? cluster?.on('status', notify) ?? nothing;
+      return client?.on('status', notify) ?? onLeafStatus(cluster, notify);
     },
     [client, cluster],
   );
@@ -196,7 +211,7 @@ export function useStatus(): ConnectionState {
     return now === 'idle' ? 'connecting' : now;
   };
   const status = useSyncExternalStore(subscribe, readStatus, () => 'connecting' as const);
-  const error = useSyncExternalStore(subscribe, () => client?.error, nothing);
+  const error = useSyncExternalStore(subscribe, () => client?.error ?? cluster?.refusal, nothing);
   return useMemo(() => ({ status, error }), [status, error]);
 }
 

@@ -10,7 +10,10 @@ import {
   useChannel,
   useMessage,
   usePresence,
+  useStatus,
 } from '../../../src/adapters/react/index.js';
+import { createChannels } from '../../../src/modules/channel/index.js';
+import { KINDS, openLeaf } from '../../client/both-kinds.js';
 import { chat, clientWorld, range } from '../../client/world.js';
 import { code } from '../../support/cluster-harness.js';
 
@@ -40,7 +43,16 @@ function createPage(props: GossipProviderProps, presence?: string) {
     return null;
   }
   const showInbox = () => flushSync(() => root.render(h(GossipProvider, props, h(Inbox))));
-  return { rows, received, show, showInbox };
+  function showBanner() {
+    const shown = {};
+    function Banner() {
+      Object.assign(shown, useStatus());
+      return null;
+    }
+    flushSync(() => root.render(h(GossipProvider, props, h(Banner))));
+    return shown;
+  }
+  return { rows, received, show, showInbox, showBanner };
 }
 
 function database() {
@@ -232,21 +244,26 @@ test('a guest who logs in becomes present', async () => {
   expect([[...other.users()], rows.room?.error]).toEqual([[['ada', ['here']]], undefined]);
 });
 
-test('a channel shows the denial after a disconnect, until the next login', async () => {
+test.each(KINDS)("hooks show a %s's denial until the next login", async (kind) => {
   const w = await clientWorld(1);
   let user = 'ada';
-  const client = w.client('', 0, { ticket: () => user });
-  const { rows, show } = createPage({ client });
+  const ticket = async () => user;
+  const browser = kind === 'leaf' ? await openLeaf(w, ticket) : w.client('', 0, { ticket });
+  const props =
+    'leaf' in browser ? { cluster: browser.leaf, channels: createChannels(browser.leaf) } : { client: browser };
+  const { rows, show } = createPage(props);
+  const banner = createPage(props).showBanner();
   show('room');
   await w.h.until(() => rows.room?.receiving === true, 1000);
   user = '';
   await w.wait(w.servers[0].gateway.disconnect({ user: 'ada' }));
   await w.h.clock.advance(1000);
-  expect(rows.room).toMatchObject({ receiving: false, error: { code: 'ERR_REFUSED', temporary: false } });
+  const error = { code: 'ERR_REFUSED', temporary: false };
+  expect([rows.room, banner]).toMatchObject([{ receiving: false, error }, { error }]);
   user = 'ada';
-  await w.wait(client.reconnect());
+  await w.wait(browser.reconnect());
   await w.h.clock.advance(1000);
-  expect(rows.room).toMatchObject({ receiving: true, error: undefined });
+  expect([rows.room, banner]).toMatchObject([{ receiving: true, error: undefined }, { error: undefined }]);
 });
 
 test('a channel that may not read keeps its error after a reconnect', async () => {
