@@ -1,5 +1,5 @@
 /** What a login does to the things that only a leaf has. `test/client/reconnect.test.ts` has the shared cases. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
 import { createCluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
@@ -13,6 +13,8 @@ import { openLeaf, slowSchema } from '../client/both-kinds.js';
 import { ask, chat, clientWorld, range } from '../client/world.js';
 import { code } from '../support/cluster-harness.js';
 import { PairSocket } from '../support/socket-pair.js';
+
+afterEach(() => void vi.restoreAllMocks());
 
 /** Ada's leaf. `received` has what the first server's handlers got, and `seen` what the leaf's did. */
 async function start(options: GatewayInput = {}) {
@@ -100,6 +102,74 @@ test.each([0, 1])('gateway %i replays direct messages only to their user', async
   }
 });
 
+/** Delays each frame by 5 ms, and keeps gateways from noticing closed sockets, as a slow proxy does. */
+function delaySockets({ h }: Awaited<ReturnType<typeof clientWorld>>): void {
+  const { send } = PairSocket.prototype;
+  vi.spyOn(PairSocket.prototype, 'send').mockImplementation(function (this: PairSocket, data) {
+    const copy = data.slice();
+    h.clock.schedule(5, () => send.call(this, copy));
+  });
+  vi.spyOn(PairSocket.prototype, 'close').mockImplementation(function (this: PairSocket) {
+    queueMicrotask(() => this.ended(1000, ''));
+  });
+}
+
+test('the first request after a login elsewhere gets its response', async () => {
+  const { w, route, logIn, callAll, received } = await start();
+  delaySockets(w);
+  route.to = 1;
+  expect(await w.wait(logIn('ben').then(callAll))).toEqual(Array(3).fill('sent'));
+  expect(received.sort()).toEqual(['1 as ben', '2 as ben', '3 as ben']);
+});
+
+test.each([0, 1])('after a login at gateway %i, everyone sees the new sender', async (to) => {
+  const { w, leaf, route, logIn } = await start();
+  for (const _ of range(6)) await w.addServer();
+  const members = [(await w.leaf('cyd', 5)).leaf, ...w.servers.map(({ cluster }) => cluster)];
+  await w.h.clock.advance(2000);
+  const users: unknown[] = [];
+  for (const member of members) member.on(chat, ({ from }) => users.push(from.user));
+  delaySockets(w);
+  route.to = to;
+  await w.wait(logIn('ben').then(() => leaf.broadcast(chat, 1)));
+  await w.h.clock.advance(1000);
+  expect(users).toEqual(members.map(() => 'ben'));
+});
+
+test("an interrupted login gets nothing from the former user's inbox", async () => {
+  const { w, leaf, route, logIn, cluster, seen } = await start();
+  cluster.handle(defineRequest('secret'), () => 'for ada');
+  route.socket.hold();
+  leaf.request(cluster.id, defineRequest('secret'), null).catch(() => {});
+  await w.wait(cluster.send(leaf.id, chat, 'for ada'));
+  await w.h.clock.advance(20);
+  delaySockets(w);
+  route.to = 1;
+  const interrupted = logIn('ben');
+  while (!w.servers[1].cluster.stats().leavesAttached) await w.h.clock.advance(1);
+  await w.wait(Promise.all([interrupted, logIn('ben')]));
+  await w.h.clock.advance(2000);
+  expect([seen, Buffer.concat(route.received).includes('for ada')]).toEqual([[], false]);
+});
+
+test('prints each reason for a failed send once', async () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  const w = await clientWorld(1);
+  const { leaf } = await openLeaf(w, async () => 'ada', { logger: undefined });
+  await w.wait(leaf.join());
+  for (const _ of range(2)) {
+    void leaf.send(w.servers[0].cluster.id, chat, new Uint8Array(2 ** 21));
+    void leaf.send(w.servers[0].cluster.id, defineMessage('unexposed'), 1);
+    await w.h.clock.advance(100);
+  }
+  expect(warn.mock.calls).toMatchObject(
+    [/exceeds/, /policy/].map((why) => [
+      expect.stringContaining('send() failed'),
+      { error: expect.stringMatching(why) },
+    ]),
+  );
+});
+
 test('groups, rings and quorums do not retry as the next user', async () => {
   const { w, leaf, logIn, cluster } = await start();
   const [hangs, missing] = [defineRequest('hangs'), defineRequest('missing')];
@@ -137,6 +207,18 @@ test('a gap replaces messages that wait for a schema or handler', async () => {
   leaf.on(early, () => seen.push('early'));
   await w.h.clock.advance(1000);
   expect(seen).toEqual(['GAP']);
+});
+
+test('an unrequested change of user also discards waiting messages', async () => {
+  const { w, leaf, login, route, cluster, seen } = await start();
+  const early = defineMessage('early');
+  await w.wait(cluster.send(leaf.id, early, 1));
+  login.user = 'ben';
+  route.socket.terminate();
+  await w.h.until(() => leaf.self.user === 'ben', 2000);
+  leaf.on(early, () => seen.push('early'));
+  await w.h.clock.advance(1000);
+  expect(seen).toEqual([]);
 });
 
 test('a logout discards what waits behind busy handlers', async () => {

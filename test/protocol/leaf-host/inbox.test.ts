@@ -63,3 +63,13 @@ test('recognizes messages for an earlier leaf with the same id', () => {
   inbox.transfer = { comeMs: core.nowMs, heardMs: 0, bornId: 2n, holds: false };
   expect(packets.map((packet) => inbox.isForPredecessor(packet))).toEqual([true, false]);
 });
+
+test('a successor gets only responses to its own requests', () => {
+  const [inbox] = setUp().inboxes(1) as [LeafInbox];
+  inbox.welcomeId = 10n;
+  inbox.transfer = { comeMs: 0, heardMs: 0, bornId: 20n, holds: false };
+  const packet = { from: idOf(2), to: idOf(1), messageType: 128, status: 'ok', payload: new Uint8Array() } as const;
+  const filters = (type: 'reply' | 'message', messageId: bigint) =>
+    inbox.isForPredecessor({ ...packet, type, messageId });
+  expect([filters('reply', 5n), filters('reply', 15n), filters('message', 15n)]).toEqual([true, false, true]);
+});
