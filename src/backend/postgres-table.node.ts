@@ -2,6 +2,8 @@
  * Chooses and creates a cluster's table in Postgres. Unless the URL names a schema, that is the private table if it has
  * the cluster's rows, or else the public one if it exists. Release 0.4.0 knows only the public one. A cluster must never
  * use the records of both, so each statement on a record also checks that the choice still holds.
+ * A private table with row-level security was created for a URL that names its schema, possibly by another application
+ * with the same cluster name. So it never replaces the public one.
  */
 import { randomUUID } from 'node:crypto';
 import { decodeRecord, encodeRecord } from '../modules/lock/record.js';
@@ -41,6 +43,7 @@ export const tableIn = (schema: string): string => `"${schema}".isogossip`;
 /** `to_regclass` would fail for a role that may not use the schema. */
 const inCatalog = (schema: string) => `pg_tables where schemaname = '${schema}' and tablename = 'isogossip'`;
 const exists = (schema: string) => `exists (select from ${inCatalog(schema)})`;
+const UNSECURED_EXISTS = `exists (select from ${inCatalog(PRIVATE)} and not rowsecurity)`;
 const hasRows = (schema: string, condition = 'true') =>
   `exists (select from ${tableIn(schema)} where cluster = $1 and ${condition})`;
 const mayHaveRows = (schema: string) => `(${hasRows(schema)} or ${hidesRows(tableIn(schema))})`;
@@ -78,13 +81,13 @@ export class Tables {
     private readonly named: string,
   ) {}
 
-  /** How to let the role use a table without owning it. The private table has row-level security if 0.4.0 created it. */
+  /** How to let the role use a table without owning it. An existing private table may have row-level security. */
   rightsFix(schema = this.#schema ?? this.named): string {
     const { role } = this;
     const table = tableIn(schema);
     return (
       `As an administrator, run: create schema if not exists "${schema}"; create table if not exists ${table} ${COLUMNS}; ` +
-      `${schema === PRIVATE ? '' : `${secure(schema)} `}grant usage on schema "${schema}" to ${role}; ` +
+      `${schema === PRIVATE && this.#schema ? '' : `${secure(schema)} `}grant usage on schema "${schema}" to ${role}; ` +
       `grant select, insert, update, delete on ${table} to ${role}; ` +
       `drop policy if exists ${role} on ${table}; create policy ${role} on ${table} to ${role} using (true);`
     );
@@ -132,17 +135,14 @@ export class Tables {
       [PRIVATE, PUBLIC],
     );
     const [own, shared] = [PRIVATE, PUBLIC].map((schema) => found.find(({ schemaname }) => schemaname === schema));
-    if (!own) return shared && { schema: PUBLIC, outdated: exists(PRIVATE) };
-    if (!shared) return { schema: PRIVATE, outdated: exists(PUBLIC) };
+    if (!shared) return own && { schema: PRIVATE, outdated: exists(PUBLIC) };
+    if (own?.rowsecurity !== 'false') return { schema: PUBLIC, outdated: UNSECURED_EXISTS };
 
     const [inPrivate, inPublic] = [await this.#inspect(PRIVATE), await this.#inspect(PUBLIC)];
     if (inPrivate === 'empty') return { schema: PUBLIC, outdated: mayHaveRows(PRIVATE) };
     const blocked = { schema: PRIVATE, outdated: 'true' };
-    if (inPrivate === 'unreadable') {
-      // With 0.4.0, another application could name that schema in its URL. Otherwise the next statement fails.
-      const isOthers = own.rowsecurity === 'true' && (inPublic === 'live' || inPublic === 'rows');
-      return isOthers ? { schema: PUBLIC, outdated: 'false' } : blocked;
-    }
+    // The next statement fails, and its error names the missing right.
+    if (inPrivate === 'unreadable') return blocked;
     if (inPublic === 'empty') return { schema: PRIVATE, outdated: mayHaveRows(PUBLIC) };
     if (inPublic === 'rows') return { ...blocked, hasLeftovers: true };
     if (inPublic === 'unreadable') {

@@ -93,6 +93,13 @@ test('replicas behind a pooler create the private table', async () => {
   expect(await schemas()).toEqual(['isogossip']);
 });
 
+test('a role uses the schema that was created for it', async () => {
+  const { guestUrl, sql, schemas } = await createDatabase();
+  await sql('create schema isogossip authorization guest', 'postgres');
+  await store(guestUrl, 'held');
+  expect(await schemas()).toEqual(['isogossip']);
+});
+
 test('only a cluster with private rows ignores the public table', async () => {
   const { name, url, sql } = await createDatabase();
   await store(url, 'private');
@@ -113,12 +120,16 @@ test('a table that cannot be read is an error', async () => {
   expect([await stored(url), await stored(guestUrl)]).toEqual(['private', 'private']);
 });
 
-test('an application that named the private schema disturbs no other', async () => {
-  const { url, guestUrl, sql } = await createDatabase();
-  await store(guestUrl, 'public');
-  await sql('create schema isogossip');
-  await store(`${url}?schema=isogossip`, 'named');
-  expect([await stored(guestUrl), await stored(`${url}?schema=isogossip`)]).toEqual(['public', 'named']);
+test.each(['app', 'guest'])('a URL that names the private schema disturbs no other: %s', async (role) => {
+  const { name, url, sql } = await createDatabase();
+  const named = `${server.urlOf(role, name)}?schema=isogossip`;
+  await sql(PUBLIC_TABLE);
+  await store(url, 'public');
+  if (role === 'app') await sql('create schema isogossip');
+  else await sql(fixOf(await failure(stored(named))), 'postgres');
+  for (const cluster of ['shop', 'blog']) await store(named, 'named', cluster);
+  // An application without locks has no rows while it is stopped.
+  expect([await stored(url), await stored(url, 'blog'), await stored(named)]).toEqual(['public', undefined, 'named']);
 });
 
 test('an open connection stops writing when its table is replaced', async () => {
@@ -127,7 +138,10 @@ test('an open connection stops writing when its table is replaced', async () => 
   const database = await connect(url, 'shop');
   const version = await database.write('locks', undefined, 'public');
   await store(`${url}?schema=isogossip`, 'private');
+  expect((await database.read('locks', undefined)).value).toBe('public');
+  await sql('alter table isogossip.isogossip disable row level security');
   expect(await database.write('locks', version, 'late')).toBeUndefined();
+  expect(await database.write('other', undefined, 'late')).toBeUndefined();
   expect((await database.read('locks', undefined)).value).toBe('private');
 });
 
@@ -163,6 +177,19 @@ await describeReleases(
       const b = await startReplica(second, url + query);
       await formed([a.cluster, b.cluster]);
       expect([await b.locks.tryAcquire('job'), await schemas()]).toEqual([undefined, [schema]]);
+    });
+
+    test('two applications with one cluster name upgrade separately', async () => {
+      const { url, sql } = await createDatabase();
+      await sql('create schema isogossip');
+      const [a, b] = await Promise.all([
+        startReplica(released, url),
+        startReplica(released, `${url}?schema=isogossip`),
+      ]);
+      await Promise.all([a.locks.acquire('a'), b.locks.acquire('b')]);
+      const upgraded = await startReplica(today, url);
+      expect(await upgraded.locks.tryAcquire('a')).toBeUndefined();
+      expect(await upgraded.locks.tryAcquire('b')).toBeDefined();
     });
 
     test('locks end before a public record opens, and resume', async () => {
