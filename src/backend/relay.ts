@@ -65,6 +65,8 @@ export class Relay implements Transport {
   #doubtedMs: number | undefined;
   /** When the others will have returned from the latest outage. */
   #returnMs = Number.NEGATIVE_INFINITY;
+  /** When a series of delays stops counting as an outage. Otherwise no peer would ever die on a slow backend. */
+  #limitMs = Number.NEGATIVE_INFINITY;
   /** Why a test fails. A test that has passed rules out a pooler. */
   #failure = POOLER;
   /** Tests that overlap share it. */
@@ -86,7 +88,7 @@ export class Relay implements Transport {
       const listening = database.listen?.(this.#ownName, bytesMax, (bytes) => this.#receive(bytes));
       if (listening) await this.connection.limit(listening, this.connection.ended, connectMs);
       await this.#test(database);
-      whenAborted(this.connection.ended, () => this.#host && this.#doubt());
+      whenAborted(this.connection.ended, () => this.#host && this.#doubt(true));
     };
     isolate(() => this.#watch());
     return SCHEME + this.#ownName;
@@ -113,10 +115,12 @@ export class Relay implements Transport {
   }
 
   /** A peer would be declared dead before a test has timed out, so the doubt starts with the test. */
-  #doubt(): void {
-    if (this.#doubtedMs !== undefined) return;
-    this.#doubtedMs = this.connection.clock.now();
-    this.onOffline(OFFLINE_MS);
+  #doubt(isDisconnected = false): void {
+    if (this.#doubtedMs !== undefined && !isDisconnected) return;
+    const nowMs = this.connection.clock.now();
+    this.#doubtedMs ??= nowMs;
+    if (isDisconnected || nowMs > this.#returnMs + RETURN_MS) this.#limitMs = nowMs + OFFLINE_MS + RETURN_MS;
+    this.#reportOffline(this.#doubtedMs + OFFLINE_MS);
   }
 
   #endDoubt(): void {
@@ -124,7 +128,11 @@ export class Relay implements Transport {
     const nowMs = this.connection.clock.now();
     if (nowMs - this.#doubtedMs >= LATE_MS) this.#returnMs = nowMs + RETURN_MS;
     this.#doubtedMs = undefined;
-    this.onOffline(Math.max(0, this.#returnMs - nowMs));
+    this.#reportOffline(this.#returnMs);
+  }
+
+  #reportOffline(untilMs: number): void {
+    this.onOffline(Math.max(0, Math.min(untilMs, this.#limitMs) - this.connection.clock.now()));
   }
 
   /** Uses the connection for commands, because a listener gets its own message even through a pooler. */

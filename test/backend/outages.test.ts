@@ -47,6 +47,28 @@ test('a crashed peer is still found dead within 5 s', async () => {
   expect(b.member(a.id)?.state).toBe('dead');
 });
 
+test('a slow backend does not hide a crashed peer', async () => {
+  const [a, b] = await Promise.all([world.start(), world.start({ latencyMs: 500 })]);
+  await pass(20_000);
+  expect(b.member(a.id)?.state).toBe('alive');
+  void a.close();
+  await pass(60_000);
+  expect(b.member(a.id)?.state).toBe('dead');
+});
+
+test('repeated outages of the backend cause no death', async () => {
+  const members = await Promise.all([world.start(), world.start()]);
+  const states: string[] = [];
+  for (const one of members) one.on('state', ({ member }) => void states.push(member.state));
+  for (let count = 0; count < 5; count++) {
+    await pass(4000);
+    world.backend.stop();
+    await pass(10_000);
+    world.backend.fault = undefined;
+  }
+  expect(states).not.toContain('dead');
+});
+
 test.each([5000, 11_000])('connects that always take %i ms succeed', async (connectMs) => {
   world.backend.connectMs = connectMs;
   const members = await Promise.all([world.start(), world.start()]);
