@@ -94,6 +94,28 @@ describe('a record that returns to an older state', () => {
     expect(runs.filter((at) => at >= 30)).toEqual([30, 35, 40, 65, 70, 75]);
   });
 
+  test('a session that had ended closes the record', async () => {
+    const [a, b] = [await open(), await open()];
+    await acquire(a, 17_000);
+    const restore = backUp();
+    void a.close();
+    await pass(1100);
+    restore();
+    await pass(1100);
+    expect(b.cluster.health().reasons).toEqual([expect.stringMatching(/has returned to an older state/)]);
+  });
+
+  test('lost responses and a deleted record are no rollback', async () => {
+    const { runs, start } = job('* * * * * *');
+    const all = [await start(), await start(20)];
+    await until(22);
+    world.backend.lostResponses = 2;
+    await until(35);
+    world.backend.records.clear();
+    await until(56.5);
+    expect([runs.at(-1), all.flatMap(({ cluster }) => cluster.health().reasons)]).toEqual([56, []]);
+  });
+
   test('calls that a replica of 0.4.0 has lost close the record', async () => {
     const lock = await acquire(await open(), 17_000);
     const record = JSON.parse(world.backend.records.get(RECORD)?.value ?? '');
@@ -164,6 +186,37 @@ describe('a job that falls behind', () => {
     expect(Math.max(...delaysMs)).toBeLessThanOrEqual(11_000);
   });
 
+  test('one stalled claim does not drop the firings behind it', async () => {
+    const { runs, start } = job('* * * * * *', { graceMs: 10_000 });
+    await start();
+    await until(25);
+    world.backend.stalledUntilMs = Date.now() + 10_100;
+    await until(40.5);
+    expect(runs.slice(-12)).toEqual(Array.from({ length: 12 }, (_, n) => 29 + n));
+  });
+
+  test.each([
+    ['a claim does not overtake one that began just before', false, [true, true]],
+    ['a claim overtakes one whose member has stopped responding', true, [false, true]],
+  ])('%s', async (_, hangs, granted) => {
+    const all = [await open(50), await open(50)];
+    await pass(18_000);
+    const results = [false, false];
+    for (const [n, locks] of all.entries()) {
+      const onTaken = () => {
+        if (hangs && n === 0)
+          vi.spyOn(recordsOf(locks.cluster) as Records, 'write').mockRejectedValue(new Error('no response'));
+      };
+      locks.claimFiring('job', Date.now(), { lock: `${n}`, onTaken }).then(
+        ({ outcome }) => (results[n] = outcome === 'granted'),
+        () => {},
+      );
+      await pass(110);
+    }
+    await pass(8000);
+    expect(results).toEqual(granted);
+  });
+
   test('all firings within graceMs run after an outage', async () => {
     const { runs, start } = job('* * * * * *', { graceMs: 10_000 });
     await start();
@@ -191,6 +244,20 @@ describe('all replicas restart', () => {
     const [{ cluster }] = [await start(), await start()];
     await until(85);
     expect([runs, overdue(cluster).length]).toEqual([ran, warnings]);
+  });
+
+  test.each([
+    ['a job that was moved does not run again', {}, 0],
+    ['a job that was moved is not overdue', { graceMs: 1000 }, 0],
+    ['a job that was moved still obeys catchUp', { catchUp: 'last' }, 1],
+  ] as const)('%s', async (_, options, calls) => {
+    const old = await job('25 0 0 * * *').start();
+    await until(40);
+    void old.cluster.leave();
+    const [locks, run] = [await open(), vi.fn()];
+    once(locks, 'job', '35 0 0 * * *', run, options);
+    await until(45);
+    expect([run.mock.calls.length, overdue(locks.cluster)]).toEqual([calls, []]);
   });
 });
 

@@ -33,10 +33,14 @@ const STARVED = 1 / 30;
 const PAUSE_MAX = 1 / 10;
 /** Commands that follow a round within this time are written without another read. Source: guess, a few turns. */
 const FOLLOWS_MS = 10;
+/** How long a claim waits for that of an earlier firing, whose member may have crashed. Source: as in schedules. */
+const YIELD_MS = 5000;
 
 interface Call {
   readonly command?: Command;
   readonly question?: Question;
+  /** Of a claim: the schedule's latest firing when the call was made, and until when it yields to a newer one. */
+  readonly yields?: { readonly seenMs: number; readonly untilMs: number };
   resolve(result: { readonly value: unknown }): void;
 }
 
@@ -99,7 +103,10 @@ export class RecordKeeper implements LockKeeper {
   }
 
   propose(command: Command, options?: ProposeOptions): Promise<Answer> {
-    return this.#submit({ command }, options) as Promise<Answer>;
+    if (command.type !== 'fire') return this.#submit({ command }, options) as Promise<Answer>;
+    const seenMs = Number(this.#table.firings.latest(command.schedule).atMs);
+    const untilMs = this.host.clock.now() + YIELD_MS;
+    return this.#submit({ command, yields: { seenMs, untilMs } }, options) as Promise<Answer>;
   }
 
   query(question: Question, options?: ProposeOptions): Promise<unknown> {
@@ -184,7 +191,8 @@ export class RecordKeeper implements LockKeeper {
     const startMs = clock.now();
     const waiting = [...this.#calls];
     const known = this.#stored?.version;
-    const skipsRead = startMs - this.#previousMs < FOLLOWS_MS && waiting.some(({ command }) => command);
+    const skipsRead =
+      startMs - this.#previousMs < FOLLOWS_MS && waiting.some((call) => call.command && !this.#wouldOvertake(call));
     this.#previousMs = Number.NEGATIVE_INFINITY;
     // Only a closed record needs `nowMs`, and that is always read.
     const { nowMs, version, value } = skipsRead
@@ -196,7 +204,7 @@ export class RecordKeeper implements LockKeeper {
     // A missing record may have had holders. It is never rebuilt from memory, which may be out of date.
     if (version === undefined) return this.#replace(undefined, 0).then(retry);
     if (value !== undefined && !this.#load(version, value, nowMs)) return this.#discard(version).then(retry);
-    const calls = waiting.filter((call) => this.#calls.has(call));
+    const calls = waiting.filter((call) => this.#calls.has(call) && !this.#wouldOvertake(call));
     const { term, longestMs } = this.#head;
     if (term === 0) {
       // The others must also wait for a session that only this member knows.
@@ -218,6 +226,13 @@ export class RecordKeeper implements LockKeeper {
     if (!skipsRead) this.#previousMs = clock.now();
     for (const call of calls) if (call.question) this.#answer(call, term);
     return undefined;
+  }
+
+  /** A claim waits for that of an earlier firing which has won the race for the record. Otherwise neither would run. */
+  #wouldOvertake({ command, yields }: Call): boolean {
+    if (command?.type !== 'fire' || !yields || this.host.clock.now() >= yields.untilMs) return false;
+    const { atMs, isPending } = this.#table.firings.latest(command.schedule);
+    return isPending === true && Number(atMs) > yields.seenMs && Number(atMs) < command.atMs;
   }
 
   #judge(): void {

@@ -37,7 +37,7 @@ export class ClaimTime {
   }
 
   expired(): void {
-    this.ms = 2 * (this.now() - this.#startMs);
+    this.ms = Math.min(2 * (this.now() - this.#startMs), 2 * this.ms + STEP_MS);
   }
 
   /** The past says nothing about claims after an outage or an idle time. */
