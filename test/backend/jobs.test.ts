@@ -338,6 +338,26 @@ describe('a new replica with stores', () => {
     expect(seen).toEqual(new Set(['leader 100', 'cron 100']));
   });
 
+  test('a takeover waits for a store that is loading', async () => {
+    const { old, jobs } = await besideOld();
+    const expression = `${(new Date().getUTCSeconds() + 2) % 60} * * * * *`;
+    void jobs.cron('job', expression, () => new Promise(() => {}), { retry: true });
+    await pass(3000);
+    const cluster = await world.start();
+    const [next, lead, run] = [jobsOf(cluster), vi.fn(), vi.fn()];
+    next.whileLeader('old', lead);
+    void next.cron('job', expression, run, { retry: true });
+    await pass(500);
+    let reason: string | undefined = 'loading';
+    new ModuleHost(cluster, { kind: 'store' }).notReadyAtStart(60_000, () => reason);
+    void old.close();
+    await pass(30_000);
+    expect([lead.mock.calls.length, run.mock.calls.length]).toEqual([0, 0]);
+    reason = undefined;
+    await pass(6000);
+    expect([lead.mock.calls.length, run.mock.calls.length]).toEqual([1, 1]);
+  });
+
   test.each([
     ['jobs wait 60 s for a store that never loads', 'store', 0, 60],
     ['jobs do not wait for a store opened later', 'store', 6000, 0],
