@@ -170,6 +170,19 @@ test('prints each reason for a failed send once', async () => {
   );
 });
 
+test('the same refusal by several gateways is reported once', async () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  const w = await clientWorld(1);
+  const options = { logger: undefined, clusterName: 'other', gateways: ['wss://a/', 'wss://b/'] };
+  const { leaf, route } = await openLeaf(w, async () => 'ada', options);
+  // Each call of a refused leaf starts another attempt.
+  const stop = leaf.on('change', () => route.connections < 20 && void leaf.broadcast(chat, 1));
+  await w.h.clock.advance(3000);
+  stop();
+  expect(route.connections).toBeLessThan(10);
+  expect(warn.mock.calls.filter(([line]) => line.includes('wss://'))).toHaveLength(1);
+});
+
 test('groups, rings and quorums do not retry as the next user', async () => {
   const { w, leaf, logIn, cluster } = await start();
   const [hangs, missing] = [defineRequest('hangs'), defineRequest('missing')];

@@ -79,18 +79,23 @@ export class OmittedBroadcasts {
     const { members, nowMs, tree } = this.core;
     const bySender = new Map<MemberId, Arrival>();
     const isLater = ({ origin, messageId }: MessageName) => messageId > (bySender.get(origin)?.messageId ?? 0n);
+    // Every moving leaf scans the whole cache, so reject early, and ask the policy once about a hidden sender.
+    const hidden = new Set<MemberId>();
+    const mayName = (one: Held | Header) =>
+      (one.tag === '' || leaf.record.tags.includes(one.tag)) && !hidden.has(one.origin) && isLater(one);
     const add = (header: Header) => {
+      if (!mayName(header)) return;
       const { origin, messageId, atMs } = header;
       const sender = members.get(origin);
       // A leaf forgets the broadcasts of a member that was removed, even if it has joined again.
       if (!sender || atMs < Math.max(sinceMs, sender.sinceMs - 1) || replayed.get(origin)?.has(messageId)) return;
-      if (isLater(header) && isListed(leaf, sender, header.messageType, header.key) && isAddressed(leaf, header)) {
-        bySender.set(origin, header);
-      }
+      if (!isListed(leaf, sender, header.messageType, header.key)) return;
+      if (isAddressed(leaf, header)) bySender.set(origin, header);
+      else hidden.add(origin);
     };
     for (const one of cut) if (isLater(one)) bySender.set(one.origin, one);
     for (const held of tree.cache.since(sinceMs)) {
-      if (!isLater(held)) continue;
+      if (!mayName(held)) continue;
       const headers = this.#headers.get(held) ?? this.#read(held);
       this.#headers.set(held, headers);
       headers.forEach(add);

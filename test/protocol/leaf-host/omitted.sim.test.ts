@@ -1,7 +1,8 @@
 /** A leaf that moves to another gateway gets every broadcast or a gap, and no gap if it lacks nothing. */
 import { expect } from 'vitest';
+import type { Core } from '../../../src/protocol/member.js';
 import { Random } from '../../../src/protocol/random.js';
-import type { Simulation } from '../../../src/testing/index.js';
+import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { until, upTo, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
@@ -102,6 +103,43 @@ test('waits for broadcasts in flight from the former gateway', 3, (seed) => {
   broadcast(sim, 1, 1500, 10);
   sim.run(10_000);
   expect([received(sim, leaf), gaps(sim, leaf)]).toEqual([1, 0]);
+});
+
+test("reports the former gateway's gap during a handover", 1, (seed) => {
+  const { sim, leaf } = start(seed);
+  sim.handOver(0);
+  until(sim, () => sim.gatewayOf(leaf) === 1, 5000);
+  const core = sim.at(0).core as Core;
+  core.schedule(100, () => core.leaves.host?.missed(sim.at(4).core.self.id));
+  sim.run(5000);
+  expect(gaps(sim, leaf)).toBe(1);
+});
+
+test('a welcome with many senders fits a small frame', 1, (seed) => {
+  const sim = createSimulation({ seed, members: 2, limits: { frameBytesMax: 1500 } });
+  sim.joinAll();
+  for (const gateway of upTo(2)) sim.gateway(gateway);
+  const leaf = sim.addLeaf({ gateways: [0, 1] });
+  const senders = upTo(60).map(() => sim.addLeaf({ gateways: [1] }));
+  sim.run(2000);
+  for (const sender of senders) sim.broadcast(sender, 'hello');
+  sim.run(15_000);
+  sim.handOver(0);
+  sim.run(5000);
+  expect([sim.state(leaf, leaf), sim.gatewayOf(leaf), gaps(sim, leaf)]).toEqual(['alive', 1, 0]);
+});
+
+test('asks the policy once about old broadcasts of a sender', 1, (seed) => {
+  let calls = 0;
+  let isHidden = false;
+  const { sim } = start(seed, { sees: (_, member) => !(isHidden && member === 4 && ++calls) });
+  isHidden = true;
+  broadcast(sim, 100, 10, 50);
+  sim.run(15_000);
+  calls = 0;
+  sim.handOver(0);
+  sim.run(2000);
+  expect(calls).toBeLessThan(10);
 });
 
 test('a gateway that has just joined trusts only a handover', 3, (seed) => {
