@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { readSeeds } from '../../src/server/environment.node.js';
 import { findMistakes } from '../../src/server/mistakes.node.js';
+import { startCluster } from '../../src/server/start-cluster.node.js';
 
 test.each([
   [{ ISOGOSSIP_BACKEND: '' }, 'ISOGOSSIP_BACKEND is empty'],
@@ -31,6 +32,13 @@ test('the option backend is checked instead of its variable', () => {
   const environment = { ISOGOSSIP_BACKEND: '' };
   for (const option of ['file:a', () => 'file:a']) expect(findMistakes({}, environment, option)).toEqual([]);
   expect(findMistakes({}, environment, "file:'a'")).toEqual([expect.stringContaining('option backend contains')]);
+});
+
+test.each([
+  ['\ufeffISOGOSSIP_KEY', { backend: () => undefined }, /needs a key.*byte order mark/],
+  ['isogossip_key', { bind: ':0' }, /without a key.*rename it to ISOGOSSIP_KEY/],
+])('the error for a missing key explains %j', async (name, options, message) => {
+  await expect(startCluster({ ...options, env: { [name]: 'ab'.repeat(32) } })).rejects.toThrow(message);
 });
 
 test('a Valkey URL is refused as a seed', () => {

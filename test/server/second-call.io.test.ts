@@ -23,6 +23,7 @@ async function startTwice(first: StartClusterOptions, second: StartClusterOption
 
 test.each<[string, StartClusterOptions, StartClusterOptions]>([
   ['metadata', { metadata: { name: 'Ben' } }, { metadata: { name: 'Cyd' } }],
+  ['env', {}, { env: { ISOGOSSIP_KEY: key } }],
   ['tags', {}, { tags: ['api'] }],
   ['key', { key }, { key: 'cd'.repeat(32) }],
   ['cipher', {}, { cipher: aesGcm([new Uint8Array(32).fill(1)]) }],
