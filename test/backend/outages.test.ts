@@ -56,6 +56,19 @@ test('a slow backend does not hide a crashed peer', async () => {
   expect(b.member(a.id)?.state).toBe('dead');
 });
 
+test('a suspect is not declared dead during an outage', async () => {
+  const [a, b] = await Promise.all([world.start(), world.start()]);
+  await pass(2000);
+  void a.close();
+  for (let count = 0; count < 100 && b.member(a.id)?.state === 'alive'; count++) await pass(50);
+  world.backend.stop();
+  await pass(10_000);
+  expect(b.member(a.id)?.state).toBe('suspect');
+  world.backend.fault = undefined;
+  await pass(20_000);
+  expect(b.member(a.id)?.state).toBe('dead');
+});
+
 test('repeated outages of the backend cause no death', async () => {
   const members = await Promise.all([world.start(), world.start()]);
   const states: string[] = [];

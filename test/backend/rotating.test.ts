@@ -31,6 +31,7 @@ test.each([
   [FIRST, 'postgres://app:hunter2@other/shop', 'another server'],
   [FIRST, 'postgres://app:hunter2@db:6543/shop', 'another server'],
   [FIRST, 'redis://app:hunter2@db:5432', 'another server'],
+  [FIRST, `${FIRST}?options=endpoint%3Dother`, 'another server'],
   [FIRST, `${FIRST}2`, 'another database'],
   ['postgres://app:hunter2@db', 'postgres://other:hunter2@db', 'another database'],
   ['redis://:hunter2@db', 'redis://:hunter2@db/1', 'another database'],
