@@ -8,6 +8,8 @@ import { createLocks } from '../../src/modules/lock/index.js';
 import { createQuorum } from '../../src/modules/quorum/quorum.js';
 import { createRing } from '../../src/modules/ring/index.js';
 import { createStore } from '../../src/modules/store/store.js';
+import type { Core } from '../../src/protocol/member.js';
+import { type MemberRow, toRecord } from '../../src/protocol/membership/row.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { openLeaf, slowSchema } from '../client/both-kinds.js';
 import { ask, chat, clientWorld, range } from '../client/world.js';
@@ -150,6 +152,19 @@ test("an interrupted login gets nothing from the former user's inbox", async () 
   await w.wait(Promise.all([interrupted, logIn('ben')]));
   await w.h.clock.advance(2000);
   expect([seen, Buffer.concat(route.received).includes('for ada')]).toEqual([[], false]);
+});
+
+test("a login outlasts an older gateway's claim for the former user", async () => {
+  const { w, leaf, route, logIn } = await start();
+  const core = w.servers[0].cluster.shell.core as Core;
+  const stale = toRecord(core.members.get(leaf.id) as MemberRow, true);
+  route.to = 1;
+  await w.wait(logIn('ben'));
+  await w.h.clock.advance(100);
+  const time = core.mint();
+  core.schedule(0, () => core.members.merge({ ...stale, incarnation: time, version: time }, w.servers[0].cluster.id));
+  await w.h.clock.advance(3000);
+  expect([route.connections, w.servers[0].cluster.member(leaf.id)?.user]).toEqual([2, 'ben']);
 });
 
 test('prints each reason for a failed send once', async () => {
