@@ -217,6 +217,19 @@ describe('a job that falls behind', () => {
     expect(results).toEqual(granted);
   });
 
+  test('a fast member waits for the claim of a slow one', async () => {
+    const [slow, fast] = [await open(20), await open()];
+    // Between two polls, because a claim only waits for one that its member had not seen.
+    await pass(18_500);
+    let second: ReturnType<Locks['claimFiring']> | undefined;
+    const onTaken = () => {
+      second = fast.claimFiring('job', Date.now(), { lock: 'second' });
+    };
+    const first = slow.claimFiring('job', Date.now(), { lock: 'first', onTaken });
+    await pass(3000);
+    expect([(await first).outcome, (await second)?.outcome]).toEqual(['granted', 'granted']);
+  });
+
   test('all firings within graceMs run after an outage', async () => {
     const { runs, start } = job('* * * * * *', { graceMs: 10_000 });
     await start();
