@@ -235,6 +235,40 @@ test("a closing page's last compressed message is published", async () => {
   expect(seen).toEqual([TEXT]);
 });
 
+test('decompressed frames no longer count as waiting', async () => {
+  const w = await world({ limits: { bytesPerS: 10_000 } });
+  const { route } = await w.client('ada');
+  const large = compressFrame(paddedPing(MEGABYTE), deflate());
+  for (const _ of range(8)) {
+    sendRaw(route, large);
+    await w.h.clock.advance(100);
+  }
+  expect([w.compressor.decompress.mock.calls.length, route.connections]).toEqual([8, 1]);
+});
+
+test("waiting frames count against their user's memory", async () => {
+  const w = await world({ limits: { memoryBytesPerUserMax: MEGABYTE } });
+  const { route } = await w.client('eve');
+  const large = compressFrame(paddedPing(MEGABYTE), deflate());
+  for (const _ of range(10)) sendRaw(route, large);
+  for (const _ of range(200)) sendRaw(route, paddedPing(60_000));
+  await w.h.clock.advance(0);
+  expect([route.socket.readyState, w.server.cluster.stats().leafOverRate]).toEqual([3, 1]);
+});
+
+test('slow decompression keeps the next frame waiting', async () => {
+  const w = await world();
+  const { route } = await w.client('eve');
+  const { clock } = w.server.cluster.shell.options;
+  const now = clock.now.bind(clock);
+  const { calls } = w.compressor.decompress.mock;
+  vi.spyOn(clock, 'now').mockImplementation(() => now() + 200 * calls.length);
+  for (const _ of range(2)) sendRaw(route, compressFrame(paddedPing(5000), deflate()));
+  await w.h.clock.advance(100);
+  expect(calls).toHaveLength(1);
+  await w.h.until(() => calls.length === 2, 1000);
+});
+
 test('nothing is decompressed before admission', async () => {
   const w = await world();
   const [own, theirs] = socketPair();
