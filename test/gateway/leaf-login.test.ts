@@ -154,17 +154,46 @@ test("an interrupted login gets nothing from the former user's inbox", async () 
   expect([seen, Buffer.concat(route.received).includes('for ada')]).toEqual([[], false]);
 });
 
-test("a login outlasts an older gateway's claim for the former user", async () => {
+test.each([
+  [100, 2],
+  [20_000, 3],
+])("a login outlasts an older gateway's claim after %i ms", async (delayMs, connections) => {
   const { w, leaf, route, logIn } = await start();
   const core = w.servers[0].cluster.shell.core as Core;
   const stale = toRecord(core.members.get(leaf.id) as MemberRow, true);
   route.to = 1;
   await w.wait(logIn('ben'));
-  await w.h.clock.advance(100);
+  await w.h.clock.advance(delayMs);
   const time = core.mint();
   core.schedule(0, () => core.members.merge({ ...stale, incarnation: time, version: time }, w.servers[0].cluster.id));
   await w.h.clock.advance(3000);
-  expect([route.connections, w.servers[0].cluster.member(leaf.id)?.user]).toEqual([2, 'ben']);
+  expect([route.connections, w.servers[0].cluster.member(leaf.id)?.user]).toEqual([connections, 'ben']);
+});
+
+test('a quick second login is not refuted for the first', async () => {
+  const { w, leaf, route, logIn } = await start();
+  const users = new Set<unknown>();
+  delaySockets(w);
+  route.to = 1;
+  await w.wait(logIn('ben'));
+  await w.h.clock.advance(100);
+  route.to = 0;
+  const { cluster } = w.servers[1];
+  cluster.on('change', () => users.add(cluster.member(leaf.id)?.user));
+  await w.wait(logIn('cyd'));
+  await w.h.clock.advance(2000);
+  expect([...users]).toEqual(['cyd']);
+});
+
+test('alternating refusals cause no loop of attempts', async () => {
+  const w = await clientWorld(1);
+  let tickets = 0;
+  const { leaf, route } = await openLeaf(w, async () => (tickets++ % 2 ? 'ada' : ''), { clusterName: 'other' });
+  const stop = leaf.on('change', () => route.connections < 20 && void leaf.broadcast(chat, 1));
+  leaf.reconnect().catch(() => {});
+  await w.h.clock.advance(3000);
+  stop();
+  expect(route.connections).toBeLessThan(10);
 });
 
 test('prints each reason for a failed send once', async () => {
@@ -351,4 +380,15 @@ test('a path is resolved against the page, if any', () => {
   vi.stubGlobal('location', new URL('https://example.com/rooms/1#top'));
   onTestFinished(() => void vi.unstubAllGlobals());
   expect(urls()).toEqual(['wss://example.com/gossip']);
+});
+
+test('join resolves a path as the gateways option does', async () => {
+  vi.stubGlobal('location', new URL('https://example.com/'));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const transport = webSocketTransport({ gateways: '/a', WebSocket: class extends PairSocket {} });
+  const leaf = await createCluster({ transport, join: ['/b'] });
+  leaf.join(['/a', '/c']).catch(() => {});
+  const urls = leaf.shell.core.contactPoints();
+  await leaf.close();
+  expect(urls).toEqual(['a', 'b', 'c'].map((path) => `wss://example.com/${path}`));
 });
