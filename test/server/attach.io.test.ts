@@ -111,6 +111,14 @@ test.each<[string, (socket: Socket) => unknown, number]>([
   expect(warnings().slice(1)).toEqual([expect.stringMatching(/2 \(checkLogin\) refused .* to exempt \/gossip/)]);
 });
 
+test('a router does not hide an ignored login check', async () => {
+  const { server, warnings } = await start();
+  const http = createServer().on('upgrade', (_request, socket) => socket.end(response(404)));
+  server.attach(http.on('upgrade', (_request, socket) => socket.destroy()));
+  await handshake(await listen(http));
+  expect(warnings().slice(1)).toEqual([expect.stringContaining('listener 2 closed the socket')]);
+});
+
 test('a socket without a listener limit causes no warning', async () => {
   const { server } = await start();
   const http = createServer().on('connection', (socket) => socket.setMaxListeners(0));

@@ -55,7 +55,7 @@ export function acceptAfterListeners(
       const ignore = (what: string) => {
         if (refusedBy) return;
         warnOnce(
-          'ignored',
+          `${who} ignored`,
           `${who} ${what} at ${path}, as routers do for unknown paths, so this does not refuse the visitor; ` +
             'if it checks logins, respond with 401 or use option authorize',
         );
