@@ -77,6 +77,26 @@ describe('a record that returns to an older state', () => {
     const next = b.acquire('lock').then(({ token }) => [first.signal.aborted, token > first.token]);
     await pass(18_000);
     expect(await next).toEqual([true, true]);
+    expect(first.signal.reason.message).toContain('not renewed by the backend');
+  });
+
+  test.each([
+    ['a firing in the pause causes a warning', false, /skipped the firing of \S+00:00:30/],
+    ['a replica that leaves names its unclaimed firing', true, /before it could claim the firing of \S+00:00:30/],
+  ])('%s', async (_, leaves, warning) => {
+    vi.setSystemTime(START_MS);
+    const warn = vi.fn();
+    const cluster = await world.start({ logger: { debug() {}, info() {}, warn, error: warn } });
+    once(await createLocks(cluster), 'job', '5,25,30 0 0 * * *', () => {}, { retry: leaves });
+    await until(22);
+    const restore = backUp();
+    await until(29);
+    restore();
+    await until(31);
+    if (leaves) void cluster.leave();
+    await until(42);
+    const lines = warn.mock.calls.map(([line]) => line).filter((line) => line.includes('firing'));
+    expect(lines).toEqual([expect.stringMatching(warning)]);
   });
 
   test('repeated rollbacks do not make a new replica repeat firings', async () => {

@@ -87,8 +87,8 @@ export class Lock implements AsyncDisposable {
   }
 
   /** @internal */
-  lose(isClosed: boolean): void {
-    const expired = 'was lost: it was not renewed by a majority of the voters in time';
+  lose(isClosed: boolean, hasBackend: boolean): void {
+    const expired = `was lost: it was not renewed by ${hasBackend ? 'the backend' : 'a majority of the voters'} in time`;
     this.#lost.abort(this.#error(isClosed ? 'was ended by close() or leave()' : expired));
   }
 
