@@ -119,6 +119,18 @@ test('a router does not hide an ignored login check', async () => {
   expect(warnings().slice(1)).toEqual([expect.stringContaining('listener 2 closed the socket')]);
 });
 
+test('an ignored shouldUpgradeCallback causes one warning', async () => {
+  const { server, warnings } = await start();
+  // Node.js 20 has no such callback, so the test calls it.
+  const shouldUpgradeCallback = ({ headers }: { url: string; headers: object }) => 'cookie' in headers;
+  const http = Object.assign(createServer(), { shouldUpgradeCallback });
+  server.attach(http);
+  const visit = (more = {}) =>
+    http.shouldUpgradeCallback({ url: '/gossip', headers: { upgrade: 'websocket', ...more } });
+  expect([visit({ cookie: 'a' }), warnings()]).toEqual([true, []]);
+  expect([visit(), visit(), warnings()]).toEqual([true, true, [expect.stringContaining('returned false')]]);
+});
+
 test('a socket without a listener limit causes no warning', async () => {
   const { server } = await start();
   const http = createServer().on('connection', (socket) => socket.setMaxListeners(0));

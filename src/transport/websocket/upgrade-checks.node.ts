@@ -8,6 +8,7 @@ import { setImmediate } from 'node:timers';
 import { errorMessage } from '../../base/errors.js';
 import type { UpgradeListener } from '../http/server.node.js';
 import { createStandIn, withoutNativeHandle } from './stand-in-socket.node.js';
+import type { Owner } from './upgrade-hooks.node.js';
 import type { Upgrader } from './upgrader.node.js';
 
 const FAILED = Buffer.from('HTTP/1.1 500 Internal Server Error\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
@@ -21,7 +22,7 @@ export function acceptAfterListeners(
   listeners: () => UpgradeListener[],
   upgrader: Upgrader,
   warn: (message: string) => void,
-): UpgradeListener {
+): Owner {
   const { path } = upgrader;
   const logged = new Set<string>();
   const warnOnce = (kind: string, message: string) => {
@@ -29,7 +30,22 @@ export function acceptAfterListeners(
     logged.add(kind);
   };
 
-  return (request, socket, head) => {
+  // `false` is as ambiguous as a 404: the callback may only select the application's own paths.
+  const checkCallback = (shouldUpgrade: () => boolean) => {
+    let what = 'returned false';
+    try {
+      if (shouldUpgrade()) return;
+    } catch (error) {
+      what = `threw (${errorMessage(error)})`;
+    }
+    warnOnce(
+      'callback',
+      `the HTTP server's shouldUpgradeCallback ${what} at ${path}, but this does not refuse the visitor; ` +
+        'if it checks logins, use option authorize',
+    );
+  };
+
+  const accept: UpgradeListener = (request, socket, head) => {
     const checks = listeners();
     if (checks.length === 0) return upgrader.accept(request, socket, head);
     const { bytesWritten } = socket as Socket;
@@ -81,4 +97,5 @@ export function acceptAfterListeners(
       socket.end(() => socket.destroy());
     });
   };
+  return Object.assign(accept, { checkCallback });
 }

@@ -8,10 +8,13 @@ import type { Socket } from 'node:net';
 import process from 'node:process';
 import type { UpgradeListener } from '../http/server.node.js';
 
+/** The listener of a path. A gateway's also runs the application's `shouldUpgradeCallback`, to warn if it is ignored. */
+export type Owner = UpgradeListener & { checkCallback?(shouldUpgrade: () => boolean): void };
+
 /** What the hooks ask about a server's listeners. */
 export interface UpgradeRules {
   /** The listener that gets a request in place of all others. */
-  ownerOf(request: IncomingMessage): UpgradeListener | undefined;
+  ownerOf(request: IncomingMessage): Owner | undefined;
   /** How many listeners to hide, for the request that is being parsed, or else from the application. */
   hidden(request?: IncomingMessage): number;
 }
@@ -46,7 +49,10 @@ export function hookUpgrades(server: Hooked, rules: UpgradeRules): void {
   if (shouldUpgradeCallback) {
     server.shouldUpgradeCallback = (request) => {
       parsed = request;
-      return rules.ownerOf(request) !== undefined || shouldUpgradeCallback.call(server, request);
+      const shouldUpgrade = () => shouldUpgradeCallback.call(server, request);
+      const owner = rules.ownerOf(request);
+      owner?.checkCallback?.(shouldUpgrade);
+      return owner !== undefined || shouldUpgrade();
     };
   } else if (process.versions.bun || process.versions.deno) {
     // Their older versions do not show a request before they decide, so our listeners must stay visible.
