@@ -32,6 +32,7 @@ describe('code', () => {
       tsx: 'compiled by test/system/frameworks',
       bash: 'run below',
       json: 'read below',
+      sql: 'run by test/system/backends/postgres-table.backend.ts',
       text: 'compared below',
       toml: 'settings of the example at the edge, which the test of that example passes by hand',
       go: 'built and run by test/system/browsers/guide.browser.ts',
