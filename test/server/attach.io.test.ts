@@ -131,6 +131,14 @@ test('an ignored shouldUpgradeCallback causes one warning', async () => {
   expect([visit(), visit(), warnings()]).toEqual([true, true, [expect.stringContaining('returned false')]]);
 });
 
+test('a shouldUpgradeCallback that rejects only causes a warning', async () => {
+  const { server, warnings } = await start();
+  const http = Object.assign(createServer(), { shouldUpgradeCallback: (_: object) => Promise.reject(new Error('no')) });
+  server.attach(http);
+  expect(http.shouldUpgradeCallback({ url: '/gossip', headers: { upgrade: 'websocket' } })).toBe(true);
+  expect(warnings()).toEqual([expect.stringContaining('returned a promise')]);
+});
+
 test('a socket without a listener limit causes no warning', async () => {
   const { server } = await start();
   const http = createServer().on('connection', (socket) => socket.setMaxListeners(0));

@@ -34,7 +34,11 @@ export function acceptAfterListeners(
   const checkCallback = (shouldUpgrade: () => boolean) => {
     let what = 'returned false';
     try {
-      if (shouldUpgrade()) return;
+      const result: unknown = shouldUpgrade();
+      if (result instanceof Promise) {
+        result.catch(() => {});
+        what = 'returned a promise';
+      } else if (result) return;
     } catch (error) {
       what = `threw (${errorMessage(error)})`;
     }
