@@ -155,14 +155,15 @@ test("an interrupted login gets nothing from the former user's inbox", async () 
 });
 
 test.each([
-  [100, 2],
-  [20_000, 3],
-])("a login outlasts an older gateway's claim after %i ms", async (delayMs, connections) => {
+  [100, ['ben'], 2],
+  [100, ['guest', 'ben'], 3],
+  [20_000, ['ben'], 3],
+])("a login outlasts an older gateway's claim after %i ms: %j", async (delayMs, users, connections) => {
   const { w, leaf, route, logIn } = await start();
   const core = w.servers[0].cluster.shell.core as Core;
   const stale = toRecord(core.members.get(leaf.id) as MemberRow, true);
   route.to = 1;
-  await w.wait(logIn('ben'));
+  for (const user of users) await w.wait(logIn(user));
   await w.h.clock.advance(delayMs);
   const time = core.mint();
   core.schedule(0, () => core.members.merge({ ...stale, incarnation: time, version: time }, w.servers[0].cluster.id));
