@@ -20,6 +20,7 @@ import * as ring from '../../../src/modules/ring/index.js';
 import * as schedule from '../../../src/modules/schedule/index.js';
 import * as file from '../../../src/modules/store/file.node.js';
 import * as store from '../../../src/modules/store/store.js';
+import * as streams from '../../../src/modules/streams/index.js';
 import * as server from '../../../src/server/server.node.js';
 import * as socket from '../../../src/transport/socket/socket.node.js';
 import * as listener from '../../../src/transport/websocket/listener.node.js';
@@ -53,6 +54,7 @@ const TODAY = {
   './server': server,
   './store': store,
   './store/file': file,
+  './streams': streams,
   './transport/socket': socket,
   './transport/websocket': websocket,
   './transport/websocket-listener': listener,
