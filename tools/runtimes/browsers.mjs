@@ -63,7 +63,8 @@ function browser(title, open) {
 async function playwrightPage(opened, url) {
   try {
     const page = await opened.newPage();
-    await page.goto(url);
+    // The first contracts run before the `load` event. The report has its own deadline.
+    await page.goto(url, { waitUntil: 'commit' });
     return { version: opened.version(), close: () => opened.close() };
   } catch (error) {
     await opened.close();
