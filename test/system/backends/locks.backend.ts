@@ -75,7 +75,7 @@ describe.each(KINDS)('$name', (kind) => {
     expect(await locks.list()).toHaveLength(1000);
   });
 
-  test('1,000 schedules on two members fire once each', async () => {
+  test('1,000 schedules on two members fire once each', { timeout: 120_000 }, async () => {
     const [a, b] = await startPair(server.url);
     const sets = [await createLocks(await openRecord(a)), await createLocks(b)];
     // New members skip the firings within 5 s of a record's opening, because clocks may differ by that much.
@@ -87,7 +87,8 @@ describe.each(KINDS)('$name', (kind) => {
         once(locks, `job-${i}`, expression, () => runs.push(i), { timezone: 'UTC' }),
       ),
     );
-    await expect.poll(() => new Set(runs).size, SOON).toBe(1000);
+    // The claims are bound by CPU time. They are promised only within the default `graceMs`.
+    await expect.poll(() => new Set(runs).size, { timeout: 60_000 }).toBe(1000);
     await Promise.all(schedules.map((schedule) => schedule.close()));
     expect(runs).toHaveLength(1000);
   });
