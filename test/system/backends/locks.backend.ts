@@ -84,10 +84,10 @@ describe.each(KINDS)('$name', (kind) => {
     const runs: number[] = [];
     const schedules = sets.flatMap((locks) =>
       Array.from({ length: 1000 }, (_, i) =>
-        once(locks, `job-${i}`, expression, () => runs.push(i), { timezone: 'UTC' }),
+        once(locks, `job-${i}`, expression, () => runs.push(i), { timezone: 'UTC', graceMs: 60_000 }),
       ),
     );
-    // The claims are bound by CPU time. They are promised only within the default `graceMs`.
+    // The claims are bound by CPU time. They are promised only within `graceMs`.
     await expect.poll(() => new Set(runs).size, { timeout: 60_000 }).toBe(1000);
     await Promise.all(schedules.map((schedule) => schedule.close()));
     expect(runs).toHaveLength(1000);
