@@ -9,6 +9,7 @@ import type { Clock } from '../base/clock.js';
 import { GossipError, type GossipErrorCode } from '../base/errors.js';
 import { supports } from '../base/features.js';
 import { OTHER, type Reason } from '../base/reasons.js';
+import { MAY_HAVE_RUN_TEXT } from '../base/reconnect.js';
 import { reasonOfOldOverload } from '../base/released-texts.js';
 import { RequestError } from '../messages/request-error.js';
 import { type CallPacket, type Failure, STREAM_READ, type Terms, type ToGateway } from '../wire/client-packets.js';
@@ -200,7 +201,7 @@ export class Calls {
 
   /** Fails the requests that stayed with a gateway whose connection has ended. */
   abandon(connection: object, why: string): void {
-    const error = new GossipError('ERR_UNREACHABLE', `the request may or may not have run: ${why}`);
+    const error = new GossipError('ERR_UNREACHABLE', `${MAY_HAVE_RUN_TEXT}: ${why}`);
     for (const call of this.owedBy(connection)) this.cancel(call, error);
   }
 

@@ -8,7 +8,7 @@ import type { Clock } from '../base/clock.js';
 import { abortError, attempt, GossipError } from '../base/errors.js';
 import { readOptions } from '../base/read-options.js';
 import { CHANNELS_FULL, PRESENCE_FULL, type Reason } from '../base/reasons.js';
-import { backoffMs, REFUSED_RETRY_MS } from '../base/reconnect.js';
+import { backoffMs, REFUSED_RETRY_MS, USER_CHANGED_TEXT } from '../base/reconnect.js';
 import type { Codec } from '../codec/codec.js';
 import type { TypeKey } from '../messages/message-types.js';
 import type { ToClient } from '../wire/client-packets.js';
@@ -143,7 +143,7 @@ export class Subscriptions {
   /** A gateway has admitted a user. A leaf learns that before its channels have a connection. */
   admit(user: string | undefined): void {
     if (this.admitted && this.admitted.user !== user) {
-      const error = new GossipError('ERR_REFUSED', 'the user changed before the call was confirmed');
+      const error = new GossipError('ERR_REFUSED', USER_CHANGED_TEXT);
       this.calls.fail(error, ({ kind, call }) => kind !== 'subscribe' && call < this.nextUserCall);
       for (const entry of this.#entries.values()) {
         // It would attribute the next user's messages to this one.
