@@ -6,7 +6,7 @@
 import { deepStrictEqual } from 'node:assert';
 import { Decoder, Encoder } from '@msgpack/msgpack';
 import { DEFAULT_LIMITS } from '../src/base/limits.js';
-import { idReader } from '../src/cluster/link/ids.js';
+import { idReader } from '../src/cluster/framing/ids.js';
 import { json } from '../src/codec/json.js';
 import { msgpack } from '../src/codec/msgpack.js';
 import { msgpackRaw } from '../src/codec/msgpack-raw.js';

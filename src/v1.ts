@@ -1,7 +1,7 @@
 /** The plug-in that lets peers of the Go library github.com/paularlott/gossip join the cluster. */
 
 import { type Kinds, readOptions } from './base/read-options.js';
-import { GoExchanges } from './cluster/link/go-exchanges.js';
+import { GoExchanges } from './cluster/framing/go-exchanges.js';
 import type { V1Plugin } from './cluster/options.js';
 import { createV1Rules } from './protocol/go/rules.js';
 import { decodeV1Frame, encodeV1Frame } from './wire/v1/frame.js';

@@ -238,7 +238,7 @@ describe('further rules for imports', () => {
         /^src\/(subscriptions\/|wire\/client-packets\.ts|wire\/native\/(bytes|fields)\.ts)/.test(target)) ||
       // So do streams, and at a leaf they use the connection of channels.
       (from.path.startsWith('src/modules/streams/') &&
-        /^src\/(streams\/|subscriptions\/calls|wire\/(client-packets|stream-reads)|codec\/decoded-size|modules\/channel\/leaf-backend)/.test(
+        /^src\/(streams\/|subscriptions\/calls|wire\/(client-packets|stream-reads)|codec\/decoded-size|modules\/channel\/leaf-provider)/.test(
           target,
         )) ||
       // The admin module reads a member's internals, and has its own frames.

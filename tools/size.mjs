@@ -90,10 +90,10 @@ async function measure({ name, files, isomorphic, forbidden }) {
 
 /** Of the modules, the core has only the table of their metrics, because `stats()` lists every name. */
 const FORBIDDEN_IN_CORE =
-  /\/(v1|go)\/|^src\/((v1|cluster\/link\/go-exchanges)\.ts|compressor\/.|transport\/(?!transport|address)|cipher\/secretbox|(testing|cli)\/|modules\/(?!metrics\.ts$))/;
+  /\/(v1|go)\/|^src\/((v1|cluster\/framing\/go-exchanges)\.ts|compressor\/.|transport\/(?!transport|address)|cipher\/secretbox|(testing|cli)\/|modules\/(?!metrics\.ts$))/;
 /** Full members, gateways, and what a page need not load because the browser has it. */
 const FORBIDDEN_IN_LEAF =
-  /\/(v1|go)\/|^src\/(v1|cluster\/(link\/go-exchanges|create-cluster)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync)|transport\/(deadline|retry-kept)|wire\/native\/(frame|member-packets))\.ts|^src\/(gateway|protocol\/leaf-host|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|node_modules\//;
+  /\/(v1|go)\/|^src\/(v1|cluster\/(framing\/go-exchanges|create-cluster)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync)|transport\/(deadline|retry-kept)|wire\/native\/(frame|member-packets))\.ts|^src\/(gateway|protocol\/leaf-host|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|node_modules\//;
 /** The same, except for the subscriptions of the client. */
 const FORBIDDEN_IN_SINGLE = {
   test: (file) =>

@@ -29,7 +29,7 @@ interface Dial {
   readonly opened: Promise<Database>;
 }
 
-export class Connection implements Records {
+export class BackendConnection implements Records {
   /** Runs on each new connection, before any call. It must limit its steps, and a second connect to `connectMs`. */
   prepare: (database: Database, connectMs: number) => Promise<void> = async () => {};
   log: (problem: string) => void = () => {};

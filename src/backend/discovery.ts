@@ -8,7 +8,7 @@ import type { MemberId } from '../base/member-id.js';
 import { adminHello } from '../cluster/serve-admin.js';
 import type { Cluster, Transport } from '../index.js';
 import type { Registration } from './backend.js';
-import { CALL_MS, type Connection } from './connection.js';
+import { type BackendConnection, CALL_MS } from './connection.js';
 
 /** The seed that stands for all registered members. */
 export const BACKEND_SEED = 'backend://members';
@@ -65,7 +65,7 @@ export class Discovery {
   });
   #closing: Promise<void> | undefined;
 
-  constructor(private readonly connection: Connection) {}
+  constructor(private readonly connection: BackendConnection) {}
 
   start(cluster: Cluster): void {
     const { connection } = this;

@@ -5,7 +5,7 @@ import { systemClock } from '../cluster/system-clock.js';
 import type { Cluster, ClusterOptions, Transport } from '../index.js';
 import { setRecords } from '../modules/lock/record.js';
 import type { Backend } from './backend.js';
-import { Connection } from './connection.js';
+import { BackendConnection } from './connection.js';
 import { addSeed, BACKEND_SEED, Discovery } from './discovery.js';
 import { Relay } from './relay.js';
 
@@ -21,7 +21,7 @@ export async function createBackendMember(
   options: BackendMemberOptions,
   create: (options: ClusterOptions) => Promise<Cluster>,
 ): Promise<Cluster> {
-  const connection = new Connection(backend, options.clusterName ?? '', options.clock ?? systemClock());
+  const connection = new BackendConnection(backend, options.clusterName ?? '', options.clock ?? systemClock());
   const transport = options.transport ?? new Relay(connection);
   const discovery = new Discovery(connection);
   addSeed(

@@ -2,7 +2,7 @@
 import { GossipError } from '../base/errors.js';
 import { systemClock } from '../cluster/system-clock.js';
 import type { Transport } from '../index.js';
-import { Connection } from './connection.js';
+import { BackendConnection } from './connection.js';
 import { addSeed, BACKEND_SEED } from './discovery.js';
 import { readBackend } from './open.node.js';
 import { isRelayAddress, Relay } from './relay.js';
@@ -20,8 +20,8 @@ export async function findMembers(
   direct: (address: string) => Transport,
 ): Promise<{ transport: Transport; join: string[] }> {
   const backend = await readBackend(url, source);
-  const open = () => new Connection(backend, clusterName, systemClock());
-  const list = async (connection: Connection) => {
+  const open = () => new BackendConnection(backend, clusterName, systemClock());
+  const list = async (connection: BackendConnection) => {
     const entries = await retryOnce(connection, () => connection.use((database) => database.registered()));
     if (entries.length > 0) return entries;
     const name = clusterName ? `the cluster "${clusterName}"` : 'a cluster without a name';
@@ -44,7 +44,7 @@ export async function findMembers(
 }
 
 /** Gives a slow connect the time of a second call. */
-function retryOnce<T>(connection: Connection, call: () => Promise<T>): Promise<T> {
+function retryOnce<T>(connection: BackendConnection, call: () => Promise<T>): Promise<T> {
   return call()
     .catch((error) => (connection.hasSlowConnect ? call() : Promise.reject(error)))
     .catch(explain);

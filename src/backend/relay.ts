@@ -10,7 +10,7 @@ import { checkBytes, GossipError } from '../base/errors.js';
 import { QueuedBytes, unpinned } from '../transport/send-queues.js';
 import type { Carriage, Own, SendOptions, Transport, TransportHost } from '../transport/transport.js';
 import type { Database, RelayMessage } from './backend.js';
-import { CALL_MS, type Connection } from './connection.js';
+import { type BackendConnection, CALL_MS } from './connection.js';
 
 const FORMAT = 1;
 const HEAD_BYTES = 17;
@@ -74,7 +74,7 @@ export class Relay implements Transport {
   #onReceived = () => {};
   #cancelWatch: (() => void) | undefined;
 
-  constructor(private readonly connection: Connection) {}
+  constructor(private readonly connection: BackendConnection) {}
 
   carriage(address: string): Carriage | undefined {
     return isRelayAddress(address) ? 'native' : undefined;

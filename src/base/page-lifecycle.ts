@@ -20,16 +20,20 @@ export function followPage(listener: PageListener, signal: AbortSignal): void {
   const { document, addEventListener } = globalThis as Partial<typeof globalThis>;
   if (!document || !addEventListener || signal.aborted) return;
   const isHidden = () => document.visibilityState === 'hidden';
-  const tell = (look: boolean, hidden = isHidden(), asleep = false) => listener.changed({ hidden, look, asleep });
-  const look = () => tell(true);
+  const notify = (look: boolean, hidden = isHidden(), asleep = false) => listener.changed({ hidden, look, asleep });
+  const look = () => notify(true);
   const options = { signal };
-  document.addEventListener('visibilitychange', () => tell(false), options);
-  document.addEventListener('freeze', () => tell(false, true), options);
+  document.addEventListener('visibilitychange', () => notify(false), options);
+  document.addEventListener('freeze', () => notify(false, true), options);
   document.addEventListener('resume', look, options);
   addEventListener('online', look, options);
   addEventListener('pageshow', ({ persisted }) => persisted && look(), options);
-  addEventListener('pagehide', ({ persisted }) => (persisted ? tell(false, true, true) : listener.unloaded()), options);
+  addEventListener(
+    'pagehide',
+    ({ persisted }) => (persisted ? notify(false, true, true) : listener.unloaded()),
+    options,
+  );
   const timer = setInterval(() => listener.tick?.(), CLOCK_MS);
   signal.addEventListener('abort', () => clearInterval(timer));
-  if (isHidden()) tell(false);
+  if (isHidden()) notify(false);
 }

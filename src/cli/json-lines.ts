@@ -14,7 +14,7 @@ import { type InputLine, LINE_BYTES_MAX, readLines } from './input-lines.js';
 import { BACKLOG_BYTES_MAX, Output } from './output.js';
 import { fromJson, jsonText, parsedBytes, parseJson, toJson } from './values.js';
 
-interface Streams {
+interface Stdio {
   input: Readable;
   output: Writable;
   errors: Writable;
@@ -53,12 +53,12 @@ const COMMAND_BYTES = 2048;
 const PARSED_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Makes the interface on three streams. */
-export function createJsonFront(streams: Streams): Front {
+export function createJsonFront(streams: Stdio): Front {
   const output = new Output(streams.output, (count) => lineOf({ event: 'dropped', count }));
   const errors = errorOutput(streams.errors);
   const pending = new Set<Promise<void>>();
   let pendingBytes = 0;
-  let onAnswered = () => {};
+  let onResponse = () => {};
   /** Writes a line that is never dropped. */
   const emit = (event: Event, ref?: string) => output.write(() => lineOf(event, ref), Number.POSITIVE_INFINITY);
 
@@ -73,11 +73,11 @@ export function createJsonFront(streams: Streams): Front {
       const command = parseLine(line.text);
       ref = refOf(line.text, command);
       if (!line.isUnicode) throw bad('the line is not UTF-8, so some characters were lost; write it as UTF-8');
-      const answer = await run(command, cluster, stop, output.dropped);
-      if (answer.event === 'response' && output.backlog >= RESPONSE_BACKLOG_MAX) {
+      const response = await run(command, cluster, stop, output.dropped);
+      if (response.event === 'response' && output.backlog >= RESPONSE_BACKLOG_MAX) {
         throw new GossipError('ERR_OVERLOADED', 'the response was dropped because standard output is read too slowly');
       }
-      emit(answer, ref);
+      emit(response, ref);
     } catch (error) {
       // Any other error comes from reading the command.
       const { code, message } = toGossipError(error, 'ERR_OPTION');
@@ -93,12 +93,12 @@ export function createJsonFront(streams: Streams): Front {
       const served = serve(line, bytes, cluster, stop).then(() => {
         pending.delete(served);
         pendingBytes -= bytes;
-        onAnswered();
+        onResponse();
       });
       pending.add(served);
       while (pendingBytes >= PENDING_BYTES_MAX) {
         await new Promise<void>((resolve) => {
-          onAnswered = resolve;
+          onResponse = resolve;
         });
       }
       while (output.backlog >= COMMAND_BACKLOG_MAX) await output.progress();

@@ -8,7 +8,7 @@ import { platformWebSocket } from '../transport/websocket/client.js';
 const HELLO_MS = 1000;
 const HELLO_BYTES_MAX = 4096;
 /** The most addresses behind a name that are asked. */
-const ASKED_MAX = 8;
+const REQUESTED_MAX = 8;
 
 /**
  * A URL without a path means the members path at a server of `startServer`, and `/` at other members. A plain
@@ -23,12 +23,12 @@ export async function completeUrls(
     const url = withMembersPath(address);
     if (url === address) return [address];
     const done = new AbortController();
-    const ask = async (): Promise<string[]> => {
+    const request = async (): Promise<string[]> => {
       const found = (await transport.lookup?.(url)) ?? [url];
-      const process = await Promise.any(found.slice(0, ASKED_MAX).map((one) => processAt(one, done.signal)));
+      const process = await Promise.any(found.slice(0, REQUESTED_MAX).map((one) => processAt(one, done.signal)));
       return [process === null ? address : url];
     };
-    const known = await sleep(TIMERS, timeoutMs, { work: ask() }).catch(() => undefined);
+    const known = await sleep(TIMERS, timeoutMs, { work: request() }).catch(() => undefined);
     done.abort();
     // Without a response, the command tries both and reports why they fail.
     return known ?? [url, address];

@@ -73,11 +73,11 @@ export class Bans<Ban extends object> {
     if (this.#log.push({ ban, atMs: options.clock.now() }) > BANS_MAX) this.#log.shift();
     if (status.connection === 'connecting')
       throw new GossipError('ERR_UNREACHABLE', `the ${kind.name} reached no other server: no seed has responded yet`);
-    const asked = new Set([cluster.id]);
+    const requested = new Set([cluster.id]);
     const enforcers = new Set<MemberId>();
     const failures = new Map<MemberId, string>();
-    const ask = async (id: MemberId) => {
-      asked.add(id);
+    const request = async (id: MemberId) => {
+      requested.add(id);
       try {
         for (const other of await this.#deliver(id, ban)) enforcers.add(other);
       } catch (error) {
@@ -92,9 +92,9 @@ export class Bans<Ban extends object> {
       const ids = new Set(enforcers);
       for (const row of core.members.all())
         if (!row.via && isActive(row) && supports(row, kind.feature)) ids.add(row.id);
-      const round = [...ids].filter((id) => !asked.has(id));
+      const round = [...ids].filter((id) => !requested.has(id));
       if (round.length === 0) break;
-      await Promise.all(round.map(ask));
+      await Promise.all(round.map(request));
     }
     const unconfirmed = [...enforcers].flatMap((id) => failures.get(id) ?? []).join(', ');
     if (unconfirmed)

@@ -5,8 +5,8 @@
 import { errorMessage } from '../base/errors.js';
 import type { Core } from '../protocol/member.js';
 import type { Cluster } from './cluster.js';
+import type { Framer } from './framing/framer.js';
 import { Journal } from './journal.js';
-import type { Link } from './link/link.js';
 
 async function loadAgent(cluster: Cluster) {
   const { agentOf } = await import('../modules/admin/agent.js');
@@ -23,7 +23,7 @@ export function serveAdmin(cluster: Cluster): void {
   const core = shell.core as Core;
   core.observer = new Journal(shell.options.clock);
   core.observer.changed(core.self, 'unknown');
-  (shell.link as Link).admin = async (frame, source) => {
+  (shell.link as Framer).admin = async (frame, source) => {
     try {
       return await (await loadAgent(cluster)).receive(frame, source);
     } catch (error) {

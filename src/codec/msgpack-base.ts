@@ -4,8 +4,8 @@
  */
 
 import { Encoder, ExtData } from '@msgpack/msgpack';
-import { isWhole } from '../base/carried.js';
 import { attempt } from '../base/errors.js';
+import { isWellFormed } from '../base/normalize.js';
 import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { encodeTime, TIME } from './time.js';
@@ -23,7 +23,7 @@ export interface EncoderParts {
 /** Wraps the library's method, which replaces unpaired surrogates in long strings. */
 export function encodeString(this: EncoderParts, text: string): void {
   (Encoder.prototype as unknown as EncoderParts).encodeString.call(this, text);
-  if (!isWhole(text)) restoreSurrogates(text, this.bytes, this.pos);
+  if (!isWellFormed(text)) restoreSurrogates(text, this.bytes, this.pos);
 }
 
 /** Makes the codec that `msgpack()` describes, without the sender's check of memory use. */

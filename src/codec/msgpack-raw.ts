@@ -2,8 +2,9 @@
  * The old MessagePack format, compatible with the Go library's hashicorp codec. It has one type,
  * "raw", for both bytes and strings.
  */
-import { isWhole } from '../base/carried.js';
+
 import { attempt } from '../base/errors.js';
+import { isWellFormed } from '../base/normalize.js';
 import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { decodeTime, encodeTime, type FineDate } from './time.js';
@@ -153,7 +154,7 @@ class Writer {
 
   #string(text: string): void {
     // Bytes that are not valid UTF-8 would decode as a Uint8Array.
-    if (!isWhole(text)) throw refuse('a string with an unpaired surrogate; call toWellFormed() on it');
+    if (!isWellFormed(text)) throw refuse('a string with an unpaired surrogate; call toWellFormed() on it');
     this.#raw(this.#utf8.encode(text));
   }
 

@@ -16,7 +16,7 @@ import { type Account, EXCESS_BYTES_MAX, Intake } from './limits/accounts.js';
 const WAITING_S = 8;
 
 /** What decompression needs of its connection. */
-interface Connection {
+interface DecompressionOwner {
   readonly isOpen: boolean;
   readonly limits: UserLimits;
   readonly session: { frame(frame: Uint8Array): void } | undefined;
@@ -32,7 +32,7 @@ export class Decompression {
   #waitingBytes = 0;
 
   constructor(
-    private readonly connection: Connection,
+    private readonly connection: DecompressionOwner,
     private readonly account: Account,
     private readonly compressor: Compressor,
   ) {

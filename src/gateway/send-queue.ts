@@ -32,7 +32,7 @@ export const COUNTED_BYTES_MIN = 32 * 1024;
 const RECOUNT_MS = 100;
 
 /** What a send queue needs of its connection. */
-interface Connection {
+interface SendQueueOwner {
   readonly socket: WebSocketConnection;
   readonly limits: { readonly queueBytesMax: number };
   readonly channels: { readonly revision: number | undefined } | undefined;
@@ -65,7 +65,7 @@ export class SendQueue extends Cadence {
 
   /** @param source - the socket that is paused when its user sends too much; for a tab, the shared one. */
   constructor(
-    private readonly connection: Connection,
+    private readonly connection: SendQueueOwner,
     private readonly own: WebSocketLike,
     private readonly source: WebSocketLike,
     private readonly socketOptions: { highWaterBytes?: number; readonly limits: { sendQueueBytesMax: number } },

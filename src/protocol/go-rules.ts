@@ -2,7 +2,7 @@
 import type { GossipError } from '../base/errors.js';
 import type { AddressedPacket, BroadcastMessage } from '../wire/packet.js';
 import type { V1Packet } from '../wire/v1/packet.js';
-import type { Answer, ExchangeDone, Outgoing, PacketSource } from './input.js';
+import type { ExchangeDone, Outgoing, PacketSource, RequestResult } from './input.js';
 import type { KnownMember, MemberRow } from './membership/row.js';
 
 /** The result of a first contact with an address: a native member, which we join next; a Go peer, which is in the table now; or an error. */
@@ -21,13 +21,13 @@ export interface GoRules {
   broadcast(message: BroadcastMessage, source: PacketSource | undefined): boolean;
   send(row: KnownMember, message: Outgoing, reliable: boolean, ref: number): void;
   /** Sends a request to a Go peer; `done` is called once. */
-  request(row: KnownMember, message: Outgoing, timeoutMs: number, done: (answer: Answer) => void): void;
+  request(row: KnownMember, message: Outgoing, timeoutMs: number, done: (response: RequestResult) => void): void;
   /** A Go peer was added to the table or has a new state or incarnation. */
   changed(row: MemberRow): void;
   metadataChanged(): void;
   /** A leaf attached to us or updated its record. `gone`: it left, died or moved, or this gateway is closing. */
   leafChanged(row: MemberRow, gone: boolean): void;
-  /** Forwards a packet from one of our leaves to a Go peer. `answered` is called once, and only for a request. */
-  pass(row: MemberRow, packet: AddressedPacket, answered: (answer: Answer) => void): void;
+  /** Forwards a packet from one of our leaves to a Go peer. `responded` is called once, and only for a request. */
+  pass(row: MemberRow, packet: AddressedPacket, responded: (response: RequestResult) => void): void;
   leave(): void;
 }

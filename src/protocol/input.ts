@@ -92,7 +92,7 @@ export type Input =
   | { type: 'page'; hidden: boolean; look?: boolean; asleep?: boolean };
 
 /** How a request to a Go peer ended. */
-export type Answer = { payload: Uint8Array } | { error: GossipError };
+export type RequestResult = { payload: Uint8Array } | { error: GossipError };
 
 /** How an exchange ended. */
 export type ExchangeDone = Extract<Input, { type: 'exchange-done' }>;

@@ -152,9 +152,9 @@ export abstract class Machine {
     this.#effects.push(effect);
   }
 
-  /** @param asked - the application caused the change. */
-  emitState(row: KnownMember, state: VisibleState, previous: VisibleState, asked?: boolean): void {
-    this.emit({ type: 'change', change: { kind: 'state', row, state, previous, asked } });
+  /** @param requested - the application caused the change. */
+  emitState(row: KnownMember, state: VisibleState, previous: VisibleState, requested?: boolean): void {
+    this.emit({ type: 'change', change: { kind: 'state', row, state, previous, asked: requested } });
   }
 
   schedule(delayMs: number, run: () => void): Timer {

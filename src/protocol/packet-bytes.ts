@@ -1,13 +1,13 @@
 /** Estimates the encoded size of membership updates ("news") and records, and splits records into packets. */
 import type { Limits } from '../base/limits.js';
 import { estimateBytes } from '../base/metadata.js';
-import type { MemberRecord, NativePacket, News } from '../wire/packet.js';
+import type { MemberRecord, MemberUpdate, NativePacket } from '../wire/packet.js';
 import { type MemberRow, toRecord } from './membership/row.js';
 
 /** The target size of a packet with many items: far below the usual frame limit, but large enough to compress well. */
 export const PACKET_BYTES_MAX = 65_536;
 /** Larger metadata is left out of membership updates, and receivers pull it. Source: memberlist's MetaMaxSize. */
-export const NEWS_METADATA_BYTES_MAX = 512;
+export const UPDATE_METADATA_BYTES_MAX = 512;
 /** The encoded size of the smallest membership update. */
 export const STATE_BYTES = 42;
 
@@ -17,9 +17,11 @@ export function fitting(usual: number, { frameBytesMax, decompressedBytesMax }: 
 }
 
 /** An upper bound of the encoded size, without encoding. */
-export function newsBytes(news: News): number {
-  if (news.kind === 'record') return recordBytes(news.record);
-  return news.kind === 'state' ? STATE_BYTES : STATE_BYTES + estimateBytes(news.set) + estimateBytes(news.deleted);
+export function updateBytes(update: MemberUpdate): number {
+  if (update.kind === 'record') return recordBytes(update.record);
+  return update.kind === 'state'
+    ? STATE_BYTES
+    : STATE_BYTES + estimateBytes(update.set) + estimateBytes(update.deleted);
 }
 
 export function recordBytes(record: MemberRecord): number {
@@ -38,12 +40,12 @@ export type StatePacket = Extract<NativePacket, { type: 'state' }>;
 
 /**
  * Splits the records of `rows` into one or more packets, and marks the last.
- * @param metadataBytesMax - a budget for all records together. Beyond it, metadata larger than `NEWS_METADATA_BYTES_MAX` is left out.
+ * @param metadataBytesMax - a budget for all records together. Beyond it, metadata larger than `UPDATE_METADATA_BYTES_MAX` is left out.
  */
 export function* statePackets(
   { limits, self: { id: from } }: { readonly limits: Limits; readonly self: MemberRow },
   rows: Iterable<MemberRow>,
-  whole: boolean,
+  full: boolean,
   metadataBytesMax = Number.POSITIVE_INFINITY,
 ): Generator<StatePacket> {
   const bytesMax = fitting(PACKET_BYTES_MAX, limits);
@@ -51,14 +53,14 @@ export function* statePackets(
   let bytes = 0;
   let metadataBytes = 0;
   const flush = (): StatePacket => {
-    const packet = { type: 'state', from, records, last: false, whole } as const;
+    const packet = { type: 'state', from, records, last: false, whole: full } as const;
     records = [];
     bytes = 0;
     return packet;
   };
   for (const row of rows) {
     metadataBytes += row.metadataBytes;
-    const record = toRecord(row, metadataBytes <= metadataBytesMax || row.metadataBytes <= NEWS_METADATA_BYTES_MAX);
+    const record = toRecord(row, metadataBytes <= metadataBytesMax || row.metadataBytes <= UPDATE_METADATA_BYTES_MAX);
     const more = recordBytes(record);
     if (records.length > 0 && bytes + more > bytesMax) yield flush();
     records.push(record);
@@ -66,5 +68,5 @@ export function* statePackets(
   }
   // One huge record may not fit a frame. It must not be in the last packet, for which the receiver waits.
   if (bytes > bytesMax) yield flush();
-  yield { type: 'state', from, records, last: true, whole };
+  yield { type: 'state', from, records, last: true, whole: full };
 }

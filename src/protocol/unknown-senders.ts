@@ -16,7 +16,7 @@ const BYTES_MAX = 64 * 1024;
 export class UnknownSenders {
   readonly #waiting = new Map<string, { from: MemberId; retry: () => void; timer: object }>();
   /** When each sender's latest message arrived, even if it was dropped. Oldest first. */
-  readonly #heardMs = new Map<MemberId, number>();
+  readonly #lastReceivedMs = new Map<MemberId, number>();
 
   constructor(private readonly context: Context) {}
 
@@ -27,9 +27,10 @@ export class UnknownSenders {
   /** Holds a message until its sender is a member, then calls `retry`. Drops it on timeout, or if it is a duplicate or over a limit. */
   hold(from: MemberId, messageId: bigint, bytes: number, retry: () => void): void {
     const key = `${from}${messageId}`;
-    this.#heardMs.delete(from);
-    this.#heardMs.set(from, this.context.nowMs);
-    if (this.#heardMs.size > WAITING_MAX) this.#heardMs.delete(this.#heardMs.keys().next().value as MemberId);
+    this.#lastReceivedMs.delete(from);
+    this.#lastReceivedMs.set(from, this.context.nowMs);
+    if (this.#lastReceivedMs.size > WAITING_MAX)
+      this.#lastReceivedMs.delete(this.#lastReceivedMs.keys().next().value as MemberId);
     if (this.#waiting.has(key) || this.#waiting.size >= WAITING_MAX || bytes > BYTES_MAX) {
       this.context.drop('unknownSenders', from);
       return;
@@ -43,12 +44,12 @@ export class UnknownSenders {
 
   /** Whether this unknown sender has sent a message within the last `WAIT_MS`. */
   hasHeard(id: MemberId): boolean {
-    return this.context.nowMs - (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) < WAIT_MS;
+    return this.context.nowMs - (this.#lastReceivedMs.get(id) ?? Number.NEGATIVE_INFINITY) < WAIT_MS;
   }
 
   /** Schedules the buffered messages of a sender that has just become a member. */
   met(id: MemberId): void {
-    this.#heardMs.delete(id);
+    this.#lastReceivedMs.delete(id);
     for (const [key, waiting] of this.#waiting) {
       if (waiting.from !== id) continue;
       this.#waiting.delete(key);

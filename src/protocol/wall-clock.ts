@@ -18,12 +18,12 @@ export class WallClock {
   /** Unix milliseconds at monotonic zero, as the wall clock shows it now. */
   epochMs: number;
   /** Unix milliseconds at monotonic zero, according to the latest message from another member. Initially our own value. */
-  #heardEpochMs: number;
+  #receivedEpochMs: number;
   /** How far our time may move away from that. */
   #apartMaxMs = APART_MS;
 
   constructor(private readonly hlc: Hlc) {
-    this.epochMs = this.#heardEpochMs = hlc.epochMs;
+    this.epochMs = this.#receivedEpochMs = hlc.epochMs;
   }
 
   /** Whether our time matches the wall clock. */
@@ -33,13 +33,13 @@ export class WallClock {
 
   /** Records a timestamp that another member has just generated. */
   heard(time: HlcTime, nowMs: number): void {
-    this.#heardEpochMs = this.hlc.epochMs + this.hlc.aheadMs(time, nowMs);
+    this.#receivedEpochMs = this.hlc.epochMs + this.hlc.aheadMs(time, nowMs);
     this.#apartMaxMs = APART_MS;
   }
 
   /** Sets our time to the wall clock's. */
   take(nowMs: number): void {
-    this.#heardEpochMs = this.epochMs;
+    this.#receivedEpochMs = this.epochMs;
     this.hlc.set(this.epochMs, nowMs);
   }
 
@@ -48,7 +48,7 @@ export class WallClock {
     const { hlc } = this;
     const most = passedMs * SLEW;
     const epochMs = hlc.epochMs + Math.max(-most, Math.min(most, this.epochMs - hlc.epochMs));
-    const apartMs = (from: number) => Math.abs(from - this.#heardEpochMs);
+    const apartMs = (from: number) => Math.abs(from - this.#receivedEpochMs);
     this.#apartMaxMs += passedMs * QUIET;
     if (apartMs(epochMs) <= Math.max(this.#apartMaxMs, apartMs(hlc.epochMs))) hlc.epochMs = epochMs;
   }

@@ -7,7 +7,7 @@ import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import { STREAM_CALL, STREAM_READ } from '../wire/client-packets.js';
 import { READ } from '../wire/stream-reads.js';
 import type { SendCall } from './calls.js';
-import { BROWSER_PAGE_BYTES, CALL_MS, type StreamLink } from './port.js';
+import { BROWSER_PAGE_BYTES, CALL_MS, type StreamConnection } from './port.js';
 
 /** Connects, unless it is connected. @throws GossipError `ERR_CLOSED` */
 export type UseConnection = () => [subscriptions: Subscriptions, closed: AbortSignal];
@@ -39,7 +39,7 @@ export function throughGateway(use: UseConnection): SendCall {
     const run = subscriptions.decode(await request(STREAM_CALL, subscriptions.encode(call), CALL_MS));
     const opener = subscriptions.admitted?.user;
     const { clock } = subscriptions.host;
-    const link: StreamLink = {
+    const connection: StreamConnection = {
       clock,
       // A hidden tab may delay a timer by a minute.
       turns: new Turns(clock.afterTurn ? clock : pageClock()),
@@ -54,6 +54,6 @@ export function throughGateway(use: UseConnection): SendCall {
         throw new GossipError('ERR_REFUSED', 'the user has changed since the stream was opened');
       },
     };
-    return typeof run === 'string' ? [run, link] : undefined;
+    return typeof run === 'string' ? [run, connection] : undefined;
   };
 }

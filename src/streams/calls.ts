@@ -4,7 +4,7 @@ import { type Kinds, readOptions } from '../base/read-options.js';
 import type { StreamType } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
 import { checkChannelName } from '../subscriptions/port.js';
-import type { StreamCall, StreamLink } from './port.js';
+import type { StreamCall, StreamConnection } from './port.js';
 import { type ChunkStream, readStream } from './reader.js';
 
 /** Options of `open`. */
@@ -58,7 +58,7 @@ export interface ServerOptions {
 }
 
 /** Makes a call. @returns the `run` and how to read it, or `undefined` for an unknown id. */
-export type SendCall = (call: StreamCall, options: ServerOptions) => Promise<[string, StreamLink] | undefined>;
+export type SendCall = (call: StreamCall, options: ServerOptions) => Promise<[string, StreamConnection] | undefined>;
 
 type Given = ServerOptions & OpenStreamOptions & ResumeStreamOptions;
 
@@ -81,8 +81,8 @@ export function streamCalls(send: SendCall): StreamCalls<ServerOptions> {
   return {
     async open(stream, data, given) {
       const options = read(given, { id: 'text', member: 'any' });
-      const [run, link] = (await call('open', stream, options, data ?? null)) as [string, StreamLink];
-      return readStream(link, stream, run, options.id === undefined ? undefined : 0);
+      const [run, connection] = (await call('open', stream, options, data ?? null)) as [string, StreamConnection];
+      return readStream(connection, stream, run, options.id === undefined ? undefined : 0);
     },
     async resume(stream, id, given) {
       const { after = 0, ...options } = read(given, { after: 'number' });

@@ -30,7 +30,7 @@ export interface StreamPort<From> {
 }
 
 /** How one reader reaches its stream. */
-export interface StreamLink {
+export interface StreamConnection {
   readonly clock: Pick<Clock, 'now' | 'schedule'>;
   readonly turns: Turns;
   readonly closed: AbortSignal;

@@ -8,7 +8,7 @@ import { type StreamType, validate } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
 import { toError } from '../subscriptions/calls.js';
 import { PAGE, type Page, type Read } from '../wire/stream-reads.js';
-import type { StreamLink } from './port.js';
+import type { StreamConnection } from './port.js';
 
 /** The chunks of a response. If it was cut short, reading fails after the last chunk that has arrived. */
 export type ChunkStream<T> = ReadableStream<T> & AsyncIterable<T>;
@@ -37,7 +37,7 @@ class Pages {
 
   /** @param next - the number of the next chunk. */
   constructor(
-    private readonly link: StreamLink,
+    private readonly link: StreamConnection,
     private readonly stream: Pick<Read, 'run' | 'type'>,
     private readonly isKept: boolean,
     private next: number,
@@ -120,34 +120,34 @@ class Pages {
 
 /** @param after - only for a kept stream: the number of chunks to skip. */
 export function readStream<T>(
-  link: StreamLink,
+  connection: StreamConnection,
   definition: StreamType<unknown, T, unknown, unknown>,
   run: string,
   after: number | undefined,
 ): ChunkStream<T> {
-  const pages = new Pages(link, { run, type: keyOf(definition) }, after !== undefined, after ?? 0);
+  const pages = new Pages(connection, { run, type: keyOf(definition) }, after !== undefined, after ?? 0);
   let page: Page | undefined;
   let index = 0;
   let offset = 0;
   let takenMs = 0;
   const next = async (): Promise<{ chunk: T } | undefined> => {
     // Thousands of chunks may have arrived, and a loop over them would never reach the event loop.
-    if (page?.state === 'full' || link.clock.now() - takenMs >= BRIEF_MS) await link.turns.yield();
+    if (page?.state === 'full' || connection.clock.now() - takenMs >= BRIEF_MS) await connection.turns.yield();
     while (!page || index === page.lengths.length) {
       if (page?.failure) throw toError(page.failure);
       if (page?.state === 'ended') return undefined;
       page = await pages.take();
-      takenMs = link.clock.now();
+      takenMs = connection.clock.now();
       index = offset = 0;
     }
     const start = offset;
     offset += page.lengths[index++] as number;
-    return { chunk: await validate(definition.chunkSchema, link.decode(page.bytes.subarray(start, offset))) };
+    return { chunk: await validate(definition.chunkSchema, connection.decode(page.bytes.subarray(start, offset))) };
   };
   const pull = async (controller: ReadableStreamDefaultController<T>) => {
     try {
       // A change of user takes the place of a chunk, of the end, and of the error that it has caused.
-      const result = await (link.checkUser ? next().finally(() => pages.checkUser()) : next());
+      const result = await (connection.checkUser ? next().finally(() => pages.checkUser()) : next());
       if (result) controller.enqueue(result.chunk);
       else controller.close();
     } catch (error) {

@@ -2,8 +2,9 @@
  * The interface between a hub (a server that has channels) and its subscribers, and the limits that
  * servers and browsers both check. A gateway attaches one subscriber for each browser subscription.
  */
-import { isWhole, utf8Bytes } from '../base/carried.js';
+
 import { GossipError } from '../base/errors.js';
+import { isWellFormed, utf8Bytes } from '../base/normalize.js';
 import { checkKind } from '../base/read-options.js';
 import type { TYPES } from '../messages/message-types.js';
 import type { ChannelMessage, Position, PresenceChange } from '../wire/client-packets.js';
@@ -98,7 +99,8 @@ export interface ChannelPort {
 /** @throws GossipError `ERR_OPTION`, `ERR_TOO_LARGE` */
 export function checkChannelName(name: string, what = 'channel name'): void {
   checkKind(what, name, 'text');
-  if (name === '' || !isWhole(name)) throw new GossipError('ERR_OPTION', `${what} must be non-empty, valid Unicode`);
+  if (name === '' || !isWellFormed(name))
+    throw new GossipError('ERR_OPTION', `${what} must be non-empty, valid Unicode`);
   if (utf8Bytes(name) > NAME_BYTES_MAX) {
     throw new GossipError('ERR_TOO_LARGE', `${what} has ${utf8Bytes(name)} bytes; the limit is ${NAME_BYTES_MAX}`);
   }

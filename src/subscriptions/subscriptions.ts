@@ -305,8 +305,8 @@ export class Subscriptions {
   #ready(entry: Entry, packet: Extract<ToClient, { kind: 'ready' }>): void {
     const { position, changes, hasPresence, reads = true, hasSnapshot = false } = packet;
     const { state } = entry;
-    const asked = entry.call?.packet;
-    if (asked?.kind !== 'subscribe') return;
+    const requested = entry.call?.packet;
+    if (requested?.kind !== 'subscribe') return;
     if (entry.reads === !reads) state.gap();
     entry.reads = reads;
     entry.isReady = true;
@@ -317,7 +317,7 @@ export class Subscriptions {
     if (!entry.isPresenceHeld && !state.wantsState) entry.failures = 0;
     state.setError(reads ? undefined : new GossipError('ERR_REFUSED', 'authorizeChannel has not granted read access'));
     state.ready(position, changes);
-    if (asked.presence !== entry.presence) this.#sendPresence(entry);
+    if (requested.presence !== entry.presence) this.#sendPresence(entry);
     this.#snapshots.resume(entry);
     if (!reads) state.sharedState();
     if (state.wantsState) this.#followState(entry);

@@ -248,11 +248,11 @@ export class Carrier {
     to: string,
     frame: Uint8Array,
     timeoutMs: number,
-    done: (answer: Uint8Array | GossipError) => void,
+    done: (response: Uint8Array | GossipError) => void,
   ): void {
     let open = true;
-    const finish = (answer: Uint8Array | GossipError) => {
-      if (open) done(answer);
+    const finish = (response: Uint8Array | GossipError) => {
+      if (open) done(response);
       open = false;
     };
     this.at(timeoutMs, () => finish(new GossipError('ERR_TIMEOUT', `${to} did not respond within ${timeoutMs} ms`)));
@@ -260,13 +260,13 @@ export class Carrier {
     this.#connect(from, to, frame, failed, (place) => {
       countConnection(from.traffic, place.traffic);
       this.arrived(from, place, frame);
-      place.receive(frame, { reliable: true }, (answer) => {
-        if (!answer) return finish(new GossipError('ERR_TIMEOUT', `${to} closed the connection without responding`));
+      place.receive(frame, { reliable: true }, (response) => {
+        if (!response) return finish(new GossipError('ERR_TIMEOUT', `${to} closed the connection without responding`));
         if (!this.network.passes(place.index, from.index, this.nowMs)) return;
-        this.sent(place, from.index, answer);
-        this.runAt(this.reliableAtMs(place, from, reliableBytes(answer)), () => {
-          this.arrived(place, from, answer);
-          finish(answer);
+        this.sent(place, from.index, response);
+        this.runAt(this.reliableAtMs(place, from, reliableBytes(response)), () => {
+          this.arrived(place, from, response);
+          finish(response);
         });
       });
     });

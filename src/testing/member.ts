@@ -84,7 +84,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   #ref = 0;
   readonly #outcomes = new Map<number, Outcome>();
   #exchange = 0;
-  readonly #answers = new Map<number, (frame: Uint8Array | undefined) => void>();
+  readonly #responses = new Map<number, (frame: Uint8Array | undefined) => void>();
   readonly #leafEnd = new LeafEnd(this);
   #gatewayEnd: GatewayEnd | undefined;
 
@@ -183,7 +183,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     this.#ticksMs.length = 0;
     this.#inbox.length = 0;
     this.#outcomes.clear();
-    this.#answers.clear();
+    this.#responses.clear();
     this.handlers.clear();
     this.#buffers.clear();
     carrier.broken(this.address, this);
@@ -256,8 +256,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
     return outcome;
   }
 
-  receive(frame: Uint8Array, source: PacketSource, answer?: (frame: Uint8Array | undefined) => void): void {
-    const take = () => this.#take(frame, source, answer);
+  receive(frame: Uint8Array, source: PacketSource, respond?: (frame: Uint8Array | undefined) => void): void {
+    const take = () => this.#take(frame, source, respond);
     if (!source.reliable) {
       if (!this.#suspended || this.#inbox.length < INBOX_MAX) this.whenAwake(take);
     } else if (this.#canRead() && !this.#buffers.hasUnread) take();
@@ -284,22 +284,22 @@ export class SimulatedMember implements EndOwner, Scheduled {
     });
   }
 
-  #take(frame: Uint8Array, source: PacketSource, answer?: (frame: Uint8Array | undefined) => void): void {
+  #take(frame: Uint8Array, source: PacketSource, respond?: (frame: Uint8Array | undefined) => void): void {
     if (!this.#wire.v1 && peekFrame(frame).dialect === 'v1') {
-      answer?.(this.encode({ type: 'native-only', from: this.core.self.id }));
+      respond?.(this.encode({ type: 'native-only', from: this.core.self.id }));
       return;
     }
     const packet = this.#open(frame);
     if (!packet) {
-      answer?.(undefined);
+      respond?.(undefined);
       return;
     }
-    if (!answer) {
+    if (!respond) {
       this.input({ type: 'packet', packet, source });
       return;
     }
     const exchange = ++this.#exchange;
-    this.#answers.set(exchange, answer);
+    this.#responses.set(exchange, respond);
     this.input({ type: 'packet', packet, source: { ...source, exchange } });
   }
 
@@ -379,15 +379,15 @@ export class SimulatedMember implements EndOwner, Scheduled {
       case 'exchange': {
         const { exchange, packet } = effect;
         const { life } = this;
-        carrier.exchange(this, effect.to, this.encode(packet), effect.timeoutMs, (answer) => {
-          if (this.life === life) this.whenAwake(() => this.#exchanged(exchange, packet, answer));
+        carrier.exchange(this, effect.to, this.encode(packet), effect.timeoutMs, (response) => {
+          if (this.life === life) this.whenAwake(() => this.#exchanged(exchange, packet, response));
         });
         return;
       }
       case 'respond': {
-        const answer = this.#answers.get(effect.exchange);
-        this.#answers.delete(effect.exchange);
-        answer?.(effect.packet && this.encode(effect.packet));
+        const response = this.#responses.get(effect.exchange);
+        this.#responses.delete(effect.exchange);
+        response?.(effect.packet && this.encode(effect.packet));
         return;
       }
       case 'renew':
@@ -468,10 +468,10 @@ export class SimulatedMember implements EndOwner, Scheduled {
     this.#later(this.handlers.callMs, () => this.input(reply));
   }
 
-  #exchanged(exchange: number, asked: Packet, answer: Uint8Array | GossipError): void {
-    const failed = answer instanceof GossipError;
-    const packet = failed ? undefined : this.#open(answer, asked.dialect === 'v1' ? asked.type : undefined);
-    const error = failed ? answer : new GossipError('ERR_PACKET', 'the response could not be decoded');
+  #exchanged(exchange: number, requested: Packet, response: Uint8Array | GossipError): void {
+    const failed = response instanceof GossipError;
+    const packet = failed ? undefined : this.#open(response, requested.dialect === 'v1' ? requested.type : undefined);
+    const error = failed ? response : new GossipError('ERR_PACKET', 'the response could not be decoded');
     this.input(packet ? { type: 'exchange-done', exchange, packet } : { type: 'exchange-done', exchange, error });
   }
 

@@ -317,10 +317,10 @@ export class Network {
     return [freeAtMs - nowMs, queued];
   }
 
-  /** Until when an uplink's queue drops datagrams, or delays them for longer than `patienceMs`. */
-  chokedUntilMs(from: number, patienceMs: number): number {
+  /** Until when an uplink's queue drops datagrams, or delays them for longer than `timeoutMs`. */
+  chokedUntilMs(from: number, timeoutMs: number): number {
     const { bandwidthBytesPerS, queueBytes } = this.#options;
-    const roomMs = Math.min(patienceMs, (queueBytes / bandwidthBytesPerS) * 1000);
+    const roomMs = Math.min(timeoutMs, (queueBytes / bandwidthBytesPerS) * 1000);
     return (this.#busyUntilMs.get(from) ?? Number.NEGATIVE_INFINITY) - roomMs;
   }
 

@@ -10,8 +10,8 @@ export interface Place {
   process: 'running' | 'killed' | 'silent';
   /** Counts restarts: a frame for an earlier process does not reach the next one. */
   life: number;
-  /** Receives one frame. `answer` is passed if the sender awaits a response on the same connection. Call it once. */
-  receive(frame: Uint8Array, source: PacketSource, answer?: (frame: Uint8Array | undefined) => void): void;
+  /** Receives one frame. `respond` is passed if the sender awaits a response on the same connection. Call it once. */
+  receive(frame: Uint8Array, source: PacketSource, respond?: (frame: Uint8Array | undefined) => void): void;
   /** Calls `run` when the receive buffer has accepted the frames so far. Absent: the buffer has no limit. */
   whenAccepted?(run: () => void): void;
   /** Receives a corrupted frame, which the member must reject. */

@@ -7,7 +7,7 @@ import { GossipError } from '../base/errors.js';
 import type { MemberId } from '../base/member-id.js';
 import type { Machine } from '../protocol/machine.js';
 import { Core } from '../protocol/member.js';
-import { CELLS, cellOf, hash, MemberRow } from '../protocol/membership/row.js';
+import { BUCKETS, bucketOf, hash, MemberRow } from '../protocol/membership/row.js';
 
 /**
  * Makes all full members know each other.
@@ -19,14 +19,14 @@ export function connectCores(machines: readonly Machine[], nowMs: number): Map<M
   if (cores.some(({ members }) => members.size > 1)) {
     throw new GossipError('ERR_OPTION', 'connectAll() requires members that do not know any other member yet');
   }
-  const cells = new Uint32Array(CELLS);
+  const buckets = new Uint32Array(BUCKETS);
   const list = cores
     .map(({ self }) => self)
     .sort((a, b) => (a.id < b.id ? -1 : 1))
     .map((self) => {
       const row = new MemberRow(self, nowMs, self.traits);
-      const cell = cellOf(row.id);
-      cells[cell] = (cells[cell] as number) ^ hash(row);
+      const bucket = bucketOf(row.id);
+      buckets[bucket] = (buckets[bucket] as number) ^ hash(row);
       return Object.freeze(row);
     });
   const places = new Map(list.map(({ id }, place) => [id, place]));
@@ -38,7 +38,7 @@ export function connectCores(machines: readonly Machine[], nowMs: number): Map<M
     tables.set(core, rows);
     const ids = [...all];
     ids.splice(places.get(core.self.id) as number, 1);
-    core.members.adopt(rows, rows.natives, cells);
+    core.members.adopt(rows, rows.natives, buckets);
     core.probeOrder.adopt(ids);
     core.hlc.observe(latest);
     core.neighbours.search(true);

@@ -8,7 +8,7 @@ import { DEFAULT_LIMITS, type Limits } from '../base/limits.js';
 import type { MemberId } from '../base/member-id.js';
 import { type Metadata, NO_METADATA } from '../base/metadata.js';
 import { checkKnown, type Kinds, readOptions } from '../base/read-options.js';
-import { idReader } from '../cluster/link/ids.js';
+import { idReader } from '../cluster/framing/ids.js';
 import { PRESETS } from '../cluster/options.js';
 import { msgpack } from '../codec/msgpack.js';
 import type { Timing } from '../protocol/config.js';

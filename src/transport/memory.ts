@@ -103,12 +103,12 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
       if (!source.reliable) return {};
       throw new GossipError('ERR_OVERLOADED', 'the peer is handling too many frames (limits.incomingRequestsMax)');
     }
-    const answer = to.host.receive(copy, source);
-    if (!answer) return {};
+    const response = to.host.receive(copy, source);
+    if (!response) return {};
     to.open++;
     const done = () => to.open--;
-    answer.then(done, done);
-    return { answer };
+    response.then(done, done);
+    return { answer: response };
   };
 
   return {
@@ -134,8 +134,8 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
       waiting.add(deadline.cancel);
       try {
         const delivered = deliver(target(address, frame), frame, { reliable: true });
-        const answer = await deadline.race(delivered.then((one) => one.answer));
-        if (answer) return new Uint8Array(answer);
+        const response = await deadline.race(delivered.then((one) => one.answer));
+        if (response) return new Uint8Array(response);
         throw new GossipError('ERR_TIMEOUT', `${address} sent no response`);
       } finally {
         waiting.delete(deadline.cancel);

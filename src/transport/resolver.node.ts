@@ -48,8 +48,8 @@ export function systemResolver(options: SystemResolverOptions = {}): Resolver {
   const bySystem = async (host: string) => (await lookup(host, { all: true })).map(({ address }) => address);
   const byServers = async (host: string) => {
     const dns = client();
-    const answers = await Promise.allSettled([dns.resolve4(host), dns.resolve6(host)]);
-    return answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
+    const responses = await Promise.allSettled([dns.resolve4(host), dns.resolve6(host)]);
+    return responses.flatMap((response) => (response.status === 'fulfilled' ? response.value : []));
   };
   return {
     async lookupIp(host) {

@@ -78,7 +78,7 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
   const endpointCache = createCache<Endpoint[]>();
   const srvCache = createCache<SrvRecord[]>();
   /** For each name with several endpoints, the one that responded last. */
-  const answering = new Map<string, Endpoint>();
+  const responding = new Map<string, Endpoint>();
 
   const need = (name: string): Resolver => {
     if (resolver) return resolver;
@@ -87,7 +87,7 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
 
   const lookupIps = async (host: string): Promise<string[]> => {
     if (isIp(host)) return [host];
-    const found = await ask(host, 'IP address', () => need(host).lookupIp(host));
+    const found = await request(host, 'IP address', () => need(host).lookupIp(host));
     const usable = found.filter(isIp);
     if (usable.length === 0) throw new GossipError('ERR_RESOLVE', `${host} has no IP address`);
     // A stable sort: within a family the resolver's order stays.
@@ -96,7 +96,7 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
 
   const srv = (name: string): Promise<SrvRecord[]> =>
     srvCache.get(name, async () => {
-      const found = await ask(name, 'SRV record', () => need(name).lookupSrv(name));
+      const found = await request(name, 'SRV record', () => need(name).lookupSrv(name));
       // RFC 2782: a target of "." says that the service is not offered here.
       const usable = found.filter((record) => record.port > 0 && record.host !== '' && record.host !== '.');
       if (usable.length === 0) throw new GossipError('ERR_RESOLVE', `${name} has no usable SRV record`);
@@ -169,23 +169,23 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
       if (address.kind === 'ip') return [{ host: address.host, port: address.port }];
       const found = await endpointCache.get(key, async () => {
         // Fresh SRV records have their own order, which overrides the endpoint that last responded.
-        if (address.kind === 'srv') answering.delete(key);
+        if (address.kind === 'srv') responding.delete(key);
         return (await load(address)).slice(0, ENDPOINTS_MAX);
       });
       const isFirst = ({ host, port }: Endpoint) => {
-        const last = answering.get(key);
+        const last = responding.get(key);
         return Number(host === last?.host && port === last.port);
       };
       return [...found].sort((a, b) => isFirst(b) - isFirst(a));
     },
     worked(key, endpoint) {
       if ((endpointCache.peek(key)?.length ?? 0) < 2) return;
-      if (answering.size >= CACHE_ENTRIES_MAX) answering.clear();
-      answering.set(key, endpoint);
+      if (responding.size >= CACHE_ENTRIES_MAX) responding.clear();
+      responding.set(key, endpoint);
     },
     failed(key) {
       endpointCache.delete(key);
-      answering.delete(key);
+      responding.delete(key);
       if (/^srv\+/i.test(key)) srvCache.delete(key.slice(4));
     },
   };
@@ -213,7 +213,7 @@ export function orderSrv(records: readonly SrvRecord[], random: () => number = M
   return ordered;
 }
 
-async function ask<T>(name: string, what: string, lookup: () => Promise<T>): Promise<T> {
+async function request<T>(name: string, what: string, lookup: () => Promise<T>): Promise<T> {
   try {
     return await lookup();
   } catch (cause) {

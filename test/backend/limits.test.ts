@@ -1,7 +1,7 @@
 /** What protects the database, the member's memory and the password. */
 import { expect, test, vi } from 'vitest';
 import { driverError } from '../../src/backend/adapter.node.js';
-import { Connection } from '../../src/backend/connection.js';
+import { BackendConnection } from '../../src/backend/connection.js';
 import { Relay } from '../../src/backend/relay.js';
 import { systemClock } from '../../src/cluster/system-clock.js';
 import { startCluster } from '../../src/server/server.node.js';
@@ -12,7 +12,7 @@ const world = withBackend();
 const LARGE = 200_000;
 
 async function startRelay(frameBytesMax = LARGE) {
-  const relay = new Relay(new Connection(world.backend.client(), '', systemClock()));
+  const relay = new Relay(new BackendConnection(world.backend.client(), '', systemClock()));
   const lengths: number[] = [];
   const count = vi.fn();
   const limits = { frameBytesMax, sendQueueBytesMax: 3.5 * LARGE };
@@ -49,7 +49,7 @@ test('a backend that is down gets one connect a second', async () => {
   world.backend.stop();
   const backend = world.backend.client();
   const connect = vi.spyOn(backend, 'connect');
-  const connection = new Connection(backend, '', systemClock());
+  const connection = new BackendConnection(backend, '', systemClock());
   for (let call = 0; call < 50; call++) {
     connection.read('locks', undefined).catch(() => {});
     await pass(95);

@@ -1,7 +1,7 @@
 /** A gateway's session, driven packet by packet. */
 import { expect, test, vi } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
-import { Clients } from '../../src/gateway/channels/clients.js';
+import { Clients } from '../../src/gateway/clients/clients.js';
 import { TO_CLIENT } from '../../src/wire/client-packets.js';
 import { ScriptedClient } from './scripted.js';
 import { chat, clientWorld, range, record } from './world.js';

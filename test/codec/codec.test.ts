@@ -1,8 +1,8 @@
 /** The codecs under the contract, and what is particular to each format. */
 import fc from 'fast-check';
 import { assert, describe, expect, test } from 'vitest';
-import { carried } from '../../src/base/carried.js';
 import { GossipError } from '../../src/base/errors.js';
+import { normalizeValue } from '../../src/base/normalize.js';
 import { ReadOnly } from '../../src/base/read-only.js';
 import type { Codec } from '../../src/codec/codec.js';
 import { json } from '../../src/codec/json.js';
@@ -159,7 +159,7 @@ describe.each([
     const finer = hex('d7ffa1ad5f00695735a5');
     const read = codec.decode(finer) as Date & { nanoseconds?: number };
     expect([read.toISOString(), read.nanoseconds]).toEqual(['2026-01-02T03:04:05.678Z', 123_456]);
-    for (const one of [read, carried(read, { depthMax: 1 }), new ReadOnly().of({ read }).read]) {
+    for (const one of [read, normalizeValue(read, { depthMax: 1 }), new ReadOnly().of({ read }).read]) {
       expect(toHex(codec.encode(one))).toBe(toHex(finer));
       expect(json().decode(json().encode(one))).toBe('2026-01-02T03:04:05.678123456Z');
     }

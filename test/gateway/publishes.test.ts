@@ -1,8 +1,8 @@
 /** A client's messages, with callbacks that are synchronous, asynchronous, or both. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { defineMessage, RequestError } from '../../src/client/index.js';
-import { Publishes } from '../../src/gateway/channels/publishes.js';
-import type { ClientSubscriber, Publish, PublishHooks } from '../../src/gateway/channels/subscriber.js';
+import { Publishes } from '../../src/gateway/clients/publishes.js';
+import type { ClientSubscriber, Publish, PublishHooks } from '../../src/gateway/clients/subscriber.js';
 import { Hub } from '../../src/modules/channel/hub/hub.js';
 import { chat, clientWorld, range, record } from '../client/world.js';
 

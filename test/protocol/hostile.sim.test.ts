@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { memberIdFromBytes } from '../../src/base/member-id.js';
 import { Random } from '../../src/protocol/random.js';
 import type { Simulation } from '../../src/testing/index.js';
-import type { MemberRecord, News } from '../../src/wire/packet.js';
+import type { MemberRecord, MemberUpdate } from '../../src/wire/packet.js';
 import { tries } from '../support/effort.js';
 import { allSee, joined, until } from '../support/sim/cluster.js';
 import { seeded } from '../support/sim/seeded.js';
@@ -100,7 +100,9 @@ test('rejects and counts future timestamps without moving clocks', 1, (seed) => 
   const from = sim.id(1);
   const record = invent(sim, new Random(seed), 3_600_000);
   const { incarnation } = record;
-  const dead = [2, 0].map((n): News => ({ kind: 'state', id: sim.id(n), incarnation, state: 'dead', by: from }));
+  const dead = [2, 0].map(
+    (n): MemberUpdate => ({ kind: 'state', id: sim.id(n), incarnation, state: 'dead', by: from }),
+  );
   for (const piece of [{ kind: 'record', record } as const, ...dead]) {
     sim.inject(0, { type: 'news', from, news: [piece] });
   }

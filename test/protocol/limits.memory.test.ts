@@ -6,7 +6,7 @@ import { MessageCache } from '../../src/protocol/broadcast/message-cache.js';
 import { PendingGrafts } from '../../src/protocol/broadcast/pending-grafts.js';
 import type { Packet } from '../../src/protocol/input.js';
 import type { Core } from '../../src/protocol/member.js';
-import { NewsQueue } from '../../src/protocol/membership/news.js';
+import { UpdateQueue } from '../../src/protocol/membership/updates.js';
 import { Timers } from '../../src/protocol/timers.js';
 import { gossipV1 } from '../../src/v1.js';
 import type { BroadcastMessage } from '../../src/wire/packet.js';
@@ -132,7 +132,7 @@ test('pending grafts stay below 20 MiB', () => {
 test('replaced membership updates are released before they are sent', () => {
   const used = retainedBy(() => {
     const context = fakeContext([1], { neighbours: { all: () => [] }, sync: { afterNews() {} } });
-    const news = new NewsQueue(context);
+    const news = new UpdateQueue(context);
     for (let n = 0; n < 100_000; n++) news.addRecord(context.self);
     return news;
   });

@@ -2,8 +2,8 @@
 
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { resolveLogger } from '../../src/base/logger.js';
-import { GoExchanges } from '../../src/cluster/link/go-exchanges.js';
-import { Link } from '../../src/cluster/link/link.js';
+import { Framer } from '../../src/cluster/framing/framer.js';
+import { GoExchanges } from '../../src/cluster/framing/go-exchanges.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import type { Packet } from '../../src/protocol/input.js';
 import type { FrameSource, SendOptions, Transport, TransportHost } from '../../src/transport/transport.js';
@@ -45,7 +45,7 @@ export function linkWith(env: Partial<WireEnv> = {}, options: { v1?: boolean; tr
     { codec: msgpack(), compressBytesMin: 256, limits: DEFAULT_LIMITS, ...env, packets: MEMBER_PACKETS },
     options.v1 ? gossipV1().wire : undefined,
   );
-  const link = new Link(wire, transport, ME, {
+  const link = new Framer(wire, transport, ME, {
     input: (input) => {
       if (input.type === 'packet') packets.push(input as (typeof packets)[0]);
       else if (input.type === 'disconnected') failures.push(`disconnected ${input.address}`);

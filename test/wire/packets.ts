@@ -1,6 +1,6 @@
 /** Native packets of every type, from known and unknown senders, as seeds for mutation. */
 import { pack } from '../../src/protocol/broadcast/bundle.js';
-import type { MemberRecord, NativePacket, News } from '../../src/wire/packet.js';
+import type { MemberRecord, MemberUpdate, NativePacket } from '../../src/wire/packet.js';
 
 const SELF = '0199a1b2-c3d4-7e5f-8a9b-0c1d2e3f4a5b';
 /** The sender of all golden frames. */
@@ -47,7 +47,7 @@ export const MEMBERS = { self: SELF, known, epochMs: EPOCH_MS };
 /** At least one packet of each type. */
 export function packetsOfEveryType(): NativePacket[] {
   const [other, third, go] = known as [MemberRecord, MemberRecord, MemberRecord];
-  const news: News[] = [
+  const news: MemberUpdate[] = [
     { kind: 'record', record: other },
     { kind: 'state', id: THIRD, incarnation: TIME, state: 'suspect', by: OTHER },
     { kind: 'state', id: SELF, incarnation: TIME + 5n, state: 'dead', by: OTHER },

@@ -1,6 +1,7 @@
 /** Returns the credit of delivered messages and requests to the core, in one input for many. */
+
+import { APPLICATION_LANE } from '../../protocol/delivery/lanes.js';
 import type { Credit } from '../../protocol/input.js';
-import { APPLICATION_LANE } from '../../protocol/stream/lanes.js';
 import type { Backlog } from './backlog.js';
 
 export class Credits {

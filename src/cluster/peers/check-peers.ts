@@ -10,10 +10,10 @@ import { addressParts } from '../../protocol/addresses.js';
 import type { Packet } from '../../protocol/input.js';
 import type { AddressClaim, FrameSource } from '../../transport/transport.js';
 import type { Cluster } from '../cluster.js';
-import type { Link } from '../link/link.js';
+import type { Framer } from '../framing/framer.js';
 
 /** The ping that was sent on a connection, and the member that must ack it. */
-interface Question {
+interface Query {
   readonly seq: number;
   readonly of: MemberId;
 }
@@ -21,39 +21,39 @@ interface Question {
 /** Makes a member verify the address that each incoming connection claims. */
 export function checkPeers(cluster: Cluster): void {
   const { core, options } = cluster.shell;
-  const link = cluster.shell.link as Link;
+  const framer = cluster.shell.link as Framer;
   const { cipher, transport, v1 } = options;
   if (v1 && cipher && transport.carriage('http://peer/') === 'native')
     cluster.logger.info('Go peers that connect over HTTP need a bearerToken: the cipher does not encrypt v1 over HTTP');
-  const questions = new WeakMap<AddressClaim, Question>();
+  const queries = new WeakMap<AddressClaim, Query>();
 
-  const ask = (packet: Packet & { dialect?: undefined }, address: string, claim: AddressClaim): void => {
+  const request = (packet: Packet & { dialect?: undefined }, address: string, claim: AddressClaim): void => {
     const { from } = packet;
     // A join and its reply carry the sender's own record.
     const member = 'record' in packet && packet.record.id === from ? packet.record : core.members.get(from);
     if (!member || from === core.self.id || !addressParts(member.address).includes(address)) return;
     const seq = crypto.getRandomValues(new Uint32Array(1))[0] as number;
-    questions.set(claim, { seq, of: from });
-    claim.ask(link.encode({ type: 'ping', seq, from: core.self.id, news: [] }, false));
+    queries.set(claim, { seq, of: from });
+    claim.ask(framer.encode({ type: 'ping', seq, from: core.self.id, news: [] }, false));
   };
 
   /** @returns true if the packet is the ack of our ping, which the core does not need. */
   const look = (packet: Packet, { address = '', claim }: FrameSource): boolean => {
     if (!claim || packet.dialect === 'v1') return false;
-    const question = questions.get(claim);
-    if (!question) ask(packet, address, claim);
-    if (packet.type !== 'ack' || packet.seq !== question?.seq || packet.from !== question.of) return false;
+    const query = queries.get(claim);
+    if (!query) request(packet, address, claim);
+    if (packet.type !== 'ack' || packet.seq !== query?.seq || packet.from !== query.of) return false;
     claim.confirm();
     return packet.news.length === 0;
   };
 
-  link.owner = {
+  framer.owner = {
     input(input) {
       if (input.type === 'packet') {
         const source = input.source as FrameSource;
         source.opened?.();
         if (look(input.packet, source)) return undefined;
-        if (input.packet.type === 'direct' && link.direct) return void link.direct.receive(input.packet);
+        if (input.packet.type === 'direct' && framer.direct) return void framer.direct.receive(input.packet);
       }
       return cluster.shell.input(input);
     },

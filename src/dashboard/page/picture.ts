@@ -251,8 +251,8 @@ export function createPicture(svg: SVGSVGElement) {
         target,
         line: edgeLayer.appendChild(make('line', {}) as SVGLineElement),
       };
-      const whole = source.person.state === 'alive' && target.person.state === 'alive';
-      edge.line.setAttribute('class', `${isServer(target) ? 'mesh' : 'leaf'} ${whole ? 'whole' : 'broken'}`);
+      const isHealthy = source.person.state === 'alive' && target.person.state === 'alive';
+      edge.line.setAttribute('class', `${isServer(target) ? 'mesh' : 'leaf'} ${isHealthy ? 'whole' : 'broken'}`);
       edges.set(key, edge);
     }
   }

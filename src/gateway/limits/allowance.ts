@@ -26,10 +26,10 @@ export class Allowance {
     this.#bytes = new TokenBucket(bytesPerS, bytesPerS * BURST_S);
     const bytes = Math.max(bytesPerS, Math.min(payloadBytesMax + HEAD_BYTES, bytesPerS * BURST_S));
     this.terms = {
-      messages: whole(messagesPerS),
-      bytes: whole(bytes),
-      payloadBytesMax: whole(Math.min(payloadBytesMax, bytes - HEAD_BYTES)),
-      metadataBytesMax: whole(metadataBytesMax),
+      messages: toInteger(messagesPerS),
+      bytes: toInteger(bytes),
+      payloadBytesMax: toInteger(Math.min(payloadBytesMax, bytes - HEAD_BYTES)),
+      metadataBytesMax: toInteger(metadataBytesMax),
     };
   }
 
@@ -46,6 +46,6 @@ export class Allowance {
 }
 
 /** Clamps to a positive uint32 for the wire. */
-function whole(value: number): number {
+function toInteger(value: number): number {
   return Math.min(UINT32_MAX, Math.max(1, Math.floor(value)));
 }

@@ -87,7 +87,7 @@ interface Lane {
 export class CallbackQueue {
   readonly #limit: CallbackLimit;
   readonly #laneRules: LimitRules;
-  readonly #patienceMs: number;
+  readonly #timeoutMs: number;
   readonly #lanes = new Map<unknown, Lane>();
   /** The lanes with waiting calls, in the order of their turns. */
   readonly #turns: Lane[] = [];
@@ -107,7 +107,7 @@ export class CallbackQueue {
     const rules = { base: max ?? BASE, max: max ?? MAX, windowMs };
     this.#limit = new CallbackLimit({ ...rules, isElastic: true });
     this.#laneRules = { base: rules.base / 2, max: rules.max / 2, windowMs: userWindowMs };
-    this.#patienceMs = patienceMs;
+    this.#timeoutMs = patienceMs;
     this.#slice = new TimeSlice(clock, () => this.#startCalls());
     this.#service = name === 'authorize' && max === undefined ? new SlowService() : undefined;
   }
@@ -209,7 +209,7 @@ export class CallbackQueue {
       const takesAll = this.#service?.takesAll(this.#limit.running, nowMs);
       if (!takesAll && !this.#limit.allows(nowMs)) break;
       const mayStart = ({ account, limit }: Lane) => !account?.isResting && (takesAll || limit.allows(nowMs));
-      const oldestMs = nowMs + this.#limit.latestMs - this.#patienceMs;
+      const oldestMs = nowMs + this.#limit.latestMs - this.#timeoutMs;
       const isInTime = (call?: { sinceMs: number }) => call !== undefined && call.sinceMs >= oldestMs;
       let at = turns.findIndex((lane) => isInTime(lane.waiting.at(-1)) && mayStart(lane));
       for (let newest = turns.length - 1; at < 0 && newest >= 0; newest--)

@@ -9,7 +9,7 @@ import type { Result } from './calls.js';
 import { confirmed, deadReplicaNotes, diagnose } from './diagnose.js';
 import { examine } from './examine.js';
 import { addReported, refusals } from './reported.js';
-import { type Entry, Session, withoutRestarted } from './session.js';
+import { AdminSession, type Entry, withoutRestarted } from './session.js';
 import { summarize } from './status.js';
 import { mergeJournals } from './timeline.js';
 import type { Admin, Timeline } from './types.js';
@@ -23,7 +23,7 @@ const RECHECK_MS = 2000;
 
 /** An {@link Admin} with its session, which the functions of `repairs.ts` take. */
 export interface Operator extends Admin {
-  readonly session: Session;
+  readonly session: AdminSession;
 }
 
 /** The options of {@link connectAdmin}. */
@@ -52,7 +52,7 @@ export function adminOf(cluster: Cluster): Operator {
     route: (call) => agent.run(call),
   });
   return operate(
-    new Session(agent.caller, async () => new Map([[cluster.address, own()]]), TIMEOUT_MS),
+    new AdminSession(agent.caller, async () => new Map([[cluster.address, own()]]), TIMEOUT_MS),
     async () => {},
   );
 }
@@ -87,7 +87,7 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     const failure = lookups.find((one) => one.status === 'rejected');
     throw failure?.reason ?? new GossipError('ERR_RESOLVE', `found no member behind ${join.join(', ')}`);
   };
-  return operate(new Session(caller, findEntries, timeoutMs), () => transport.close());
+  return operate(new AdminSession(caller, findEntries, timeoutMs), () => transport.close());
 }
 
 /** Names the cause when a join address does not respond. */
@@ -123,7 +123,7 @@ async function explain(error: GossipError, address: string, options: AdminOption
     : new GossipError('ERR_TIMEOUT', `no response from ${address}: it is paused, behind a firewall, or runs ${older}`);
 }
 
-function operate(session: Session, close: () => Promise<void>): Operator {
+function operate(session: AdminSession, close: () => Promise<void>): Operator {
   return {
     session,
     close,

@@ -41,7 +41,7 @@ import { LARGE_BYTES, type Target, testLargePackets } from './large-packets.js';
 const SERVING_MAX = 256;
 /** Path tests that may run at the same time, and the senders that each one records. */
 const TOKENS_MAX = 8;
-const HEARD_MAX = 256;
+const RECEIVED_MAX = 256;
 /** Copies of a test datagram, so that random loss does not look like a firewall. Large ones go in two batches. */
 const MARKS = { small: 4, large: 2 };
 const MARK_PAUSE_MS = 25;
@@ -57,7 +57,7 @@ export class Agent {
   readonly #journal: Journal;
   readonly #challenges = new Challenges(randomId());
   /** The senders of test datagrams, by token. */
-  readonly #heard = new Map<string, Set<string>>();
+  readonly #received = new Map<string, Set<string>>();
   #serving = 0;
 
   constructor(private readonly cluster: Cluster) {
@@ -133,8 +133,8 @@ export class Agent {
     },
     members: (args) => describeMembers(this.#host, this.#journal, args),
     report: async ({ token, held }) => {
-      const heard = typeof token === 'string' ? this.#listen(token) : null;
-      return { ...(await describeSelf(this.#host, this.#journal, held === true)), heard };
+      const received = typeof token === 'string' ? this.#listen(token) : null;
+      return { ...(await describeSelf(this.#host, this.#journal, held === true)), heard: received };
     },
     probe: ({ token, targets, timeoutMs }) => {
       return Promise.all(this.#peers(targets).map((row) => this.#test(row, token, limited(timeoutMs))));
@@ -204,18 +204,18 @@ export class Agent {
   /** Starts to record the test datagrams of a token. @returns their senders so far, or `null` if it is new. */
   #listen(token: string): string[] | null {
     const key = token.slice(0, 32);
-    const heard = this.#heard.get(key);
-    if (heard) return [...heard];
-    this.#heard.set(key, new Set());
-    for (const oldest of this.#heard.keys()) if (this.#heard.size > TOKENS_MAX) this.#heard.delete(oldest);
+    const received = this.#received.get(key);
+    if (received) return [...received];
+    this.#received.set(key, new Set());
+    for (const oldest of this.#received.keys()) if (this.#received.size > TOKENS_MAX) this.#received.delete(oldest);
     return null;
   }
 
   async #mark(frame: Uint8Array): Promise<void> {
     const { core, options } = this.cluster.shell;
     const mark = await readBody<{ token: string; from: string; to: string }>(frame, options.cipher);
-    const heard = mark?.to === core.self.id ? this.#heard.get(mark.token) : undefined;
-    if (mark && heard && heard.size < HEARD_MAX) heard.add(String(mark.from).slice(0, 36));
+    const received = mark?.to === core.self.id ? this.#received.get(mark.token) : undefined;
+    if (mark && received && received.size < RECEIVED_MAX) received.add(String(mark.from).slice(0, 36));
   }
 
   /** Sends datagrams that the target records. @returns whether the path has datagrams. */

@@ -1,6 +1,6 @@
 /** Finds the faults of a cluster. It is a pure function of what the members have reported. */
 import type { PathTest, Report, Result, Verdict } from './calls.js';
-import type { Answer } from './session.js';
+import type { MemberResponse } from './session.js';
 import { groupBy, quorumLabel, quorumsOf } from './status.js';
 import type { Finding, MemberInfo, MemberRef, Unanswered } from './types.js';
 
@@ -27,7 +27,7 @@ export interface Examination {
   /** The ids of the live members in each view, by its hash. */
   readonly views: Readonly<Record<string, readonly string[]>>;
   readonly paths: readonly Path[];
-  readonly journals: readonly Answer<Result<'events'>>[];
+  readonly journals: readonly MemberResponse<Result<'events'>>[];
 }
 
 /** Source: guess; hosts with NTP are well within a second of each other. */

@@ -5,7 +5,7 @@ import type { Examination, Path } from './diagnose.js';
 import { largeSender, randomId } from './frames.js';
 import { LARGE_BYTES, TOTAL_TIMEOUTS, testLargePackets } from './large-packets.js';
 import { RECENT_MS } from './reported.js';
-import { type Answer, type Entry, relay, type Session } from './session.js';
+import { type AdminSession, type Entry, type MemberResponse, relay } from './session.js';
 import { groupBy } from './status.js';
 import type { MemberInfo, Unanswered } from './types.js';
 
@@ -18,12 +18,12 @@ const VIEWS_MAX = 16;
 /** The most members of version 0.2.0 whose paths the caller tests with large packets. */
 const RELAYS_MAX = 4;
 
-export async function examine(session: Session): Promise<Examination> {
+export async function examine(session: AdminSession): Promise<Examination> {
   const token = randomId();
   const startedMs = Date.now();
   const members = new Map<string, MemberInfo>();
   const views: Record<string, string[]> = {};
-  const first: Answer<Report>[] = [];
+  const first: MemberResponse<Report>[] = [];
   const unanswered: Unanswered[] = [];
   /** Adds a member table. @returns the members that are new. */
   const add = (table: readonly MemberInfo[]): MemberInfo[] => {
@@ -78,8 +78,8 @@ export async function examine(session: Session): Promise<Examination> {
       )
       .map(({ member }) => member.id),
   );
-  const heard = new Map(last.answers.map(({ result }) => [result.id, result.heard]));
-  const paths = toPaths(probes.answers, large, heard).filter(
+  const received = new Map(last.answers.map(({ result }) => [result.id, result.heard]));
+  const paths = toPaths(probes.answers, large, received).filter(
     ({ from, to, tcp }) => tcp !== 'failed' || !(stalled.has(from) || stalled.has(to)),
   );
   return {
@@ -99,9 +99,9 @@ export async function examine(session: Session): Promise<Examination> {
 
 /** Repeats the tests that have passed with large packets. @returns the outcomes by the id of the member that tested. */
 async function probeLarge(
-  session: Session,
+  session: AdminSession,
   token: string,
-  probes: readonly Answer<PathTest[]>[],
+  probes: readonly MemberResponse<PathTest[]>[],
   entries: readonly Entry[],
 ): Promise<Map<string, LargeTest[]>> {
   const { timeoutMs } = session;
@@ -139,15 +139,15 @@ async function probeLarge(
   return tests;
 }
 
-/** @param heard - the senders whose datagrams each member has received. */
+/** @param received - the senders whose datagrams each member has received. */
 function toPaths(
-  probes: readonly Answer<PathTest[]>[],
+  probes: readonly MemberResponse<PathTest[]>[],
   large: ReadonlyMap<string, readonly LargeTest[]>,
-  heard: ReadonlyMap<string, Report['heard']>,
+  received: ReadonlyMap<string, Report['heard']>,
 ): Path[] {
   const testOf = (from: string, to: string) => large.get(from)?.find((test) => test.to === to);
   const arrival = (isTested: boolean | undefined, sender: string, to: string): Verdict => {
-    const senders = isTested && heard.get(to);
+    const senders = isTested && received.get(to);
     if (!senders) return 'untested';
     return senders.includes(sender) ? 'ok' : 'failed';
   };

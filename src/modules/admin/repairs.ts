@@ -1,7 +1,7 @@
 /** The operations that only the CLI has: forgetting a member, recovering a quorum, and listing keys. */
 import { GossipError } from '../../base/errors.js';
 import { type Report, TIMEOUT_MS_MAX } from './calls.js';
-import { type Session, withoutRestarted } from './session.js';
+import { type AdminSession, withoutRestarted } from './session.js';
 import { quorumLabel, quorumsOf } from './status.js';
 import type { MemberRef, Unanswered } from './types.js';
 
@@ -16,7 +16,7 @@ export interface Forgotten {
  * Removes a dead member from every member's table and from store majorities.
  * @throws GossipError `ERR_REFUSED` or `ERR_UNKNOWN_MEMBER`. Nothing was changed.
  */
-export async function forgetMember(session: Session, id: string): Promise<Forgotten> {
+export async function forgetMember(session: AdminSession, id: string): Promise<Forgotten> {
   const members = await session.members(true);
   const target = members.find((member) => member.id === id);
   const there = members.filter(({ address }) => address === id).map((one) => `${one.id} is ${one.state}`);
@@ -72,7 +72,7 @@ export interface Recovery {
  * Finds a quorum that has lost its majority, and a member that can recover it. It changes nothing.
  * @throws GossipError `ERR_REFUSED`, `ERR_OPTION`
  */
-export async function planRecovery(session: Session, name: string, wantedKind?: string): Promise<Recovery> {
+export async function planRecovery(session: AdminSession, name: string, wantedKind?: string): Promise<Recovery> {
   const members = await session.members(true);
   const { answers } = await session.askAll(members, 'report', () => ({}));
   const all = quorumsOf(answers.map(({ result }) => result));
@@ -109,7 +109,7 @@ export interface KeyUse {
 
 /** Lists the keys of all members. Dead members are tried too, because another key makes a member look dead. */
 export async function listKeys(
-  session: Session,
+  session: AdminSession,
 ): Promise<{ keys: KeyUse[]; members: MemberRef[]; unanswered: Unanswered[] }> {
   const members = await session.members(true);
   const { answers, unanswered } = await session.askAll(members, 'report', () => ({}), { triesDead: true });

@@ -16,15 +16,15 @@ export interface Entry extends MemberRef {
 }
 
 /** The result of a call to one member, with the caller's time before and after it. */
-export interface Answer<T> {
+export interface MemberResponse<T> {
   readonly member: MemberInfo;
   readonly result: T;
   readonly sentMs: number;
   readonly receivedMs: number;
 }
 
-export interface Answers<T> {
-  readonly answers: Answer<T>[];
+export interface MemberResponses<T> {
+  readonly answers: MemberResponse<T>[];
   readonly unanswered: Unanswered[];
 }
 
@@ -34,7 +34,7 @@ const ROUTES_MAX = 50_000;
 /** Errors of the member itself, which no other route avoids. */
 const FINAL = ['ERR_REFUSED', 'ERR_OPTION', 'ERR_HANDLER', 'ERR_NO_HANDLER', 'ERR_TOO_LARGE'];
 
-export class Session {
+export class AdminSession {
   /** The route that last worked for each member. */
   readonly #routes = new Map<string, Route>();
   #entry: Entry | undefined;
@@ -130,8 +130,8 @@ export class Session {
     op: Name,
     argsOf: (member: MemberInfo) => Arguments<Name>,
     { timeoutMs = this.timeoutMs, triesDead = false } = {},
-  ): Promise<Answers<Result<Name>>> {
-    const answers: Answer<Result<Name>>[] = [];
+  ): Promise<MemberResponses<Result<Name>>> {
+    const responses: MemberResponse<Result<Name>>[] = [];
     const unanswered: Unanswered[] = [];
     const queue = members.filter(({ state }) => state !== 'left').values();
     const work = async () => {
@@ -145,7 +145,7 @@ export class Session {
             // Trying the routes in turn would take two timeouts for a member that is paused or gone.
             if (member.state !== 'alive' && !this.#routes.has(id)) await this.findRoute(member);
             const result = await this.ask(member, op, argsOf(member), timeoutMs);
-            answers.push({ member, result, sentMs, receivedMs: Date.now() });
+            responses.push({ member, result, sentMs, receivedMs: Date.now() });
           }
         } catch (error) {
           unanswered.push({ id, address, reason: reasonOf(error, member.state), message: errorMessage(error) });
@@ -153,8 +153,8 @@ export class Session {
       }
     };
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
-    answers.sort((a, b) => byAddress(a.member, b.member));
-    return { answers, unanswered: unanswered.sort(byAddress) };
+    responses.sort((a, b) => byAddress(a.member, b.member));
+    return { answers: responses, unanswered: unanswered.sort(byAddress) };
   }
 
   #byEntry(member: MemberRef): Route {

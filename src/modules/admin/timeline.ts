@@ -5,7 +5,7 @@
 import type { JournalEntry } from '../../cluster/journal.js';
 import type { Evidence } from '../../protocol/context.js';
 import type { Result } from './calls.js';
-import type { Answer } from './session.js';
+import type { MemberResponse } from './session.js';
 import { type Group, groupBy } from './status.js';
 import type { MemberRef, TimelineEvent } from './types.js';
 
@@ -17,7 +17,7 @@ const NEAR_MS = 5000;
 type Logged = JournalEntry & { readonly at: string };
 
 export function mergeJournals(
-  journals: readonly Answer<Result<'events'>>[],
+  journals: readonly MemberResponse<Result<'events'>>[],
   members: readonly MemberRef[],
 ): TimelineEvent[] {
   const all = journals.flatMap(({ member, result, receivedMs }) =>

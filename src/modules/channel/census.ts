@@ -2,11 +2,11 @@
 import { GossipError, memberClosed } from '../../base/errors.js';
 import type { ModuleHost } from '../../cluster/module-host.js';
 import type { MemberId } from '../../index.js';
-import type { ChannelCount } from './backend.js';
 import type { Hub } from './hub/hub.js';
+import type { ChannelCount } from './provider.js';
 
 /** The channel whose subscriptions to count, or the user to look for. */
-export interface Question {
+export interface Query {
   readonly count?: string;
   readonly online?: string;
 }
@@ -22,7 +22,7 @@ interface CensusOwner {
   readonly host: Pick<ModuleHost, 'cluster' | 'closed' | 'firstJoin' | 'supports'>;
   readonly hub: Hub;
   /** Sends the request that finds hubs. A 0.2.0 hub gets it without the query. */
-  request(id: MemberId, question: Question): Promise<unknown>;
+  request(id: MemberId, query: Query): Promise<unknown>;
 }
 
 /** The prefix of the tag that a leaf has for its user. */
@@ -41,7 +41,7 @@ export class Census {
   constructor(private readonly owner: CensusOwner) {}
 
   /** The response of this hub. */
-  tally({ count = '', online }: Question): Tally {
+  tally({ count = '', online }: Query): Tally {
     if (online !== undefined)
       return { users: [...this.gateways].some((has) => has(online)) ? [online] : [], subscriptions: 0 };
     const users = new Set<string>();
@@ -55,11 +55,11 @@ export class Census {
   }
 
   /** @throws GossipError `ERR_UNREACHABLE`, `ERR_CLOSED` */
-  async take(question: Question): Promise<ChannelCount> {
+  async take(query: Query): Promise<ChannelCount> {
     const { host } = this.owner;
-    const call = question.online === undefined ? 'count()' : 'isOnline()';
+    const call = query.online === undefined ? 'count()' : 'isOnline()';
     if (host.firstJoin?.isRunning) await host.firstJoin.defer(null, () => {});
-    const { tallies, failures } = await this.#askAll(question);
+    const { tallies, failures } = await this.#requestAll(query);
     if (host.closed.aborted) throw memberClosed();
     if (host.cluster.status === 'connecting')
       throw new GossipError('ERR_UNREACHABLE', `${call} reached no other server: no seed has responded yet`);
@@ -83,7 +83,7 @@ export class Census {
     this.#checkedTags.add(tag);
     const hasReceiver = () => cluster.members().some(({ tags }) => tags.includes(tag));
     if (hasReceiver()) return;
-    const { tallies } = await this.#askAll({ online: tag.slice(USER_TAG.length) });
+    const { tallies } = await this.#requestAll({ online: tag.slice(USER_TAG.length) });
     if (this.#hasWarned || tallies.every(({ users }) => users.length === 0) || hasReceiver()) return;
     this.#hasWarned = true;
     const fix = 'call channels.sendToUser(), and client.on() in the browser';
@@ -91,15 +91,15 @@ export class Census {
   }
 
   /** Skips the members that have left or are no hubs. Never rejects. */
-  async #askAll(question: Question): Promise<{ tallies: Tally[]; failures: string[] }> {
+  async #requestAll(query: Query): Promise<{ tallies: Tally[]; failures: string[] }> {
     const { host, hub, request } = this.owner;
-    const tallies = [this.tally(question)];
+    const tallies = [this.tally(query)];
     const failures: string[] = [];
-    const ask = async (id: MemberId) => {
+    const sendRequest = async (id: MemberId) => {
       const fail = (why: string) =>
         failures.push(`${id} at ${host.cluster.member(id)?.address ?? 'an unknown address'} (${why})`);
       try {
-        const response = await request(id, host.supports(id, 'census') ? question : {});
+        const response = await request(id, host.supports(id, 'census') ? query : {});
         if (response === true) fail('it runs an older version');
         else if (isTally(response)) tallies.push(response);
         else if (response) fail('its response is malformed');
@@ -108,7 +108,7 @@ export class Census {
         if (code !== 'ERR_NO_HANDLER' && hub.mesh.ids().includes(id)) fail(code);
       }
     };
-    await Promise.all(Array.from(new Set(hub.mesh.ids()), ask));
+    await Promise.all(Array.from(new Set(hub.mesh.ids()), sendRequest));
     return { tallies, failures };
   }
 }

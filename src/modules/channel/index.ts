@@ -2,12 +2,12 @@
 import { isLeaf } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
 import { type Channels, type ChannelsOptions, openChannels } from './channels.js';
-import { LeafBackend } from './leaf-backend.js';
-import { ServerBackend } from './server-backend.js';
+import { LeafProvider } from './leaf-provider.js';
+import { ServerProvider } from './server-provider.js';
 
 export type { Publication, Subscription, SubscriptionEvents } from '../../subscriptions/subscription.js';
-export type { ChannelCount, SubscribeOptions } from './backend.js';
 export { Channels, type ChannelsOptions } from './channels.js';
+export type { ChannelCount, SubscribeOptions } from './provider.js';
 
 /**
  * Gives a member channels. Several libraries in one process may each call it; they share the connections
@@ -23,6 +23,6 @@ export { Channels, type ChannelsOptions } from './channels.js';
  */
 export function createChannels(cluster: Cluster, options?: ChannelsOptions): Channels {
   return openChannels(cluster, options, () =>
-    isLeaf(cluster) ? new LeafBackend(cluster) : new ServerBackend(cluster),
+    isLeaf(cluster) ? new LeafProvider(cluster) : new ServerProvider(cluster),
   );
 }

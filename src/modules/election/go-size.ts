@@ -17,7 +17,7 @@ const SHRINK_MS = 60_000;
 /** How many departed candidates are remembered. Source: guess, far more than can repeat a leave message. */
 const LEFT_MAX = 1024;
 
-export class ElectorateSize {
+export class VoterCount {
   /** The number of candidates, or 0 before the first call of `look`. */
   remembered = 0;
   #seen = 0;

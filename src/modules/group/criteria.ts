@@ -77,9 +77,9 @@ function textOf(value: unknown): string | undefined {
 
 /** Writes all digits of a number: 1e-7 becomes 0.0000001. */
 function inDigits(text: string): string {
-  const [, sign, whole = '', part = '', power] = /^(-?)(\d+)\.?(\d*)e(.+)$/.exec(text) ?? [];
+  const [, sign, integerPart = '', part = '', power] = /^(-?)(\d+)\.?(\d*)e(.+)$/.exec(text) ?? [];
   if (power === undefined) return text;
-  const at = whole.length + Number(power);
-  const digits = whole + part;
+  const at = integerPart.length + Number(power);
+  const digits = integerPart + part;
   return sign + (at > 0 ? digits.padEnd(at, '0') : `0.${'0'.repeat(-at)}${digits}`);
 }

@@ -7,8 +7,8 @@ import type { GroupCriteria } from './criteria.js';
 import { DataGroup, type DataGroupOptions } from './data-group.js';
 import { Group } from './group.js';
 
-export type { AskOptions, GroupAnswer } from './asking.js';
 export type { Criterion, GroupCriteria } from './criteria.js';
+export type { AskOptions, GroupAnswer } from './requests.js';
 export type { GroupEvent } from './roster.js';
 export { DataGroup, type DataGroupOptions, Group };
 

@@ -4,7 +4,7 @@
  * so the client considers its locks lost before the voters can grant them to another client.
  */
 import type { GossipErrorCode } from '../../base/errors.js';
-import { type Answer, type Call, LOCK_LIMITS, type Operation } from './commands.js';
+import { type Call, LOCK_LIMITS, type LockResponse, type Operation } from './commands.js';
 
 /**
  * The fraction of the TTL during which the client trusts its locks. The voters wait the full TTL and start later, so
@@ -36,11 +36,11 @@ export type ClientInput =
   | { readonly type: 'release'; readonly claim: number }
   | { readonly type: 'extend'; readonly claim: number }
   /** `call`: the number from the effect that sent it. */
-  | { readonly type: 'answer'; readonly call: number; readonly answer: Answer }
+  | { readonly type: 'answer'; readonly call: number; readonly answer: LockResponse }
   /** The attempt got no response. The voters may still apply the call. */
   | { readonly type: 'failed'; readonly call: number }
   /** A grant notification pushed by a voter. */
-  | { readonly type: 'told'; readonly answer: Answer }
+  | { readonly type: 'told'; readonly answer: LockResponse }
   | { readonly type: 'close' }
   | { readonly type: 'tick' };
 
@@ -101,8 +101,8 @@ export class LockClient {
   #turn = 0;
   #seen = 0;
   /** When the latest answered call was first sent, and how long the machine may have slept until then. */
-  #heardMs = 0;
-  #heardSleptMs = 0;
+  #lastReceivedMs = 0;
+  #receivedSleptMs = 0;
   /** How long the machine may have slept in all, and when that last increased. */
   #sleptMs = 0;
   #wokeMs = Number.NEGATIVE_INFINITY;
@@ -126,12 +126,12 @@ export class LockClient {
 
   /** @param sleptMs - time in which the machine may have slept. The voters' clocks continued then. */
   #untilMs(sleptMs: number): number {
-    return this.#awakeUntilMs - (sleptMs - this.#heardSleptMs);
+    return this.#awakeUntilMs - (sleptMs - this.#receivedSleptMs);
   }
 
   /** Until when the locks are held if the machine has not slept. */
   get #awakeUntilMs(): number {
-    return this.#session > 0 ? this.#heardMs + this.#options.ttlMs * BELIEVED : Number.NEGATIVE_INFINITY;
+    return this.#session > 0 ? this.#lastReceivedMs + this.#options.ttlMs * BELIEVED : Number.NEGATIVE_INFINITY;
   }
 
   /**
@@ -208,7 +208,7 @@ export class LockClient {
         if (this.#claims.get(input.claim)?.state === 'held') this.#extending.push(input.claim);
         return;
       case 'answer':
-        if (this.#flight?.call === input.call) this.#answered(this.#flight, input.answer, nowMs);
+        if (this.#flight?.call === input.call) this.#responded(this.#flight, input.answer, nowMs);
         return;
       case 'failed':
         if (this.#flight?.call === input.call) this.#failed(this.#flight, nowMs);
@@ -260,27 +260,27 @@ export class LockClient {
     this.#todo.push({ type: 'close' });
   }
 
-  #answered(flight: Flight, answer: Answer, nowMs: number): void {
+  #responded(flight: Flight, response: LockResponse, nowMs: number): void {
     this.#silentMs = 0;
     this.#flight = undefined;
-    if (answer.type === 'opened' && flight.what.type === 'open') {
-      this.#session = answer.session;
-      this.#heard(flight);
+    if (response.type === 'opened' && flight.what.type === 'open') {
+      this.#session = response.session;
+      this.#markReceived(flight);
       this.#turn = 0;
       this.#seen = 0;
-    } else if (answer.type === 'view' && flight.what.type === 'turn' && answer.turn === flight.what.turn) {
-      this.#heard(flight);
+    } else if (response.type === 'view' && flight.what.type === 'turn' && response.turn === flight.what.turn) {
+      this.#markReceived(flight);
       // A response that took too long renews a period that has already ended.
-      if (nowMs < this.#lostAtMs) this.#settle(flight, flight.what.operations, answer);
+      if (nowMs < this.#lostAtMs) this.#settle(flight, flight.what.operations, response);
       else this.#abandon(flight);
-    } else if (answer.type === 'refused' && flight.what.type === 'open') {
+    } else if (response.type === 'refused' && flight.what.type === 'open') {
       this.#refuse('ERR_OVERLOADED');
     } else this.#abandon(flight);
   }
 
-  #heard({ firstSentMs, sleptMs }: Flight): void {
-    this.#heardMs = firstSentMs;
-    this.#heardSleptMs = sleptMs;
+  #markReceived({ firstSentMs, sleptMs }: Flight): void {
+    this.#lastReceivedMs = firstSentMs;
+    this.#receivedSleptMs = sleptMs;
     const unsure = [...this.#unsure];
     this.#unsure.clear();
     for (const [claim, token] of unsure) this.#granted(claim, token);
@@ -291,22 +291,22 @@ export class LockClient {
     return this.#nowMs >= this.untilMs;
   }
 
-  #settle(flight: Flight, operations: readonly Operation[], view: Extract<Answer, { type: 'view' }>): void {
+  #settle(flight: Flight, operations: readonly Operation[], view: Extract<LockResponse, { type: 'view' }>): void {
     for (const [at, operation] of operations.entries()) {
       if (operation.type === 'close') {
         this.#session = 0;
         continue;
       }
       const { claim } = operation;
-      const answer = view.answers[at];
+      const response = view.answers[at];
       if (operation.type === 'release') this.#effects.push({ type: 'released', claim });
       // A claim that was withdrawn is followed by its release.
-      else if (typeof answer === 'number') this.#granted(claim, answer);
-      else if (answer === 'waiting') {
+      else if (typeof response === 'number') this.#granted(claim, response);
+      else if (response === 'waiting') {
         const waiting = this.#claims.get(claim);
         if (waiting?.state === 'asking') waiting.state = 'waiting';
       } else if (this.#claims.delete(claim)) {
-        const code = answer === 'held' ? answer : 'ERR_OVERLOADED';
+        const code = response === 'held' ? response : 'ERR_OVERLOADED';
         this.#effects.push({ type: 'refused', claim, code });
       }
     }
@@ -318,7 +318,7 @@ export class LockClient {
     }
   }
 
-  #grants({ grants }: Extract<Answer, { type: 'view' }>): void {
+  #grants({ grants }: Extract<LockResponse, { type: 'view' }>): void {
     for (const [claim, token] of grants) {
       this.#seen = Math.max(this.#seen, token);
       this.#granted(claim, token);

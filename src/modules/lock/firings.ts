@@ -4,7 +4,15 @@
  * Voters before 0.2.0 ignore all of these commands, and those of 0.2.0 ignore `run`. So the commands
  * never change sessions, locks or tokens, which must stay equal on all voters.
  */
-import type { FireAnswer, FireCommand, FiringRow, FiringsState, OpenRun, RunAnswer, RunCommand } from './commands.js';
+import type {
+  FireCommand,
+  FireResponse,
+  FiringRow,
+  FiringsState,
+  OpenRun,
+  RunCommand,
+  RunResponse,
+} from './commands.js';
 
 /** The schedules that are remembered. `once` allows 10,000 on each member. */
 export const ROWS_MAX = 12_000;
@@ -42,7 +50,7 @@ export class Firings {
   }
 
   /** Gives a firing to the first client that asks. That client may repeat the command. */
-  fire({ schedule, atMs, key, confirms }: FireCommand): FireAnswer {
+  fire({ schedule, atMs, key, confirms }: FireCommand): FireResponse {
     if (this.#mark(schedule, atMs)) return { type: 'fired', outcome: 'taken' };
     const latest = this.#get(schedule);
     if (latest && atMs < latest.firstMs) return { type: 'fired', outcome: 'skipped' };
@@ -64,7 +72,7 @@ export class Firings {
   }
 
   /** Records the start or the end of a run. */
-  run({ schedule, atMs, token }: RunCommand): RunAnswer {
+  run({ schedule, atMs, token }: RunCommand): RunResponse {
     const row = this.#get(schedule);
     const before = row?.runs.find(([runMs]) => runMs === atMs);
     const [, tokenBefore = 0, starts = 0] = before ?? [];

@@ -8,7 +8,7 @@ import { abortError, errorMessage, GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../index.js';
 import { termAt } from '../quorum/clock.js';
 import type { ProposeOptions } from '../quorum/index.js';
-import { type Answer, type Command, LOCK_LIMITS, type Question } from './commands.js';
+import { type Command, LOCK_LIMITS, type LockResponse, type Query } from './commands.js';
 import { Firings } from './firings.js';
 import type { LocksHost } from './locks.js';
 import { decodeRecord, encodeRecord, type LockRecord, type Records } from './record.js';
@@ -16,7 +16,7 @@ import { isRolledBack } from './rollback.js';
 import { SessionExpiry } from './session-expiry.js';
 import { LockTable } from './table.js';
 import type { LockKeeper } from './table-client.js';
-import { answerQuestion, isGone } from './voter.js';
+import { isGone, runQuery } from './voter.js';
 
 /** Polls in each session TTL. With the default TTL, that is one a second. */
 const POLLS = 15;
@@ -38,7 +38,7 @@ const YIELD_MS = 5000;
 
 interface Call {
   readonly command?: Command;
-  readonly question?: Question;
+  readonly question?: Query;
   /** Of a claim: the schedule's latest firing when the call was made, and until when it yields to a newer one. */
   readonly yields?: { readonly seenMs: number; readonly untilMs: number };
   resolve(result: { readonly value: unknown }): void;
@@ -49,7 +49,7 @@ interface KeeperOptions {
   readonly sessionTtlMs: number;
   readonly random: () => number;
   /** Notifies a member that its session was granted a lock. */
-  tell(member: MemberId, answer: Answer): void;
+  tell(member: MemberId, response: LockResponse): void;
   askToPause(member: MemberId, pauseMs: number): void;
 }
 
@@ -102,15 +102,15 @@ export class RecordKeeper implements LockKeeper {
     return problem ?? this.#failure ?? `the backend ${label} ${this.#closed ? waits : 'did not respond in time'}`;
   }
 
-  propose(command: Command, options?: ProposeOptions): Promise<Answer> {
-    if (command.type !== 'fire') return this.#submit({ command }, options) as Promise<Answer>;
+  propose(command: Command, options?: ProposeOptions): Promise<LockResponse> {
+    if (command.type !== 'fire') return this.#submit({ command }, options) as Promise<LockResponse>;
     const seenMs = Number(this.#table.firings.latest(command.schedule).atMs);
     const untilMs = this.host.clock.now() + YIELD_MS;
-    return this.#submit({ command, yields: { seenMs, untilMs } }, options) as Promise<Answer>;
+    return this.#submit({ command, yields: { seenMs, untilMs } }, options) as Promise<LockResponse>;
   }
 
-  query(question: Question, options?: ProposeOptions): Promise<unknown> {
-    return this.#submit({ question }, options);
+  query(query: Query, options?: ProposeOptions): Promise<unknown> {
+    return this.#submit({ question: query }, options);
   }
 
   /** Delays the next round for another member, unless this one is starved too. */
@@ -219,12 +219,12 @@ export class RecordKeeper implements LockKeeper {
     this.#judge();
     // Queries do not wait for a write that keeps conflicting.
     if (this.#conflictMs !== undefined && !skipsRead)
-      for (const call of calls) if (call.question) this.#answer(call, term);
+      for (const call of calls) if (call.question) this.#respond(call, term);
     const hasCommands = this.#verdicts.size > 0 || calls.some(({ command }) => command);
     if (hasCommands && !(await this.#commit(calls, !skipsRead))) return this.#conflicted(readMs) + retry();
     this.#conflictMs = undefined;
     if (!skipsRead) this.#previousMs = clock.now();
-    for (const call of calls) if (call.question) this.#answer(call, term);
+    for (const call of calls) if (call.question) this.#respond(call, term);
     return undefined;
   }
 
@@ -267,7 +267,7 @@ export class RecordKeeper implements LockKeeper {
     this.#head = { term, longestMs };
     // The member that wrote a grant may not have reached this one.
     for (const { number, member, grants } of table.sessions)
-      if (member === this.host.cluster.id && grants.length > 0) this.#tell(number);
+      if (member === this.host.cluster.id && grants.length > 0) this.#notify(number);
     return true;
   }
 
@@ -291,14 +291,14 @@ export class RecordKeeper implements LockKeeper {
   /** Responds for a closed record, which has no session and skips each firing. New sessions go on waiting. */
   #refuse(call: Call, nowMs: number): void {
     const type = call.command?.type;
-    if (call.question) this.#answer(call, termAt(nowMs + this.#longestMs));
+    if (call.question) this.#respond(call, termAt(nowMs + this.#longestMs));
     else if (type === 'fire') this.#resolve(call, { type: 'fired', outcome: 'skipped' });
     else if (type === 'run') this.#resolve(call, { type: 'ran', wasOpen: false });
     else if (type === 'turn') this.#resolve(call, { type: 'gone' });
   }
 
-  #answer(call: Call, term: number): void {
-    this.#resolve(call, answerQuestion(this.#table, call.question, term, this.host.clock.now() - this.#failedMs));
+  #respond(call: Call, term: number): void {
+    this.#resolve(call, runQuery(this.#table, call.question, term, this.host.clock.now() - this.#failedMs));
   }
 
   #resolve(call: Call, value: unknown): void {
@@ -335,12 +335,12 @@ export class RecordKeeper implements LockKeeper {
     this.#latest = record;
     this.#verdicts.clear();
     for (const { call, answer } of commands) this.#resolve(call, answer);
-    for (const session of new Set([...verdicts, ...commands].flatMap(({ granted }) => granted))) this.#tell(session);
+    for (const session of new Set([...verdicts, ...commands].flatMap(({ granted }) => granted))) this.#notify(session);
     return true;
   }
 
-  #tell(session: number): void {
-    const told = this.#table.view(session);
-    if (told) this.options.tell(told.member as MemberId, told.view);
+  #notify(session: number): void {
+    const view = this.#table.view(session);
+    if (view) this.options.tell(view.member as MemberId, view.view);
   }
 }

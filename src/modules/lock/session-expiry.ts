@@ -14,7 +14,7 @@ const DEAD = 1 / 2;
 /** A verdict that had no effect is retried after this fraction of the TTL. Source: guess. */
 const AGAIN = 1 / 4;
 
-interface Heard {
+interface Activity {
   beats: number;
   atMs: number;
   /** The earliest time of the next verdict. */
@@ -23,22 +23,22 @@ interface Heard {
 
 export class SessionExpiry {
   readonly #table: LockTable;
-  readonly #heard = new Map<number, Heard>();
+  readonly #activity = new Map<number, Activity>();
 
   constructor(table: LockTable) {
     this.#table = table;
   }
 
   get size(): number {
-    return this.#heard.size;
+    return this.#activity.size;
   }
 
   /** A command of this session was applied. */
   heard(session: number, nowMs: number): void {
     const beats = this.#table.beats(session);
-    if (beats === undefined) this.#heard.delete(session);
-    else if (this.#heard.get(session)?.beats !== beats) {
-      this.#heard.set(session, { beats, atMs: nowMs, againMs: Number.NEGATIVE_INFINITY });
+    if (beats === undefined) this.#activity.delete(session);
+    else if (this.#activity.get(session)?.beats !== beats) {
+      this.#activity.set(session, { beats, atMs: nowMs, againMs: Number.NEGATIVE_INFINITY });
     }
   }
 
@@ -51,17 +51,18 @@ export class SessionExpiry {
     const verdicts: Command[] = [];
     let wakeAtMs = Number.POSITIVE_INFINITY;
     // A client may have replaced a session by a new one.
-    for (const number of this.#heard.keys()) if (this.#table.beats(number) === undefined) this.#heard.delete(number);
+    for (const number of this.#activity.keys())
+      if (this.#table.beats(number) === undefined) this.#activity.delete(number);
     for (const { number, member, ttlMs, ended } of this.#table.sessions()) {
       this.heard(number, nowMs);
-      const heard = this.#heard.get(number) as Heard;
-      const { beats, atMs } = heard;
+      const activity = this.#activity.get(number) as Activity;
+      const { beats, atMs } = activity;
       const endMs = !ended && isDead(member) ? atMs + ttlMs * DEAD : Number.POSITIVE_INFINITY;
-      const dueMs = Math.max(Math.min(endMs, atMs + ttlMs), heard.againMs);
+      const dueMs = Math.max(Math.min(endMs, atMs + ttlMs), activity.againMs);
       if (nowMs >= dueMs) {
         verdicts.push({ type: nowMs >= atMs + ttlMs ? 'expire' : 'end', session: number, beats });
-        heard.againMs = nowMs + ttlMs * AGAIN;
-        wakeAtMs = Math.min(wakeAtMs, heard.againMs);
+        activity.againMs = nowMs + ttlMs * AGAIN;
+        wakeAtMs = Math.min(wakeAtMs, activity.againMs);
       } else wakeAtMs = Math.min(wakeAtMs, dueMs);
     }
     return { verdicts, wakeAtMs };

@@ -8,7 +8,7 @@ import type { LeaderRequest } from './requests.js';
 export class Access {
   /** The latest result of `eligible`, and whether that function is running. */
   #eligible = true;
-  #isAsked = false;
+  #isRequested = false;
 
   constructor(
     private readonly host: QuorumHost,
@@ -17,8 +17,8 @@ export class Access {
 
   eligible(): boolean {
     // The function may call `isLeader()`, which calls this again.
-    if (this.#isAsked) return this.#eligible;
-    this.#isAsked = true;
+    if (this.#isRequested) return this.#eligible;
+    this.#isRequested = true;
     try {
       const { eligible } = this.options;
       this.#eligible = !eligible || isYes(eligible());
@@ -26,7 +26,7 @@ export class Access {
       this.host.handlerFailed('option eligible', error);
       this.#eligible = false;
     }
-    this.#isAsked = false;
+    this.#isRequested = false;
     return this.#eligible;
   }
 

@@ -17,4 +17,4 @@ interface Envelope {
 }
 
 export const SAY = moduleMessage<Envelope>('quorumMessage');
-export const ASK = moduleRequest<Envelope, unknown>('quorumRequest');
+export const QUORUM_REQUEST = moduleRequest<Envelope, unknown>('quorumRequest');

@@ -3,7 +3,7 @@ import type { GossipError } from '../../base/errors.js';
 import type { Clock, Cluster, Member } from '../../index.js';
 import type { Leadership } from './machine.js';
 import { findMember } from './names.js';
-import type { VoterAnswer, VoterRequest } from './requests.js';
+import type { VoterRequest, VoterResponse } from './requests.js';
 import type { Voter } from './voter.js';
 
 /** The quorum at this member. */
@@ -13,7 +13,7 @@ interface Owner {
   readonly voter: Voter | undefined;
   readonly voters: readonly string[];
   readonly leadership: Leadership | undefined;
-  ask(target: Member, request: VoterRequest, timeoutMs: number): Promise<VoterAnswer | undefined>;
+  ask(target: Member, request: VoterRequest, timeoutMs: number): Promise<VoterResponse | undefined>;
   /** Resolves when the leader has changed, or after a time. */
   changed(ms: number, signal: AbortSignal): Promise<void>;
   /** The leader may have changed. */
@@ -23,7 +23,7 @@ interface Owner {
 export class LeaderWatch {
   /** The voters in the latest response. */
   voters: readonly string[] | undefined;
-  #told: { leadership: Leadership; untilMs: number } | undefined;
+  #reported: { leadership: Leadership; untilMs: number } | undefined;
 
   constructor(
     private readonly owner: Owner,
@@ -32,12 +32,12 @@ export class LeaderWatch {
 
   /** The leader in the latest response, unless that is too old. */
   leadershipAt(nowMs: number): Leadership | undefined {
-    return this.#told && nowMs < this.#told.untilMs ? this.#told.leadership : undefined;
+    return this.#reported && nowMs < this.#reported.untilMs ? this.#reported.leadership : undefined;
   }
 
   /** Forgets the leader of a quorum that has stopped. */
   reset(): void {
-    this.#told = undefined;
+    this.#reported = undefined;
   }
 
   /** Asks one voter at a time, until the signal aborts. A voter that knows the leader is asked again. */
@@ -48,33 +48,33 @@ export class LeaderWatch {
       const follows = owner.voter?.leadershipAt(owner.clock.now()) !== undefined;
       const name = voters[at % voters.length];
       const target = follows || name === undefined ? undefined : findMember(cluster, name);
-      let told: VoterAnswer | undefined;
+      let response: VoterResponse | undefined;
       let pauseMs = leaseMs / 4;
       if (target && target.id !== cluster.id) {
         const { token = 0 } = owner.leadership ?? {};
-        told = await owner.ask(target, { do: 'watch', token }, 4 * leaseMs).catch((error) => {
+        response = await owner.ask(target, { do: 'watch', token }, 4 * leaseMs).catch((error) => {
           // A gateway expels a leaf that repeats requests which it may not send.
           if ((error as GossipError).code === 'ERR_REFUSED') pauseMs = 10 * leaseMs;
           return undefined;
         });
       }
-      const heard = told && this.#hear(told);
+      const received = response && this.#onResponse(response);
       owner.handled();
-      if (heard) continue;
+      if (received) continue;
       at++;
       await owner.changed(follows ? 4 * leaseMs : pauseMs, signal);
     }
   }
 
   /** @returns whether to ask the same voter again. */
-  #hear({ leader, token, voters }: VoterAnswer): boolean {
+  #onResponse({ leader, token, voters }: VoterResponse): boolean {
     const { owner } = this;
     this.voters = voters;
-    const known = this.#told?.leadership;
+    const known = this.#reported?.leadership;
     // The local replica is the authority on whether this member leads.
     if (leader === undefined || leader === owner.voter?.name || token < (known?.token ?? 0)) return false;
     const leadership = known?.token === token ? known : { leader, token, mine: false };
-    this.#told = { leadership, untilMs: owner.clock.now() + 4 * this.leaseMs };
+    this.#reported = { leadership, untilMs: owner.clock.now() + 4 * this.leaseMs };
     // If this member knows a higher term, the voter would respond immediately, causing a busy loop.
     return owner.leadership?.token === token;
   }

@@ -355,15 +355,15 @@ export class Leader {
     progress.sentAtMs.splice(0, word);
     progress.eligible = eligible;
     progress.ackedAtMs = progress.sentAtMs[0] as number;
-    const answered = progress.sentAtMs.length === 1;
+    const responded = progress.sentAtMs.length === 1;
     if (match >= 0) {
-      if (answered) progress.asked = false;
+      if (responded) progress.asked = false;
       progress.match = Math.max(progress.match, match);
       progress.next = progress.match + 1;
     } else {
       const next = Math.max(progress.match + 1, Math.min(progress.next - 1, lastIndex + 1));
       // If a follower rejects entries that it must have, retry with the next heartbeat to avoid a busy loop.
-      if (answered) progress.asked = next === progress.next;
+      if (responded) progress.asked = next === progress.next;
       progress.next = next;
     }
     this.#renew();
@@ -376,10 +376,12 @@ export class Leader {
    */
   #renew(): void {
     const { nowMs, id, options } = this.replica;
-    const heardMs = quorumValue(this.#configuration, (voter) => (voter === id ? nowMs : this.#of(voter).ackedAtMs));
-    if (heardMs <= this.#doubtedAtMs) return;
+    const lastReceivedMs = quorumValue(this.#configuration, (voter) =>
+      voter === id ? nowMs : this.#of(voter).ackedAtMs,
+    );
+    if (lastReceivedMs <= this.#doubtedAtMs) return;
     this.isSure = true;
-    this.leaseUntilMs = Math.max(this.leaseUntilMs, heardMs + options.leaseMs);
+    this.leaseUntilMs = Math.max(this.leaseUntilMs, lastReceivedMs + options.leaseMs);
   }
 
   /** Commits what a majority holds, continues a change of voters, and sends new entries. */
@@ -438,11 +440,11 @@ export class Leader {
     const { replica } = this;
     const { voters, next = voters } = this.#configuration;
     const others = next.filter((id) => id !== replica.id);
-    const heard = others.filter((id) => this.heardWithin(id, replica.options.leaseMs));
-    const eligible = heard.filter((id) => this.#of(id).eligible);
+    const responsive = others.filter((id) => this.heardWithin(id, replica.options.leaseMs));
+    const eligible = responsive.filter((id) => this.#of(id).eligible);
     // If all automatic voters leave, one of them must still lead to find their successors.
     const needsAnyone = replica.options.automatic && this.#leavingUntilMs !== undefined && !next.includes(replica.id);
-    const able = needsAnyone && eligible.length === 0 ? heard : eligible;
+    const able = needsAnyone && eligible.length === 0 ? responsive : eligible;
     // A new leader has received no replies yet.
     const isNew = replica.nowMs < this.#sinceMs + replica.options.leaseMs / 2;
     const isHopeless = able.length === 0 && (others.length === 0 || !isNew);

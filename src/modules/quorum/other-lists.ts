@@ -4,9 +4,9 @@
  */
 import { isActive } from '../../cluster/module-host.js';
 import type { Cluster, Member } from '../../index.js';
-import { ASK, type QuorumHost } from './host.js';
+import { QUORUM_REQUEST, type QuorumHost } from './host.js';
 import { plainName } from './names.js';
-import { isVoterAnswer, type VoterAnswer } from './requests.js';
+import { isVoterResponse, type VoterResponse } from './requests.js';
 
 /** The quorum at this member. */
 interface Owner {
@@ -14,7 +14,7 @@ interface Owner {
   readonly host: QuorumHost;
   readonly name: string;
   /** This voter's own response; `undefined` if this member is no voter. */
-  own(): VoterAnswer | undefined;
+  own(): VoterResponse | undefined;
 }
 
 /** In leases: the pause between two rounds. A difference must last that long. Source: above a change of voters. */
@@ -25,7 +25,7 @@ const BATCH = 16;
 export class OtherLists {
   /** By member: the difference in its latest response, and whether the one before had it too. */
   readonly #differing = new Map<string, { text: string; lasts: boolean }>();
-  #asked = new Set<string>();
+  #requested = new Set<string>();
   #turn = 0;
 
   constructor(
@@ -56,8 +56,8 @@ export class OtherLists {
       .filter((one) => isActive(one) && !one.via && one.protocol === 'native' && one.id !== cluster.id);
     const ids = new Set<string>(others.map(({ id }) => id));
     for (const id of this.#differing.keys()) if (!ids.has(id)) this.#differing.delete(id);
-    const fresh = others.filter(({ id }) => !this.#asked.has(id)).slice(0, BATCH);
-    this.#asked = new Set([...[...this.#asked].filter((id) => ids.has(id)), ...fresh.map(({ id }) => id)]);
+    const fresh = others.filter(({ id }) => !this.#requested.has(id)).slice(0, BATCH);
+    this.#requested = new Set([...[...this.#requested].filter((id) => ids.has(id)), ...fresh.map(({ id }) => id)]);
     const at = this.#turn++ % others.length;
     return new Set([...others.filter(({ id }) => this.#differing.has(id)), ...fresh, ...others.slice(at, at + 1)]);
   }
@@ -65,9 +65,11 @@ export class OtherLists {
   async #check(member: Member, signal: AbortSignal): Promise<void> {
     const { cluster, host, name } = this.owner;
     const data = { q: name, m: { do: 'watch', token: -1 } };
-    const told = await cluster.request(member, ASK, data, { timeoutMs: this.leaseMs, signal }).catch(() => undefined);
+    const response = await cluster
+      .request(member, QUORUM_REQUEST, data, { timeoutMs: this.leaseMs, signal })
+      .catch(() => undefined);
     const ours = this.owner.own();
-    const difference = ours && isVoterAnswer(told) ? differenceOf(ours, told) : undefined;
+    const difference = ours && isVoterResponse(response) ? differenceOf(ours, response) : undefined;
     const before = this.#differing.get(member.id);
     if (!difference) this.#differing.delete(member.id);
     if (!difference || (!before && this.#differing.size >= BATCH)) return;
@@ -82,7 +84,7 @@ export class OtherLists {
   }
 }
 
-function differenceOf(ours: VoterAnswer, theirs: VoterAnswer): string | undefined {
+function differenceOf(ours: VoterResponse, theirs: VoterResponse): string | undefined {
   const listOf = (names: readonly string[]) => names.map(plainName).sort().join(', ');
   const differ = (a: readonly string[], b: readonly string[]) =>
     listOf(a) === listOf(b) ? undefined : `the voters [${listOf(b)}] and this one with [${listOf(a)}]`;
@@ -92,7 +94,7 @@ function differenceOf(ours: VoterAnswer, theirs: VoterAnswer): string | undefine
   const isWaiting = ours.standing === 'new' || theirs.standing === 'new';
   if (isShared && !isWaiting) return undefined;
   const listed = ours.listed && theirs.listed && differ(ours.listed, theirs.listed);
-  const votes = ({ standing }: VoterAnswer) => standing !== 'none' && standing !== 'ends';
+  const votes = ({ standing }: VoterResponse) => standing !== 'none' && standing !== 'ends';
   if (!votes(ours) || !votes(theirs)) return undefined;
   return listed ?? differ(ours.voters, theirs.voters);
 }

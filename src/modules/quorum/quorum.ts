@@ -11,7 +11,7 @@ import { readSavedState } from './messages.js';
 import { findMember } from './names.js';
 import type { Use } from './operate.js';
 import { type QuorumOptions, readQuorumOptions, readVoters } from './options.js';
-import { type LeaderRequest, refusal, type VoterAnswer } from './requests.js';
+import { type LeaderRequest, refusal, type VoterResponse } from './requests.js';
 import { readCommand } from './size.js';
 
 /**
@@ -102,7 +102,7 @@ class QuorumApi extends QuorumMember implements Quorum<unknown, unknown, unknown
     ask: LeaderRequest,
     timeoutMs: number,
     signal?: AbortSignal,
-  ): Promise<VoterAnswer | undefined> {
+  ): Promise<VoterResponse | undefined> {
     const { voter } = this;
     const signals = signal ? [signal, this.closing.signal] : [this.closing.signal];
     if (voter?.name === name)

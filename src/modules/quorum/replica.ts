@@ -211,10 +211,10 @@ export class Replica {
 
   #waitForElection(): void {
     // A replica that is ineligible or does not vote lets the others become candidates first.
-    const patience = this.eligible && this.votes ? 1 : 3;
+    const timeoutFactor = this.eligible && this.votes ? 1 : 3;
     // A candidate votes for itself, so it must wait until its promise has expired.
     const fromMs = Math.max(this.nowMs, this.#promisedUntilMs - this.electionMs);
-    this.#electionAtMs = fromMs + this.electionMs * (patience + this.options.random());
+    this.#electionAtMs = fromMs + this.electionMs * (timeoutFactor + this.options.random());
   }
 
   /** Becomes a follower. The term may be the present one or a later one. */
@@ -330,8 +330,8 @@ export class Replica {
     const known = votersOf(this.log.configuration);
     const others = this.#mayBegin ? names.filter((name) => !known.some((id) => nameOf(id) === name)) : [];
     const all = [...known, ...others.map((name) => `${name}#`)];
-    const asked = new Set([this.name, ...all.map(nameOf)]);
-    this.#candidacy = { pre, anew, asked, votes: new Map(), wallsMs: new Map() };
+    const requested = new Set([this.name, ...all.map(nameOf)]);
+    this.#candidacy = { pre, anew, asked: requested, votes: new Map(), wallsMs: new Map() };
     for (const to of all) {
       if (nameOf(to) !== this.name) {
         this.send({ type: 'vote', to, term, lastIndex, lastTerm, pre, forced, anew, names, wallMs });

@@ -25,7 +25,7 @@ export type VoterRequest =
   | { readonly do: 'watch'; readonly token: number };
 
 /** A voter's response: the outcome and the current leader. */
-export interface VoterAnswer {
+export interface VoterResponse {
   readonly outcome?: Outcome | undefined;
   readonly leader?: string | undefined;
   readonly token: number;
@@ -65,8 +65,8 @@ export function refusal(outcome: Outcome | undefined): GossipError | undefined {
 }
 
 /** Whether this is a request to the leader. */
-export function isLeaderRequest(ask: Partial<VoterRequest>): ask is LeaderRequest {
-  return ask.do === 'propose' || ask.do === 'query' || (ask.do === 'change' && isVoters(ask.value));
+export function isLeaderRequest(request: Partial<VoterRequest>): request is LeaderRequest {
+  return request.do === 'propose' || request.do === 'query' || (request.do === 'change' && isVoters(request.value));
 }
 
 /** Whether this is a list of voters' names. */
@@ -80,16 +80,16 @@ function isVoters(value: unknown, least = 1): value is readonly string[] {
 }
 
 /** Validates a voter's response. */
-export function isVoterAnswer(value: unknown): value is VoterAnswer {
-  const told = value as Partial<VoterAnswer> | null;
-  const { outcome } = told ?? {};
+export function isVoterResponse(value: unknown): value is VoterResponse {
+  const response = value as Partial<VoterResponse> | null;
+  const { outcome } = response ?? {};
   return (
-    typeof told === 'object' &&
-    told !== null &&
-    Number.isSafeInteger(told.token) &&
-    (told.leader === undefined || typeof told.leader === 'string') &&
-    isVoters(told.voters) &&
-    (told.listed === undefined || isVoters(told.listed, 0)) &&
+    typeof response === 'object' &&
+    response !== null &&
+    Number.isSafeInteger(response.token) &&
+    (response.leader === undefined || typeof response.leader === 'string') &&
+    isVoters(response.voters) &&
+    (response.listed === undefined || isVoters(response.listed, 0)) &&
     (outcome === undefined || isOutcome(outcome))
   );
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Standing } from './replica.js';
-import type { VoterAnswer } from './requests.js';
+import type { VoterResponse } from './requests.js';
 
 /** A voter, and how it asks the others. */
 export interface RestartingVoter {
@@ -18,7 +18,7 @@ export interface RestartingVoter {
   readonly own: string | undefined;
   readonly voters: readonly string[];
   /** Queries the other live voters. The result is `undefined` for one that did not respond. */
-  others(): Promise<readonly (VoterAnswer | undefined)[]>;
+  others(): Promise<readonly (VoterResponse | undefined)[]>;
   /** Waits. @returns true when the quorum has closed. */
   pause(ms: number): Promise<boolean>;
 }
@@ -56,12 +56,12 @@ export async function untilCounted(voter: RestartingVoter): Promise<boolean> {
     if (standing === 'counts' || standing === 'none' || voter.voters.length < 2) return true;
     if (voter.joining) aloneUntilMs = voter.now() + JOINED * voter.leaseMs;
     if (!known) {
-      const told = await voter.others();
-      const agreed = told.find((one) => one && (one.leader !== undefined || isPart(one.standing)));
+      const responses = await voter.others();
+      const agreed = responses.find((one) => one && (one.leader !== undefined || isPart(one.standing)));
       known = agreed !== undefined;
       // The other voters may have removed this one.
       if (agreed && voter.own !== undefined && !agreed.voters.includes(voter.own)) return true;
-      if (!known && (told.length > 0 || voter.now() >= aloneUntilMs)) return true;
+      if (!known && (responses.length > 0 || voter.now() >= aloneUntilMs)) return true;
     }
     if (voter.now() - fromMs >= READY_MAX * voter.leaseMs) return false;
     if (await voter.pause(LOOK * voter.leaseMs)) return true;
@@ -79,14 +79,14 @@ export async function untilDispensable(voter: RestartingVoter): Promise<boolean>
   const fromMs = voter.now();
   // While the list of voters changes, this voter is 'awaited' and still knows what was decided.
   while (isPart(voter.standing())) {
-    const told = (await voter.others()).filter((one) => one !== undefined);
+    const responses = (await voter.others()).filter((one) => one !== undefined);
     // Version 0.1.0 (6565b9f) sends no `standing`. Such voters are assumed to take part.
-    const counting = told.filter(({ standing = 'counts' }) => standing === 'counts').length;
-    const coming = told.some(({ standing }) => standing === 'new' || standing === 'awaited');
+    const counting = responses.filter(({ standing = 'counts' }) => standing === 'counts').length;
+    const coming = responses.some(({ standing }) => standing === 'new' || standing === 'awaited');
     const forMs = voter.now() - fromMs;
     const { length } = voter.voters;
     // One more voter would make a majority. If more are away, the whole cluster probably closes.
-    const maybe = told.length < length - 1 && 2 * (counting + 1) > length && forMs < AWAY * voter.leaseMs;
+    const maybe = responses.length < length - 1 && 2 * (counting + 1) > length && forMs < AWAY * voter.leaseMs;
     if (2 * counting > length || !(coming || maybe)) break;
     if (forMs >= CLOSE_MAX * voter.leaseMs) return false;
     if (await voter.pause(LOOK * voter.leaseMs)) break;
@@ -94,6 +94,6 @@ export async function untilDispensable(voter: RestartingVoter): Promise<boolean>
   return true;
 }
 
-function isPart(standing: VoterAnswer['standing']): boolean {
+function isPart(standing: VoterResponse['standing']): boolean {
   return standing === 'counts' || standing === 'awaited';
 }

@@ -2,7 +2,7 @@
  * Checks commands before they enter the log. A command must look the same at all voters, whatever the codec, and must
  * fit into a message. Otherwise the machines would differ, or the followers would wait for it for ever.
  */
-import { carried } from '../../base/carried.js';
+import { normalizeValue } from '../../base/normalize.js';
 import type { Entry } from './log.js';
 
 /** A frame of the default 4 MiB holds `COMMANDS_SURE` commands of this size. */
@@ -19,7 +19,7 @@ const ENCODER = new TextEncoder();
 /** A checked copy of a command, or why it is refused. */
 export function readCommand(given: unknown): { command: unknown } | { refused: 'too-large' | 'not-carried' } {
   try {
-    const command = carried(given, { depthMax: DEPTH_MAX });
+    const command = normalizeValue(given, { depthMax: DEPTH_MAX });
     return bytesAtMost(command) > COMMAND_BYTES_MAX ? { refused: 'too-large' } : { command };
   } catch {
     return { refused: 'not-carried' };

@@ -22,18 +22,18 @@ import { FAILED, type LeaderRequest, type Outcome } from './requests.js';
 import { readCommand } from './size.js';
 
 /** A query to the state machine. It runs only after the machine's current state has been saved. */
-interface Query {
+interface PendingQuery {
   readonly type: 'query';
   readonly question: unknown;
   readonly ref: number;
 }
 
-type VoterInput = ReplicaInput | Query;
+type VoterInput = ReplicaInput | PendingQuery;
 /** Tells the driver that inputs are waiting. */
 interface Turn {
   readonly type: 'turn';
 }
-type VoterEffect = ReplicaEffect | Query;
+type VoterEffect = ReplicaEffect | PendingQuery;
 
 interface VoterOwner {
   readonly cluster: Cluster;
@@ -188,8 +188,8 @@ export class Voter {
     return this.#request((ref) => this.#input({ type: 'change-voters', names, ref }));
   }
 
-  #query(question: unknown): Promise<Outcome> {
-    return this.#request((ref) => this.#input({ type: 'query', question, ref }));
+  #query(query: unknown): Promise<Outcome> {
+    return this.#request((ref) => this.#input({ type: 'query', question: query, ref }));
   }
 
   /** @returns false when too many inputs wait. */
@@ -260,14 +260,14 @@ export class Voter {
     const replica = this.#replica;
     const nowMs = this.owner.clock.now();
     const eligible = this.owner.eligible();
-    const news: ReplicaInput[] = [];
-    if (this.#hasSlept()) news.push({ type: 'slept' });
+    const updates: ReplicaInput[] = [];
+    if (this.#hasSlept()) updates.push({ type: 'slept' });
     // An automatic voter that leaves keeps its office until it has found a successor.
     const forGood = this.owner.isClosed && replica.options.automatic;
-    if (eligible !== replica.eligible) news.push({ type: 'eligible', eligible, forGood });
+    if (eligible !== replica.eligible) updates.push({ type: 'eligible', eligible, forGood });
     this.#slept = false;
-    if (news.length === 0) return replica.handle(input, nowMs);
-    return [...news, input].flatMap((one) => replica.handle(one, nowMs));
+    if (updates.length === 0) return replica.handle(input, nowMs);
+    return [...updates, input].flatMap((one) => replica.handle(one, nowMs));
   }
 
   /** All effects of the inputs were carried out, and the state is saved. */
@@ -304,7 +304,7 @@ export class Voter {
         return;
       }
       case 'query':
-        this.#answer(effect);
+        this.#respond(effect);
         return;
       case 'forgotten':
         this.owner.forgotten(effect.names);
@@ -317,7 +317,7 @@ export class Voter {
     }
   }
 
-  #answer({ question, ref }: Query): void {
+  #respond({ question, ref }: PendingQuery): void {
     if (!this.leads()) {
       this.#settle(ref, { refused: 'not-leader' });
       return;

@@ -14,7 +14,7 @@ const PAUSE_MS_MAX = 250;
 
 export type RingHost = ModuleHost<CounterOf<'ring'>, GaugeOf<'ring'>>;
 
-export class Router {
+export class RingRouter {
   /** The number of requests that have not ended. */
   pending = 0;
   readonly #sleepers = new Set<() => void>();

@@ -17,7 +17,7 @@ const SEARCH_MS = 3000;
 /** The response is `true` if the member accepts the run. */
 const HAND_OVER = /* @__PURE__ */ moduleRequest<{ n: string; atMs: number; token: number }, unknown>('shared');
 
-export class Handover {
+export class ScheduleHandover {
   /** The token of each run's interrupted start, by planned time. */
   readonly runs = new Map<number, number>();
 

@@ -31,7 +31,7 @@ export class Download {
   /** Members that were downloading themselves at their latest response, each with the members that it has synced with. */
   readonly #loading = new Map<string, readonly unknown[]>();
   /** Members that have nothing more to offer. `ignores`: it excludes this member, or still reads its disk. */
-  readonly #asked = new Map<string, 'synced' | 'without' | 'ignores'>();
+  readonly #requested = new Map<string, 'synced' | 'without' | 'ignores'>();
   /** Members whose latest comparison got no response. */
   readonly #silent = new Set<string>();
   #pending: string[] = [];
@@ -57,7 +57,7 @@ export class Download {
   }
 
   get syncedWith(): string[] {
-    return [...this.#asked].flatMap(([id, state]) => (state === 'synced' ? id : [])).slice(0, REPLICAS_MAX);
+    return [...this.#requested].flatMap(([id, state]) => (state === 'synced' ? id : [])).slice(0, REPLICAS_MAX);
   }
 
   /** A seed whose join has timed out may only be overloaded. It delays the member's readiness, but not `whenReady()`. */
@@ -71,9 +71,9 @@ export class Download {
     const mayIgnore = isLate && this.#hasSynced;
     const replicas = this.store.replicas();
     // A replica that has gone may have passed its data to the others since they were asked.
-    if (this.#pending.some((id) => !replicas.includes(id))) this.#asked.clear();
+    if (this.#pending.some((id) => !replicas.includes(id))) this.#requested.clear();
     this.#pending = replicas.filter((id) =>
-      this.#asked.has(id) ? this.#asked.get(id) === 'ignores' && !mayIgnore : !this.#isCovered(id),
+      this.#requested.has(id) ? this.#requested.get(id) === 'ignores' && !mayIgnore : !this.#isCovered(id),
     );
     const hint = isLate ? "; the link may be slow, or the replicas' members option or clocks may differ" : '';
     if (this.#pending.length > 0) return `downloading its data from ${this.#pending.slice(0, 3).join(', ')}${hint}`;
@@ -112,7 +112,7 @@ export class Download {
     if (state === 'loading')
       this.#loading.set(member, Array.isArray(syncedWith) ? syncedWith.slice(0, REPLICAS_MAX) : []);
     else this.#loading.delete(member);
-    if (state === 'without' || state === 'ignores') this.#asked.set(member, state);
+    if (state === 'without' || state === 'ignores') this.#requested.set(member, state);
     if (state === 'without') this.check();
   }
 
@@ -125,13 +125,13 @@ export class Download {
 
   /** A member has begun a comparison, so it has the store open now. */
   requested(member: string): void {
-    if (this.#asked.get(member) !== 'synced' && this.#asked.delete(member)) this.check();
+    if (this.#requested.get(member) !== 'synced' && this.#requested.delete(member)) this.check();
   }
 
   /** This replica has everything that a full member had, as far as it fits. */
   synced(member: string): void {
     if (this.isComplete) return;
-    this.#asked.set(member, 'synced');
+    this.#requested.set(member, 'synced');
     if (this.#loading.has(member)) this.check();
     else {
       this.#complete();
@@ -148,7 +148,7 @@ export class Download {
     this.#cancelTimer = this.host.clock.schedule(isSeeking ? CHECK_MS : RETRY_MS, () => this.check());
     if (isDone) this.store.downloaded(this.#hasSynced);
     if (isDone && !this.host.isStarting && !this.#seedReason) this.#complete();
-    else this.store.syncWith(this.#pending.filter((id) => !this.#asked.has(id)));
+    else this.store.syncWith(this.#pending.filter((id) => !this.#requested.has(id)));
   }
 
   #complete(): void {

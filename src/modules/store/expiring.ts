@@ -1,5 +1,5 @@
 /** A binary min-heap of the entries that have a TTL, so that expiry never scans the table. */
-import type { Cell } from './cell.js';
+import type { Entry } from './entry.js';
 
 /** The heap may be this much longer than twice the entries. Source: guess. */
 const SPARE = 64;
@@ -11,7 +11,7 @@ interface Expiry {
 }
 
 export class Expiring {
-  readonly #cells = new Map<string, Cell>();
+  readonly #entries = new Map<string, Entry>();
   /** Also has the times of versions that were replaced or dropped since. */
   #heap: Expiry[] = [];
   /** How often the times of two entries were compared, for tests. */
@@ -25,22 +25,22 @@ export class Expiring {
   /** No entry expires before this time. */
   get nextMs(): number {
     for (let first = this.#heap[0]; first; first = this.#heap[0]) {
-      if (this.#cells.get(first.id)?.expiresAtMs === first.atMs) return first.atMs;
+      if (this.#entries.get(first.id)?.expiresAtMs === first.atMs) return first.atMs;
       this.#removeFirst();
     }
     return Number.POSITIVE_INFINITY;
   }
 
   /** Adds an entry, in the place of its former version. */
-  add(cell: Cell): void {
-    this.#cells.set(cell.id, cell);
+  add(entry: Entry): void {
+    this.#entries.set(entry.id, entry);
     const heap = this.#heap;
-    if (heap.length > 2 * this.#cells.size + SPARE) {
+    if (heap.length > 2 * this.#entries.size + SPARE) {
       // A sorted list is a heap.
-      this.#heap = Array.from(this.#cells.values(), expiryOf).sort((a, b) => a.atMs - b.atMs);
+      this.#heap = Array.from(this.#entries.values(), expiryOf).sort((a, b) => a.atMs - b.atMs);
       return;
     }
-    const added = expiryOf(cell);
+    const added = expiryOf(entry);
     let at = heap.length;
     while (at > 0) {
       const parent = (at - 1) >> 1;
@@ -52,16 +52,16 @@ export class Expiring {
   }
 
   delete(id: string): void {
-    this.#cells.delete(id);
+    this.#entries.delete(id);
   }
 
   /** Removes the entries that have expired. @returns them, the first one first. */
-  take(nowMs: number): Cell[] {
-    const taken: Cell[] = [];
+  take(nowMs: number): Entry[] {
+    const taken: Entry[] = [];
     while (this.nextMs <= nowMs) {
       const { id } = this.#removeFirst();
-      taken.push(this.#cells.get(id) as Cell);
-      this.#cells.delete(id);
+      taken.push(this.#entries.get(id) as Entry);
+      this.#entries.delete(id);
     }
     return taken;
   }
@@ -88,6 +88,6 @@ export class Expiring {
   }
 }
 
-function expiryOf({ id, expiresAtMs: atMs }: Cell): Expiry {
+function expiryOf({ id, expiresAtMs: atMs }: Entry): Expiry {
   return { id, atMs };
 }

@@ -5,7 +5,7 @@
 import { sleep } from '../../base/deadline.js';
 import { LEAVE_MS, type ModuleHost, STARTING_MS } from '../../cluster/module-host.js';
 import { PULL_MS } from './anti-entropy.js';
-import { number, type PullAnswer, type PullMessage, QUESTIONS, record } from './messages.js';
+import { number, type PullMessage, type PullResponse, QUERIES, record } from './messages.js';
 import type { Replica } from './replica.js';
 
 /** The pause between two comparisons with one member. Source: guess, below the delay before it syncs. */
@@ -23,7 +23,7 @@ const FULL_SHARE = 0.9;
  */
 type State = 'has' | 'lacks' | 'full' | 'leaves' | 'without' | 'silent';
 
-export class Handover {
+export class StoreHandover {
   readonly #states = new Map<string, State>();
   readonly #inFlight = new Set<string>();
   readonly #sleepers = new Set<() => void>();
@@ -58,7 +58,7 @@ export class Handover {
   }
 
   /** A member has fetched a page of entries. */
-  pulled(member: string, { p }: PullMessage, { d }: PullAnswer): void {
+  pulled(member: string, { p }: PullMessage, { d }: PullResponse): void {
     if (d < p.length) this.#downloading.set(member, this.host.clock.now());
     else this.#downloading.delete(member);
   }
@@ -90,7 +90,7 @@ export class Handover {
   async #wait(untilMs: number): Promise<void> {
     const { clock, closed } = this.host;
     for (let ids = this.#awaited(); ids.length > 0 && !closed.aborted && clock.now() < untilMs; ids = this.#awaited()) {
-      for (const id of ids) if (!this.#inFlight.has(id)) void this.#ask(id);
+      for (const id of ids) if (!this.#inFlight.has(id)) void this.#request(id);
       await sleep(clock, POLL_MS, { signals: [closed], sleepers: this.#sleepers });
     }
     this.#running = undefined;
@@ -112,14 +112,14 @@ export class Handover {
     });
   }
 
-  async #ask(id: string, repeats = this.#states.has(id) ? 0 : QUICK_POLLS): Promise<void> {
+  async #request(id: string, repeats = this.#states.has(id) ? 0 : QUICK_POLLS): Promise<void> {
     const through = this.#through;
     this.#inFlight.add(id);
     if (!this.#states.has(id)) this.#states.set(id, 'silent');
     const state = await this.#compare(id).catch(({ code }) => (code === 'ERR_NO_HANDLER' ? 'without' : undefined));
     this.#inFlight.delete(id);
     if (state && through === this.#through) this.#states.set(id, state);
-    if (state === 'lacks' && repeats > 0) return this.#ask(id, repeats - 1);
+    if (state === 'lacks' && repeats > 0) return this.#request(id, repeats - 1);
     if (this.#awaited().length === 0) for (const wake of this.#sleepers) wake();
   }
 
@@ -128,7 +128,7 @@ export class Handover {
     // On a slow link, the request waits behind a page of entries.
     const how = { timeoutMs: PULL_MS };
     const message = { ...replica.antiEntropy.comparison(id), z: this.#through };
-    const response = await host.cluster.request(id, QUESTIONS.compare, message, how);
+    const response = await host.cluster.request(id, QUERIES.compare, message, how);
     if (this.isWithout(response)) return 'without';
     const { has } = replica.readHas(response);
     const { p, q, z } = record(response);

@@ -43,7 +43,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   let connecting: Promise<IDBDatabase> | undefined;
   /** The content of the database is not known, so the next save writes everything. */
   let anew = false;
-  let whole: () => StoredChange;
+  let snapshot: () => StoredChange;
   let owner: StoreOwner | undefined;
   let unlock: (() => Promise<void>) | undefined;
   /** Settles when the page has left the back-forward cache. */
@@ -109,17 +109,17 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   };
 
   const write = async (connection: IDBDatabase, change: StoredChange) => {
-    const isWhole = anew;
-    const { put, drop, floor } = isWhole ? whole() : change;
+    const isFull = anew;
+    const { put, drop, floor } = isFull ? snapshot() : change;
     await new Promise<void>((resolve, reject) => {
       const writing = connection.transaction(['cells', 'meta'], 'readwrite', { durability: 'strict' });
       writing.oncomplete = () => resolve();
       writing.onabort = () => reject(writing.error);
       try {
-        const cells = writing.objectStore('cells');
-        if (isWhole) cells.clear();
-        for (const [id, cell] of put) cells.put(withNanoseconds(cell), id);
-        for (const id of drop) cells.delete(id);
+        const entries = writing.objectStore('cells');
+        if (isFull) entries.clear();
+        for (const [id, entry] of put) entries.put(withNanoseconds(entry), id);
+        for (const id of drop) entries.delete(id);
         const meta = writing.objectStore('meta');
         meta.put(floor, 'floor');
         if (last !== me) meta.put(me, 'by');
@@ -152,11 +152,11 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   };
 
   return {
-    async open(all, told) {
-      whole = all;
+    async open(all, reported) {
+      snapshot = all;
       try {
         const kept = await readAll(await connected());
-        owner = told;
+        owner = reported;
         watchPage();
         const decides = !/\bFirefox\//.test(navigator.userAgent);
         if (persist ?? decides) navigator.storage?.persist?.().catch(() => {});
@@ -184,10 +184,10 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
 
 async function readAll(connection: IDBDatabase): Promise<StoredChange> {
   const reading = connection.transaction(['cells', 'meta']);
-  const cells = reading.objectStore('cells');
+  const entries = reading.objectStore('cells');
   const [ids, kept, floor] = await Promise.all([
-    done(cells.getAllKeys()),
-    done(cells.getAll()),
+    done(entries.getAllKeys()),
+    done(entries.getAll()),
     done(reading.objectStore('meta').get('floor')),
   ]);
   const put = new Map(ids.map((id, i) => [String(id), restoreNanoseconds(kept[i] as StoredCell)]));
@@ -207,16 +207,16 @@ function datesIn(value: unknown): FineDate[] {
 }
 
 /** IndexedDB drops the `nanoseconds` property of a date, so these are saved after the value. */
-function withNanoseconds(cell: StoredCell): StoredCell {
-  const all = datesIn(cell).map(({ nanoseconds = 0 }) => nanoseconds);
-  return all.some(Boolean) ? [...cell, all] : cell;
+function withNanoseconds(entry: StoredCell): StoredCell {
+  const all = datesIn(entry).map(({ nanoseconds = 0 }) => nanoseconds);
+  return all.some(Boolean) ? [...entry, all] : entry;
 }
 
-function restoreNanoseconds(cell: StoredCell): StoredCell {
-  const all = cell?.[NANOSECONDS];
-  if (!Array.isArray(all)) return cell;
-  for (const [i, date] of datesIn(cell).entries()) if (all[i]) date.nanoseconds = all[i];
-  return cell.slice(0, NANOSECONDS);
+function restoreNanoseconds(entry: StoredCell): StoredCell {
+  const all = entry?.[NANOSECONDS];
+  if (!Array.isArray(all)) return entry;
+  for (const [i, date] of datesIn(entry).entries()) if (all[i]) date.nanoseconds = all[i];
+  return entry.slice(0, NANOSECONDS);
 }
 
 function done<T>(request: IDBRequest<T>): Promise<T> {

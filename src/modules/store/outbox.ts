@@ -1,15 +1,16 @@
 /** Sends this member's writes to all others, in batches of a few milliseconds. */
-import { type Cell, type CellData, idOf } from './cell.js';
+
 import type { ReplicaContext } from './context.js';
+import { type Entry, type EntryData, idOf } from './entry.js';
 import { pagesOf } from './messages.js';
 
 /**
  * Writes within this time are sent together. Source: guess, above a turn of the event loop, and too short to notice.
  */
-const TELL_AFTER_MS = 5;
+const SEND_AFTER_MS = 5;
 
 export class StoreOutbox {
-  readonly #cells = new Map<string, Cell>();
+  readonly #entries = new Map<string, Entry>();
   /** When the entries are sent. */
   atMs = Number.POSITIVE_INFINITY;
   /** The others were sent everything that was written here up to this time. */
@@ -17,10 +18,10 @@ export class StoreOutbox {
 
   constructor(private readonly replica: ReplicaContext) {}
 
-  add(cells: readonly Cell[], nowMs: number): void {
-    if (cells.length === 0) return;
-    for (const cell of cells) this.#cells.set(cell.id, cell);
-    this.atMs = Math.min(this.atMs, nowMs + TELL_AFTER_MS);
+  add(entries: readonly Entry[], nowMs: number): void {
+    if (entries.length === 0) return;
+    for (const entry of entries) this.#entries.set(entry.id, entry);
+    this.atMs = Math.min(this.atMs, nowMs + SEND_AFTER_MS);
   }
 
   tick(nowMs: number): void {
@@ -28,8 +29,8 @@ export class StoreOutbox {
     const { replica } = this;
     const { writer } = replica.vectors;
     // A tombstone follows the write that replaced its entry. In the other order, receivers would see the field deleted.
-    const timeOf = (cell: Cell) => ((cell.removed && this.#cells.get(idOf({ ...cell, writer }))) || cell).time;
-    const timed = Array.from(this.#cells.values(), (cell) => ({ cell, time: timeOf(cell) }));
+    const timeOf = (entry: Entry) => ((entry.removed && this.#entries.get(idOf({ ...entry, writer }))) || entry).time;
+    const timed = Array.from(this.#entries.values(), (entry) => ({ cell: entry, time: timeOf(entry) }));
     timed.sort((a, b) => a.time - b.time || b.cell.time - a.cell.time);
     for (const page of pagesOf(timed.map(({ cell }) => cell))) {
       const last = lastOf(writer, page);
@@ -38,12 +39,12 @@ export class StoreOutbox {
       this.toldThrough = Math.max(b, last);
       replica.effects.push({ type: 'tell', message });
     }
-    this.#cells.clear();
+    this.#entries.clear();
     this.atMs = Number.POSITIVE_INFINITY;
   }
 }
 
 /** The time of a writer's latest entry among these; 0: there is none. */
-export function lastOf(writer: string, cells: readonly CellData[]): number {
-  return cells.reduce((last, one) => (one.writer === writer ? Math.max(last, one.time) : last), 0);
+export function lastOf(writer: string, entries: readonly EntryData[]): number {
+  return entries.reduce((last, one) => (one.writer === writer ? Math.max(last, one.time) : last), 0);
 }

@@ -31,13 +31,13 @@ export interface StoreOwner {
 export interface StorePersistence {
   /**
    * Opens the storage. Called once.
-   * @param whole - returns all current data, for backends that compact by rewriting everything.
+   * @param snapshot - returns all current data, for backends that compact by rewriting everything.
    * @param owner - callbacks for warnings, and for changes that other processes make later.
    * @returns the saved changes, oldest first.
    * @throws GossipError `ERR_STORAGE` if the storage cannot be opened or another process has it
    *   open.
    */
-  open(whole: () => StoredChange, owner?: StoreOwner): Promise<Iterable<StoredChange>>;
+  open(snapshot: () => StoredChange, owner?: StoreOwner): Promise<Iterable<StoredChange>>;
   /**
    * Saves a batch of changes. Calls never overlap. A failed call must leave earlier batches intact;
    * the store retries it every second.

@@ -3,7 +3,7 @@
  * seen has been removed since. A missing entry that was not seen is new, however old it is.
  * @source version vectors, Parker and others 1983; here only for members that write
  */
-import { type CellData, hash, type Kind } from './cell.js';
+import { type EntryData, hash, type Kind } from './entry.js';
 
 /**
  * How many writers are remembered. The ones with the oldest writes are dropped. They take 106 KB to send, less than a
@@ -23,17 +23,17 @@ const REST = { removed: true, expiresAtMs: 0, value: undefined };
 const MEMBER = 'm';
 
 /** Whether an entry is an internal mark, which records what was seen or which member had the disk. */
-export function isMark({ kind, key, field }: Pick<CellData, 'kind' | 'key' | 'field'>): boolean {
+export function isMark({ kind, key, field }: Pick<EntryData, 'kind' | 'key' | 'field'>): boolean {
   return kind === PLACE.kind && key === '' && (field === '' || field.startsWith(MEMBER));
 }
 
 /** An entry that saves which member has the disk. */
-export function markOf(member: string, writer: string, time: number): CellData {
+export function markOf(member: string, writer: string, time: number): EntryData {
   return { ...PLACE, field: `${MEMBER}${member}`, writer, time, ...REST };
 }
 
 /** The member that such an entry names. Empty: the entry saves what was seen. */
-export function memberOf({ field }: CellData): string {
+export function memberOf({ field }: EntryData): string {
   return field.slice(MEMBER.length);
 }
 
@@ -92,7 +92,7 @@ export class Seen {
   }
 
   /** The entries that save this: all of them, or those that have changed since the last call. */
-  marks(all = false): CellData[] {
+  marks(all = false): EntryData[] {
     const writers = new Set(all ? [ANYBODY, ...this.#through.keys()] : this.#unsaved);
     // All marks may be for a snapshot, which does not save them.
     if (!all) this.#unsaved.clear();

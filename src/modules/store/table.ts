@@ -4,7 +4,7 @@
  * to which they have been collected.
  */
 import { ReadOnly } from '../../base/read-only.js';
-import { type Cell, compareCells, endOf, expiredCell, idOf, isLive, type Kind, PARTS } from './cell.js';
+import { compareEntries, type Entry, endOf, expiredEntry, idOf, isLive, type Kind, PARTS } from './entry.js';
 import { Expiring } from './expiring.js';
 
 /** The result of a merge. */
@@ -17,16 +17,16 @@ export type Merged =
   | 'full';
 
 export class Table {
-  readonly #cells = new Map<string, Cell>();
-  /** By kind and key, then by field. Registers are only in `#cells`. */
-  readonly #keys = new Map<string, Map<string, Cell[]>>();
+  readonly #entries = new Map<string, Entry>();
+  /** By kind and key, then by field. Registers are only in `#entries`. */
+  readonly #keys = new Map<string, Map<string, Entry[]>>();
   readonly #parts: (Set<string> | undefined)[] = new Array(PARTS).fill(undefined);
   readonly #expiring = new Expiring();
   /**
    * Entries that have expired by this member's clock. The clock may be wrong, so they keep their values. Readers do not
    * see them.
    */
-  readonly #over = new Map<string, Cell>();
+  readonly #over = new Map<string, Entry>();
   readonly #empty = new Set<string>();
   /** Makes read-only views of values for the application. */
   readonly readOnly = new ReadOnly();
@@ -43,7 +43,7 @@ export class Table {
   constructor(private readonly limits: { readonly cellsMax: number; readonly bytesMax: number }) {}
 
   get size(): number {
-    return this.#cells.size;
+    return this.#entries.size;
   }
 
   /** No entry expires before this time. */
@@ -56,26 +56,26 @@ export class Table {
     return this.#empty.size + this.#over.size;
   }
 
-  get(id: string): Cell | undefined {
-    return this.#cells.get(id);
+  get(id: string): Entry | undefined {
+    return this.#entries.get(id);
   }
 
-  all(): Iterable<Cell> {
-    return this.#cells.values();
+  all(): Iterable<Entry> {
+    return this.#entries.values();
   }
 
   /** The entries that a replica with this GC watermark has collected. */
-  #below(floor: number): Cell[] {
+  #below(floor: number): Entry[] {
     if (floor < this.#endsFrom) return [];
-    const below: Cell[] = [];
+    const below: Entry[] = [];
     this.#endsFrom = Number.POSITIVE_INFINITY;
-    const look = (cell: Cell) => {
-      const end = endOf(cell);
+    const look = (entry: Entry) => {
+      const end = endOf(entry);
       if (end < this.#endsFrom) this.#endsFrom = end;
-      if (end <= floor) below.push(cell);
+      if (end <= floor) below.push(entry);
     };
-    for (const id of this.#empty) look(this.#cells.get(id) as Cell);
-    for (const cell of this.#over.values()) look(cell);
+    for (const id of this.#empty) look(this.#entries.get(id) as Entry);
+    for (const entry of this.#over.values()) look(entry);
     return below;
   }
 
@@ -101,7 +101,7 @@ export class Table {
   #digest(parts: number): Uint32Array {
     const sums = new Uint32Array(parts);
     if (this.size < PARTS) {
-      for (const { part, hashLow } of this.#cells.values())
+      for (const { part, hashLow } of this.#entries.values())
         sums[part % parts] = (sums[part % parts] as number) ^ hashLow;
       return sums;
     }
@@ -114,23 +114,23 @@ export class Table {
   }
 
   /** The entries of one part, when the table has `of` parts. */
-  *inPart(part: number, of: number): Iterable<Cell> {
+  *inPart(part: number, of: number): Iterable<Entry> {
     if (this.size < PARTS / of) {
-      for (const cell of this.#cells.values()) if (cell.part % of === part) yield cell;
+      for (const entry of this.#entries.values()) if (entry.part % of === part) yield entry;
       return;
     }
     for (let at = part; at < PARTS; at += of) {
       const ids = this.#parts[at];
-      if (ids) for (const id of ids) yield this.#cells.get(id) as Cell;
+      if (ids) for (const id of ids) yield this.#entries.get(id) as Entry;
     }
   }
 
   /** The entries of a field. A register has one; otherwise there is one for each writer. */
-  field(kind: Kind, key: string, field: string): readonly Cell[] {
+  field(kind: Kind, key: string, field: string): readonly Entry[] {
     if (!isKey(key)) return [];
     if (kind !== 'register') return this.#keys.get(`${kind}\0${key}`)?.get(field) ?? [];
-    const cell = this.#cells.get(idOf({ kind, key, field, writer: '' }));
-    return cell ? [cell] : [];
+    const entry = this.#entries.get(idOf({ kind, key, field, writer: '' }));
+    return entry ? [entry] : [];
   }
 
   /** The fields of a key, with those whose values were removed. */
@@ -143,7 +143,7 @@ export class Table {
   /** The keys of a kind, with those whose values were removed. */
   *keys(kind: Kind): Iterable<string> {
     if (kind === 'register') {
-      for (const cell of this.#cells.values()) if (cell.kind === kind) yield cell.key;
+      for (const entry of this.#entries.values()) if (entry.kind === kind) yield entry.key;
     } else {
       for (const name of this.#keys.keys()) if (name.startsWith(`${kind}\0`)) yield name.slice(kind.length + 1);
     }
@@ -151,12 +151,12 @@ export class Table {
 
   /** The value that readers see: the latest of concurrent writes, or the sum of a counter. */
   visible(kind: Kind, key: string, field: string, nowMs: number): unknown {
-    let best: Cell | undefined;
+    let best: Entry | undefined;
     let sum: number | undefined;
-    for (const cell of this.field(kind, key, field)) {
-      if (!isLive(cell, nowMs)) continue;
-      if (kind === 'counter') sum = (sum ?? 0) + (cell.value as number);
-      else if (!best || compareCells(cell, best) > 0) best = cell;
+    for (const entry of this.field(kind, key, field)) {
+      if (!isLive(entry, nowMs)) continue;
+      if (kind === 'counter') sum = (sum ?? 0) + (entry.value as number);
+      else if (!best || compareEntries(entry, best) > 0) best = entry;
     }
     return kind === 'counter' ? sum : best?.value;
   }
@@ -169,12 +169,12 @@ export class Table {
   }
 
   /** Whether new entries fit within the limits. */
-  hasRoom(cells: readonly Cell[]): boolean {
+  hasRoom(entries: readonly Entry[]): boolean {
     let [count, bytes] = [0, 0];
-    for (const cell of cells) {
-      const held = this.#cells.get(cell.id);
+    for (const entry of entries) {
+      const held = this.#entries.get(entry.id);
       if (!held) count++;
-      bytes += cell.bytes - (held?.bytes ?? 0);
+      bytes += entry.bytes - (held?.bytes ?? 0);
     }
     const { cellsMax, bytesMax } = this.limits;
     return (count === 0 || this.size + count <= cellsMax) && (bytes <= 0 || this.bytes + bytes <= bytesMax);
@@ -184,38 +184,38 @@ export class Table {
    * @param nowMs - the wall clock. An entry that has expired on arrival is never shown.
    * @param isSaved - the entry comes from our own disk, and is taken even above the limits.
    */
-  merge(cell: Cell, nowMs = 0, isSaved = false): Merged {
-    const held = this.#cells.get(cell.id);
-    if (held && compareCells(held, cell) >= 0) return 'known';
-    if (!isSaved && !this.hasRoom([cell])) return 'full';
-    this.#put(cell, held, nowMs);
+  merge(entry: Entry, nowMs = 0, isSaved = false): Merged {
+    const held = this.#entries.get(entry.id);
+    if (held && compareEntries(held, entry) >= 0) return 'known';
+    if (!isSaved && !this.hasRoom([entry])) return 'full';
+    this.#put(entry, held, nowMs);
     return 'taken';
   }
 
   /** Returns the entries that expired since the last call, or are live again because the clock was set back. */
-  expire(nowMs: number): Cell[] {
-    const changed: Cell[] = [];
+  expire(nowMs: number): Entry[] {
+    const changed: Entry[] = [];
     // The wall clock was set back.
     if (nowMs < this.#overAtMs) {
       this.#overAtMs = 0;
-      for (const cell of [...this.#over.values()]) {
-        if (cell.expiresAtMs > nowMs) changed.push(cell);
-        this.#time(cell, nowMs);
+      for (const entry of [...this.#over.values()]) {
+        if (entry.expiresAtMs > nowMs) changed.push(entry);
+        this.#time(entry, nowMs);
       }
     }
-    for (const cell of this.#expiring.take(nowMs)) {
-      changed.push(cell);
-      this.#time(cell, nowMs);
+    for (const entry of this.#expiring.take(nowMs)) {
+      changed.push(entry);
+      this.#time(entry, nowMs);
     }
     return changed;
   }
 
   /** Removes the values of entries that expired before a time. @returns what remains of these entries. */
-  clear(through: number): Cell[] {
-    const over = [...this.#over.values()].filter((cell) => endOf(cell) <= through);
-    return over.map((cell) => {
-      const left = expiredCell(cell);
-      this.#put(left, cell, 0);
+  clear(through: number): Entry[] {
+    const over = [...this.#over.values()].filter((entry) => endOf(entry) <= through);
+    return over.map((entry) => {
+      const left = expiredEntry(entry);
+      this.#put(left, entry, 0);
       return left;
     });
   }
@@ -225,10 +225,10 @@ export class Table {
    * @param isKnown - whether an entry may be collected.
    * @returns the collected entries.
    */
-  collect(floor: number, isKnown: (cell: Cell) => boolean = () => true): Cell[] {
+  collect(floor: number, isKnown: (entry: Entry) => boolean = () => true): Entry[] {
     this.floor = Math.max(floor, this.floor);
     const gone = this.#below(this.floor).filter(isKnown);
-    for (const cell of gone) this.drop(cell);
+    for (const entry of gone) this.drop(entry);
     return gone;
   }
 
@@ -241,59 +241,59 @@ export class Table {
   }
 
   /** Removes an entry, if the table holds it. */
-  drop(cell: Cell): void {
-    if (this.#cells.get(cell.id) !== cell) return;
-    this.#cells.delete(cell.id);
-    this.#parts[cell.part]?.delete(cell.id);
-    this.#expiring.delete(cell.id);
-    this.#over.delete(cell.id);
-    this.#empty.delete(cell.id);
-    this.#sum(cell, -1);
-    if (cell.kind !== 'register') this.#index(cell, undefined);
+  drop(entry: Entry): void {
+    if (this.#entries.get(entry.id) !== entry) return;
+    this.#entries.delete(entry.id);
+    this.#parts[entry.part]?.delete(entry.id);
+    this.#expiring.delete(entry.id);
+    this.#over.delete(entry.id);
+    this.#empty.delete(entry.id);
+    this.#sum(entry, -1);
+    if (entry.kind !== 'register') this.#index(entry, undefined);
   }
 
-  #put(cell: Cell, held: Cell | undefined, nowMs: number): void {
+  #put(entry: Entry, held: Entry | undefined, nowMs: number): void {
     if (held) this.#sum(held, -1);
-    this.#sum(cell, 1);
-    this.#cells.set(cell.id, cell);
-    const part = this.#parts[cell.part] ?? new Set<string>();
-    this.#parts[cell.part] = part.add(cell.id);
-    if (cell.value === undefined) this.#empty.add(cell.id);
-    else this.#empty.delete(cell.id);
-    this.#time(cell, nowMs);
-    if (cell.value === undefined) this.#endsFrom = Math.min(this.#endsFrom, endOf(cell));
-    if (cell.kind !== 'register') this.#index(cell, cell);
+    this.#sum(entry, 1);
+    this.#entries.set(entry.id, entry);
+    const part = this.#parts[entry.part] ?? new Set<string>();
+    this.#parts[entry.part] = part.add(entry.id);
+    if (entry.value === undefined) this.#empty.add(entry.id);
+    else this.#empty.delete(entry.id);
+    this.#time(entry, nowMs);
+    if (entry.value === undefined) this.#endsFrom = Math.min(this.#endsFrom, endOf(entry));
+    if (entry.kind !== 'register') this.#index(entry, entry);
   }
 
   /** Notes that an entry has expired, or when it will expire. */
-  #time(cell: Cell, nowMs: number): void {
-    this.#expiring.delete(cell.id);
-    this.#over.delete(cell.id);
-    const { expiresAtMs, value } = cell;
+  #time(entry: Entry, nowMs: number): void {
+    this.#expiring.delete(entry.id);
+    this.#over.delete(entry.id);
+    const { expiresAtMs, value } = entry;
     if (expiresAtMs === 0 || value === undefined) return;
     if (expiresAtMs <= nowMs) {
-      this.#over.set(cell.id, cell);
-      this.#endsFrom = Math.min(this.#endsFrom, endOf(cell));
+      this.#over.set(entry.id, entry);
+      this.#endsFrom = Math.min(this.#endsFrom, endOf(entry));
       if (expiresAtMs > this.#overAtMs) this.#overAtMs = expiresAtMs;
-    } else this.#expiring.add(cell);
+    } else this.#expiring.add(entry);
   }
 
   /** Replaces an entry in the index, or removes it. */
-  #index({ kind, key, field, id }: Cell, now: Cell | undefined): void {
+  #index({ kind, key, field, id }: Entry, now: Entry | undefined): void {
     const name = `${kind}\0${key}`;
-    const fields = this.#keys.get(name) ?? new Map<string, Cell[]>();
+    const fields = this.#keys.get(name) ?? new Map<string, Entry[]>();
     // Not `push`, which allocates spare capacity for 16 more.
-    const cells = (fields.get(field) ?? []).filter((one) => one.id !== id).concat(now ?? []);
-    if (cells.length > 0) fields.set(field, cells);
+    const entries = (fields.get(field) ?? []).filter((one) => one.id !== id).concat(now ?? []);
+    if (entries.length > 0) fields.set(field, entries);
     else fields.delete(field);
     if (fields.size > 0) this.#keys.set(name, fields);
     else this.#keys.delete(name);
   }
 
-  #sum(cell: Cell, sign: 1 | -1): void {
-    const { hashLow: low, hashHigh: high } = cell;
-    this.bytes += sign * cell.bytes;
-    this.fingerprints[cell.part] = ((this.fingerprints[cell.part] as number) ^ low) >>> 0;
+  #sum(entry: Entry, sign: 1 | -1): void {
+    const { hashLow: low, hashHigh: high } = entry;
+    this.bytes += sign * entry.bytes;
+    this.fingerprints[entry.part] = ((this.fingerprints[entry.part] as number) ^ low) >>> 0;
     this.root[0] = (this.root[0] ^ low) >>> 0;
     this.root[1] = (this.root[1] ^ high) >>> 0;
   }

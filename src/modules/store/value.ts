@@ -1,5 +1,5 @@
 /** Copies and measures values, so that nobody can change saved data, and limits hold. */
-import { carried } from '../../base/carried.js';
+import { normalizeValue } from '../../base/normalize.js';
 import { GossipError } from '../../index.js';
 
 /** The deepest nesting of lists and maps. Source: `limits.depthMax` of a cluster, less the levels of a message. */
@@ -25,7 +25,7 @@ export function keep(value: unknown, bytesMax: number): Kept {
       throw new GossipError('ERR_TOO_LARGE', `the value exceeds limits.valueBytesMax (${bytesMax} bytes)`);
     }
   };
-  return { value: carried(value, { depthMax: DEPTH_MAX, measure }), bytes: Math.max(bytes, memory) };
+  return { value: normalizeValue(value, { depthMax: DEPTH_MAX, measure }), bytes: Math.max(bytes, memory) };
 }
 
 /** @throws GossipError `ERR_OPTION`: the value is not a string. */

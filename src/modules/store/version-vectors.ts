@@ -116,8 +116,8 @@ export class VersionVectors {
 
   /** The members that have not sent their state yet. */
   unheard(members: readonly string[]): string[] {
-    const heard = new Set(Array.from(this.#peers.values(), ({ member }) => member));
-    return members.filter((one) => !heard.has(one) && !this.#without.has(one));
+    const received = new Set(Array.from(this.#peers.values(), ({ member }) => member));
+    return members.filter((one) => !received.has(one) && !this.#without.has(one));
   }
 
   /** Removes writers that no replica names any more. */

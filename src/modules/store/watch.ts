@@ -3,7 +3,7 @@
 import { checkKind, readOptions } from '../../base/read-options.js';
 import { AsyncQueue } from '../../base/subscribers.js';
 import { GossipError } from '../../index.js';
-import type { Kind } from './cell.js';
+import type { Kind } from './entry.js';
 import type { Change } from './machine.js';
 
 /** A change to a store, as passed to watchers. */

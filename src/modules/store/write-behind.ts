@@ -3,9 +3,9 @@
  * that came meanwhile.
  */
 import { GossipError } from '../../index.js';
-import type { CellData } from './cell.js';
-import { idOf } from './cell.js';
-import { storedCell } from './messages.js';
+import type { EntryData } from './entry.js';
+import { idOf } from './entry.js';
+import { storedEntry } from './messages.js';
 import type { StoredCell, StorePersistence } from './persistence.js';
 
 /** The pause after a save that has failed. Source: guess; a full disk stays full for a while. */
@@ -48,14 +48,14 @@ export class WriteBehind {
     return this.#put.size + this.#drop.size + this.#underWay;
   }
 
-  save(put: readonly CellData[], drop: readonly CellData[], floor: number): void {
-    for (const cell of put) {
-      const id = idOf(cell);
+  save(put: readonly EntryData[], drop: readonly EntryData[], floor: number): void {
+    for (const entry of put) {
+      const id = idOf(entry);
       this.#drop.delete(id);
-      this.#put.set(id, storedCell(cell));
+      this.#put.set(id, storedEntry(entry));
     }
-    for (const cell of drop) {
-      const id = idOf(cell);
+    for (const entry of drop) {
+      const id = idOf(entry);
       this.#put.delete(id);
       this.#drop.add(id);
       this.dropBytes += DROP_BYTES + id.length;
@@ -109,7 +109,7 @@ export class WriteBehind {
         if (!this.#isFailing) this.onFailure(error);
         this.#isFailing = true;
         // A change that came meanwhile is newer.
-        for (const [id, cell] of put) if (!this.#put.has(id) && !this.#drop.has(id)) this.#put.set(id, cell);
+        for (const [id, entry] of put) if (!this.#put.has(id) && !this.#drop.has(id)) this.#put.set(id, entry);
         for (const id of drop) if (!this.#put.has(id)) this.#drop.add(id);
         if (this.#closing) break;
         await new Promise<void>((resolve) => {

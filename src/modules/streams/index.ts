@@ -6,9 +6,9 @@ import type { StreamType } from '../../messages/message.js';
 import { throughGateway } from '../../streams/browser.js';
 import { type StreamCalls, streamCalls } from '../../streams/calls.js';
 import { STREAM_PORT } from '../../streams/port.js';
-import { LeafBackend } from '../channel/leaf-backend.js';
+import { LeafProvider } from '../channel/leaf-provider.js';
 import type { StreamHandler } from './producer.js';
-import { Router } from './router.js';
+import { StreamRouter } from './router.js';
 
 export { defineStream, type StreamType } from '../../messages/message.js';
 export type { OpenStreamOptions, ResumeStreamOptions, StreamCalls } from '../../streams/calls.js';
@@ -63,12 +63,12 @@ export function createStreams(cluster: Cluster): Streams {
     throw new GossipError('ERR_OPTION', 'createStreams needs a cluster; await createCluster() first');
   if (cluster.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
   if (!isLeaf(cluster)) {
-    const { producer, send } = perMember(cluster, STREAM_PORT, () => new Router(cluster));
+    const { producer, send } = perMember(cluster, STREAM_PORT, () => new StreamRouter(cluster));
     return { ...streamCalls(send), handle: producer.handle.bind(producer) } as Streams;
   }
-  const backend = perMember(cluster, 'channels', () => new LeafBackend(cluster));
+  const provider = perMember(cluster, 'channels', () => new LeafProvider(cluster));
   const handle = (): never => {
     throw new GossipError('ERR_OPTION', 'a leaf cannot handle streams; call handle() on a server');
   };
-  return { ...streamCalls(throughGateway(() => backend.connector.use())), handle } as Streams;
+  return { ...streamCalls(throughGateway(() => provider.connector.use())), handle } as Streams;
 }

@@ -5,7 +5,7 @@ import { isActive, ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import type { Cluster, Member, MemberId } from '../../index.js';
 import { TYPES } from '../../messages/message-types.js';
 import type { SendCall } from '../../streams/calls.js';
-import { CALL_MS, type StreamCall, type StreamLink, type StreamPort } from '../../streams/port.js';
+import { CALL_MS, type StreamCall, type StreamConnection, type StreamPort } from '../../streams/port.js';
 import { toError, toFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
 import { emptyPage, READ, type Read } from '../../wire/stream-reads.js';
@@ -29,7 +29,7 @@ const ROOM_MS = 5;
 /** The time for a read at another member, whose page may wait behind others. */
 const READ_MS = 60_000;
 
-export class Router implements StreamPort<Member> {
+export class StreamRouter implements StreamPort<Member> {
   readonly producer: Producer;
   lastStreams: Promise<void> | undefined;
   readonly #host: StreamsHost;
@@ -92,7 +92,7 @@ export class Router implements StreamPort<Member> {
     const run = await (to === this.cluster.id
       ? this.call(host.decode(host.encode(call)) as StreamCall, withUser(this.cluster.self, owner), owner)
       : this.#openAt(to, call, owner));
-    const link: StreamLink = {
+    const connection: StreamConnection = {
       clock: host.clock,
       turns: host.turns,
       closed: host.closed,
@@ -102,7 +102,7 @@ export class Router implements StreamPort<Member> {
       decode: (bytes) => host.decode(bytes),
       read: (read) => this.read(read),
     };
-    return run === undefined ? undefined : [run, link];
+    return run === undefined ? undefined : [run, connection];
   };
 
   async call(call: StreamCall, from: Member, owner: string): Promise<string | undefined> {
@@ -210,7 +210,7 @@ export class Router implements StreamPort<Member> {
     if (this.cluster.status === 'connecting' && given.action !== 'open') cause = new Error('no seed has responded yet');
     const untilMs = host.clock.now() + SEARCH_MS;
     await new Promise((resolve) => {
-      const ask = async (member: Member): Promise<void> => {
+      const request = async (member: Member): Promise<void> => {
         try {
           const run = (await this.#request(member.id, call, owner, untilMs - host.clock.now()))?.run;
           found ??= run;
@@ -220,11 +220,11 @@ export class Router implements StreamPort<Member> {
           // A server that has crashed is soon declared dead, and its streams have ended with it.
           await sleep(host.clock, RETRY_MS, { signals: [host.closed] });
           if (found || host.closed.aborted || !isActive(this.cluster.member(member.id))) return;
-          if (host.clock.now() + RETRY_MS < untilMs) return ask(member);
+          if (host.clock.now() + RETRY_MS < untilMs) return request(member);
           cause = error;
         }
       };
-      void Promise.all(this.#servers().map(ask)).then(resolve);
+      void Promise.all(this.#servers().map(request)).then(resolve);
     });
     this.#checkOpen();
     if (found || !cause) return found;

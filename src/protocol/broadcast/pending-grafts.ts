@@ -35,7 +35,7 @@ const FLOWING_MS = 2000;
 const TRIAL_INTERVALS = 3;
 const TRIAL_GROWTH = 4;
 /** A peer that has neither sent a message nor refused it is asked again after this time. Source: guess. */
-const ASK_AGAIN_MS = 2000;
+const RETRY_MS = 2000;
 /** How long later messages wait for a missing one when no peer is certain to respond. Source: guess. */
 const BLOCKING_MS = 10_000;
 
@@ -118,12 +118,12 @@ export class PendingGrafts {
   }
 
   /** A new message, or a piece of one, has arrived from a peer. @returns the peers that had announced it. */
-  arrived({ origin, messageId }: MessageName, from: MemberId, isWhole: boolean): readonly MemberId[] {
+  arrived({ origin, messageId }: MessageName, from: MemberId, isFull: boolean): readonly MemberId[] {
     if (this.#pending.size === 0) return NOBODY;
     const key = `${origin}${messageId}`;
     const pending = this.#pending.get(key);
     const { nowMs: atMs } = this.context;
-    if (isWhole) this.#pending.delete(key);
+    if (isFull) this.#pending.delete(key);
     if (this.context.members.get(origin)) this.#flows.set(origin, { messageId, from, atMs });
     this.#sendingMs.set(from, atMs);
     if (this.#pending.size === 0) this.#rest();
@@ -196,15 +196,15 @@ export class PendingGrafts {
     const isBlocking = this.tree.blocks(origin);
     // An unknown origin's record may still be in flight, and we need it to report a loss.
     const isHopeless = pending.isRefused && (asked.length === 0 || isBlocking) && members.get(origin) !== undefined;
-    const patienceMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
+    const timeoutMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
     // A live peer sends the message or refuses it, however congested its link is. Members before 0.2.0 never refuse.
     const isAwaited = asked.some((id) => {
       const row = members.get(id);
       return row && supports(row, 'relay') && isActive(row);
     });
-    if (nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : patienceMs)) return false;
+    if (nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : timeoutMs)) return false;
     // Our graft may have been lost, so repeat it. Skip members before 0.2.0, which would resend a message that is in flight.
-    if (nowMs - pending.askedMs >= (isFlowing ? BLOCKING_MS : ASK_AGAIN_MS)) {
+    if (nowMs - pending.askedMs >= (isFlowing ? BLOCKING_MS : RETRY_MS)) {
       sources.push(...asked.filter((id) => supports(members.get(id), 'relay') && members.get(id)?.state !== 'dead'));
     }
     return true;

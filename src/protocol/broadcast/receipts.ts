@@ -6,13 +6,13 @@
 import { supports } from '../../base/features.js';
 import type { MemberId } from '../../base/member-id.js';
 import type { Context } from '../context.js';
+import { SendWindow } from '../delivery/window.js';
 import type { Pings } from '../failure/pings.js';
-import { SendWindow } from '../stream/window.js';
 
 /** A batch that is not full is closed after this time. Source: guess; it only delays the repair of unreported losses. */
 const CLOSE_MS = 5000;
 /** A neighbor that confirms nothing for this long is asked again. Source: guess, above a relay's longest wait. */
-const ASK_AGAIN_MS = 2000;
+const RETRY_MS = 2000;
 /** A link without progress for this long counts as broken. Source: as for direct messages. */
 export const STALLED_MS = 30_000;
 /**
@@ -79,7 +79,7 @@ export class Receipts<T> {
   }
 
   get isResponsive(): boolean {
-    return this.#failedAt === undefined && this.context.nowMs - this.#progressMs < ASK_AGAIN_MS;
+    return this.#failedAt === undefined && this.context.nowMs - this.#progressMs < RETRY_MS;
   }
 
   /** Records a packet that was just sent. */
@@ -115,7 +115,7 @@ export class Receipts<T> {
     batch.closedMs = this.context.nowMs;
     if (this.#closed.push(batch) === 1) this.#progressMs = batch.closedMs;
     batch.number = this.probe(batch.packets);
-    this.#arm(ASK_AGAIN_MS);
+    this.#arm(RETRY_MS);
   }
 
   /** Asks for a receipt. @returns its number. */
@@ -201,7 +201,7 @@ export class Receipts<T> {
     const silentMs = nowMs - this.#progressMs;
     const row = members.get(this.id);
     if (silentMs >= STALLED_MS) this.owner.failed(true);
-    else if (silentMs < ASK_AGAIN_MS || !row) this.#arm(ASK_AGAIN_MS);
+    else if (silentMs < RETRY_MS || !row) this.#arm(RETRY_MS);
     else {
       // Without a response to the ping, the connection is replaced.
       pings.verify(row);

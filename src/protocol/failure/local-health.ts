@@ -20,7 +20,7 @@ export class LocalHealth {
   /** Until this time, no full member is suspected or declared dead, because the transport doubts its own link. */
   offlineUntilMs = Number.NEGATIVE_INFINITY;
   /** When the last packet arrived. We are never isolated before the first. */
-  #heardMs = Number.POSITIVE_INFINITY;
+  #lastReceivedMs = Number.POSITIVE_INFINITY;
   /** We declared a member dead while isolated. Source: simulation; when 19 of 20 die, the last knows after 47 s, or 66 s without this. */
   isAlone = false;
 
@@ -40,12 +40,12 @@ export class LocalHealth {
     const { nowMs, self, timing } = this.context;
     // During flap damping nobody probes us, so we can only count on the acks to our own probes, whose interval is stretched.
     const stretch = self.state === 'dead' ? 1 + this.score : 1;
-    return nowMs > this.#heardMs + timing.probeIntervalMs * SILENCE * stretch;
+    return nowMs > this.#lastReceivedMs + timing.probeIntervalMs * SILENCE * stretch;
   }
 
   /** Records a packet, even from an unknown sender. */
   heard(): void {
-    this.#heardMs = this.context.nowMs;
+    this.#lastReceivedMs = this.context.nowMs;
     this.isAlone = false;
   }
 

@@ -6,7 +6,7 @@
  */
 
 import type { MemberId } from '../../base/member-id.js';
-import type { NativePacket, News } from '../../wire/packet.js';
+import type { MemberUpdate, NativePacket } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 import type { Incidents } from '../incidents.js';
 import { isActive, type MemberRow } from '../membership/row.js';
@@ -152,12 +152,12 @@ export class Paths {
   }
 
   /** Sends a test ping over one kind of path, bypassing the fallback from UDP to connections. */
-  #ping(row: MemberRow, carrier: Carrier, done: (answers: boolean) => void): void {
+  #ping(row: MemberRow, carrier: Carrier, done: (responses: boolean) => void): void {
     const { nowMs: sentMs, pings, self, timing } = this.context;
     let isOver = false;
-    const end = (answers: boolean) => {
-      if (!isOver) done(answers);
-      else if (answers && (carrier === 'reliable' || carrier === 'large')) {
+    const end = (responses: boolean) => {
+      if (!isOver) done(responses);
+      else if (responses && (carrier === 'reliable' || carrier === 'large')) {
         this.#passed(row, carrier);
         this.congestion.late(row.id, sentMs);
       }
@@ -175,7 +175,7 @@ export class Paths {
   }
 
   /** Padding: updates about the receiver itself, which it ignores as outdated. Their random incarnations compress badly. */
-  #filling({ id, incarnation: present }: MemberRow): News[] {
+  #filling({ id, incarnation: present }: MemberRow): MemberUpdate[] {
     const { random, self } = this.context;
     return Array.from({ length: FILLING }, () => {
       const incarnation = (present * BigInt(random.uint32())) >> 32n;

@@ -5,7 +5,7 @@
  */
 
 import type { MemberId } from '../../base/member-id.js';
-import type { NativePacket, News } from '../../wire/packet.js';
+import type { MemberUpdate, NativePacket } from '../../wire/packet.js';
 import type { Context, PacketSource } from '../context.js';
 import type { MemberRow } from '../membership/row.js';
 
@@ -30,7 +30,7 @@ export type PingDone = (alive: boolean, refused: boolean, unsent?: boolean) => v
 
 export interface PingContext extends Context {
   readonly health: { readonly score: number };
-  readonly news: { take(to: MemberRow): readonly News[] };
+  readonly news: { take(to: MemberRow): readonly MemberUpdate[] };
   readonly connections: { pinged(row: MemberRow, seq: number): void; ended(seq: number, isAcked?: boolean): void };
   readonly goRules: { ping(row: MemberRow, timeoutMs: number, done: (alive: boolean) => void): void } | undefined;
 }
@@ -165,13 +165,13 @@ export class Responder {
     }
   }
 
-  onPingReq({ seq, target, dial }: Extract<NativePacket, { type: 'ping-req' }>, asker: MemberRow): void {
+  onPingReq({ seq, target, dial }: Extract<NativePacket, { type: 'ping-req' }>, requester: MemberRow): void {
     const { members, pings, self, timing } = this.context;
     const row = members.get(target);
     const report = (alive: boolean, refused: boolean) =>
       alive
-        ? pings.send(asker, seq, false, 'ack')
-        : this.context.send(asker, { type: 'nack', seq, from: self.id, refused }, false);
+        ? pings.send(requester, seq, false, 'ack')
+        : this.context.send(requester, { type: 'nack', seq, from: self.id, refused }, false);
     if (!row || !pings.canPing(row) || row === self || pings.size >= PENDING_MAX) report(false, false);
     else
       pings.verify(

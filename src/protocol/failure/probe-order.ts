@@ -44,8 +44,9 @@ export class ProbeOrder {
     const target = this.#next();
     // Probing a Go peer costs a connection. Go peers send often, so a recent packet from one replaces the probe.
     const { nowMs, prober, self, timing } = this.context;
-    const heard = target?.dialect === 'v1' && target.heardMs > nowMs - timing.probeIntervalMs && self.state === 'alive';
-    if (target && !heard) prober.ask(target);
+    const received =
+      target?.dialect === 'v1' && target.heardMs > nowMs - timing.probeIntervalMs && self.state === 'alive';
+    if (target && !received) prober.ask(target);
   }
 
   /** The target for this interval. Each member gets a different one, and visits every target once in N intervals. */

@@ -45,13 +45,13 @@ export class Prober {
   ask(row: MemberRow, evidence?: Evidence): void {
     const { context } = this;
     if (!isActive(row) || !context.pings.canPing(row)) return;
-    let answered = false;
+    let responded = false;
     for (const round of this.#rounds) {
       if (round.keptUntilMs <= context.nowMs) {
         this.#rounds.delete(round);
         context.pings.end(round.seq, round);
       } else if (round.row.id !== row.id) continue;
-      else if (round.state !== 'open') answered ||= round.evidence && round.state === 'answered';
+      else if (round.state !== 'open') responded ||= round.evidence && round.state === 'answered';
       else {
         if (evidence === 'closed' && !round.evidence) round.connect();
         if (evidence) round.unsent(evidence === 'refused');
@@ -61,7 +61,7 @@ export class Prober {
     if (evidence) context.count('evidence');
     const round = new ProbeRound(context, row, evidence !== undefined);
     this.#rounds.add(round);
-    round.start(answered && evidence ? 'failed' : evidence);
+    round.start(responded && evidence ? 'failed' : evidence);
   }
 }
 
@@ -74,7 +74,7 @@ class ProbeRound implements PendingAck {
   readonly #refusedHelpers: MemberId[] = [];
   /** When our own refused connection starts to count. Until then an ack may still be in flight. */
   #refusedMs: number | undefined;
-  #askHelpers: object | undefined;
+  #indirectProbeTimer: object | undefined;
   /** The first ping was not acknowledged within the probe timeout. */
   #late = false;
   /**
@@ -103,7 +103,7 @@ class ProbeRound implements PendingAck {
       context.pings.send(row, this.seq, false);
       if (evidence === 'refused') this.#refused();
       else if (evidence === 'closed') this.connect();
-      this.#askHelpers = context.schedule(timeoutMs, () => this.#timedOut());
+      this.#indirectProbeTimer = context.schedule(timeoutMs, () => this.#timedOut());
     } else {
       context.goRules?.ping(row, timeoutMs, (alive) => {
         if (alive) this.#end(true);
@@ -157,12 +157,12 @@ class ProbeRound implements PendingAck {
     if (this.state !== 'open' || this.#helpers.length > 0) return;
     this.#late = true;
     this.context.health.unansweredMs = this.context.nowMs;
-    this.#askOthers(false);
+    this.#probeIndirectly(false);
     if (!this.evidence) this.connect();
   }
 
   /** Starts the indirect probe. @param dial - the helpers should also try a connection. */
-  #askOthers(dial: boolean): void {
+  #probeIndirectly(dial: boolean): void {
     const { context, row } = this;
     context.count('indirectProbes');
     // Skip helpers at the target's address. Such a restarted process acks our direct pings, which would look like a helper's ack.
@@ -179,7 +179,7 @@ class ProbeRound implements PendingAck {
     if (this.#refusedMs !== undefined) return;
     const waitMs = this.context.timing.probeTimeoutMs * REFUSED_WAIT;
     this.#refusedMs = this.context.nowMs + waitMs;
-    this.#askOthers(true);
+    this.#probeIndirectly(true);
     this.context.schedule(waitMs, () => this.#endIfRefused());
   }
 
@@ -199,7 +199,7 @@ class ProbeRound implements PendingAck {
     const { context, row } = this;
     const { health, nowMs, suspicion } = context;
     // Cancel the timer, or it would wake an idle member for nothing.
-    context.timers.cancel(this.#askHelpers);
+    context.timers.cancel(this.#indirectProbeTimer);
     // Any packet from the target that cannot be a replay counts as an ack. Source: simulation, 30 % loss; Go peers are suspected 41 times,
     // or 78 without this.
     this.state = alive || row.heardMs > this.#startMs ? 'answered' : 'failed';

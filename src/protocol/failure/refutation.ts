@@ -36,7 +36,7 @@ const REUNION = 2;
  * Our link counts as working after this many intervals without a probe timeout. Source: three probes at the worst health score; in a
  * simulation, one false accuser keeps a member dead for 97 % of the time without this.
  */
-const ANSWERED = 27;
+const RESPONDED = 27;
 
 export class Refutation {
   /** Reports of our death up to this incarnation have already been handled. */
@@ -56,9 +56,9 @@ export class Refutation {
   }
 
   /** Whether all our recent probes were acknowledged in time. */
-  get #isAnswered(): boolean {
+  get #isResponded(): boolean {
     const { health, nowMs, timing } = this.context;
-    return nowMs >= health.unansweredMs + timing.probeIntervalMs * ANSWERED;
+    return nowMs >= health.unansweredMs + timing.probeIntervalMs * RESPONDED;
   }
 
   /** Ends flap damping once our local health is perfect or no native peer is left. Called when health or membership changes. */
@@ -113,7 +113,7 @@ export class Refutation {
         nowMs >= Math.max(pausedUntilMs, this.#reunitedMs + timing.probeIntervalMs * REUNION) &&
         (members.get(by)?.state ?? 'dead') !== 'dead';
       const isFlapping =
-        wasLink && nowMs < this.#dampsUntilMs && health.score > 0 && !this.#isAnswered && members.natives().length > 0;
+        wasLink && nowMs < this.#dampsUntilMs && health.score > 0 && !this.#isResponded && members.natives().length > 0;
       this.#died = hlc.last;
       this.#wasDead();
       if (wasLink) this.#dampsUntilMs = nowMs + FLAP_MS;

@@ -213,8 +213,8 @@ export class SuspicionTable {
     const isOthersLeaf = row.via !== undefined && row.via !== self.id;
     // If our packets were lost, the suspect has had no time to refute, and confirmations may be echoes of our own table. So we do not
     // gossip this death. Members that did receive the suspicion time it themselves, and those that compare tables with us start one.
-    const isUnheard = row.dialect === 'native' && this.#running.get(row.id)?.isUnheard === true;
-    members.mergeState(row, row.incarnation, 'dead', self.id, isOthersLeaf || isUnheard);
+    const isSilent = row.dialect === 'native' && this.#running.get(row.id)?.isUnheard === true;
+    members.mergeState(row, row.incarnation, 'dead', self.id, isOthersLeaf || isSilent);
   }
 
   /**

@@ -12,10 +12,10 @@ export class Exchanges {
 
   constructor(private readonly context: GoContext) {}
 
-  ask(to: string, question: V1Packet, done: Done, timeoutMs = EXCHANGE_TIMEOUT_MS): void {
+  ask(to: string, query: V1Packet, done: Done, timeoutMs = EXCHANGE_TIMEOUT_MS): void {
     const exchange = ++this.#latest;
     this.#open.set(exchange, done);
-    const packet = { ...question, ttl: 1, replyExpected: true, ...this.#compression(question.targetId) };
+    const packet = { ...query, ttl: 1, replyExpected: true, ...this.#compression(query.targetId) };
     this.context.emit({ type: 'exchange', exchange, to, packet, timeoutMs });
   }
 
@@ -31,13 +31,13 @@ export class Exchanges {
    * peers require that since v0.31, and older ones ignore both.
    * @param senderId - the member that responds: this one by default, or a leaf.
    */
-  answer({ exchange }: PacketSource, question: V1Packet, message: V1Message | undefined, senderId?: MemberId): void {
+  answer({ exchange }: PacketSource, query: V1Packet, message: V1Message | undefined, senderId?: MemberId): void {
     if (exchange === undefined) return;
     if (!message) this.context.emit({ type: 'respond', exchange });
     else {
-      const { messageId, targetId } = question;
+      const { messageId, targetId } = query;
       const packet = { ...v1Packet(this.context, V1_TYPE.reply, message, targetId, senderId), messageId, ttl: 1 };
-      this.context.emit({ type: 'respond', exchange, packet: { ...packet, ...this.#compression(question.senderId) } });
+      this.context.emit({ type: 'respond', exchange, packet: { ...packet, ...this.#compression(query.senderId) } });
     }
   }
 
@@ -47,8 +47,8 @@ export class Exchanges {
   }
 
   /** Sends the refusal that the Go library's module expects for this request type. For other types, closes the connection. */
-  refuse(source: PacketSource, question: V1Packet, senderId?: MemberId): void {
-    const answer = REFUSALS[question.type];
-    this.answer(source, question, answer && { kind: 'refusal', answer }, senderId);
+  refuse(source: PacketSource, query: V1Packet, senderId?: MemberId): void {
+    const response = REFUSALS[query.type];
+    this.answer(source, query, response && { kind: 'refusal', answer: response }, senderId);
   }
 }

@@ -49,7 +49,7 @@ export class Introductions {
    * Sends a new peer the members that appeared while it was joining. Our join reply could not list them, because they enter the table only
    * after they have responded to our own join.
    */
-  #tellOfNewcomers(id: MemberId, sinceMs: number): void {
+  #announceNewcomers(id: MemberId, sinceMs: number): void {
     const peer = this.context.members.get(id);
     if (peer?.dialect !== 'v1' || peer.state !== 'alive') return;
     // Native members join the peer themselves, so list only Go peers.
@@ -58,8 +58,8 @@ export class Introductions {
   }
 
   #exchangeMembers(peer: MemberRow, entries: readonly V1StateEntry[]): void {
-    const question = v1Packet(this.context, V1_TYPE.pushPull, { kind: 'push-pull', entries }, peer.id);
-    this.rules.exchanges.ask(peer.address, question, (reply) => {
+    const query = v1Packet(this.context, V1_TYPE.pushPull, { kind: 'push-pull', entries }, peer.id);
+    this.rules.exchanges.ask(peer.address, query, (reply) => {
       if (reply?.message.kind === 'push-pull') this.onPushPull(peer, reply.message.entries);
     });
   }
@@ -147,7 +147,7 @@ export class Introductions {
       const sinceMs = context.nowMs;
       context.contacts.contact(message.address, (error) => {
         // Wait for gossip about Go peers that are joining other members, to list them too.
-        if (!error) context.schedule(context.timing.gossipIntervalMs, () => this.#tellOfNewcomers(id, sinceMs));
+        if (!error) context.schedule(context.timing.gossipIntervalMs, () => this.#announceNewcomers(id, sinceMs));
       });
       return;
     }
@@ -176,9 +176,9 @@ export class Introductions {
   #sample({ id: peer, address }: Pick<MemberRow, 'id' | 'address'>, isWanted = (_: MemberRow) => true) {
     const { context } = this;
     const { hlc, members, random } = context;
-    const isTold = (row: MemberRow) =>
+    const isNotified = (row: MemberRow) =>
       row.state === 'alive' && row.id !== peer && isWanted(row) && v1Address(context, row) !== undefined;
-    return random.sample(members.active(), joinReplySize(members.count('alive')), isTold).map((row) => ({
+    return random.sample(members.active(), joinReplySize(members.count('alive')), isNotified).map((row) => ({
       id: row.id,
       address: v1Address(context, row, address) ?? '',
       tags: row.tags,

@@ -26,11 +26,11 @@ export class LeafRequests {
     const { senderId, messageId } = packet;
     const key = requestKey(leaf.id, senderId, messageId);
     // The deadline's timer must not retain the payload.
-    const question: V1Packet = { ...packet, message: { kind: 'data', payload: new Uint8Array() } };
-    const answer = (reply?: Uint8Array) => {
+    const query: V1Packet = { ...packet, message: { kind: 'data', payload: new Uint8Array() } };
+    const respond = (reply?: Uint8Array) => {
       if (!this.#open.delete(key)) return;
-      if (reply) exchanges.answer(source, question, { kind: 'data', payload: reply }, leaf.id);
-      else exchanges.refuse(source, question, leaf.id);
+      if (reply) exchanges.answer(source, query, { kind: 'data', payload: reply }, leaf.id);
+      else exchanges.refuse(source, query, leaf.id);
     };
     const full = this.#open.size >= context.limits.incomingRequestsMax;
     if (full) context.drop('incomingRequestsOverLimit', senderId);
@@ -38,10 +38,10 @@ export class LeafRequests {
       exchanges.refuse(source, packet, leaf.id);
       return;
     }
-    this.#open.set(key, answer);
-    if (context.leaves.handOver({ type: 'request', ...addressed(leaf, packet, payload) })) answer();
+    this.#open.set(key, respond);
+    if (context.leaves.handOver({ type: 'request', ...addressed(leaf, packet, payload) })) respond();
     // The peer gives up after this time.
-    else context.schedule(EXCHANGE_TIMEOUT_MS, answer);
+    else context.schedule(EXCHANGE_TIMEOUT_MS, respond);
   }
 
   /** Returns a leaf's response to the peer. @param payload - `undefined` if the leaf could not handle the request. */

@@ -62,9 +62,9 @@ export interface Rules {
     keepAlive(to: readonly MemberRow[], packet: V1Packet): void;
   };
   readonly exchanges: {
-    ask(to: string, question: V1Packet, done: Done): void;
-    answer(source: PacketSource, question: V1Packet, message: V1Message, senderId: MemberId): void;
-    refuse(source: PacketSource, question: V1Packet, senderId: MemberId): void;
+    ask(to: string, query: V1Packet, done: Done): void;
+    answer(source: PacketSource, query: V1Packet, message: V1Message, senderId: MemberId): void;
+    refuse(source: PacketSource, query: V1Packet, senderId: MemberId): void;
   };
   readonly presence: { whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void };
 }

@@ -13,7 +13,7 @@ import type { AddressedPacket, BroadcastMessage } from '../../wire/packet.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../wire/v1/packet.js';
 import { v1Part } from '../addresses.js';
 import type { Contact, GoRules } from '../go-rules.js';
-import type { Answer, ExchangeDone, Outgoing, PacketSource } from '../input.js';
+import type { ExchangeDone, Outgoing, PacketSource, RequestResult } from '../input.js';
 import { isActive, type MemberRow } from '../membership/row.js';
 import type { MemberRequests } from '../requests/member-requests.js';
 import { Exchanges } from './exchanges.js';
@@ -68,7 +68,7 @@ class V1Rules implements GoRules, Rules {
     if (!this.#isWelcome(packet, source, leaf)) exchanges.answer(source, packet, undefined);
     else if (packet.message.kind === 'data' && packet.replyExpected) {
       this.#onRequest(packet, packet.message.payload, source, leaf);
-    } else exchanges.answer(source, packet, this.#answer(packet, source, leaf), leaf?.id);
+    } else exchanges.answer(source, packet, this.#respond(packet, source, leaf), leaf?.id);
   }
 
   exchanged(result: ExchangeDone): void {
@@ -115,7 +115,7 @@ class V1Rules implements GoRules, Rules {
   }
 
   /** Handles any accepted packet except an application's request. @returns the response, if the packet has one. */
-  #answer(packet: V1Packet, source: PacketSource, leaf: MemberRow | undefined): V1Message | undefined {
+  #respond(packet: V1Packet, source: PacketSource, leaf: MemberRow | undefined): V1Message | undefined {
     const { context, peers } = this;
     context.count('v1PacketsReceived');
     const { message } = packet;
@@ -130,12 +130,12 @@ class V1Rules implements GoRules, Rules {
       peers.arrived(row, source, bytes);
     }
     if (message.kind === 'ping') {
-      const asked = leaf ?? context.self;
+      const requested = leaf ?? context.self;
       context.count('v1PingsReceived');
       // A peer pings only members that it knows. If we do not know it in turn, join it.
       if (!row) context.contacts.contact(message.address);
-      const { id, version: metadataTime, metadata = {}, state } = asked;
-      const address = v1Address(context, asked, message.address) ?? '';
+      const { id, version: metadataTime, metadata = {}, state } = requested;
+      const address = v1Address(context, requested, message.address) ?? '';
       return { kind: 'pong', id, address, metadataTime, metadata, state };
     }
     if (!row) return undefined;
@@ -159,8 +159,8 @@ class V1Rules implements GoRules, Rules {
       return;
     }
     const { senderId, messageId, type: messageType } = packet;
-    const taken = context.requests.hear(senderId, messageId, { messageType, payload }, (status, answer) => {
-      if (status === 'ok') exchanges.answer(source, packet, { kind: 'data', payload: answer });
+    const taken = context.requests.hear(senderId, messageId, { messageType, payload }, (status, response) => {
+      if (status === 'ok') exchanges.answer(source, packet, { kind: 'data', payload: response });
       else exchanges.refuse(source, packet);
     });
     if (!taken) exchanges.refuse(source, packet);
@@ -208,8 +208,8 @@ class V1Rules implements GoRules, Rules {
     this.sender.send([row], this.#dataPacket(row, message), reliable, ref);
   }
 
-  request(row: MemberRow, message: Outgoing, timeoutMs: number, done: (answer: Answer) => void): void {
-    this.#ask(row, this.#dataPacket(row, message), timeoutMs, done);
+  request(row: MemberRow, message: Outgoing, timeoutMs: number, done: (response: RequestResult) => void): void {
+    this.#request(row, this.#dataPacket(row, message), timeoutMs, done);
   }
 
   /** @param from - one of our leaves, or `undefined` for this member. */
@@ -217,7 +217,7 @@ class V1Rules implements GoRules, Rules {
     return v1Packet(this.context, messageType, { kind: 'data', payload }, id, from);
   }
 
-  #ask(row: MemberRow, packet: V1Packet, timeoutMs: number, done: (answer: Answer) => void): void {
+  #request(row: MemberRow, packet: V1Packet, timeoutMs: number, done: (response: RequestResult) => void): void {
     const onReply = (reply?: V1Packet, error?: GossipError) => {
       if (reply?.message.kind === 'data' && reply.senderId === row.id) {
         done({ payload: reply.message.payload });
@@ -234,7 +234,7 @@ class V1Rules implements GoRules, Rules {
     this.presence.leafChanged(row, gone);
   }
 
-  pass(row: MemberRow, passed: AddressedPacket, answered: (answer: Answer) => void): void {
+  pass(row: MemberRow, passed: AddressedPacket, responded: (response: RequestResult) => void): void {
     const { type, from } = passed;
     if (type === 'reply') {
       const { messageId, payload, status } = passed;
@@ -246,7 +246,7 @@ class V1Rules implements GoRules, Rules {
     this.presence.whenKnown(leaf, row, passed.payload.length, () => {
       const packet = this.#dataPacket(row, passed, from);
       if (type === 'message') this.sender.send([row], packet, true);
-      else this.#ask(row, packet, PASSED_TIMEOUT_MS, answered);
+      else this.#request(row, packet, PASSED_TIMEOUT_MS, responded);
     });
   }
 

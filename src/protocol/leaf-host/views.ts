@@ -114,19 +114,19 @@ export class Views {
    */
   update(leaf: Leaf, changes: Changes, unseen?: ReadonlySet<MemberId>): Update {
     const update: Update = { changes: new Map(), hidden: [] };
-    const review = (id: MemberId, whole: boolean | undefined) => {
+    const review = (id: MemberId, full: boolean | undefined) => {
       const row = this.#visible(leaf, id);
       if (!this.knows(leaf, id)) {
         // A member that joined and left at once may have broadcast.
-        if (!row || !(isActive(row) || (whole && row.state === 'leaving' && !row.via))) return;
+        if (!row || !(isActive(row) || (full && row.state === 'leaving' && !row.via))) return;
         this.#known.add(leaf, id);
         update.changes.set(id, true);
       } else if (!row) {
         this.#known.delete(leaf, id);
         update.hidden.push(id);
-      } else if (whole !== undefined) update.changes.set(id, whole);
+      } else if (full !== undefined) update.changes.set(id, full);
     };
-    for (const [id, whole] of changes) review(id, unseen?.has(id) ? undefined : whole);
+    for (const [id, full] of changes) review(id, unseen?.has(id) ? undefined : full);
     // When the leaf's own metadata changes, the policy may decide differently about any other member.
     if (changes.get(leaf.id) && this.core.members.get(leaf.id)) {
       const others = this.#candidates(leaf);

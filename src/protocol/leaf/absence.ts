@@ -19,7 +19,7 @@ export class Absence {
   #attachedMs = 0;
   #tookMs = 0;
   /** When the latest packet arrived that cannot have been buffered during a pause. */
-  #heardMs = 0;
+  #lastReceivedMs = 0;
   /** When the gateway sent its latest ping. Later packets may still be queued on a slow link. */
   #pingedMs = 0;
   /** The part of the absence whose messages may be lost, from the gateway's welcome. */
@@ -28,7 +28,7 @@ export class Absence {
   constructor(private readonly hlc: Pick<Hlc, 'epochMs' | 'set'>) {}
 
   heard(nowMs: number): void {
-    this.#heardMs = nowMs;
+    this.#lastReceivedMs = nowMs;
   }
 
   progressed(nowMs: number): void {
@@ -67,8 +67,8 @@ export class Absence {
 
   /** Starts an absence. Everything that the leaf has received was sent before the gateway's next ping. */
   begin(pingIntervalMs: number): void {
-    if (this.#heardMs - this.#attachedMs > COMPLETE_MS) {
-      this.#completeMs = Math.min(this.#heardMs, this.#pingedMs + pingIntervalMs);
+    if (this.#lastReceivedMs - this.#attachedMs > COMPLETE_MS) {
+      this.#completeMs = Math.min(this.#lastReceivedMs, this.#pingedMs + pingIntervalMs);
     }
   }
 
@@ -83,6 +83,6 @@ export class Absence {
     this.#attachedMs -= ms;
     this.#completeMs -= ms;
     this.#pingedMs -= ms;
-    this.#heardMs -= ms;
+    this.#lastReceivedMs -= ms;
   }
 }

@@ -1,7 +1,7 @@
 /** A leaf's member table, which mirrors what its gateway sends. */
 
 import type { MemberId } from '../../base/member-id.js';
-import type { MemberRecord, MemberState, NativePacket, News } from '../../wire/packet.js';
+import type { MemberRecord, MemberState, MemberUpdate, NativePacket } from '../../wire/packet.js';
 import type { Context } from '../context.js';
 import { hash, isActive } from '../membership/row.js';
 
@@ -77,10 +77,10 @@ export class LeafTable {
   }
 
   /** Applies a membership update. Gateways send no partial changes. */
-  hear(news: News): void {
-    if (news.kind === 'record') this.take(news.record);
-    if (news.kind !== 'state') return;
-    const { id, state, incarnation } = news;
+  hear(update: MemberUpdate): void {
+    if (update.kind === 'record') this.take(update.record);
+    if (update.kind !== 'state') return;
+    const { id, state, incarnation } = update;
     const row = this.#rows.get(id);
     if (row) this.take({ ...row, state, incarnation });
   }

@@ -92,7 +92,7 @@ export class Contacts {
   /** Addresses that recently rejected this member. */
   readonly refusers = new Set<string>();
   /** The reason for which the latest join failed. */
-  #told = '';
+  #reported = '';
   #hasSharedAddress = false;
 
   constructor(private readonly context: ContactContext) {}
@@ -125,7 +125,7 @@ export class Contacts {
           this.#finish(join, found === 'go' ? undefined : found);
           return;
         }
-        this.#ask(join);
+        this.#request(join);
         this.#countDown(join, JOIN_TRIES);
       };
       if (goRules) goRules.contact(address, begin);
@@ -146,12 +146,12 @@ export class Contacts {
     this.#finish(join, join.accepted ? undefined : joinFailure(why));
   }
 
-  #ask(join: Join): void {
+  #request(join: Join): void {
     const { context } = this;
     const { address, seq } = join;
     if (this.#joins.get(address) !== join || join.accepted) return;
     context.send(address, { type: 'join', seq, from: context.self.id, record: toRecord(context.self, true) }, true);
-    context.schedule(context.random.jitter(context.timing.joinTimeoutMs / JOIN_TRIES, 0.5), () => this.#ask(join));
+    context.schedule(context.random.jitter(context.timing.joinTimeoutMs / JOIN_TRIES, 0.5), () => this.#request(join));
   }
 
   /** Fails the joins that are waiting for a reply from an unreachable address. */
@@ -178,8 +178,8 @@ export class Contacts {
         this.context.schedule(REFUSED_MS, () => this.refusers.delete(address));
       }
       // While our clock is wrong, every join fails for the same reason: one warning is enough.
-      const level = refused && error.message !== this.#told ? 'warn' : 'debug';
-      this.#told = error.message;
+      const level = refused && error.message !== this.#reported ? 'warn' : 'debug';
+      this.#reported = error.message;
       this.context.emit({ type: 'log', level, message: `joining ${address} failed: ${error.message}` });
     }
     for (const caller of callers) caller(error, accepted, code === SENDER_STARTING);
@@ -207,7 +207,7 @@ export class Contacts {
     // It may be a delayed packet from the previous process at our address.
     if (sharesPart(packet.record.address, self.address)) return false;
     conflicts.found(packet.record.address);
-    this.#answer(packet, idInUse(self), self.address);
+    this.#respond(packet, idInUse(self), self.address);
     return true;
   }
 
@@ -218,10 +218,10 @@ export class Contacts {
     if (sharesPart(record.address, this.context.self.address)) this.#warnOfSharedAddress(from);
     const [reason, code] = this.#refusal(from, record);
     const row = this.context.members.get(from);
-    if (reason !== undefined || !row) this.#answer(packet, reason, undefined, code);
+    if (reason !== undefined || !row) this.#respond(packet, reason, undefined, code);
     else {
       this.context.conflicts.look(row, record.address, (other) => {
-        this.#answer(packet, other && idInUse(row), other);
+        this.#respond(packet, other && idInUse(row), other);
       });
     }
   }
@@ -236,7 +236,7 @@ export class Contacts {
   }
 
   /** Accepts a joiner, or rejects it if there is a `reason`. `idInUseAt` is the address of another live process with its id. */
-  #answer({ seq, from, record, extensions }: JoinPacket, reason = '', idInUseAt?: string, code = OTHER): void {
+  #respond({ seq, from, record, extensions }: JoinPacket, reason = '', idInUseAt?: string, code = OTHER): void {
     if (reason) this.context.drop(isUnread(record) ? 'packetsNotDecoded' : 'joinsRejected', `${from}: ${reason}`);
     if (reason && !this.#hasExtraReply()) return;
     const verify = reason ? 0 : this.#verify(record);

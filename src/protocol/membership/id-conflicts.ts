@@ -35,7 +35,7 @@ export class IdConflicts {
   /** Joins that are on hold while we check whether their id is alive at another address. */
   readonly #looks = new Map<MemberId, Look>();
   /** The latest reported conflict, and until when repeats are suppressed. */
-  #told = { address: '', untilMs: 0 };
+  #reported = { address: '', untilMs: 0 };
 
   constructor(private readonly context: ConflictContext) {}
 
@@ -82,7 +82,7 @@ export class IdConflicts {
   heard(said: Pick<MemberRecord, 'state'> & { readonly address?: string }): boolean {
     const { contacts, nowMs, self } = this.context;
     if (!isActive(said) || !said.address || sharesPart(said.address, self.address)) return false;
-    if (said.address === this.#told.address && nowMs < this.#told.untilMs) return true;
+    if (said.address === this.#reported.address && nowMs < this.#reported.untilMs) return true;
     contacts.contact(said.address);
     return false;
   }
@@ -93,18 +93,18 @@ export class IdConflicts {
     const { context } = this;
     if (!isActive(row) || row.via || row.dialect !== 'native' || sharesPart(row.address, from)) return;
     if (context.random.below(context.members.activeCount) >= TELLERS) return;
-    const news = [{ kind: 'record', record: toRecord(row, false) } as const];
-    context.send(from, { type: 'news', from: context.self.id, news }, false);
+    const updates = [{ kind: 'record', record: toRecord(row, false) } as const];
+    context.send(from, { type: 'news', from: context.self.id, news: updates }, false);
   }
 
   /** Reports that another live process has our id, at most once a minute for the same address. */
   found(address: string): void {
     /** Source: guess; nothing changes until an operator acts. */
-    const TOLD_AGAIN_MS = 60_000;
+    const REPORT_AGAIN_MS = 60_000;
     const { context } = this;
     context.count('idConflicts');
-    if (address === this.#told.address && context.nowMs < this.#told.untilMs) return;
-    this.#told = { address, untilMs: context.nowMs + TOLD_AGAIN_MS };
+    if (address === this.#reported.address && context.nowMs < this.#reported.untilMs) return;
+    this.#reported = { address, untilMs: context.nowMs + REPORT_AGAIN_MS };
     const { id, address: ours } = context.self;
     const message = `two processes have the id ${id}: this one at ${ours}, another at ${address}`;
     context.emit({ type: 'log', level: 'warn', message, fields: { id, ours, address } });

@@ -3,7 +3,7 @@
 import { fnv1a } from '../../base/hash.js';
 import type { MemberId } from '../../base/member-id.js';
 import { type Metadata, NO_METADATA } from '../../base/metadata.js';
-import type { ClusterName, Dialect, MemberRecord, MemberState, News } from '../../wire/packet.js';
+import type { ClusterName, Dialect, MemberRecord, MemberState, MemberUpdate } from '../../wire/packet.js';
 
 /** A read-only view of a member, used by the state machines of both full members and leaves. */
 export type KnownMember = Readonly<MemberRecord>;
@@ -173,15 +173,15 @@ export function toRecord(row: MemberRow, withMetadata: boolean): MemberRecord {
 }
 
 /** Builds a state update for a member. @param by - the member that made the claim. */
-export function stateNews(row: MemberRow, by: MemberId): Extract<News, { kind: 'state' }> {
+export function stateUpdate(row: MemberRow, by: MemberId): Extract<MemberUpdate, { kind: 'state' }> {
   return { kind: 'state', id: row.id, incarnation: row.incarnation, state: row.state, by };
 }
 
 /** The number of buckets in the table. Each has its own fingerprint, so that it can be compared separately. */
-export const CELLS = 256;
+export const BUCKETS = 256;
 
 /** A member's bucket: the last byte of its id. */
-export function cellOf(id: MemberId): number {
+export function bucketOf(id: MemberId): number {
   return Number.parseInt(id.slice(-2), 16);
 }
 

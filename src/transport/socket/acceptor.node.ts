@@ -1,7 +1,7 @@
 /** Takes over incoming TCP connections, and limits what unauthenticated peers can hold. */
 import type { Duplex } from 'node:stream';
 import type { FrameSource } from '../transport.js';
-import type { Connection } from './connection.node.js';
+import type { TcpConnection } from './connection.node.js';
 import type { Connections } from './connections.node.js';
 import { ReadSlots, SMALL_FRAME_BYTES } from './read-slots.node.js';
 
@@ -12,7 +12,7 @@ const ACCEPTED_IDLE_FACTOR = 2;
 
 export class Acceptor {
   /** Connections without a valid frame so far, oldest first. */
-  readonly #unauthenticated = new Set<Connection>();
+  readonly #unauthenticated = new Set<TcpConnection>();
   readonly #slots = new ReadSlots();
 
   constructor(
@@ -55,7 +55,7 @@ export class Acceptor {
         from = member;
       },
     };
-    const connection: Connection = this.connections.adopt(stream, {
+    const connection: TcpConnection = this.connections.adopt(stream, {
       role: 'accepted',
       idleTimeoutMs: idleTimeoutMs * ACCEPTED_IDLE_FACTOR,
       onFrame(frame) {

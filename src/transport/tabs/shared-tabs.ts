@@ -44,7 +44,7 @@ interface Entry {
 }
 
 /** What a tab keeps while it has sockets. */
-interface Session {
+interface TabSession {
   id: string;
   /** Ends the session and releases its locks. */
   ending: AbortController;
@@ -109,7 +109,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
   const { BroadcastChannel, document, crypto } = globalThis;
   const page = globalThis as Partial<Pick<typeof globalThis, 'addEventListener'>>;
   const sockets = new Map<number, Entry>();
-  let session: Session | undefined;
+  let session: TabSession | undefined;
   let frozen = false;
   let lastChannel = 0;
 
@@ -143,7 +143,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
   };
 
   /** Closes the sockets that the leader carried. Those that are still connecting wait for the next leader. */
-  const loseLeader = (now: Session) => {
+  const loseLeader = (now: TabSession) => {
     for (const [channel, entry] of [...sockets]) {
       if (!entry.dialled) continue;
       const payload = closePayload('the leading tab is gone');
@@ -159,7 +159,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     delete now.leader;
   };
 
-  const setLeader = (now: Session, leader: Session['leader'] & {}) => {
+  const setLeader = (now: TabSession, leader: TabSession['leader'] & {}) => {
     loseLeader(now);
     now.leader = leader;
     for (const [channel, entry] of sockets) {
@@ -168,7 +168,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     }
   };
 
-  const onLeader = (now: Session, id: string) => {
+  const onLeader = (now: TabSession, id: string) => {
     if (now.hub || id === now.leader?.id) return;
     setLeader(now, {
       id,
@@ -186,7 +186,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
   };
 
   /** On the leader: connects a tab that seeks it. If no live tab has this id, the link is removed again shortly. */
-  const onTab = (now: Session, hub: ConnectionHub, id: string) => {
+  const onTab = (now: TabSession, hub: ConnectionHub, id: string) => {
     const link = now.links.get(id) ?? new BroadcastChannel(lifeOf(id));
     if (!now.links.has(id)) {
       now.links.set(id, link);
@@ -207,7 +207,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     link.postMessage(now.id);
   };
 
-  const lead = (now: Session) => {
+  const lead = (now: TabSession) => {
     const hub = openHub(Real, options, endSoon);
     const port = hub.attach((...message) => queueMicrotask(() => fromLeader(...message)), true);
     setLeader(now, { id: now.id, port });
@@ -219,7 +219,7 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     const id = crypto.randomUUID();
     const [hall, own] = [new BroadcastChannel(name), new BroadcastChannel(lifeOf(id))];
     const ending = new AbortController();
-    const now: Session = { id, ending, hall, own, links: new Map() };
+    const now: TabSession = { id, ending, hall, own, links: new Map() };
     session = now;
     own.onmessage = ({ data }: MessageEvent<string | Parameters<ToTab>>) => {
       if (typeof data === 'string') onLeader(now, data);

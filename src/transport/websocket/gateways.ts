@@ -1,6 +1,6 @@
 /** How clients and leaves reach their gateways. */
 import { invalid } from '../url-address.js';
-import { checkUrl } from './links.js';
+import { checkUrl } from './base-transport.js';
 
 /** @throws GossipError `ERR_ADDRESS` unless it is a path or a WebSocket URL. */
 export function checkGateway(gateway: string): void {

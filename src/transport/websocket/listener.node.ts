@@ -12,7 +12,7 @@ import { HTTP_SERVER_KINDS, type HttpServerOptions, type OpenHttpServer, openHtt
 import { dialableHost, followAddress } from '../interfaces.node.js';
 import type { ListenContext } from '../transport.js';
 import { readPath } from '../url-address.js';
-import type { WebSocketListening } from './links.js';
+import type { WebSocketListening } from './base-transport.js';
 import { addRoute } from './routes.node.js';
 import { createUpgrader, pathOf, UPGRADE_DROPPED } from './upgrader.node.js';
 import type { WebSocketListenContext, WebSocketListenFunction } from './websocket.js';

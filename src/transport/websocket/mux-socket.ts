@@ -1,6 +1,6 @@
 /**
- * One channel of a shared connection, with the interface of a WebSocket. It posts each message as a kind and a payload. Messages beyond the
- * flow-control window wait at the sender, so a channel that is not read costs only its own sender memory, up to a limit, and does not block the
+ * One socket of a shared connection, with the interface of a WebSocket. It posts each message as a kind and a payload. Messages beyond the
+ * flow-control window wait at the sender, so a socket that is not read costs only its own sender memory, up to a limit, and does not block the
  * others.
  */
 
@@ -11,25 +11,25 @@ import { CLOSE, type WebSocketLike } from './connection.js';
 
 /** The kinds of payload. The numbers are part of the wire format. */
 export const KIND = {
-  /** Opens a channel. The payload is one byte if the channel belongs to the page that owns the connection, and otherwise empty. */
+  /** Opens a socket. The payload is one byte if the socket belongs to the page that owns the connection, and otherwise empty. */
   open: 0,
   /** A text message, in UTF-8. */
   text: 1,
   /** A binary message. */
   binary: 2,
-  /** Closes a channel from either end, with no response. `[u16 code][reason]`. */
+  /** Closes a socket from either end, with no response. `[u16 code][reason]`. */
   close: 3,
   /** `[u32]`: the {@link cost} of the messages received since the last acknowledgement. */
   taken: 4,
 } as const;
 
-/** Sends a payload to the other end of a channel. Never throws. */
+/** Sends a payload to the other end of a socket. Never throws. */
 export type Post = (kind: number, payload: Uint8Array<ArrayBuffer>) => void;
 
 // The most unacknowledged bytes in flight. Source: guess, like the stream windows of HTTP/2 clients: 10 Mbit/s at 200 ms.
 const WINDOW_BYTES = 256 * 1024;
 // The receiver acknowledges after half a window, so a blocked sender always gets an acknowledgement.
-const TELL_BYTES = WINDOW_BYTES / 2;
+const REPORT_BYTES = WINDOW_BYTES / 2;
 // A fixed cost for each message, so that empty ones are bounded too. Source: guess.
 const MESSAGE_COST = 16;
 // RFC 6455, 5.5.1: a control frame has at most 125 bytes, two of them the code.
@@ -57,13 +57,13 @@ export function closePayload(reason: string, code: number = ABNORMAL): Uint8Arra
   return payload;
 }
 
-/** The limits and callbacks of a channel. */
+/** The limits and callbacks of a socket. */
 export interface MuxSocketOptions {
   limits: Pick<Limits, 'frameBytesMax' | 'sendQueueBytesMax'>;
   count(name: ConnectionCounter, detail?: string): void;
 }
 
-/** The user's side of a channel. */
+/** The user's side of a socket. */
 export class MuxSocket extends EventTarget implements WebSocketLike {
   /** Messages are always `ArrayBuffer`s, whatever this is set to. */
   binaryType = 'arraybuffer';
@@ -74,7 +74,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
   #state = CONNECTING as number;
   #queuedBytes = 0;
   #inFlightBytes = 0;
-  #untoldBytes = 0;
+  #unreportedBytes = 0;
   #closing: { code: number; reason: string } | undefined;
 
   constructor(post: Post, options: MuxSocketOptions) {
@@ -93,7 +93,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
   }
 
   /**
-   * Sends a message, as a copy. A channel whose queue is full is closed with {@link CLOSE.slow}.
+   * Sends a message, as a copy. A socket whose queue is full is closed with {@link CLOSE.slow}.
    * @throws {Error} before it is open; once it is being closed messages are dropped, as WebSockets do.
    */
   send(data: string | Uint8Array<ArrayBuffer>): void {
@@ -134,7 +134,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
       this.#end(code, FROM_UTF8.decode(payload.subarray(2, 2 + REASON_BYTES_MAX)));
     } else if (kind === KIND.open && this.#state === CONNECTING) {
       this.#state = OPEN;
-      this.#tell('open', {});
+      this.#dispatch('open', {});
     } else if (kind === KIND.taken && payload.length === 4) {
       const taken = new DataView(payload.buffer, payload.byteOffset, 4).getUint32(0, true);
       this.#inFlightBytes = Math.max(0, this.#inFlightBytes - taken);
@@ -163,12 +163,12 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
       this.#fail('badFrames', CLOSE.protocol, 'a text message is not valid UTF-8');
       return;
     }
-    this.#tell('message', { data });
-    this.#untoldBytes += cost(payload);
-    if (this.#untoldBytes < TELL_BYTES || this.#state === CLOSED) return;
+    this.#dispatch('message', { data });
+    this.#unreportedBytes += cost(payload);
+    if (this.#unreportedBytes < REPORT_BYTES || this.#state === CLOSED) return;
     const taken = new Uint8Array(4);
-    new DataView(taken.buffer).setUint32(0, this.#untoldBytes, true);
-    this.#untoldBytes = 0;
+    new DataView(taken.buffer).setUint32(0, this.#unreportedBytes, true);
+    this.#unreportedBytes = 0;
     this.#post(KIND.taken, taken);
   }
 
@@ -200,10 +200,10 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     this.#queue.clear();
     this.#queuedBytes = 0;
     // As with any WebSocket, the event never fires during the user's own call.
-    queueMicrotask(() => this.#tell('close', { code, reason }));
+    queueMicrotask(() => this.#dispatch('close', { code, reason }));
   }
 
-  #tell(type: string, more: { data?: unknown; code?: number; reason?: string }): void {
+  #dispatch(type: string, more: { data?: unknown; code?: number; reason?: string }): void {
     this.dispatchEvent(Object.assign(new Event(type), more));
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Multiplexes many sockets over one WebSocket. Each message begins with a channel number and a kind. The dialling end opens channels, and the
+ * Multiplexes many sockets over one WebSocket. Each message begins with a socket number and a kind. The dialling end opens sockets, and the
  * accepting end gets an ordinary-looking socket for each.
  */
 import type { ConnectionCounter } from '../../base/core-metrics.js';
@@ -11,14 +11,14 @@ import { closePayload, GOING_AWAY, KIND, MuxSocket, type Post } from './mux-sock
 
 /** The subprotocol that requests multiplexing. Browsers cannot send custom headers. */
 export const MUX_PROTOCOL = 'isogossip.mux';
-/** Begins the close reason of a channel whose connection has ended. Tabs match on it. */
+/** Begins the close reason of a socket whose connection has ended. Tabs match on it. */
 export const CONNECTION_ENDED = 'the shared connection ended';
-/** The largest header of a frame: a channel number and a kind. */
+/** The largest header of a frame: a socket number and a kind. */
 export const MUX_HEADER_BYTES_MAX = 6;
 
-// The most channels on one connection. Source: guess, more tabs of one site than anybody keeps.
-const CHANNELS_MAX = 64;
-// An accepted connection without a channel closes after this long. Source: the timeout of a hello.
+// The most sockets on one connection. Source: guess, more tabs of one site than anybody keeps.
+const SOCKETS_MAX = 64;
+// An accepted connection without a socket closes after this long. Source: the timeout of a hello.
 const EMPTY_MS = 10_000;
 // A value of `readyState`, which is the same in every runtime.
 const OPEN = 1;
@@ -28,12 +28,12 @@ const OWN = new Uint8Array(1);
 /** One end of a shared connection. */
 export interface Mux {
   /**
-   * Opens a channel, now or once the connection is open. The sink then receives {@link KIND.open}.
-   * @param isOwn - the channel belongs to the page that owns the connection. If that page goes, only this channel is gone for good.
-   * @returns `undefined` if there are too many channels.
+   * Opens a socket, now or once the connection is open. The sink then receives {@link KIND.open}.
+   * @param isOwn - the socket belongs to the page that owns the connection. If that page goes, only this socket is gone for good.
+   * @returns `undefined` if there are too many sockets.
    */
   open(sink: Post, isOwn?: boolean): Post | undefined;
-  /** Ends the connection and all of its channels. */
+  /** Ends the connection and all of its sockets. */
   close(reason: string): void;
 }
 
@@ -41,17 +41,17 @@ export interface Mux {
 export interface MuxOptions {
   limits: Pick<Limits, 'frameBytesMax' | 'sendQueueBytesMax'>;
   count(name: ConnectionCounter, detail?: string): void;
-  /** Creates the sink for a channel that the other end opens. Absent at the dialling end. */
+  /** Creates the sink for a socket that the other end opens. Absent at the dialling end. */
   accept?(post: Post): Post;
-  /** Called once when the connection ends, before its channels are closed. */
+  /** Called once when the connection ends, before its sockets are closed. */
   onEnd?(): void;
 }
 
 /** Takes over a WebSocket, open or about to be. */
 export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
   const { limits, count, accept, onEnd } = options;
-  const channels = new Map<number, { sink: Post; isOwn: boolean }>();
-  // Allows for the full windows of all channels, and as much again for large messages and responses.
+  const sockets = new Map<number, { sink: Post; isOwn: boolean }>();
+  // Allows for the full windows of all sockets, and as much again for large messages and responses.
   const bufferedMax = 2 * limits.sendQueueBytesMax;
   const frames = new BufferedFrames();
   let last = 0;
@@ -65,8 +65,8 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     ended = true;
     clearTimeout(emptyTimer);
     onEnd?.();
-    const sinks = [...channels.values()];
-    channels.clear();
+    const sinks = [...sockets.values()];
+    sockets.clear();
     for (const { sink, isOwn } of sinks) {
       const isGone = theirs === GOING_AWAY && isOwn;
       sink(KIND.close, closePayload(`${CONNECTION_ENDED}: ${reason}`, isGone ? GOING_AWAY : undefined));
@@ -79,7 +79,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     end(code, reason);
   };
 
-  /** The dialling end knows that no other channel is coming. The accepting end waits a while for one. */
+  /** The dialling end knows that no other socket is coming. The accepting end waits a while for one. */
   const onEmpty = (): void => {
     if (!accept) {
       end(CLOSE.done, 'no channels left');
@@ -87,13 +87,13 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     }
     clearTimeout(emptyTimer);
     emptyTimer = setTimeout(() => {
-      if (channels.size === 0) refuse('slowConnections', CLOSE.idle, 'no channel was opened');
+      if (sockets.size === 0) refuse('slowConnections', CLOSE.idle, 'no channel was opened');
     }, EMPTY_MS);
     // A number in browsers and workers.
     (emptyTimer as { unref?(): void }).unref?.();
   };
 
-  const write = (channel: number, kind: number, payload: Uint8Array): void => {
+  const write = (socketId: number, kind: number, payload: Uint8Array): void => {
     if (ended) return;
     try {
       const buffered = socket.bufferedAmount ?? 0;
@@ -102,7 +102,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
         socket.terminate?.();
         return;
       }
-      const frame = encode(channel, kind, payload);
+      const frame = encode(socketId, kind, payload);
       socket.send(frame);
       frames.add(frame.length);
     } catch (error) {
@@ -110,44 +110,44 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
     }
   };
 
-  /** The function with which a channel sends. It does nothing once the channel is closed. */
+  /** The function with which a socket sends. It does nothing once the socket is closed. */
   const postOf =
-    (channel: number): Post =>
+    (socketId: number): Post =>
     (kind, payload) => {
-      const known = kind === KIND.close ? channels.delete(channel) : channels.has(channel);
+      const known = kind === KIND.close ? sockets.delete(socketId) : sockets.has(socketId);
       if (!known) return;
-      if (ready) write(channel, kind, payload);
-      if (channels.size === 0) onEmpty();
+      if (ready) write(socketId, kind, payload);
+      if (sockets.size === 0) onEmpty();
     };
 
-  const announce = (channel: number): void => {
-    const { sink, isOwn } = channels.get(channel) ?? {};
-    write(channel, KIND.open, isOwn ? OWN : NOTHING);
+  const announce = (socketId: number): void => {
+    const { sink, isOwn } = sockets.get(socketId) ?? {};
+    write(socketId, KIND.open, isOwn ? OWN : NOTHING);
     sink?.(KIND.open, NOTHING);
   };
 
   const onOpen = (): void => {
     ready = true;
     if (accept) return;
-    if (socket.protocol === MUX_PROTOCOL) for (const channel of channels.keys()) announce(channel);
+    if (socket.protocol === MUX_PROTOCOL) for (const socketId of sockets.keys()) announce(socketId);
     else refuse('badHellos', CLOSE.protocol, `the server did not select the subprotocol ${MUX_PROTOCOL}`);
   };
 
-  const onChannel = (channel: number, isOwn: boolean): void => {
-    if (!accept || channel <= last) {
-      refuse('badFrames', CLOSE.protocol, `unexpected open of channel ${channel}; the last one was ${last}`);
+  const acceptSocket = (socketId: number, isOwn: boolean): void => {
+    if (!accept || socketId <= last) {
+      refuse('badFrames', CLOSE.protocol, `unexpected open of channel ${socketId}; the last one was ${last}`);
       return;
     }
-    last = channel;
-    if (channels.size >= CHANNELS_MAX) {
-      count('refusedConnections', `a shared connection has reached its limit of ${CHANNELS_MAX} channels`);
-      write(channel, KIND.close, closePayload('too many channels', CLOSE.full));
+    last = socketId;
+    if (sockets.size >= SOCKETS_MAX) {
+      count('refusedConnections', `a shared connection has reached its limit of ${SOCKETS_MAX} channels`);
+      write(socketId, KIND.close, closePayload('too many channels', CLOSE.full));
       return;
     }
     // Register a placeholder, because `accept` may send or even close before it returns the sink.
-    channels.set(channel, { sink: () => {}, isOwn });
-    const sink = accept(postOf(channel));
-    if (channels.has(channel)) channels.set(channel, { sink, isOwn });
+    sockets.set(socketId, { sink: () => {}, isOwn });
+    const sink = accept(postOf(socketId));
+    if (sockets.has(socketId)) sockets.set(socketId, { sink, isOwn });
   };
 
   const onMessage = (data: unknown): void => {
@@ -157,16 +157,16 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
       refuse('badFrames', CLOSE.protocol, 'the message has no valid channel header');
       return;
     }
-    const { channel, kind, payload } = frame;
+    const { socketId, kind, payload } = frame;
     if (kind === KIND.open) {
-      onChannel(channel, payload.length > 0);
+      acceptSocket(socketId, payload.length > 0);
       return;
     }
-    // An unknown channel is one that this end has just closed.
-    const known = channels.get(channel);
-    if (kind === KIND.close) channels.delete(channel);
+    // An unknown socket is one that this end has just closed.
+    const known = sockets.get(socketId);
+    if (kind === KIND.close) sockets.delete(socketId);
     known?.sink(kind, payload);
-    if (known && channels.size === 0) onEmpty();
+    if (known && sockets.size === 0) onEmpty();
   };
 
   // The default differs between runtimes.
@@ -184,12 +184,12 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
 
   return {
     open(sink, isOwn = false) {
-      if (ended || channels.size >= CHANNELS_MAX) return undefined;
-      const channel = ++last;
-      channels.set(channel, { sink, isOwn });
+      if (ended || sockets.size >= SOCKETS_MAX) return undefined;
+      const socketId = ++last;
+      sockets.set(socketId, { sink, isOwn });
       // Deferred, so that the sink is not called before `open` returns.
-      if (ready) queueMicrotask(() => channels.has(channel) && announce(channel));
-      return postOf(channel);
+      if (ready) queueMicrotask(() => sockets.has(socketId) && announce(socketId));
+      return postOf(socketId);
     },
     close: (reason) => end(CLOSE.done, reason),
   };
@@ -197,7 +197,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
 
 /**
  * Takes over a WebSocket that a server accepted with the subprotocol {@link MUX_PROTOCOL}. Never throws.
- * @param onSocket - gets each channel as an open socket, to be used as if it had been accepted by itself.
+ * @param onSocket - gets each socket once it is open, to be used as if it had been accepted by itself.
  */
 export function acceptMux(
   socket: WebSocketLike,
@@ -215,10 +215,10 @@ export function acceptMux(
   });
 }
 
-/** `[varint channel][u8 kind][payload]` */
-function encode(channel: number, kind: number, payload: Uint8Array): Uint8Array<ArrayBuffer> {
+/** `[varint socket][u8 kind][payload]` */
+function encode(socketId: number, kind: number, payload: Uint8Array): Uint8Array<ArrayBuffer> {
   const header: number[] = [];
-  let rest = channel;
+  let rest = socketId;
   for (; rest > 127; rest >>>= 7) header.push((rest & 127) | 128);
   header.push(rest, kind);
   const frame = new Uint8Array(header.length + payload.length);
@@ -229,14 +229,14 @@ function encode(channel: number, kind: number, payload: Uint8Array): Uint8Array<
 
 /** The parts of a frame; the payload is a view. */
 function decode(frame: Uint8Array<ArrayBuffer>) {
-  let channel = 0;
+  let socketId = 0;
   for (let at = 0; at < MUX_HEADER_BYTES_MAX - 1; at++) {
     const byte = frame[at] ?? 128;
-    channel += (byte & 127) * 2 ** (7 * at);
+    socketId += (byte & 127) * 2 ** (7 * at);
     if (byte > 127) continue;
     const kind = frame[at + 1];
-    if (kind === undefined || channel > 0xffffffff) return undefined;
-    return { channel, kind, payload: frame.subarray(at + 2) };
+    if (kind === undefined || socketId > 0xffffffff) return undefined;
+    return { socketId, kind, payload: frame.subarray(at + 2) };
   }
   return undefined;
 }

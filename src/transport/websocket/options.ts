@@ -3,9 +3,9 @@ import type { Kinds } from '../../base/read-options.js';
 import type { AcceptedInfo } from '../accepted-request.js';
 import type { Resolver } from '../resolver.js';
 import type { ListenContext, Transport } from '../transport.js';
+import type { WebSocketListening } from './base-transport.js';
 import type { WebSocketConstructor } from './client.js';
 import type { WebSocketLike } from './connection.js';
-import type { WebSocketListening } from './links.js';
 
 /** The limits and callbacks that a transport or gateway passes to its listener. */
 export interface WebSocketListenContext extends ListenContext {

@@ -3,8 +3,8 @@
  * hello only after the member has confirmed that claim.
  */
 import type { AddressClaim, FrameSource } from '../transport.js';
+import { canDial } from './base-transport.js';
 import type { WebSocketConnection } from './connection.js';
-import { canDial } from './links.js';
 
 /** Frames for a claimed address wait this long for the proof, and then the address is dialled. Source: guess, above any round trip. */
 const PROOF_MS = 1_000;

@@ -15,13 +15,13 @@ export function readToEnd(stream: Duplex): void {
   const { _write: write, _writev: writev } = stream;
   const later = (done: Done): Done => {
     const fail = (error: Error) => {
-      const timer = setTimeout(tell, READ_MS);
-      function tell() {
+      const timer = setTimeout(notify, READ_MS);
+      function notify() {
         clearTimeout(timer);
-        stream.off('end', tell).off('close', tell);
+        stream.off('end', notify).off('close', notify);
         done(error);
       }
-      stream.on('end', tell).on('close', tell);
+      stream.on('end', notify).on('close', notify);
     };
     return (error) => (error ? fail(error) : done());
   };

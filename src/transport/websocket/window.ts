@@ -4,7 +4,7 @@
  */
 
 // The count is reported after this many bytes, so it may lag by as much. Source: guess, a sixteenth of the high-water mark.
-const TELL_EVERY_BYTES = 64 * 1024;
+const REPORT_EVERY_BYTES = 64 * 1024;
 const TEXT = /^got (\d{1,16})$/;
 
 /** The counts of one connection. */
@@ -14,17 +14,17 @@ export class Window {
   receivedBytes = 0;
   /** The count that the peer last reported. */
   #takenBytes = 0;
-  #toldBytes = 0;
+  #reportedBytes = 0;
 
   /** The bytes in flight, less those that the peer may have received without reporting them yet. */
   get underWayBytes(): number {
-    return Math.max(0, this.sentBytes - this.#takenBytes - TELL_EVERY_BYTES);
+    return Math.max(0, this.sentBytes - this.#takenBytes - REPORT_EVERY_BYTES);
   }
 
   /** The report to send to the peer, if one is due. */
   due(): string | undefined {
-    if (this.receivedBytes - this.#toldBytes < TELL_EVERY_BYTES) return undefined;
-    this.#toldBytes = this.receivedBytes;
+    if (this.receivedBytes - this.#reportedBytes < REPORT_EVERY_BYTES) return undefined;
+    this.#reportedBytes = this.receivedBytes;
     return `got ${this.receivedBytes}`;
   }
 

@@ -19,15 +19,15 @@ import {
   LEAF,
   type MemberRecord,
   type MemberState,
+  type MemberUpdate,
   type NativePacket,
-  NEWS_BYTES_MIN,
-  NEWS_MAX,
-  type News,
   RECORD_BYTES_MIN,
   RECORDS_MAX,
   REVISION_2,
   type ReplyStatus,
   type SharedPacket,
+  UPDATE_BYTES_MIN,
+  UPDATES_MAX,
 } from '../packet.js';
 import { Reader, Writer } from './bytes.js';
 import {
@@ -191,24 +191,24 @@ const addressed = { from: id, to: id, messageId: hlc, messageType, payload };
 export const ids = list(id, IDS_MAX, 16);
 
 /** The packets that all members and leaves use. @param change - the layout of metadata deltas, which leaves never receive. */
-export function sharedPackets(change: Partial<Table<'kind', News>> = {}): Table<'type', SharedPacket> {
-  const one = union<'kind', News>('kind', {
+export function sharedPackets(change: Partial<Table<'kind', MemberUpdate>> = {}): Table<'type', SharedPacket> {
+  const one = union<'kind', MemberUpdate>('kind', {
     state: { id, incarnation: hlc, state, by: id },
     record: { record },
     ...change,
   });
-  const some = list(one, NEWS_MAX, NEWS_BYTES_MIN);
+  const some = list(one, UPDATES_MAX, UPDATE_BYTES_MIN);
   /** An empty list is the common case and takes no bytes, so this is valid only as the last field. */
-  const news: Field<readonly News[]> = {
+  const updates: Field<readonly MemberUpdate[]> = {
     write(w, value, env) {
       if (value.length > 0) some.write(w, value, env);
     },
     read: (r, env) => (r.left === 0 ? [] : some.read(r, env)),
   };
   return {
-    ping: { seq: u32, from: id, news },
-    ack: { seq: u32, from: id, news },
-    news: { from: id, news },
+    ping: { seq: u32, from: id, news: updates },
+    ack: { seq: u32, from: id, news: updates },
+    news: { from: id, news: updates },
     state: { from: id, last: bool, whole: bool, records: list(record, RECORDS_MAX, RECORD_BYTES_MIN) },
     pull: { from: id, ids },
     message: addressed,

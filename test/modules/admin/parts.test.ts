@@ -4,7 +4,7 @@ import { plainClock } from '../../../src/base/clock.js';
 import { Journal } from '../../../src/cluster/journal.js';
 import type { Caller } from '../../../src/modules/admin/caller.js';
 import { CHALLENGE_MS, Challenges } from '../../../src/modules/admin/challenges.js';
-import { type Route, Session } from '../../../src/modules/admin/session.js';
+import { AdminSession, type Route } from '../../../src/modules/admin/session.js';
 import { mergeJournals } from '../../../src/modules/admin/timeline.js';
 import type { MemberInfo } from '../../../src/modules/admin/types.js';
 import type { Observed } from '../../../src/protocol/context.js';
@@ -109,7 +109,7 @@ test('tries all routes to a dead member at the same time', async () => {
   };
   const route: Route = async ({ op }) => (op === 'members' ? { members: [dead], more: false } : silent());
   const entries = async () => new Map([['a:1', Promise.resolve({ ...member('a'), route })]]);
-  const session = new Session({ call: silent } as unknown as Caller, entries, 1000);
+  const session = new AdminSession({ call: silent } as unknown as Caller, entries, 1000);
   const { unanswered } = await session.askAll(await session.members(true), 'report', () => ({}), { triesDead: true });
   expect(unanswered).toMatchObject([{ id: 'b', reason: 'dead' }]);
   expect(most).toBe(2);
@@ -124,7 +124,7 @@ test('asks 1,000 members with 64 calls in flight', async () => {
     inFlight--;
     return op === 'members' ? { members, more: false } : {};
   };
-  const session = new Session(
+  const session = new AdminSession(
     {} as Caller,
     async () => new Map([['m0:1', Promise.resolve({ ...member('m0'), route })]]),
     1000,

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { aesGcm as webCrypto } from '../../../src/cipher/aes-gcm.js';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
-import type { Link } from '../../../src/cluster/link/link.js';
+import type { Framer } from '../../../src/cluster/framing/framer.js';
 import { createCluster, defineMessage } from '../../../src/index.node.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
 import { socketTransport } from '../../../src/transport/socket/socket.node.js';
@@ -33,7 +33,7 @@ test.each([
   const room = await receiver.subscribe('room');
   room.on(count, ({ data }) => seen.push(data));
   room.on('gap', () => seen.push('gap'));
-  const receive = vi.spyOn((b.shell.link as Link).direct as NonNullable<Link['direct']>, 'receive');
+  const receive = vi.spyOn((b.shell.link as Framer).direct as NonNullable<Framer['direct']>, 'receive');
   const direct = () => receive.mock.calls.filter(([{ isBare }]) => !isBare);
   const sent: number[] = [];
   // Messages take the stream until a pause lets its last ack return.

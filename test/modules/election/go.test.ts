@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { msgpack } from '../../../src/codec/msgpack.js';
 import type { Cluster, MessageType } from '../../../src/index.js';
 import { followGoLeader, type GoElectionOptions } from '../../../src/modules/election/go.js';
-import { ElectorateSize } from '../../../src/modules/election/go-size.js';
+import { VoterCount } from '../../../src/modules/election/go-size.js';
 import { Harness, recorder } from '../../support/cluster-harness.js';
 
 const HEARTBEAT: MessageType<unknown> = { type: 65, schema: undefined };
@@ -91,7 +91,7 @@ test('since v0.21 a leader must see enough candidates', async () => {
 });
 
 test('stops counting a departed or single missing candidate', () => {
-  const size = new ElectorateSize(0);
+  const size = new VoterCount(0);
   const ids = ['a', 'b', 'c', 'd'];
   size.look(ids.slice(0, 1), 0);
   expect(size.remembered).toBe(1);

@@ -1,7 +1,7 @@
 /** The client side of a lock session: which locks it trusts, and until when. */
 import { expect, test, vi } from 'vitest';
 import { type ClientEffect, type ClientInput, LockClient } from '../../../src/modules/lock/client.js';
-import type { Answer, Call } from '../../../src/modules/lock/commands.js';
+import type { Call, LockResponse } from '../../../src/modules/lock/commands.js';
 
 const TTL_MS = 1000;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -19,8 +19,11 @@ function setup() {
     }
   };
   const last = () => calls.at(-1) as { call: number; what: Call };
-  const view = (turn: number, answers: Extract<Answer, { type: 'view' }>['answers'], grants: [number, number][] = []) =>
-    ({ type: 'view', session: 7, turn, answers, grants }) as const;
+  const view = (
+    turn: number,
+    answers: Extract<LockResponse, { type: 'view' }>['answers'],
+    grants: [number, number][] = [],
+  ) => ({ type: 'view', session: 7, turn, answers, grants }) as const;
   return {
     machine,
     calls,
@@ -30,7 +33,7 @@ function setup() {
     view,
     acquire: (claim: number, nowMs: number, more: { isTry?: boolean; timeoutMs?: number } = {}) =>
       input({ type: 'acquire', claim, name: 'a', isTry: false, timeoutMs: NEVER, ...more }, nowMs),
-    answer: (answer: Answer, nowMs: number) => input({ type: 'answer', call: last().call, answer }, nowMs),
+    answer: (answer: LockResponse, nowMs: number) => input({ type: 'answer', call: last().call, answer }, nowMs),
     fail: (nowMs: number) => input({ type: 'failed', call: last().call }, nowMs),
     /** Grants the client lock `a` as claim 1 at time 0. */
     hold() {

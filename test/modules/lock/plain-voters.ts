@@ -2,7 +2,7 @@
  * Fast mock voters whose log is a plain list. They apply it late and pause, several may think they lead, and one that
  * loses its state gets a copy of another's.
  */
-import type { Answer, Command } from '../../../src/modules/lock/commands.js';
+import type { Command, LockResponse } from '../../../src/modules/lock/commands.js';
 import { SessionExpiry } from '../../../src/modules/lock/session-expiry.js';
 import { LockTable } from '../../../src/modules/lock/table.js';
 import { LocalClock, type Stage, TTL_MS } from './stage.js';
@@ -27,7 +27,7 @@ export class PlainVoters implements Voters {
   readonly #stage: Stage;
   readonly #owner: VotersOwner;
   readonly #voters: Voter[];
-  readonly #log: { command: Command; answer: Answer }[] = [];
+  readonly #log: { command: Command; answer: LockResponse }[] = [];
   #quorumFromMs = 0;
 
   constructor(stage: Stage, owner: VotersOwner) {
@@ -48,12 +48,12 @@ export class PlainVoters implements Voters {
     });
   }
 
-  arrive(command: Command, answered: (answer: Answer) => void): void {
+  arrive(command: Command, answered: (answer: LockResponse) => void): void {
     // Ignore whether the receiving voter is paused. Without a majority nothing is committed.
     if (this.#stage.nowMs >= this.#quorumFromMs) answered(this.#commit(command));
   }
 
-  #commit(command: Command): Answer {
+  #commit(command: Command): LockResponse {
     const { answer, granted } = this.#owner.committed(command, 1);
     this.#log.push({ command, answer });
     for (const voter of this.#voters) {
@@ -73,7 +73,7 @@ export class PlainVoters implements Voters {
     }
     voter.isBehind = false;
     for (; voter.applied < this.#log.length; voter.applied++) {
-      const { command, answer: expected } = this.#log[voter.applied] as { command: Command; answer: Answer };
+      const { command, answer: expected } = this.#log[voter.applied] as { command: Command; answer: LockResponse };
       const { answer } = voter.table.apply(command, 1);
       if (voter.isRestored && !isSame(answer, expected)) this.#stage.broken('a voter answers otherwise');
       const session =
@@ -170,7 +170,7 @@ export class PlainVoters implements Voters {
 }
 
 /** Searches the lists, because building strings is slow. */
-function isSame(a: Answer, b: Answer): boolean {
+function isSame(a: LockResponse, b: LockResponse): boolean {
   if (a.type !== 'view' || b.type !== 'view') return JSON.stringify(a) === JSON.stringify(b);
   return (
     a.session === b.session &&

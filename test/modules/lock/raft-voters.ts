@@ -3,7 +3,7 @@
  * with or without their saved state, and hand over leadership.
  */
 import type { Clock } from '../../../src/base/clock.js';
-import type { Answer, Command } from '../../../src/modules/lock/commands.js';
+import type { Command, LockResponse } from '../../../src/modules/lock/commands.js';
 import type { LockTable } from '../../../src/modules/lock/table.js';
 import { LockVoter } from '../../../src/modules/lock/voter.js';
 import type { ReplicaEffect, ReplicaInput } from '../../../src/modules/quorum/input.js';
@@ -314,9 +314,9 @@ export class RaftVoters implements Voters {
     this.#stage.carry(() => this.#input(target, { type: 'message', message: arriving }));
   }
 
-  arrive(command: Command, answered: (answer: Answer) => void): void {
+  arrive(command: Command, answered: (answer: LockResponse) => void): void {
     const process = this.#processes[this.#stage.random.below(NAMES.length)] as Process;
-    this.#search(process, command, HOPS, (result) => answered(result as Answer));
+    this.#search(process, command, HOPS, (result) => answered(result as LockResponse));
   }
 
   /** Forwards a command until it reaches a leader, or gives up. */

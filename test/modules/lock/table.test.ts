@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { json } from '../../../src/codec/json.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
 import { DEFAULT_LIMITS } from '../../../src/index.js';
-import { type Answer, LOCK_LIMITS, type Operation } from '../../../src/modules/lock/commands.js';
+import { LOCK_LIMITS, type LockResponse, type Operation } from '../../../src/modules/lock/commands.js';
 import { SessionExpiry } from '../../../src/modules/lock/session-expiry.js';
 import { LockTable } from '../../../src/modules/lock/table.js';
 
@@ -13,7 +13,7 @@ const open = (table: LockTable, member: string, more: object = {}): number => {
   return answer.session;
 };
 const turns = new WeakMap<LockTable, Map<number, number>>();
-const turn = (table: LockTable, session: number, ...operations: Operation[]): Answer & { answers?: unknown } => {
+const turn = (table: LockTable, session: number, ...operations: Operation[]): LockResponse & { answers?: unknown } => {
   const counts = turns.get(table) ?? new Map<number, number>();
   turns.set(table, counts);
   counts.set(session, (counts.get(session) ?? 0) + 1);

@@ -5,10 +5,10 @@
  */
 import { type ClientEffect, type ClientInput, LockClient } from '../../../src/modules/lock/client.js';
 import {
-  type Answer,
   type Call,
   type Command,
   LOCK_LIMITS,
+  type LockResponse,
   type Operation,
 } from '../../../src/modules/lock/commands.js';
 import { type Applied, LockTable } from '../../../src/modules/lock/table.js';
@@ -21,7 +21,7 @@ const QUIET_MS = 20 * TTL_MS;
 /** Those who agree on the table. */
 export interface Voters {
   /** A client's command has come to them. */
-  arrive(command: Command, answered: (answer: Answer) => void): void;
+  arrive(command: Command, answered: (answer: LockResponse) => void): void;
   /** Something bad happens among them, perhaps until then. */
   fault(untilMs: number): void;
   /** A member was declared dead. */
@@ -41,7 +41,7 @@ export interface VotersOwner {
   /** The next command of the log, once. */
   committed(command: Command, term: number): Applied;
   /** Pushes a notification to a client. */
-  tell(member: string, answer: Answer): void;
+  tell(member: string, answer: LockResponse): void;
 }
 
 /** What a history did, so that a soak can show that it has tried something. */
@@ -153,7 +153,7 @@ export class LockHistory implements VotersOwner {
     if (this.#stage.nowMs >= client.cutUntilMs) this.#stage.carry(run);
   }
 
-  tell(member: string, answer: Answer): void {
+  tell(member: string, answer: LockResponse): void {
     const client = this.#clients.find(({ id }) => id === member);
     if (client) this.#carry(client, () => this.#input(client, { type: 'told', answer }));
   }
@@ -170,7 +170,7 @@ export class LockHistory implements VotersOwner {
   #hurry(member: string): void {
     /** As many as a turn takes, half of them to release those of the turn before. */
     const EACH = LOCK_LIMITS.operationsMax / 2;
-    const call = (what: Call, then: (answer: Answer) => void) => {
+    const call = (what: Call, then: (answer: LockResponse) => void) => {
       let isOpen = true;
       const ask = () => {
         if (!isOpen || this.#stage.isQuiet) return;
@@ -204,7 +204,7 @@ export class LockHistory implements VotersOwner {
   }
 
   /** Tokens grow over what those have, too. */
-  #hurried({ session, turn }: Extract<Command, { type: 'turn' }>, answer: Answer): void {
+  #hurried({ session, turn }: Extract<Command, { type: 'turn' }>, answer: LockResponse): void {
     if (answer.type !== 'view' || turn <= (this.#busyTurns.get(session) ?? 0)) return;
     this.#busyTurns.set(session, turn);
     for (const token of answer.answers) {
@@ -288,7 +288,7 @@ export class LockHistory implements VotersOwner {
         const { call, what, timeoutMs } = effect;
         // In this order it takes a sixth of the time.
         const command: Command = { member: client.id, ...what };
-        const answered = (answer: Answer) =>
+        const answered = (answer: LockResponse) =>
           this.#carry(client, () => this.#input(client, { type: 'answer', call, answer }));
         this.#carry(client, () => this.#voters.arrive(command, answered));
         this.#stage.in(timeoutMs, () => this.#input(client, { type: 'failed', call }));

@@ -3,7 +3,7 @@
  * network that loses, delays and cuts. Safety is checked after every input.
  */
 import { LockTable } from '../../../src/modules/lock/table.js';
-import type { Ask, PilotEffect, PilotInput } from '../../../src/modules/quorum/auto/effects.js';
+import type { PilotEffect, PilotInput, RequestEffect } from '../../../src/modules/quorum/auto/effects.js';
 import { Pilot } from '../../../src/modules/quorum/auto/pilot.js';
 import { planRecovery } from '../../../src/modules/quorum/auto/recovery.js';
 import type { Listing } from '../../../src/modules/quorum/auto/roll-call.js';
@@ -280,7 +280,7 @@ export class ReplicasWorld {
     return { members: addresses.flatMap((one) => at(one)?.name ?? []), silent: addresses.filter((one) => !at(one)) };
   }
 
-  #ask(pod: Pod, name: string, ask?: Ask): void {
+  #ask(pod: Pod, name: string, ask?: RequestEffect): void {
     const { stage } = this;
     const status = (pod.pilot as Pilot).status(pod.clock.at(stage.nowMs), ask);
     const to = this.#named(name);

@@ -4,7 +4,7 @@
  * latest version of each entry that any present replica has, so nothing is lost or resurrected.
  */
 
-import { type CellData, compareCells } from '../../../src/modules/store/cell.js';
+import { compareEntries, type EntryData } from '../../../src/modules/store/entry.js';
 import type { Replica } from '../../../src/modules/store/replica.js';
 import type { Random } from '../../../src/protocol/random.js';
 import { type History, type HistoryOptions, type Place, randomWrite, text, World } from './world.js';
@@ -46,11 +46,11 @@ function begin(world: World, place: Place, afterMs: number): void {
 
 /** Checks that no held entry is lost and no deleted one is resurrected. */
 function judgeDays(world: World): void {
-  const last = new Map<string, CellData>();
+  const last = new Map<string, EntryData>();
   for (const { held } of world.places) {
     for (const [id, cell] of held) {
       const other = last.get(id);
-      if (!other || compareCells(cell, other) > 0) last.set(id, cell);
+      if (!other || compareEntries(cell, other) > 0) last.set(id, cell);
     }
   }
   const [first] = world.places as [Place];
@@ -59,13 +59,13 @@ function judgeDays(world: World): void {
   for (const [id, cell] of last) {
     const held = table.get(id);
     const isOver = cell.removed || (cell.expiresAtMs > 0 && cell.expiresAtMs <= nowMs);
-    const isNewest = held !== undefined && compareCells(held, cell) >= 0;
+    const isNewest = held !== undefined && compareEntries(held, cell) >= 0;
     if (isOver ? isNewest || held?.value === undefined : isNewest && held.value !== undefined) continue;
     // The deleting replica may have restarted since, and the others have dropped the entry.
     if (!held && (world.ended.get(id) ?? 0) >= cell.time) continue;
     // A tombstone was collected before an older, unseen value arrived. That case is reported.
     if (isOver && cell.kind === 'register' && world.warnings > 0) continue;
-    const what = held && compareCells(held, cell) < 0 ? 'is back' : 'is lost';
+    const what = held && compareEntries(held, cell) < 0 ? 'is back' : 'is lost';
     throw new Error(`${what}: ${text(held ?? cell)}; the latest that anybody had: ${text(cell)}`);
   }
 }

@@ -1,11 +1,11 @@
 /** The expiry heap returns the right entries on time, without scanning the others. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Cell, makeCell } from '../../../src/modules/store/cell.js';
+import { type Entry, makeEntry } from '../../../src/modules/store/entry.js';
 import { Expiring } from '../../../src/modules/store/expiring.js';
 
-const cellOf = (key: number, expiresAtMs: number): Cell =>
-  makeCell(
+const cellOf = (key: number, expiresAtMs: number): Entry =>
+  makeEntry(
     { kind: 'register', key: `${key}`, field: '', writer: 'w', time: 1, removed: false, expiresAtMs, value: 1 },
     1,
   );
@@ -19,7 +19,7 @@ test('behaves like a plain list under all operations', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
       const expiring = new Expiring();
-      const plain = new Map<string, Cell>();
+      const plain = new Map<string, Entry>();
       let nowMs = 0;
       for (const { what, key, ms } of steps) {
         const cell = cellOf(key, nowMs + ms);
@@ -34,7 +34,7 @@ test('behaves like a plain list under all operations', () => {
           const due = [...plain.values()].filter(({ expiresAtMs }) => expiresAtMs <= nowMs);
           const taken = expiring.take(nowMs);
           expect(taken.length === due.length && due.every((one) => taken.includes(one))).toBe(true);
-          expect(taken.every((one, i) => i === 0 || one.expiresAtMs >= (taken[i - 1] as Cell).expiresAtMs)).toBe(true);
+          expect(taken.every((one, i) => i === 0 || one.expiresAtMs >= (taken[i - 1] as Entry).expiresAtMs)).toBe(true);
           for (const { id } of due) plain.delete(id);
         }
       }

@@ -4,14 +4,14 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { utf8Bytes } from '../../../src/base/carried.js';
+import { utf8Bytes } from '../../../src/base/normalize.js';
 import { json } from '../../../src/codec/json.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
 import { GossipError } from '../../../src/index.js';
-import { type Cell, compareCells, makeCell, removedCell } from '../../../src/modules/store/cell.js';
+import { compareEntries, type Entry, makeEntry, removedEntry } from '../../../src/modules/store/entry.js';
 import { timeAt } from '../../../src/modules/store/hybrid-clock.js';
 import type { Write } from '../../../src/modules/store/machine.js';
-import { readCells, tellCells } from '../../../src/modules/store/messages.js';
+import { encodeEntries, readEntries } from '../../../src/modules/store/messages.js';
 import { DEFAULT_STORE_LIMITS } from '../../../src/modules/store/options.js';
 import { Replica } from '../../../src/modules/store/replica.js';
 import { Table } from '../../../src/modules/store/table.js';
@@ -33,8 +33,8 @@ function replica(writer: string): Replica {
 }
 
 /** Merges entries as if they had arrived in a message. */
-function merge(one: Replica | undefined, cells: readonly Cell[], nowMs: number): void {
-  one?.handle({ type: 'told', from: 'm', message: tellCells('s', cells) }, 0, nowMs);
+function merge(one: Replica | undefined, cells: readonly Entry[], nowMs: number): void {
+  one?.handle({ type: 'told', from: 'm', message: encodeEntries('s', cells) }, 0, nowMs);
 }
 
 /** What a table holds, in an order of its own. */
@@ -90,12 +90,12 @@ const crowded = stepsOf(
 /** Three writing replicas, every message they sent, and which of them received it. */
 function history(all: readonly { at: number; write: Write; to: readonly number[]; afterMs: number }[]) {
   const replicas = WRITERS.map(replica);
-  const told: Cell[][] = [];
+  const told: Entry[][] = [];
   let nowMs = START_MS;
   for (const { at, write, to, afterMs } of all) {
     nowMs += afterMs;
     const effects = (replicas[at] as Replica).handle({ type: 'write', write, wanted: undefined }, 0, nowMs);
-    const put = effects.flatMap((effect) => (effect.type === 'save' ? effect.put : [])) as Cell[];
+    const put = effects.flatMap((effect) => (effect.type === 'save' ? effect.put : [])) as Entry[];
     told.push(put);
     for (const other of to) if (other !== at) merge(replicas[other], put, nowMs);
   }
@@ -149,16 +149,17 @@ describe('merging', () => {
     const cell = fc
       .record({ time: fc.integer({ min: 1, max: 3 }), writer: fc.constantFrom(...WRITERS), removed: fc.boolean() })
       .map((one) =>
-        makeCell(
+        makeEntry(
           { kind: 'register', key: 'k', field: '', expiresAtMs: 0, value: one.removed ? undefined : 1, ...one },
           1,
         ),
       );
     fc.assert(
       fc.property(cell, cell, cell, (a, b, c) => {
-        expect(Math.sign(compareCells(a, b))).toBe(-Math.sign(compareCells(b, a)) || 0);
-        if (compareCells(a, b) >= 0 && compareCells(b, c) >= 0) expect(compareCells(a, c)).toBeGreaterThanOrEqual(0);
-        if (!a.removed) expect(compareCells(removedCell(a), a)).toBeGreaterThan(0);
+        expect(Math.sign(compareEntries(a, b))).toBe(-Math.sign(compareEntries(b, a)) || 0);
+        if (compareEntries(a, b) >= 0 && compareEntries(b, c) >= 0)
+          expect(compareEntries(a, c)).toBeGreaterThanOrEqual(0);
+        if (!a.removed) expect(compareEntries(removedEntry(a), a)).toBeGreaterThan(0);
       }),
     );
   });
@@ -199,7 +200,7 @@ describe('against a model', () => {
           for (const [put] of seen) own.removed.add(put);
           if (write.type === 'put') own.puts.set(n, `${kind} ${key} ${field}`);
           const effects = (replicas[at] as Replica).handle({ type: 'write', write, wanted: undefined }, 0, nowMs);
-          const told = effects.flatMap((effect) => (effect.type === 'save' ? effect.put : [])) as Cell[];
+          const told = effects.flatMap((effect) => (effect.type === 'save' ? effect.put : [])) as Entry[];
           for (const other of to) {
             if (other === at) continue;
             merge(replicas[other], whole ? [...(replicas[at] as Replica).table.all()] : told, nowMs);
@@ -286,7 +287,7 @@ describe('messages', () => {
     fc.assert(
       fc.property(steps, (all) => {
         const cells = history(all).told.flat();
-        expect(readCells(tellCells('s', cells), DEFAULT_STORE_LIMITS, () => {})).toEqual(cells);
+        expect(readEntries(encodeEntries('s', cells), DEFAULT_STORE_LIMITS, () => {})).toEqual(cells);
       }),
       runs,
     );
@@ -301,11 +302,11 @@ describe('messages', () => {
     fc.assert(
       fc.property(steps, fc.array(fc.tuple(fc.nat(), bad), { maxLength: 5 }), (all, more) => {
         const cells = history(all).told.flat();
-        const message = tellCells('s', cells);
+        const message = encodeEntries('s', cells);
         const c = [...message.c];
         for (const [place, one] of more) c.splice(place % (c.length + 1), 0, one as never);
         let refused = 0;
-        expect(readCells({ ...message, c }, DEFAULT_STORE_LIMITS, () => refused++)).toEqual(cells);
+        expect(readEntries({ ...message, c }, DEFAULT_STORE_LIMITS, () => refused++)).toEqual(cells);
         expect(refused).toBe(more.length);
       }),
       runs,
@@ -409,9 +410,9 @@ describe('values', () => {
         }
         const [kind, key, field, writer] = ['map' as const, 'k', 'x', 'a'.repeat(16)];
         const data = { kind, key, field, writer, time: 1, removed: false, expiresAtMs: 0, value: kept.value };
-        const told = codec.decode(codec.encode(tellCells('s', [makeCell(data, kept.bytes)])));
+        const told = codec.decode(codec.encode(encodeEntries('s', [makeEntry(data, kept.bytes)])));
         const refused: string[] = [];
-        const cells = readCells(told, DEFAULT_STORE_LIMITS, (reason) => refused.push(reason));
+        const cells = readEntries(told, DEFAULT_STORE_LIMITS, (reason) => refused.push(reason));
         expect([cells.length, refused]).toEqual([1, []]);
         if (codec.name === 'msgpack') expect(cells[0]?.value).toEqual(kept.value);
       }),

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
-import { Electorate } from '../../../src/modules/store/electorate.js';
+import { ReplicaSet } from '../../../src/modules/store/replica-set.js';
 import type { Store, StoredChange } from '../../../src/modules/store/store.js';
 import { Harness } from '../../support/cluster-harness.js';
 import { closeStores, storeOn } from './open-stores.js';
@@ -112,7 +112,7 @@ test('a successor with its disk replaces a crashed member', async () => {
 });
 
 test('a successor may arrive before the crash is detected', () => {
-  const electorate = new Electorate();
+  const electorate = new ReplicaSet();
   const look = (alive: string[], all: string[]) =>
     electorate.look({ alive, all, full: all, ended: new Map() }, () => false);
   look(['a', 'b'], ['a', 'b']);

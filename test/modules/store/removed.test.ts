@@ -1,9 +1,9 @@
 /** Garbage collection of deleted and expired entries: when it happens, and what they cost until then. */
 import { describe, expect, test } from 'vitest';
-import { removedCell } from '../../../src/modules/store/cell.js';
+import { removedEntry } from '../../../src/modules/store/entry.js';
 import { timeAt } from '../../../src/modules/store/hybrid-clock.js';
 import type { Effect, Write } from '../../../src/modules/store/machine.js';
-import { storedCell, tellCells, tellStored } from '../../../src/modules/store/messages.js';
+import { encodeEntries, encodeStored, storedEntry } from '../../../src/modules/store/messages.js';
 import { DEFAULT_STORE_LIMITS } from '../../../src/modules/store/options.js';
 import { Replica } from '../../../src/modules/store/replica.js';
 import { isMark } from '../../../src/modules/store/seen.js';
@@ -311,9 +311,9 @@ describe('saved data', () => {
     const one = new Replica({ name: 's', writer, random: () => 0.5, limits: DEFAULT_STORE_LIMITS, ...times });
     for (const effect of saved) {
       if (effect.type !== 'save') continue;
-      const put = effect.put.filter((cell) => !isReleased || !isMark(cell)).map(storedCell);
+      const put = effect.put.filter((cell) => !isReleased || !isMark(cell)).map(storedEntry);
       const drop = effect.drop.map((cell) => `r\0${cell.key}`);
-      const input = { type: 'restore', cells: tellStored(put), drop, floor: effect.floor, told: false } as const;
+      const input = { type: 'restore', cells: encodeStored(put), drop, floor: effect.floor, told: false } as const;
       one.handle(input, 0, START_MS + 10 * DAY_MS);
     }
     return one;
@@ -337,7 +337,7 @@ describe('saved data', () => {
     expect(one.table.size).toBe(0);
     const again = reopened(saved, 'f'.repeat(16), isReleased);
     const told = (cells: typeof old) =>
-      again.handle({ type: 'told', from: 'x', message: tellCells('s', cells) }, 1, START_MS + 10 * DAY_MS);
+      again.handle({ type: 'told', from: 'x', message: encodeEntries('s', cells) }, 1, START_MS + 10 * DAY_MS);
     told(old);
     expect(again.table.size).toBe(0);
     told(old.map((cell) => ({ ...cell, writer: 'e'.repeat(16) })));
@@ -355,7 +355,7 @@ describe('a tombstone below the GC watermark', () => {
     const [replica] = group.all as [Replica];
     const version = { kind: 'register', key: 'k', field: '', writer: 'f'.repeat(16), expiresAtMs: 0 } as const;
     const receive = (time: number, value?: number) => {
-      const message = tellCells('s', [{ ...version, time, removed: value === undefined, value }]);
+      const message = encodeEntries('s', [{ ...version, time, removed: value === undefined, value }]);
       group.handle(0, { type: 'told', from: 'gone', message });
     };
     receive(timeAt(START_MS));
@@ -394,7 +394,7 @@ describe('a tombstone below the GC watermark', () => {
 
   test('is confirmed by a member that has collected it', () => {
     const group = withOldElement();
-    const message = tellCells('s', [...(group.all[0] as Replica).table.all()].map(removedCell));
+    const message = encodeEntries('s', [...(group.all[0] as Replica).table.all()].map(removedEntry));
     removeWithAcks(group);
     group.run(60_000);
     const effects = group.handle(1, { type: 'asked', from: '0', what: 'put', message, ref: 1 });
@@ -481,7 +481,7 @@ describe('with one clock ahead and another behind', () => {
     const group = skewed([0, -2000]);
     group.wrongMs[CORRECT] = 59_900;
     group.set(CORRECT, 'k');
-    const cells = tellStored([...(group.all[CORRECT] as Replica).table.all()].map(storedCell));
+    const cells = encodeStored([...(group.all[CORRECT] as Replica).table.all()].map(storedEntry));
     group.handle(SLOW, { type: 'restore', cells, drop: [], floor: 0, told: false });
     group.delete(SLOW, 'k');
     expect(group.get('k')[SLOW]).toBeUndefined();
@@ -502,7 +502,7 @@ test('a tombstone collected within its own batch is not saved', () => {
   const group = new Group({ cellsMax: 1 });
   group.run(1000);
   const version = { kind: 'register', field: '', writer: 'f'.repeat(16), expiresAtMs: 0 } as const;
-  const message = tellCells('s', [
+  const message = encodeEntries('s', [
     { ...version, key: 'deleted', time: timeAt(START_MS), removed: true, value: undefined },
     { ...version, key: 'live', time: timeAt(START_MS + 1), removed: false, value: 1 },
   ]);

@@ -1,9 +1,9 @@
 /** One replica, request by request: when it considers itself synced. */
 import { expect, test, vi } from 'vitest';
-import { type Cell, makeCell } from '../../../src/modules/store/cell.js';
+import { type Entry, makeEntry } from '../../../src/modules/store/entry.js';
 import { timeAt } from '../../../src/modules/store/hybrid-clock.js';
 import type { Effect, Input } from '../../../src/modules/store/machine.js';
-import { tellCells } from '../../../src/modules/store/messages.js';
+import { encodeEntries } from '../../../src/modules/store/messages.js';
 import { DEFAULT_STORE_LIMITS } from '../../../src/modules/store/options.js';
 import { Replica } from '../../../src/modules/store/replica.js';
 
@@ -43,8 +43,8 @@ const remove = (one: Timed, key: string, atMs: number) => {
 };
 
 /** Entries received from another member. */
-const hear = (one: Timed, cells: Iterable<Cell>, atMs: number) =>
-  one.handle({ type: 'told', from: 'x', message: tellCells('s', cells) }, atMs);
+const hear = (one: Timed, cells: Iterable<Entry>, atMs: number) =>
+  one.handle({ type: 'told', from: 'x', message: encodeEntries('s', cells) }, atMs);
 
 /** Returns a replica's response to a request. */
 function answerOf(one: Timed, { what, message }: Pick<Ask, 'what' | 'message'>, atMs: number): object {
@@ -53,9 +53,9 @@ function answerOf(one: Timed, { what, message }: Pick<Ask, 'what' | 'message'>, 
 }
 
 /** A register of another replica. */
-const cellOf = (key: string): Cell => {
+const cellOf = (key: string): Entry => {
   const writer = 'd'.repeat(16);
-  return makeCell(
+  return makeEntry(
     { kind: 'register', key, field: '', writer, time: timeAt(START_MS), removed: false, expiresAtMs: 0, value: 1 },
     9,
   );
@@ -174,11 +174,11 @@ test('refused entries prevent adopting the vector and watermark', () => {
 test('identifies deleted entries by index despite oversized keys', () => {
   const [one, other] = [replica('a'), replica('b', { keyBytesMax: 10 })];
   for (const key of ['k'.repeat(20), 'l', 'm']) write(one, key, START_MS);
-  const [, gone] = [...one.table.all()] as [Cell, Cell];
+  const [, gone] = [...one.table.all()] as [Entry, Entry];
   other.handle({ type: 'tick' }, START_MS + 1000);
   other.seen.raise(gone.time, gone.writer);
   other.raiseFloor(gone.time);
-  const message = { ...tellCells('s', one.table.all(), false), f: 0, m: 1, p: [0] };
+  const message = { ...encodeEntries('s', one.table.all(), false), f: 0, m: 1, p: [0] };
   // The first may be there or not; who cannot read its key says nothing of it.
   expect(answerOf(other, { what: 'pull', message }, START_MS + 1000)).toMatchObject({ x: [1] });
 });
@@ -212,7 +212,7 @@ test('an invalid digest does not complete a sync', () => {
 test('a malformed entry is skipped and the sync incomplete', () => {
   const [one, other] = [replica('a'), replica('b')];
   for (const key of ['k', 'l']) write(other, key, START_MS);
-  const good = tellCells('s', other.table.all());
+  const good = encodeEntries('s', other.table.all());
   const bad = [
     null,
     [9],
@@ -320,7 +320,7 @@ test('compares immediately only after being disconnected', () => {
 
 test('drops a repeatedly reported deletion only once', () => {
   const nowMs = START_MS + 10 * 86_400_000;
-  const old: Cell = { ...cellOf('old'), writer: 'c'.repeat(16), time: timeAt(START_MS) };
+  const old: Entry = { ...cellOf('old'), writer: 'c'.repeat(16), time: timeAt(START_MS) };
   const other = replica('b');
   other.seen.raise(old.time, old.writer);
   other.raiseFloor(timeAt(START_MS + 86_400_000));
@@ -345,7 +345,7 @@ test('an impossible watermark does not affect recent writes', () => {
   expect(one.table.size).toBe(2);
   const differs = { ...has, r: [1, 2], p: [1] };
   const [pull] = asks(one.handle({ type: 'answered', from: 'x', message: differs, ref: ask.ref }, nowMs)) as [Ask];
-  const nothing = { ...tellCells('s', []), d: 1, x: [0, 1] };
+  const nothing = { ...encodeEntries('s', []), d: 1, x: [0, 1] };
   one.handle({ type: 'answered', from: 'x', message: nothing, ref: pull.ref }, nowMs + 1);
   expect([one.table.size, one.table.floor]).toEqual([2, timeAt(nowMs + 60_000 - 86_400_000)]);
 });
@@ -390,7 +390,7 @@ test('ends an endless comparison and retries it later', () => {
     nowMs += 4000;
     const message = answerOf(other, ask, nowMs);
     // One more each time, and never the whole of a part.
-    const more = { ...message, ...tellCells('s', [{ ...cellOf(`k${i}`), time: timeAt(nowMs) }]), d: 0 };
+    const more = { ...message, ...encodeEntries('s', [{ ...cellOf(`k${i}`), time: timeAt(nowMs) }]), d: 0 };
     const answer = ask.what === 'pull' ? more : message;
     [ask] = asks(one.handle({ type: 'answered', from: 'other', message: answer, ref: ask.ref }, nowMs)) as [Ask];
   }
@@ -418,7 +418,7 @@ test('hides entries that arrive expired, and reports expiry once', () => {
   // The next that are over are looked for in 40 ms.
   const remove = { type: 'remove', kind: 'register', key: 'b', field: '' } as const;
   handle({ type: 'write', write: remove, wanted: undefined }, START_MS + 1060);
-  handle({ type: 'told', from: 'x', message: tellCells('s', [over]) }, START_MS + 1070);
+  handle({ type: 'told', from: 'x', message: encodeEntries('s', [over]) }, START_MS + 1070);
   handle({ type: 'tick' }, START_MS + 2000);
   expect(heard).toEqual([
     ['a', 1],

@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
-import { QUESTIONS } from '../../../src/modules/store/messages.js';
+import { QUERIES } from '../../../src/modules/store/messages.js';
 import type { Store, StoreChange, StorePersistence } from '../../../src/modules/store/store.js';
 import { alone, code, failing, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
 import { closeStores, storeOn, stores } from './open-stores.js';
@@ -250,7 +250,7 @@ test('rejects an invalid timeout for acks', async () => {
 test('a member with only other stores delays nobody', async () => {
   const [h, m0, m1] = await pair();
   await storeOn(h, m1, { name: 'other' });
-  const asked = m0.request(m1.id, QUESTIONS.compare, { n: 'default' });
+  const asked = m0.request(m1.id, QUERIES.compare, { n: 'default' });
   expect(await h.within(asked, 1000)).toBe(null);
   const a = await storeOn(h, m0);
   await h.within(a.ready, 1000);
@@ -306,7 +306,7 @@ test('a connecting member waits for the others’ data', async () => {
 
 test('becomes ready when left alone before syncing', async () => {
   const [h, m0, m1] = await pair();
-  m0.handle(QUESTIONS.compare, () => new Promise(() => {}));
+  m0.handle(QUERIES.compare, () => new Promise(() => {}));
   const b = await storeOn(h, m1);
   let ready = false;
   b.ready.then(() => {
@@ -323,7 +323,7 @@ test('becomes ready when left alone before syncing', async () => {
 test('an invalid name matches no store', async () => {
   const [h, m0, m1] = await pair();
   await storeOn(h, m0);
-  const asked = m1.request(m0.id, QUESTIONS.compare, { n: { toString: 1 } });
+  const asked = m1.request(m0.id, QUERIES.compare, { n: { toString: 1 } });
   expect(await h.within(asked, 5000)).toBe(null);
 });
 

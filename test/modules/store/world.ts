@@ -5,9 +5,9 @@
  */
 
 import { GossipError } from '../../../src/index.js';
-import { type Cell, type CellData, compareCells, idOf } from '../../../src/modules/store/cell.js';
+import { compareEntries, type Entry, type EntryData, idOf } from '../../../src/modules/store/entry.js';
 import type { Effect, Input, ReplicaLimits, ReplicaOptions, Write } from '../../../src/modules/store/machine.js';
-import { type Question, storedCell, tellStored } from '../../../src/modules/store/messages.js';
+import { encodeStored, type Query, storedEntry } from '../../../src/modules/store/messages.js';
 import { DEFAULT_STORE_LIMITS } from '../../../src/modules/store/options.js';
 import type { StoredCell } from '../../../src/modules/store/persistence.js';
 import { Replica } from '../../../src/modules/store/replica.js';
@@ -74,9 +74,9 @@ export interface Place {
   readonly disk: Map<string, StoredCell>;
   diskFloor: number;
   /** The latest version of each entry since its last start, and which are gone. */
-  seen: Map<string, CellData>;
+  seen: Map<string, EntryData>;
   /** The latest version of each cell that was ever here, in this life or on this disk, whatever became of it. */
-  held: Map<string, CellData>;
+  held: Map<string, EntryData>;
   answer: object | undefined;
   synced: boolean;
 }
@@ -101,8 +101,8 @@ export class World {
   readonly network: Network;
   readonly options: Required<Omit<HistoryOptions, 'limits'>> & { limits: ReplicaLimits };
   readonly #agenda = new EventQueue();
-  readonly #acked: CellData[] = [];
-  readonly #waiting = new Map<number, { cells: CellData[]; place: Place; life: number }>();
+  readonly #acked: EntryData[] = [];
+  readonly #waiting = new Map<number, { cells: EntryData[]; place: Place; life: number }>();
   /** By entry, the newest version that was removed or has a TTL. */
   readonly ended = new Map<string, number>();
   readonly #sums = new Map<string, Sums>();
@@ -201,7 +201,7 @@ export class World {
     if (place.hasDisk) {
       const input: Input = {
         type: 'restore',
-        cells: tellStored(place.disk.values()),
+        cells: encodeStored(place.disk.values()),
         drop: [],
         floor: place.diskFloor,
         told: false,
@@ -338,7 +338,7 @@ export class World {
         return;
       case 'save':
         if (place.hasDisk) {
-          for (const cell of effect.put) place.disk.set(idOf(cell), storedCell(cell));
+          for (const cell of effect.put) place.disk.set(idOf(cell), storedEntry(cell));
           for (const cell of effect.drop) place.disk.delete(idOf(cell));
           place.diskFloor = effect.floor;
         }
@@ -366,13 +366,13 @@ export class World {
   }
 
   /** What counts as written is at more than half of all places, unless none who is reached knew the others before they were cut off. */
-  #checkMajority(place: Place, cell: CellData): void {
+  #checkMajority(place: Place, cell: EntryData): void {
     const reached = this.places.filter((one) => one === place || this.reaches(place, one));
     if (reached.every(({ sinceMs }) => sinceMs >= this.cutAtMs)) return;
     const id = idOf(cell);
     const having = this.places.filter(({ held }) => {
       const one = held.get(id);
-      return one && compareCells(one, cell) >= 0;
+      return one && compareEntries(one, cell) >= 0;
     });
     if (having.length * 2 > this.places.length) return;
     throw new Error(`${having.length} of ${this.places.length} places are no majority: ${text(cell)}`);
@@ -389,7 +389,7 @@ export class World {
     }
   }
 
-  #ask(from: Place, to: string, what: Question, message: object, ref: number): void {
+  #ask(from: Place, to: string, what: Query, message: object, ref: number): void {
     const other = this.places.find(({ member }) => member === to);
     const { life } = from;
     let settled = false;
@@ -418,18 +418,18 @@ export class World {
   }
 
   /** What was once removed, or replaced, does not come back in the life of a replica. */
-  #watch(place: Place, put: readonly CellData[], drop: readonly CellData[]): void {
+  #watch(place: Place, put: readonly EntryData[], drop: readonly EntryData[]): void {
     for (const cell of put) {
       const id = idOf(cell);
       const seen = place.seen.get(id);
       // A tombstone was collected before an older, unseen value arrived. That case is reported.
       const isLate = seen?.removed && cell.kind === 'register' && place.replica?.counters.cellsLate;
-      if (seen && !isLate && compareCells(cell, seen) < 0) {
+      if (seen && !isLate && compareEntries(cell, seen) < 0) {
         throw new Error(`m${place.index}: an old version is back: ${text(cell)} after ${text(seen)}`);
       }
       place.seen.set(id, cell);
       const held = place.held.get(id);
-      if (!held || compareCells(cell, held) > 0) place.held.set(id, cell);
+      if (!held || compareEntries(cell, held) > 0) place.held.set(id, cell);
     }
     for (const cell of drop) place.seen.set(idOf(cell), { ...cell, removed: true });
   }
@@ -493,7 +493,7 @@ export class World {
     const { table } = (first as Place).replica as Replica;
     for (const cell of this.#acked) {
       const held = table.get(idOf(cell));
-      if (held ? compareCells(held, cell) >= 0 : (this.ended.get(idOf(cell)) ?? 0) >= cell.time) continue;
+      if (held ? compareEntries(held, cell) >= 0 : (this.ended.get(idOf(cell)) ?? 0) >= cell.time) continue;
       throw new Error(`a write that had a majority is lost: ${text(cell)}, held ${held && text(held)}`);
     }
     for (const [id, { sums, lost }] of this.#sums) {
@@ -519,7 +519,7 @@ export class World {
   }
 }
 
-export function text({ kind, key, field, writer, time, removed }: CellData | Cell): string {
+export function text({ kind, key, field, writer, time, removed }: EntryData | Entry): string {
   return `${kind} ${key} ${field} ${time} ${writer}${removed ? ' removed' : ''}`;
 }
 

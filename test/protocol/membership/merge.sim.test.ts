@@ -7,7 +7,7 @@ import { msgpack } from '../../../src/codec/msgpack.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { outranks, toRecord } from '../../../src/protocol/membership/row.js';
 import { MEMBER_PACKETS } from '../../../src/wire/native/member-packets.js';
-import type { MemberRecord, MemberState, NativePacket, News } from '../../../src/wire/packet.js';
+import type { MemberRecord, MemberState, MemberUpdate, NativePacket } from '../../../src/wire/packet.js';
 import { Wire } from '../../../src/wire/wire.js';
 import { tries } from '../../support/effort.js';
 import { recordOf } from '../../support/fake-context.js';
@@ -63,7 +63,7 @@ function record(
 const MEMBERS = [2, 3, 4];
 /** There is only one accuser, and no update is about it, because accusations by a member that is not alive are ignored. */
 const ACCUSER = 1;
-const news: fc.Arbitrary<Exclude<News, { kind: 'change' }>> = fc
+const news: fc.Arbitrary<Exclude<MemberUpdate, { kind: 'change' }>> = fc
   .record({
     kind: fc.constantFrom('record' as const, 'state' as const),
     member: fc.constantFrom(...MEMBERS),
@@ -86,7 +86,7 @@ function give(core: Core, packet: NativePacket): void {
 }
 
 /** A core that knows everyone's first version, and then receives these updates in order. */
-function hear(pieces: readonly News[]): Core {
+function hear(pieces: readonly MemberUpdate[]): Core {
   const core = oneCore();
   const first = [1, ...MEMBERS].map((member) => record(member, 0, 0, 'alive', true));
   for (const one of first) core.members.merge(one, one.id);
@@ -158,7 +158,7 @@ test('two cores converge after exchanging their tables', () => {
       const tell = (from: Core, to: Core) => {
         const pieces = [...from.members.all()]
           .filter(({ id }) => MEMBERS.some((member) => idOf(member) === id))
-          .map((row): News => ({ kind: 'record', record: toRecord(row, true) }));
+          .map((row): MemberUpdate => ({ kind: 'record', record: toRecord(row, true) }));
         give(to, { type: 'news', from: idOf(1), news: pieces });
       };
       tell(a, b);

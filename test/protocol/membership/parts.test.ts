@@ -4,10 +4,10 @@ import { type GossipError, joinFailure } from '../../../src/base/errors.js';
 import { Contacts, type Done } from '../../../src/protocol/membership/contacts.js';
 import { IdConflicts } from '../../../src/protocol/membership/id-conflicts.js';
 import { Members } from '../../../src/protocol/membership/members.js';
-import { NewsQueue } from '../../../src/protocol/membership/news.js';
 import type { MemberRow } from '../../../src/protocol/membership/row.js';
 import { Seeds } from '../../../src/protocol/membership/seeds.js';
 import { Sync } from '../../../src/protocol/membership/sync.js';
+import { UpdateQueue } from '../../../src/protocol/membership/updates.js';
 import type { MemberState, NativePacket } from '../../../src/wire/packet.js';
 import { fakeContext, recordOf, type Sent } from '../../support/fake-context.js';
 import { hlcAt, idOf } from '../../support/one-core.js';
@@ -97,7 +97,7 @@ describe('table', () => {
 describe('membership updates', () => {
   function queue(...others: number[]) {
     const context = fakeContext(others, { neighbours: { all: () => [] }, sync: { afterNews() {} } });
-    const news = new NewsQueue(context);
+    const news = new UpdateQueue(context);
     const told = (receiver?: number) =>
       news.take(receiver === undefined ? undefined : context.row(receiver)).map((one) => ('id' in one ? one.id : ''));
     return { context, news, told };

@@ -3,7 +3,7 @@
  * introduced through every kind of packet that can name a member.
  */
 import { afterEach, assert, test, vi } from 'vitest';
-import type { NativePacket, News } from '../../../src/wire/packet.js';
+import type { MemberUpdate, NativePacket } from '../../../src/wire/packet.js';
 import { V1_TYPE, type V1Message } from '../../../src/wire/v1/packet.js';
 import { tries } from '../../support/effort.js';
 import {
@@ -116,7 +116,8 @@ test('fake members are rejected, however they are introduced', { timeout: 180_00
       return native({ type: 'state', from: records[0]?.id ?? '', records, last: true, whole: true });
     }),
   );
-  const rumours = (count: number): News[] => invent(count).map((n) => ({ kind: 'record', record: inventedRecord(n) }));
+  const rumours = (count: number): MemberUpdate[] =>
+    invent(count).map((n) => ({ kind: 'record', record: inventedRecord(n) }));
   await framesByStream(
     victim.port,
     Array.from({ length: 20 * SHARE }, (_, i) => native({ type: 'news', from: inventedId(i), news: rumours(250) })),

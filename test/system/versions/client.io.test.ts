@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { CLIENT_REVISION } from '../../../src/base/features.js';
 import { connect } from '../../../src/client/index.js';
-import { Clients } from '../../../src/gateway/channels/clients.js';
+import { Clients } from '../../../src/gateway/clients/clients.js';
 import { type Cluster, createCluster } from '../../../src/index.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
 import { Calls } from '../../../src/subscriptions/calls.js';

@@ -12,7 +12,7 @@ import { ALL_PACKETS } from '../../../src/wire/native/gateway-packets.js';
 import { LEAF_PACKETS } from '../../../src/wire/native/leaf-packets.js';
 import { MEMBER_PACKETS } from '../../../src/wire/native/member-packets.js';
 import { decodePacket, encodePacket } from '../../../src/wire/native/packet-codec.js';
-import type { ByeWhy, MemberRecord, NativePacket, News, ReplyStatus } from '../../../src/wire/packet.js';
+import type { ByeWhy, MemberRecord, MemberUpdate, NativePacket, ReplyStatus } from '../../../src/wire/packet.js';
 import { Wire } from '../../../src/wire/wire.js';
 import { tries } from '../../support/effort.js';
 
@@ -65,9 +65,9 @@ const record: fc.Arbitrary<MemberRecord> = fc
     const empty = Object.keys(metadata).length === 0;
     return { ...rest, metadata, metadataBytes: empty ? 0 : codec.encode(metadata).length };
   });
-const news: fc.Arbitrary<News[]> = fc.array(
+const news: fc.Arbitrary<MemberUpdate[]> = fc.array(
   fc.oneof(
-    record.map((record): News => ({ kind: 'record', record })),
+    record.map((record): MemberUpdate => ({ kind: 'record', record })),
     fc.record({ kind: fc.constant('state' as const), id, incarnation: time, state, by: id }),
     fc.record({
       kind: fc.constant('change' as const),

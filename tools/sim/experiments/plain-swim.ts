@@ -9,13 +9,13 @@ import { Pings } from '../../../src/protocol/failure/pings.js';
 import { SuspicionTable } from '../../../src/protocol/failure/suspicion.js';
 import { Core } from '../../../src/protocol/member.js';
 import { Members } from '../../../src/protocol/membership/members.js';
-import { NewsQueue } from '../../../src/protocol/membership/news.js';
+import { UpdateQueue } from '../../../src/protocol/membership/updates.js';
 
 const nothing = () => {};
 
 /** Calls `run` while all members use plain SWIM. */
 export function asPlainSwim<T>(run: () => T): T {
-  const { take } = NewsQueue.prototype;
+  const { take } = UpdateQueue.prototype;
   const { verify } = Pings.prototype;
   const restore = [
     // No local health score, so timeouts never stretch.
@@ -35,7 +35,7 @@ export function asPlainSwim<T>(run: () => T): T {
       else verify.call(this, row, done, ...how);
     }),
     // No buddy system: a suspect learns of its suspicion only through ordinary gossip.
-    replace(NewsQueue.prototype, 'take', function (this: NewsQueue, receiver, large) {
+    replace(UpdateQueue.prototype, 'take', function (this: UpdateQueue, receiver, large) {
       return take.call(this, receiver?.state === 'alive' ? receiver : undefined, large);
     }),
   ];

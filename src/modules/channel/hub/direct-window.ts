@@ -24,7 +24,7 @@ export class DirectWindow {
   /** The end offsets of the latest direct frame, streamed frame, and ack request. */
   #directEnd = 0;
   #streamedEnd = 0;
-  #askedEnd = 0;
+  #requestedEnd = 0;
 
   /** Whether the operations up to an offset may be direct. They must not overtake any that wait in the stream. */
   fits(end: number): boolean {
@@ -34,7 +34,7 @@ export class DirectWindow {
   /** Whether later frames need an ack of this one, to be sent at all or to be direct. The latter needs one request. */
   needsAck(end: number, isDirect: boolean): boolean {
     if (!isDirect && this.hasCopies && end - this.#acked > BYTES_MAX) return true;
-    return this.#acked >= this.#askedEnd && (!isDirect || end - this.#acked > this.#bytes / 2);
+    return this.#acked >= this.#requestedEnd && (!isDirect || end - this.#acked > this.#bytes / 2);
   }
 
   sent(frame: Outgoing): void {
@@ -42,7 +42,7 @@ export class DirectWindow {
     if (isDirect) this.wasUsed = true;
     else this.#streamedEnd = end;
     if (frame.ops.length === 0) return;
-    if (frame.header.wantsAck) this.#askedEnd = end;
+    if (frame.header.wantsAck) this.#requestedEnd = end;
     if (isDirect) this.#directEnd = end;
     this.hasCopies ||= isDirect;
     this.isFull = this.hasCopies && end - this.#acked > BYTES_MAX;

@@ -6,7 +6,7 @@ import { isInbox } from '../../../subscriptions/port.js';
 import type { Op } from './frames.js';
 
 /** Source: the stream's ack delay; 0.3.0 confirms frames with those acks. */
-const PATIENT_MS_MAX = 100;
+const ACK_DELAY_MS_MAX = 100;
 
 export class PeerVersion {
   /** Whether it accepts direct packets. */
@@ -17,7 +17,7 @@ export class PeerVersion {
   /** @param ops - the operations that both hubs know. */
   constructor(private readonly ops: readonly string[]) {
     this.takesDirect = this.knows('direct');
-    this.patientMsMax = this.takesDirect ? Number.POSITIVE_INFINITY : PATIENT_MS_MAX;
+    this.patientMsMax = this.takesDirect ? Number.POSITIVE_INFINITY : ACK_DELAY_MS_MAX;
   }
 
   knows(op: Op['op']): boolean {

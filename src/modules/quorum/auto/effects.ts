@@ -28,7 +28,7 @@ export interface PilotOptions extends FoundingOptions {
 }
 
 /** A status request in flight. The `reply` input returns it. */
-export interface Ask {
+export interface RequestEffect {
   readonly type: 'ask';
   readonly to: string;
   readonly atMs: number;
@@ -42,7 +42,7 @@ export type PilotInput =
   | { readonly type: 'tick' }
   /** A full member has sent its status. The response is `status()` after this input. */
   | { readonly type: 'request'; readonly from: string; readonly status: Status }
-  | { readonly type: 'reply'; readonly ask: Ask; readonly reply: Reply }
+  | { readonly type: 'reply'; readonly ask: RequestEffect; readonly reply: Reply }
   | { readonly type: 'surveyed'; readonly pass?: number | undefined; readonly survey: Survey }
   | { readonly type: 'recover'; readonly recovery: Recovery }
   /** An operator has confirmed that nothing runs at the addresses of `join` that do not respond. */
@@ -54,7 +54,7 @@ export type PilotInput =
   | { readonly type: 'leave' };
 
 export type PilotEffect =
-  | Ask
+  | RequestEffect
   | { readonly type: 'survey'; readonly pass?: number }
   | { readonly type: 'recovering'; readonly because: string }
   /** Stops the replica, and with an `id` starts another one. */

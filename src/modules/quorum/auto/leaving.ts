@@ -11,7 +11,7 @@ interface LeavingPilot extends PilotContext {
   readonly hasLeft: boolean;
   readonly problem: string | undefined;
   end(): void;
-  exit(tell: readonly string[]): void;
+  exit(recipients: readonly string[]): void;
 }
 
 /** @param forMs - how long this member has been leaving. */

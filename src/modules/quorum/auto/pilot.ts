@@ -16,7 +16,7 @@ import type { Replica } from '../replica.js';
 import { startUpMs, VOTERS_MAX } from './choice.js';
 import { LOST, NEVER, SETTLE } from './context.js';
 import { Diagnosis } from './diagnosis.js';
-import type { Ask, PilotEffect, PilotInput, PilotOptions } from './effects.js';
+import type { PilotEffect, PilotInput, PilotOptions, RequestEffect } from './effects.js';
 import { type Found, founding } from './founding.js';
 import { tryToLeave } from './leaving.js';
 import { PeerStatuses } from './peers.js';
@@ -139,8 +139,8 @@ export class Pilot {
     return isLater(this.#view, own) ? this.#view : own;
   }
 
-  /** @param ask - the request that carries the status; absent for a response. */
-  status(nowMs: number, ask?: Ask): Status {
+  /** @param request - the request that carries the status; absent for a response. */
+  status(nowMs: number, request?: RequestEffect): Status {
     const { isCandidate, name, longestMs, recovers } = this.options;
     const replica = this.options.replica();
     const leaves = this.#leavingAtMs !== undefined;
@@ -152,7 +152,7 @@ export class Pilot {
       eligible: replica?.eligible ?? true,
       origin: this.origin,
       ended: this.ended,
-      founding: this.rollCall.excludes && (!ask || ask.pass !== undefined),
+      founding: this.rollCall.excludes && (!request || request.pass !== undefined),
       holdMs: Math.max(0, this.#holdUntilMs - nowMs),
       longestMs: Math.max(longestMs(), this.#longest.ms),
       floor: this.#floor,
@@ -232,7 +232,7 @@ export class Pilot {
   }
 
   #requested(from: string, status: Status): void {
-    this.#heard(from, status);
+    this.#onStatus(from, status);
     if (status.founding) {
       if (!this.origin) this.#promises++;
       this.rollCall.challenged(from, this.nowMs);
@@ -246,9 +246,9 @@ export class Pilot {
     else if (this.#rivals.follows(status, true, false)) this.ask(status.leader);
   }
 
-  #replied({ to, atMs, pass, promises, leaving }: Ask, reply: Reply): void {
+  #replied({ to, atMs, pass, promises, leaving }: RequestEffect, reply: Reply): void {
     if (typeof reply !== 'string') {
-      this.#heard(to, reply);
+      this.#onStatus(to, reply);
       this.proofs.ran(reply.boot, atMs);
     }
     if (pass === undefined) this.asking.delete(to);
@@ -282,7 +282,7 @@ export class Pilot {
   }
 
   /** Handles the fields that mean the same in requests and responses. */
-  #heard(from: string, status: Status): void {
+  #onStatus(from: string, status: Status): void {
     const { origin } = this;
     const isReplica = this.options.isCandidate && status.role !== 'client';
     this.peers.heard(from, status, this.nowMs);
@@ -404,11 +404,11 @@ export class Pilot {
     this.rollCall.abort('this member is leaving', this.nowMs);
   }
 
-  exit(tell: readonly string[]): void {
+  exit(recipients: readonly string[]): void {
     this.hasLeft = true;
     this.proofs.reported([this.options.replica()?.id ?? '']);
     // A replica that kept responding could still be made a voter.
-    this.#effects.push({ type: 'replace' }, { type: 'left', tell });
+    this.#effects.push({ type: 'replace' }, { type: 'left', tell: recipients });
   }
 
   #proceed(): void {

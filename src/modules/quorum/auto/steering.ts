@@ -23,7 +23,7 @@ export class Steering {
   #ledAtMs: number | undefined;
   #returnedAtMs = NEVER;
   #steered = { key: '', atMs: NEVER };
-  #askedAllAtMs = NEVER;
+  #requestedAllAtMs = NEVER;
 
   constructor(private readonly pilot: SteeringPilot) {}
 
@@ -63,10 +63,10 @@ export class Steering {
     const { pilot } = this;
     const { leaseMs, tagged } = pilot.options;
     const unknown = tagged().filter((name) => !pilot.peers.belongs(name, origin, pilot.nowMs));
-    if (pilot.nowMs >= this.#askedAllAtMs + leaseMs) {
-      this.#askedAllAtMs = pilot.nowMs;
+    if (pilot.nowMs >= this.#requestedAllAtMs + leaseMs) {
+      this.#requestedAllAtMs = pilot.nowMs;
       for (const name of unknown) pilot.ask(name);
     }
-    return pilot.nowMs < this.#askedAllAtMs + leaseMs / 4 && unknown.some((name) => pilot.asking.has(name));
+    return pilot.nowMs < this.#requestedAllAtMs + leaseMs / 4 && unknown.some((name) => pilot.asking.has(name));
   }
 }

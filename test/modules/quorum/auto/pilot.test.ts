@@ -1,6 +1,6 @@
 /** The pilot's diagnosis of a lost majority, at a replica that is catching up. */
 import { expect, test } from 'vitest';
-import type { Ask } from '../../../../src/modules/quorum/auto/effects.js';
+import type { RequestEffect } from '../../../../src/modules/quorum/auto/effects.js';
 import { Pilot } from '../../../../src/modules/quorum/auto/pilot.js';
 import { Replica } from '../../../../src/modules/quorum/replica.js';
 
@@ -26,7 +26,7 @@ function joiner() {
     },
     0,
   );
-  const ask: Ask = { type: 'ask', to: 'leader', atMs: 0, promises: 0, leaving: false };
+  const ask: RequestEffect = { type: 'ask', to: 'leader', atMs: 0, promises: 0, leaving: false };
   const origin = { id: 'o', root: 'o', generation: 0, since: 1 };
   const view = { term: 2, index: 9, configuration: { voters: ['leader#b.0'] } };
   pilot.handle({ type: 'reply', ask, reply: { ...pilot.status(0), origin, view, term: 2, leader: 'leader' } }, 0);

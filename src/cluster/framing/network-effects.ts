@@ -1,0 +1,85 @@
+/** What only full members have: responses on the same connection, new connections, name lookups, and some gauges. */
+
+import { type GossipError, toGossipError } from '../../base/errors.js';
+import { afterTurn } from '../../base/turns.js';
+import { needsHandOff } from '../../protocol/broadcast/hand-off.js';
+import { APPLICATION_LANE } from '../../protocol/delivery/lanes.js';
+import type { LeafEffect, NetworkEffect } from '../../protocol/effect.js';
+import type { Core } from '../../protocol/member.js';
+import type { Extension, Shell } from '../shell.js';
+import type { Framer } from './framer.js';
+
+/** Turns that are closer together than this end with the turn of the event loop. Source: guess, several turns. */
+const TURNS_APART_MS = 1;
+
+/** Performs these effects for one member. */
+export function networkOf(shell: Shell): Extension {
+  const { options, subscribers } = shell;
+  const framer = shell.link as Framer;
+
+  const lookUp = async (address: string): Promise<void> => {
+    let found: readonly string[] = [address];
+    let error: GossipError | undefined;
+    try {
+      // A member may have several addresses. This one is the first that the transport can dial.
+      const part = framer.part(address);
+      const behind = await options.transport.lookup?.(part);
+      if (behind && behind[0] !== part) found = behind;
+    } catch (cause) {
+      found = [];
+      error = toGossipError(cause, 'ERR_RESOLVE');
+    }
+    shell.input({ type: 'found', address, addresses: found, ...(error && { error }) });
+  };
+
+  const { clock } = options;
+  let turnedMs = Number.NEGATIVE_INFINITY;
+  const turnOver = () => {
+    turnedMs = clock.now();
+    shell.input({ type: 'turn-over' });
+  };
+
+  const platform = (globalThis as { process?: { nextTick?(run: () => void): void } }).process;
+  /** Node runs a tick that a microtask has queued when no microtask is left, so handlers have responded by then. */
+  const afterMicrotasks = () => (platform?.nextTick ? platform.nextTick(turnOver) : turnOver());
+
+  const perform = (effect: NetworkEffect | LeafEffect): void => {
+    if (effect.type === 'renew') {
+      const { transport } = framer;
+      if (effect.close && transport.disconnect) transport.disconnect(framer.part(effect.address));
+      else transport.renew?.(framer.part(effect.address), effect.force);
+    } else if (effect.type === 'lookup') void lookUp(effect.address);
+    else if (effect.type === 'rejected') shell.status.rejected(effect.reason);
+    else if (effect.type === 'conflict') {
+      subscribers.call('conflict', { member: shell.self, address: effect.address });
+    } else if (effect.type === 'stream-lost') {
+      const { id, lane, refs, reason } = effect;
+      const member = shell.member(id);
+      subscribers.call('stream-reset', { id, direction: 'to', lane });
+      if (lane === APPLICATION_LANE) subscribers.call('lost', { id, member, messages: refs.length, reason });
+    } else if (effect.type === 'stream-gap') {
+      subscribers.call('stream-reset', { id: effect.id, direction: 'from', lane: effect.lane });
+    } else if (effect.type === 'turn') {
+      const nowMs = clock.now();
+      // After a pause it is enough to wait until the running application code returns: the event loop would take 0.1 ms more.
+      const isAfterPause = nowMs - turnedMs >= TURNS_APART_MS;
+      const isStream = 'needsNoTimer' in effect;
+      // A test's clock is paused, and its timers and ticks may never run.
+      const isTest = isStream && (nowMs === shell.core.nowMs || !clock.afterTurn || clock.hasMicrotaskTurns);
+      if (isStream && isAfterPause && !isTest) void Promise.resolve().then(afterMicrotasks);
+      else if (isAfterPause || isTest) void Promise.resolve().then(turnOver);
+      else afterTurn(clock, turnOver);
+    } else if (effect.type === 'exchange' || effect.type === 'respond') framer.exchanges?.perform(effect);
+  };
+  const core = shell.core as Core;
+  const flush = () => {
+    const streams = core.streams.hasWork() ? shell.call((ref) => ({ type: 'drain', ref })) : undefined;
+    return needsHandOff(core) ? Promise.all([streams, shell.call((ref) => ({ type: 'hand-off', ref }))]) : streams;
+  };
+  framer.isAlive = (address) => core.members.atAddress(address).some(({ state }) => state === 'alive');
+  const stats = () => {
+    const { size: keys = 0, sealed: packetsSealed = 0 } = options.cipher?.keyring ?? {};
+    return { broadcastsUnsentBytes: shell.pressure?.bytes ?? 0, keys, packetsSealed };
+  };
+  return { perform, flush, stats };
+}

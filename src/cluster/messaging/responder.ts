@@ -1,0 +1,209 @@
+/**
+ * Runs request handlers. Each request gets exactly one response within its deadline, even if the
+ * handler throws or hangs.
+ */
+
+import type { CounterName } from '../../base/core-metrics.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { checkKind } from '../../base/read-options.js';
+import { checkType, type RequestType, type Schema, validate } from '../../messages/message.js';
+import { isModuleType, isNativeOnly, keyOf, readNamed, type TypeKey } from '../../messages/message-types.js';
+import { encodeFailure, RequestError } from '../../messages/request-error.js';
+import type { Effect } from '../../protocol/effect.js';
+import type { Input } from '../../protocol/input.js';
+import { decodeValue } from '../../wire/env.js';
+import type { ReplyStatus } from '../../wire/packet.js';
+import type { Member } from '../events.js';
+import type { ResolvedClusterOptions } from '../options.js';
+import { Definitions } from './definitions.js';
+import { Deadline, type IncomingRequest, LazyRequest } from './incoming-request.js';
+
+/**
+ * Handles one request and returns the response. `signal` aborts when the response would be too late:
+ * after the `requestTimeoutMs` of this member, or when this member closes. It does not abort when
+ * the caller gives up.
+ */
+export type RequestHandler<Q, A> = (request: { data: Q; from: Member; signal: AbortSignal }) => A | Promise<A>;
+
+interface ResponderOwner {
+  readonly logger: Logger;
+  input(input: Input): void;
+  encode(data: unknown): Uint8Array;
+  failed(error: unknown, type: TypeKey): void;
+  drop(name: CounterName, detail: string): void;
+  invalid(counter: CounterName, type: TypeKey, error: unknown, origin: string): void;
+}
+
+interface Entry {
+  readonly schema: Schema | undefined;
+  readonly handler: (request: IncomingRequest) => unknown;
+  /** The deadline of a request, in place of `requestTimeoutMs`. */
+  readonly timeoutMs: ((data: unknown) => number) | undefined;
+}
+
+type Incoming = Extract<Effect, { type: 'incoming-request' }>;
+
+interface Response {
+  readonly status: ReplyStatus;
+  readonly payload: Uint8Array;
+}
+
+const EMPTY = new Uint8Array();
+
+export class Responder {
+  readonly definitions: Definitions;
+  readonly #handlers = new Map<TypeKey, Entry>();
+  /** Modules that receive the requests of a type still encoded, and send the reply themselves. */
+  readonly interceptors = new Map<number, (effect: Incoming, from: Member) => void>();
+  /** The deadlines of running handlers, by the exchange that waits for the response. */
+  #working = new Map<number, Deadline>();
+  /** How many of those belong to the application and not to modules. */
+  #applicationRequests = 0;
+  /** The callers of {@link call}, by their exchanges, which are negative. */
+  readonly #callers = new Map<number, (response: Response) => void>();
+  #lastCall = 0;
+  #closed: GossipError | undefined;
+  /** Set by `finish()`, and called when the application's last running handler has responded. */
+  #onIdle: (() => void) | undefined;
+
+  constructor(
+    private readonly owner: ResponderOwner,
+    private readonly options: ResolvedClusterOptions,
+  ) {
+    this.definitions = new Definitions('request', owner);
+  }
+
+  handle(
+    request: RequestType<unknown, unknown>,
+    handler: RequestHandler<never, unknown>,
+    timeoutMs?: Entry['timeoutMs'],
+  ): () => void {
+    const { schema } = request;
+    const type = keyOf(request);
+    checkType(request.type, 0);
+    checkKind('handler', handler, 'function');
+    if (this.#handlers.has(type)) {
+      throw new GossipError('ERR_OPTION', `request type ${type} already has a handler`);
+    }
+    const entry: Entry = { schema, handler: handler as Entry['handler'], timeoutMs };
+    this.#handlers.set(type, entry);
+    this.definitions.use(request, 0);
+    return () => {
+      if (this.#handlers.get(type) === entry) this.#handlers.delete(type);
+    };
+  }
+
+  /**
+   * Refuses new requests for the application, so that callers try another member. Modules keep serving.
+   * @returns resolves when the application's running handlers have responded; `undefined` if none runs.
+   */
+  finish(): Promise<void> | undefined {
+    const idle = new Promise<void>((resolve) => {
+      this.#onIdle = resolve;
+    });
+    return this.#applicationRequests > 0 ? idle : undefined;
+  }
+
+  /**
+   * Removes all handlers, and aborts those that run.
+   * @param graceful - notifies their callers.
+   */
+  close(why: GossipError, graceful: boolean): void {
+    this.#closed = why;
+    this.#handlers.clear();
+    for (const [exchange, deadline] of this.#working) {
+      deadline.abort(why);
+      if (graceful) this.#reply(exchange, 'unreachable');
+    }
+  }
+
+  #reply(exchange: number, status: ReplyStatus, payload: Uint8Array = EMPTY): void {
+    if (exchange >= 0) this.owner.input({ type: 'reply', exchange, status, payload });
+    this.#callers.get(exchange)?.({ status, payload });
+    this.#callers.delete(exchange);
+  }
+
+  /** Runs a handler for a caller that is not a member, such as a client of this gateway. */
+  call(messageType: number, payload: Uint8Array, from: Member): Promise<Response> {
+    return new Promise((resolve) => {
+      this.#callers.set(--this.#lastCall, resolve);
+      this.answer({ type: 'incoming-request', exchange: this.#lastCall, messageType, payload, from: from.id }, from);
+    });
+  }
+
+  /** Runs the handler of a request and sends its response. */
+  answer(effect: Incoming, from: Member | undefined): void {
+    const { exchange, messageType } = effect;
+    const intercept = this.interceptors.get(messageType);
+    // No handler has the bare number of a malformed name.
+    const { key: type, data } = readNamed(messageType, effect.payload) ?? { key: messageType, data: EMPTY };
+    const entry = this.#handlers.get(type);
+    // A draining gateway serves its clients, which have negative exchanges, until it asks them to move.
+    const isDrained = this.#onIdle && (exchange >= 0 || this.#closed);
+    if (isDrained && !isModuleType(messageType)) this.#reply(exchange, 'unreachable');
+    // Go peers use the numbers of our modules for requests of their own.
+    else if (from?.protocol === 'v1' && isNativeOnly(messageType)) this.#reply(exchange, 'no-handler');
+    else if (intercept && from) intercept(effect, from);
+    else if (!entry || !from) {
+      this.owner.drop('requestsWithoutHandler', `type ${type} from ${effect.from}`);
+      this.#reply(exchange, 'no-handler');
+    } else {
+      try {
+        void this.#run(exchange, type, entry, decodeValue(data, this.options), from);
+      } catch (error) {
+        this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${errorMessage(error)}`);
+        this.#reply(exchange, 'failed');
+      }
+    }
+  }
+
+  /** Never rejects. */
+  async #run(exchange: number, type: TypeKey, entry: Entry, value: unknown, from: Member): Promise<void> {
+    const { owner, options } = this;
+    const ofApplication = typeof type === 'number' && isModuleType(type) ? 0 : 1;
+    const deadline = new Deadline();
+    let status: ReplyStatus = 'ok';
+    let payload: Uint8Array | undefined;
+    /** The counter of a failure before the handler is called. */
+    let refused: CounterName | '' = 'requestsInvalid';
+    // Most handlers respond at once, and need no timer.
+    const inTime = (work: unknown) => {
+      const timeoutMs = entry.timeoutMs?.(value) ?? options.requestTimeoutMs;
+      return deadline.race(work, options.clock, timeoutMs, entry.timeoutMs ? `${timeoutMs} ms` : 'requestTimeoutMs');
+    };
+    this.#applicationRequests += ofApplication;
+    this.#working.set(exchange, deadline);
+    try {
+      const data = await (entry.schema ? inTime(validate(entry.schema, value)) : value);
+      if (deadline.reason) throw deadline.reason;
+      refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
+      if (refused) throw new Error('the handler was removed');
+      let response = entry.handler(new LazyRequest(data, from, deadline));
+      if (typeof (response as PromiseLike<unknown>)?.then === 'function') response = await inTime(response);
+      // The handler may have closed this member.
+      if (deadline.reason) throw deadline.reason;
+      payload = owner.encode(response);
+    } catch (error) {
+      if (this.#closed && error === this.#closed) return;
+      status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
+      if (refused) owner.invalid(refused, type, error, `type ${type} from ${from.id}`);
+      else if (error instanceof RequestError) payload = encodeFailure(error, options);
+      else owner.failed(error, type);
+      // An exception of the schema (`cause`) stays private.
+      if (refused === 'requestsInvalid' && isSchemaIssue(error)) payload = encodeFailure(error, options);
+    } finally {
+      this.#applicationRequests -= ofApplication;
+      this.#working.delete(exchange);
+      deadline.end();
+    }
+    this.#reply(exchange, status, payload);
+    // A new map, because V8 never shrinks an old one.
+    if (this.#working.size === 0) this.#working = new Map();
+    if (this.#applicationRequests === 0) this.#onIdle?.();
+  }
+}
+
+function isSchemaIssue(error: unknown): error is GossipError {
+  return error instanceof GossipError && error.code === 'ERR_INVALID_DATA' && error.cause === undefined;
+}

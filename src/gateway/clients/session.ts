@@ -1,0 +1,547 @@
+/**
+ * The channels and requests of one admitted connection, a client's or a leaf's. Packets above the limits
+ * of the connection or its user wait instead of being dropped. The client's window bounds how many can wait.
+ */
+
+import type { CounterName } from '../../base/core-metrics.js';
+import { errorMessage, GossipError, type GossipErrorCode } from '../../base/errors.js';
+import { CLIENT_REVISION } from '../../base/features.js';
+import { CHANNELS_FULL, type Reason } from '../../base/reasons.js';
+import { channelsFullText } from '../../base/released-texts.js';
+import { TokenBucket } from '../../base/token-bucket.js';
+import { sha256 } from '../../cluster/sha256.js';
+import type { TypeKey } from '../../messages/message-types.js';
+import { isRead, toFailure } from '../../subscriptions/calls.js';
+import { checkChannelName, PRESENCE_BYTES_MAX } from '../../subscriptions/port.js';
+import {
+  type CallPacket,
+  decodeFromClient,
+  STREAM_CALL,
+  type ToClient,
+  type ToGateway,
+} from '../../wire/client-packets.js';
+import { decodeValue } from '../../wire/env.js';
+import { type LeafPolicy, tooLarge } from '../admission.js';
+import type { GatewayConnection } from '../connection.js';
+import { type Account, EXCESS_BYTES_MAX, Intake, type Job } from '../limits/accounts.js';
+import { Allowance } from '../limits/allowance.js';
+import type { Frame } from '../limits/shared-frames.js';
+import type { Clients, Types } from './clients.js';
+import type { ConnectedUser, Identity } from './options.js';
+import { presenceProblem } from './presence.js';
+import { Publishes } from './publishes.js';
+import { isRequestAllowed, runRequest } from './requests.js';
+import { Resume } from './resume.js';
+import { StateFeed } from './shared-state.js';
+import { Snapshots } from './snapshots.js';
+import { SessionStreams, streamPortOf } from './streams.js';
+import { ClientSubscriber, type SubscriberSession } from './subscriber.js';
+import { connectUser, endUser } from './user.js';
+
+type Of<Kind> = Extract<ToGateway, { kind: Kind }>;
+
+export type Hello = Of<'hello'>;
+
+/** The length of the secret in a hello. */
+const SECRET_BYTES = 16;
+/** How long pending publishes may delay a move to another gateway, or a graceful close. */
+const FINISH_MS = 3000;
+/** Requests that each client may have running, even when all together are above the member's limit. */
+const REQUESTS_MIN = 4;
+/** Encoding this many bytes takes about as long as one delivery. */
+const ENCODE_BYTES = 256;
+const UTF8 = /* @__PURE__ */ new TextEncoder();
+
+/** 96 bits of a hash, as 16 characters. */
+function digest(parts: unknown[]): string {
+  const hash = sha256(UTF8.encode(JSON.stringify(parts))).subarray(0, 12);
+  return btoa(String.fromCharCode(...hash))
+    .replaceAll('+', '-')
+    .replaceAll('/', '_');
+}
+
+function isStreamCall(packet: ToGateway): boolean {
+  return packet.kind === 'request' && packet.type === STREAM_CALL;
+}
+
+function payloadBytes(packet: ToGateway): number {
+  return 'payload' in packet ? packet.payload.length : 0;
+}
+
+/** Decodes the first channel frame of a connection. @throws GossipError `ERR_PACKET` */
+export function readHello(frame: Uint8Array): Hello {
+  const packet = decodeFromClient(frame);
+  if (packet.kind === 'hello' && packet.secret.length === SECRET_BYTES) return packet;
+  throw new GossipError('ERR_PACKET', 'expected a hello packet');
+}
+
+export class ChannelSession implements SubscriberSession {
+  readonly from: ConnectedUser;
+  readonly name: string;
+  /** The browser's revision. Check `supports(session, feature)` before sending a packet that 0.2.0 does not know. */
+  readonly revision: number | undefined;
+  readonly resume: Resume;
+  snapshots: Snapshots | undefined;
+  /** Secret, and bound to the user, so that nobody else can derive the same senders. */
+  readonly #key: string;
+  readonly #limits: GatewayConnection['limits'];
+  readonly #types: Types;
+  readonly #allowance: Allowance;
+  readonly #subscribers = new Map<number, ClientSubscriber>();
+  readonly #intake: Intake;
+  /** Requests have their own queue, so they block no other packet. */
+  #requestIntake: Intake | undefined;
+  #refusals: Intake | undefined;
+  /** By subscription: the number of its latest message, and a presence state that waits. */
+  #seqs: Map<number, number> | undefined;
+  #states: Map<number, Uint8Array | undefined> | undefined;
+  /** Packets that wait or have no result yet, and the bytes of their payloads. */
+  #open = 0;
+  #openBytes = 0;
+  /** `leaving` still finishes the calls that it has. `moving` starts none. */
+  #phase: 'open' | 'leaving' | 'moving' | 'ended' = 'open';
+  #selected = 0;
+  readonly #subscribes: TokenBucket;
+  #requests = 0;
+  #lastRequest = 0;
+  /** Created at the first message. */
+  #publishes: Publishes | undefined;
+  #streams: SessionStreams | undefined;
+  #stopFinishing: (() => void) | undefined;
+
+  /** @param client - the session of a client; absent for a leaf. */
+  constructor(
+    readonly clients: Clients,
+    private readonly connection: GatewayConnection,
+    readonly account: Account,
+    { from, name }: Identity,
+    { secret, revision }: Hello,
+    private readonly client?: { tick(nowMs: number): void },
+    private readonly policy?: LeafPolicy,
+  ) {
+    this.#limits = connection.limits;
+    this.#types = client ? clients.options.exposure : clients.leafTypes;
+    this.from = connectUser(from);
+    this.name = name;
+    this.revision = revision;
+    this.#key = digest([name, String.fromCharCode(...secret)]);
+    this.#intake = new Intake(account);
+    this.#allowance = new Allowance(this.#limits);
+    // A client that reconnects subscribes to all its channels at once.
+    const { subscribesPerS, channelsMax } = this.#limits;
+    this.#subscribes = new TokenBucket(subscribesPerS, channelsMax + subscribesPerS);
+    this.resume = new Resume(clients, connection, this);
+    clients.add(this.#key, this);
+    connection.channels = this;
+    const { pingIntervalMs } = clients.options;
+    const { terms } = this.#allowance;
+    this.#send({ kind: 'welcome', id: from.id, user: from.user, pingIntervalMs, terms, revision: CLIENT_REVISION });
+    if (clients.isHandingOver) this.handOver();
+  }
+
+  /** Whether it is still publishing the last messages of a client that left. */
+  get isLeaving(): boolean {
+    return this.#phase === 'leaving';
+  }
+
+  get isOfLeaf(): boolean {
+    return !this.client;
+  }
+
+  /** Handles a client's frame. */
+  frame(frame: Uint8Array): void {
+    if (this.#phase === 'ended' || this.#phase === 'leaving') return;
+    let packet: ToGateway;
+    try {
+      packet = decodeFromClient(frame);
+      const state = packet.kind === 'subscribe' ? packet.presence : packet.kind === 'presence' && packet.state;
+      if (packet.kind === 'hello') throw new Error('a second hello was sent');
+      if (packet.kind === 'publish' && packet.seq < 1) throw new Error('messages are numbered from 1');
+      if (state && state.length > PRESENCE_BYTES_MAX) throw new Error('a presence state is too large');
+    } catch (error) {
+      this.#expel('leafFramesMalformed', errorMessage(error));
+      return;
+    }
+    const { messages, bytes } = this.#allowance.terms;
+    // Presence, pings and unsubscribes come on top of the window of calls.
+    if (
+      ++this.#open > (this.#streams ? 5 : 4) * messages + 2 * this.#limits.channelsMax ||
+      this.#openBytes > 2 * bytes
+    ) {
+      this.#expel('leafOverRate', 'exceeded limits.messagesPerS or limits.bytesPerS');
+      return;
+    }
+    this.#openBytes += payloadBytes(packet);
+    if (packet.kind === 'ping') this.#send({ kind: 'position', position: undefined });
+    if (packet.kind === 'leave') this.#leave();
+    else this.#add(packet, frame.length);
+  }
+
+  tick(nowMs: number): void {
+    this.resume.tick(nowMs, this.#phase === 'moving');
+    this.client?.tick(nowMs);
+  }
+
+  /** Asks the client to reconnect once its messages in flight are confirmed. */
+  handOver(): void {
+    const port = this.#streams && streamPortOf(this.clients);
+    // Deferred, because `leave()` may reach the streams after the gateway.
+    if (port)
+      void Promise.resolve()
+        .then(() => port.lastStreams)
+        .then(() => this.#move());
+    else this.#move();
+  }
+
+  #move(): void {
+    if (this.#phase !== 'open') return;
+    this.#phase = 'moving';
+    this.#finish(() => {
+      this.resume.sendPosition();
+      this.#send({ kind: 'move', lastRequest: this.#lastRequest, isRenewal: !this.clients.isHandingOver });
+    });
+  }
+
+  replaced(): void {
+    this.#detach(true);
+    // The client may still be here, if the other connection is a late, abandoned attempt.
+    if (this.#phase === 'open') this.#close(true);
+  }
+
+  /**
+   * The connection has ended.
+   * @param mayReturn - it broke or moved, so the client's presence stays for a while.
+   */
+  end(mayReturn: boolean): void {
+    if (this.#phase === 'ended' || (mayReturn && this.#phase === 'leaving')) return;
+    this.#streams?.end(mayReturn && this.#phase === 'moving');
+    this.#phase = 'ended';
+    for (const intake of [this.#intake, this.#requestIntake, this.#refusals]) intake?.clear();
+    this.#stopFinishing?.();
+    this.#detach(mayReturn);
+    this.clients.remove(this.#key, this);
+    this.connection.channelsEnded();
+    endUser(this.from);
+  }
+
+  deliver(subscription: number, frame: Frame): void {
+    this.#select(subscription);
+    this.connection.queue.send(frame, 'batched');
+  }
+
+  send(subscription: number, frame: Frame): void {
+    this.#select(subscription);
+    this.connection.queue.send(frame);
+  }
+
+  respond(subscription: number, frame: Frame): Promise<void> | undefined {
+    this.#select(subscription);
+    return this.connection.queue.send(frame, 'response');
+  }
+
+  answer(packet: ToClient, subscription = this.#selected): void {
+    const frame = this.clients.encode(packet);
+    this.#open--;
+    // It may have a long presence list, which is encoded for this client alone.
+    this.account.spend(frame.length / ENCODE_BYTES);
+    this.send(subscription, frame);
+  }
+
+  mayReceive(type: TypeKey): boolean {
+    if (this.#types.mayReceive(type)) return this.#limits.receiveTypes?.includes(type) !== false;
+    this.clients.warnOfUnexposed(type);
+    return false;
+  }
+
+  forget(subscription: number): void {
+    this.#subscribers.delete(subscription);
+    this.#seqs?.delete(subscription);
+  }
+
+  #select(subscription: number): void {
+    if (subscription === this.#selected) return;
+    this.#selected = subscription;
+    this.connection.queue.send(this.clients.encode({ kind: 'select', subscription }), 'batched');
+  }
+
+  #send(packet: ToClient): void {
+    this.connection.queue.send(this.clients.encode(packet));
+  }
+
+  #detach(linger: boolean): void {
+    this.resume.stop();
+    for (const subscriber of this.#subscribers.values()) subscriber.stop(linger);
+    this.#subscribers.clear();
+  }
+
+  #expel(counter: CounterName, reason: string): void {
+    this.clients.shell.drop(counter, `client ${this.from.id}: ${reason}`);
+    this.connection.end('abusive', reason);
+  }
+
+  /** A page that closes cannot repeat its last messages, so they are still published. */
+  #leave(): void {
+    if (this.#phase === 'moving') this.#close(false);
+    else {
+      this.#phase = 'leaving';
+      this.#finish(() => this.#close(false));
+    }
+  }
+
+  #close(mayReturn: boolean): void {
+    this.end(mayReturn);
+    // A leaf has other uses for its connection.
+    if (this.client) this.connection.close('left', '');
+  }
+
+  /** Calls `then` when the messages so far are confirmed, or when that takes too long. */
+  #finish(then: () => void): void {
+    let isDone = false;
+    const done = () => {
+      if (isDone || this.#phase === 'ended') return;
+      isDone = true;
+      this.#stopFinishing?.();
+      then();
+    };
+    this.#stopFinishing = this.clients.clock.schedule(FINISH_MS, done);
+    const start = () => void Promise.resolve(this.#publishes?.settled()).then(done);
+    const afterMessages = () => this.#intake.add({ bytes: 0, start });
+    if (this.#phase === 'moving') start();
+    else (this.#requestIntake ?? this.#intake).add({ bytes: 0, start: afterMessages });
+  }
+
+  /** Starts a packet when the limits allow it. */
+  #add(packet: ToGateway, bytes: number): void {
+    const { account } = this;
+    if (packet.kind === 'presence') {
+      // Presence has no window, so only the latest state waits.
+      this.#states ??= new Map();
+      const isWaiting = this.#states.has(packet.subscription);
+      this.#states.set(packet.subscription, packet.state);
+      if (isWaiting && this.#allowance.take(bytes, this.clients.clock.now())) {
+        this.#open--;
+        return;
+      }
+    }
+    if (account.excessBytes >= EXCESS_BYTES_MAX) this.#expel('leafOverRate', account.overload);
+    else if ('call' in packet && account.excessBytes >= 0) this.#refuseOverload(packet);
+    else if (packet.kind !== 'request') this.#intake.add(this.#job(packet, bytes));
+    else if (isRead(packet)) this.#ownStreams().read(packet.payload, (result) => this.#result(packet, result));
+    else {
+      this.#requestIntake ??= new Intake(account);
+      this.#requestIntake.add(this.#job(packet, bytes));
+    }
+  }
+
+  /** Refusals are rate-limited too. Otherwise a client could retry its calls at any speed. */
+  #refuseOverload(packet: CallPacket): void {
+    this.#openBytes -= payloadBytes(packet);
+    const empty = 'payload' in packet ? { ...packet, payload: new Uint8Array() } : packet;
+    this.#refusals ??= new Intake(this.account);
+    this.#refusals.add({
+      bytes: 0,
+      take: () => this.#allowance.take(0, this.clients.clock.now()),
+      start: this.#refuse.bind(this, empty, 'leafOverRate', 'ERR_OVERLOADED', this.account.overload, undefined),
+    });
+  }
+
+  #job(packet: ToGateway, bytes: number): Job {
+    const { kind } = packet;
+    const { port } = this.clients.options;
+    const isSent = kind === 'publish' || kind === 'presence' || kind === 'subscribe';
+    const receivers = () => {
+      if (packet.kind === 'subscribe') return packet.presence ? (port?.subscribers(packet.channel) ?? 0) : 0;
+      const subscriber = 'subscription' in packet && this.#subscribers.get(packet.subscription);
+      return (subscriber && port?.subscribers(subscriber.channel)) || 0;
+    };
+    return {
+      bytes,
+      payload:
+        'payload' in packet && packet.payload.length <= this.#limits.payloadBytesMax ? packet.payload : undefined,
+      holds: kind === 'request' ? kind : kind === 'publish' ? 'message' : undefined,
+      isLight: kind === 'publish' || kind === 'presence',
+      receivers: isSent ? receivers : undefined,
+      take: () => this.#allowance.take(Math.min(bytes, this.#allowance.terms.bytes), this.clients.clock.now()),
+      start: (release) => {
+        if (!this.#start(packet, release)) release();
+      },
+    };
+  }
+
+  /** @returns whether it calls `release` itself, when no callback or handler has the packet's data any more. */
+  #start(packet: ToGateway, release: () => void): boolean {
+    // A new stream would be cut short here.
+    if (this.clients.isHandingOver && isStreamCall(packet) && !streamPortOf(this.clients)?.lastStreams) this.#move();
+    if (!('call' in packet)) {
+      this.#open--;
+      if (packet.kind === 'unsubscribe') {
+        this.#subscribers.get(packet.subscription)?.unsubscribe();
+        this.forget(packet.subscription);
+      } else if (packet.kind === 'presence') this.#setPresence(packet.subscription);
+      else if (packet.kind === 'snapshot') this.#loadSnapshot(packet.subscription);
+      else if (packet.kind === 'state') this.#followState(packet);
+    } else if (this.#phase === 'moving') {
+      // The client repeats it at its next gateway.
+    } else if (packet.kind === 'subscribe') this.#subscribe(packet);
+    else if (this.#maySend(packet)) {
+      if (packet.kind === 'publish') return this.#publish(packet, release);
+      void this.#request(packet).then(release);
+      return true;
+    }
+    return false;
+  }
+
+  /** A moving client retries at its next gateway. */
+  #loadSnapshot(subscription: number): void {
+    const subscriber = this.#subscribers.get(subscription);
+    const { snapshot } = this.clients.options;
+    if (!snapshot || !subscriber?.mayLoad || this.#phase !== 'open') return;
+    this.snapshots ??= new Snapshots(this, this.connection, snapshot);
+    this.snapshots.add(subscriber, subscription);
+  }
+
+  #followState({ subscription, isWanted }: Of<'state'>): void {
+    const subscriber = this.#subscribers.get(subscription);
+    const { sharedState } = this.clients.options;
+    if (!sharedState || !subscriber?.mayLoad) return;
+    if (isWanted && subscriber.feed) subscriber.feed.restart();
+    else {
+      subscriber.feed?.stop();
+      subscriber.feed = isWanted ? new StateFeed(this, subscriber, subscription, sharedState) : undefined;
+    }
+  }
+
+  #ownStreams(): SessionStreams {
+    this.#streams ??= new SessionStreams(this, { types: this.#types, limits: this.#limits, policy: this.policy });
+    return this.#streams;
+  }
+
+  #setPresence(subscription: number): void {
+    const state = this.#states?.get(subscription);
+    if (!this.#states?.delete(subscription)) return;
+    if (!this.#checkPresence(state)) this.#subscribers.get(subscription)?.setPresence(state);
+  }
+
+  /** `seq` must increase, or subscribers may treat the message as late and report a gap. */
+  #publish(packet: Of<'publish'>, release: () => void): boolean {
+    const { subscription, seq } = packet;
+    const subscriber = this.#subscribers.get(subscription);
+    this.#seqs ??= new Map();
+    if (seq <= (this.#seqs.get(subscription) ?? 0)) {
+      this.#refuse(packet, 'leafFramesMalformed', 'ERR_REFUSED', 'the numbers of messages must grow');
+      return false;
+    }
+    if (subscriber) this.#seqs.set(subscription, seq);
+    this.#publishes ??= new Publishes(this.#isStopped.bind(this), this.#result.bind(this));
+    this.#publishes.add(packet, subscriber, release);
+    return true;
+  }
+
+  #isStopped(): boolean {
+    return this.#phase === 'moving' || this.#phase === 'ended';
+  }
+
+  /** A state that cannot be decoded would fail at every subscriber, and ends the connection. @returns why it is invalid. */
+  #checkPresence(state: Uint8Array | undefined): string | undefined {
+    try {
+      return state && presenceProblem(this.clients, this.from.id, decodeValue(state, this.clients.shell.options));
+    } catch (error) {
+      const problem = `invalid presence state: ${errorMessage(error)}`;
+      this.#expel('payloadsNotDecoded', problem);
+      return problem;
+    }
+  }
+
+  #result(packet: CallPacket, result?: Uint8Array | GossipError, reason?: Reason): void {
+    const { call } = packet;
+    this.#openBytes -= payloadBytes(packet);
+    const response: ToClient =
+      result instanceof GossipError
+        ? { kind: 'failed', call, failure: toFailure(result, reason) }
+        : { kind: 'done', call, payload: result };
+    this.#open--;
+    const frame = this.clients.encode(response);
+    if (packet.kind === 'request') this.connection.queue.send(frame, 'response', !isRead(packet));
+    else this.connection.queue.send(frame, 'following');
+  }
+
+  #refuse(packet: CallPacket, counter: CounterName, code: GossipErrorCode, message: string, reason?: Reason): void {
+    this.clients.shell.drop(counter, `client ${this.from.id}: ${message}`);
+    this.#result(packet, new GossipError(code, message), reason);
+  }
+
+  #maySend(packet: Of<'publish' | 'request'>): boolean {
+    const { kind, type, payload } = packet;
+    const { payloadBytesMax, types } = this.#limits;
+    const denied = `the gateway does not allow browsers to ${kind} type ${JSON.stringify(type)}`;
+    // The type of a stream is inside the payload, and is checked when that is decoded.
+    if (isStreamCall(packet) && payload.length <= payloadBytesMax) return true;
+    if (!(kind === 'publish' ? this.#types.mayPublish(type) : this.#types.mayRequest(type))) {
+      this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its option expose`);
+    } else if (types?.includes(type) === false) {
+      this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its limits.types`);
+    } else if (payload.length > payloadBytesMax) {
+      this.#refuse(packet, 'leafOverSize', 'ERR_TOO_LARGE', tooLarge('data', payload.length, this.#limits));
+    } else if (kind === 'request' && !isRequestAllowed(this.clients, this.policy, type, this.from)) {
+      this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', `${denied}; see its policy.send`);
+    } else return true;
+    return false;
+  }
+
+  #subscribe(packet: Of<'subscribe'>): void {
+    const { port } = this.clients.options;
+    const { subscription, channel } = packet;
+    try {
+      if (channel) checkChannelName(channel);
+      if (this.#subscribers.has(subscription)) throw new Error('a subscription number was used twice');
+    } catch (error) {
+      this.#expel('leafFramesMalformed', errorMessage(error));
+      return;
+    }
+    if (!port) {
+      const message = 'the gateway has no channels; pass createChannels(cluster) as its option channels';
+      // Another gateway has served this subscription before.
+      if (packet.position) this.connection.end('refused', message);
+      else this.#refuse(packet, 'leafNotAllowed', 'ERR_REFUSED', message);
+    } else if (!channel && !this.from.user) {
+      this.#result(packet, new GossipError('ERR_REFUSED', 'authorize has returned no user for this client'));
+    } else if (this.#subscribers.size >= this.#limits.channelsMax) {
+      const message = channelsFullText(this.#limits.channelsMax);
+      this.#refuse(packet, 'leafOverSize', 'ERR_OVERLOADED', message, CHANNELS_FULL);
+    } else if (!this.#subscribes.take(1, this.clients.clock.now())) {
+      const message = `subscribing exceeds the gateway's limits.subscribesPerS (${this.#limits.subscribesPerS})`;
+      this.#refuse(packet, 'leafOverRate', 'ERR_OVERLOADED', message);
+    } else {
+      const problem = this.#checkPresence(packet.presence);
+      if (!this.connection.isOpen && problem) return;
+      if (problem && !packet.position) {
+        this.#result(packet, new GossipError('ERR_INVALID_DATA', problem));
+        return;
+      }
+      // An invalid update does not end a subscription, so it does not prevent a resume either.
+      const valid = problem ? { ...packet, presence: undefined } : packet;
+      const subscriber = new ClientSubscriber(this, port, digest([this.#key, subscription, channel]), valid);
+      this.#subscribers.set(subscription, subscriber);
+      subscriber.start(valid);
+    }
+  }
+
+  async #request(packet: Of<'request'>): Promise<void> {
+    const { clients } = this;
+    const { incomingRequestsMax } = clients.shell.options.limits;
+    this.#lastRequest = packet.call;
+    if (clients.requests >= incomingRequestsMax && this.#requests >= REQUESTS_MIN) {
+      const message = `the gateway is running limits.incomingRequestsMax (${incomingRequestsMax}) requests`;
+      this.#refuse(packet, 'leafOverRate', 'ERR_OVERLOADED', message);
+      return;
+    }
+    clients.requests++;
+    this.#requests++;
+    const response = await (isStreamCall(packet)
+      ? this.#ownStreams().call(packet.payload)
+      : runRequest(clients, packet, this.from));
+    clients.requests--;
+    this.#requests--;
+    this.#result(packet, response);
+  }
+}

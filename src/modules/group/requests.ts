@@ -1,0 +1,180 @@
+/** Requests to a group: to all members, or to one at a time until one responds. */
+import { whenAborted } from '../../base/drive.js';
+import { GossipError, type GossipErrorCode } from '../../base/errors.js';
+import { loginGuard } from '../../cluster/module-host.js';
+import type { Cluster, Member, MemberId, RequestType } from '../../index.js';
+import { RequestError } from '../../messages/request-error.js';
+
+/** Options for a request to a group; see `Cluster.request`. */
+export interface AskOptions {
+  /** Timeout for each member, in ms. Default: the cluster's `requestTimeoutMs`. */
+  timeoutMs?: number;
+  /** Cancels the requests when aborted. */
+  signal?: AbortSignal;
+}
+
+/** The result of a request to one member: its `response` or an `error`. */
+export type GroupAnswer<A> =
+  | {
+      readonly member: Member;
+      readonly response: A;
+      /** @deprecated Use `response`. */
+      readonly answer: A;
+      readonly error?: undefined;
+    }
+  | {
+      readonly member: Member;
+      readonly response?: undefined;
+      /** @deprecated Use `response`. */
+      readonly answer?: undefined;
+      readonly error: GossipError;
+    };
+
+/** Errors specific to the requested member. Another member may still respond. */
+const ITS_OWN = ['ERR_UNREACHABLE', 'ERR_UNKNOWN_MEMBER', 'ERR_TIMEOUT', 'ERR_NO_HANDLER', 'ERR_REFUSED'] as const;
+
+/** Whether something thrown is an error with one of these codes. A handler's own codes do not count. */
+export function isOf(error: unknown, ...codes: readonly GossipErrorCode[]): error is GossipError {
+  return error instanceof GossipError && !(error instanceof RequestError) && codes.includes(error.code);
+}
+
+/**
+ * Calls a function for each item, for a limited number at a time, so that sockets and deadlines suffice. Rejects with
+ * the first failure.
+ */
+async function pooled<T>(items: readonly T[], work: (item: T, index: number) => Promise<void>): Promise<void> {
+  /** Source: guess, well below `pendingRequestsMax` and the files that a process may open. */
+  const AT_A_TIME = 256;
+  const left = items.entries();
+  const worker = async () => {
+    for (const [index, item] of left) await work(item, index);
+  };
+  await Promise.all(Array.from({ length: Math.min(AT_A_TIME, items.length) }, worker));
+}
+
+export class GroupRequests {
+  /** By member: cancels its open requests of {@link any}. */
+  readonly #pending = new Map<MemberId, Set<(why: GossipError) => void>>();
+  /** A round-robin iterator that follows changes to the group. */
+  #round: Iterator<Member> | undefined;
+  /** How often a request was sent to another member after a failure. */
+  again = 0;
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly members: ReadonlyMap<MemberId, Member>,
+  ) {}
+
+  /** Open requests of {@link any}. */
+  get pending(): number {
+    let sum = 0;
+    for (const { size } of this.#pending.values()) sum += size;
+    return sum;
+  }
+
+  async all<Q, A>(
+    members: readonly Member[],
+    request: RequestType<Q, A>,
+    data: Q,
+    options: AskOptions,
+  ): Promise<GroupAnswer<A>[]> {
+    const responses: GroupAnswer<A>[] = [];
+    const checkLogin = loginGuard(this.cluster);
+    await pooled(members, async (member, index) => {
+      try {
+        checkLogin();
+        const response = await this.cluster.request(member, request, data, options);
+        responses[index] = { member, response, answer: response };
+      } catch (error) {
+        const isOfMember = isOf(error, ...ITS_OWN, 'ERR_HANDLER', 'ERR_INVALID_DATA', 'ERR_OVERLOADED');
+        if (!(isOfMember || error instanceof RequestError)) throw error;
+        responses[index] = { member, error };
+      }
+    });
+    return responses;
+  }
+
+  async any<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions): Promise<A> {
+    const tried = new Set<MemberId>();
+    let failure = new GossipError('ERR_UNKNOWN_MEMBER', 'no other member is in the group');
+    const checkLogin = loginGuard(this.cluster);
+    for (;;) {
+      const member = this.#next(tried);
+      if (!member) throw failure;
+      checkLogin();
+      if (tried.size > 0) this.again++;
+      tried.add(member.id);
+      try {
+        return await this.#request(member, request, data, options);
+      } catch (error) {
+        if (!isOf(error, ...ITS_OWN)) throw error;
+        failure = error;
+      }
+    }
+  }
+
+  /** Sends a request to a member, and cancels it if the member leaves the group. */
+  async #request<Q, A>(member: Member, request: RequestType<Q, A>, data: Q, options: AskOptions): Promise<A> {
+    const { signal } = options;
+    const attempt = new AbortController();
+    let why: GossipError | undefined;
+    const giveUp = (reason: GossipError) => {
+      why = reason;
+      attempt.abort();
+    };
+    const abort = () => attempt.abort(signal?.reason);
+    if (signal?.aborted) abort();
+    const stop = signal && whenAborted(signal, abort);
+    const pending = this.#pending.get(member.id) ?? new Set();
+    this.#pending.set(member.id, pending.add(giveUp));
+    try {
+      return await this.cluster.request(member, request, data, { ...options, signal: attempt.signal });
+    } catch (error) {
+      throw why ?? error;
+    } finally {
+      stop?.();
+      pending.delete(giveUp);
+      if (pending.size === 0 && this.#pending.get(member.id) === pending) this.#pending.delete(member.id);
+    }
+  }
+
+  /** The next member that was not asked yet. Members that are alive come before suspects. */
+  #next(tried: ReadonlySet<MemberId>): Member | undefined {
+    let suspect: Member | undefined;
+    for (let left = this.members.size; left > 0; left--) {
+      const member = this.#turn();
+      if (member.id === this.cluster.id || tried.has(member.id)) continue;
+      if (member.state === 'alive') return member;
+      suspect ??= member;
+    }
+    return suspect;
+  }
+
+  /** The next member. The group must not be empty. */
+  #turn(): Member {
+    let next = this.#round?.next();
+    if (!next || next.done) {
+      const first = !this.#round;
+      this.#round = this.members.values();
+      // All members see the group in the same order. Each starts at another place, by its own id, so that requests
+      // spread.
+      const skip = first ? Number.parseInt(this.cluster.id.slice(-6), 16) % this.members.size : 0;
+      for (let left = skip; left > 0; left--) this.#round.next();
+      next = this.#round.next();
+    }
+    return next.value;
+  }
+
+  gone(id: MemberId): void {
+    this.#giveUp(this.#pending.get(id), new GossipError('ERR_UNREACHABLE', `${id} has left the group`));
+  }
+
+  close(): void {
+    for (const pending of this.#pending.values())
+      this.#giveUp(pending, new GossipError('ERR_CLOSED', 'this group is closed'));
+  }
+
+  #giveUp(pending: ReadonlySet<(why: GossipError) => void> | undefined, why: GossipError): void {
+    for (const giveUp of [...(pending ?? [])]) giveUp(why);
+  }
+}

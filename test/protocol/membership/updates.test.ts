@@ -1,0 +1,79 @@
+/** The gossip queue groups updates by transmit count. It must pick the same ones as a full sort for each packet would. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import type { Core } from '../../../src/protocol/member.js';
+import type { MemberUpdate } from '../../../src/wire/packet.js';
+import { tries } from '../../support/effort.js';
+import { recordOf } from '../../support/fake-context.js';
+import { hlcAt, idOf, oneCore } from '../../support/one-core.js';
+
+const MEMBERS = 60;
+
+function coreWith(members: number): Core {
+  const core = oneCore();
+  for (let n = 1; n <= members; n++) {
+    // All addresses are of one length, and so are all records.
+    core.members.merge(recordOf(n, { address: `m${n + 100}`, incarnation: hlcAt(-1), version: hlcAt(-1) }), idOf(n));
+  }
+  core.news.clear();
+  return core;
+}
+
+const key = (news: MemberUpdate) => (news.kind === 'record' ? `r${news.record.id}` : `s${news.id}`);
+
+test('picks least sent, then newest, up to the limit', () => {
+  const step = fc.oneof(
+    { weight: 3, arbitrary: fc.record({ add: fc.constantFrom('r', 's'), n: fc.integer({ min: 1, max: MEMBERS }) }) },
+    { weight: 1, arbitrary: fc.constant('take' as const) },
+  );
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
+      const core = coreWith(MEMBERS);
+      // 4 × ⌈log10(62)⌉, as `docs/internals/protocol/membership.md` says.
+      const times = 8;
+      let waiting: { key: string; sent: number; age: number }[] = [];
+      let age = 0;
+      for (const one of [...steps, ...Array<'take'>(100).fill('take')]) {
+        if (one === 'take') {
+          const taken = core.news.take().map(key);
+          const inOrder = [...waiting].sort((a, b) => a.sent - b.sent || b.age - a.age).map((item) => item.key);
+          // A large update may be skipped for smaller ones, but never for one of its own kind: those have the same size.
+          for (const kind of ['r', 's']) {
+            const ofKind = (keys: string[]) => keys.filter((name) => name[0] === kind);
+            expect(ofKind(taken)).toEqual(ofKind(inOrder).slice(0, ofKind(taken).length));
+          }
+          expect(taken.length).toBeGreaterThanOrEqual(Math.min(5, waiting.length));
+          for (const item of waiting) if (taken.includes(item.key)) item.sent++;
+          waiting = waiting.filter((item) => item.sent < times);
+        } else {
+          const row = core.members.get(idOf(one.n)) as never;
+          if (one.add === 'r') core.news.addRecord(row);
+          else core.news.addState(row, idOf(1));
+          const name = one.add + idOf(one.n);
+          waiting = [...waiting.filter((item) => item.key !== name), { key: name, sent: 0, age: age++ }];
+        }
+        expect(core.news.size).toBe(waiting.length);
+      }
+    }),
+    { numRuns: tries(40, 10) },
+  );
+});
+
+test('compares tables during a storm, otherwise after gossip drains', () => {
+  /** The length of the gossip queue each time a digest was sent. */
+  const waitingAtDigests = (pieces: number) => {
+    const core = coreWith(pieces);
+    for (const row of core.members.natives()) core.news.addRecord(row);
+    const sizes: number[] = [];
+    for (let nowMs = 1; nowMs < 10_000; nowMs += 10) {
+      const digests = core
+        .handle({ type: 'tick' }, nowMs)
+        .filter((effect) => effect.type === 'send' && effect.packet.type === 'digest');
+      for (const _ of digests) sizes.push(core.news.size);
+      if (core.news.size === 0 && sizes.length > 0) break;
+    }
+    return sizes;
+  };
+  expect(new Set(waitingAtDigests(40))).toEqual(new Set([0]));
+  expect(waitingAtDigests(300).some((size) => size > 64)).toBe(true);
+});
