@@ -5,7 +5,9 @@
 
 /** A database for the option `backend`. Created by `postgresBackend` or `redisBackend`; its members are internal. */
 export interface Backend {
-  /** Names the database in logs and errors, such as `postgres://db.example.com:5432/shop`. It contains no credentials. */
+  /**
+   * Names the database in logs and errors, such as `postgres://db.example.com:5432/shop`. It contains no credentials.
+   */
   readonly label: string;
   /** @internal Whether its `Database` has `listen` and `publish`. */
   readonly hasRelay: boolean;
@@ -64,7 +66,9 @@ export interface Database {
    * @returns why records cannot be written now, if the adapter knows.
    */
   register(entry: Registration, ttlMs: number): Promise<string | undefined>;
-  /** The entries that have not expired, at most {@link REGISTERED_MAX}. It creates nothing, because the CLI calls it. */
+  /**
+   * The entries that have not expired, at most {@link REGISTERED_MAX}. It creates nothing, because the CLI calls it.
+   */
   registered(): Promise<Registration[]>;
   /** @param known - a version whose value the caller has. */
   read(name: string, known: string | undefined): Promise<Stored>;

@@ -39,8 +39,8 @@ export class BackendConnection implements Records {
   /** Why the database refuses writes. Reads and the relay may succeed meanwhile. */
   #refusal: string | undefined;
   /**
-   * A connect that has timed out, and competes with the next ones. So a slow server is reached without a longer timeout,
-   * which would delay the recovery from a silent one.
+   * A connect that has timed out, and competes with the next ones. So a slow server is reached without a longer
+   * timeout, which would delay the recovery from a silent one.
    */
   #slow: Dial | undefined;
   #connectAtMs = Number.NEGATIVE_INFINITY;

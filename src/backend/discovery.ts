@@ -116,8 +116,8 @@ export class Discovery {
         const entries = await connection.use((database) => database.registered());
         this.#entries = [entryOf(cluster), ...entries.filter(({ id }) => id !== cluster.id)];
         this.#findMissing(cluster, entries);
-        // Joins have failed with the connection, and the seed's own retry may be seconds away. It also follows if this fails.
-        // `cluster.join()` would make a member that is alone unready meanwhile.
+        // Joins have failed with the connection, and the seed's own retry may be seconds away. It also follows if this
+        // fails. `cluster.join()` would make a member that is alone unready meanwhile.
         if (isLate || (previous?.aborted && this.#missing.size > 0))
           cluster.shell.input({ type: 'join', addresses: [BACKEND_SEED], ref: 0 });
         previous = connection.ended;

@@ -2,12 +2,13 @@
  * The adapter for a directory on a local disk, which the processes of one host share. Its files are a stored format:
  *
  * - `cluster-NAME/members/ID.json` is an entry with its expiry.
- * - `cluster-NAME/record-NAME/NUMBER` is a record: a line with a random UUID, then the value. The highest number counts.
+ * - `cluster-NAME/record-NAME/NUMBER` is a record: a line with a random UUID, then the value. The highest number
+ *   counts.
  *
  * A version is the number and the UUID, so none repeats after the directory is emptied.
  *
- * Steps that need not wait for the disk are synchronous. Each asynchronous one takes a turn of the event loop, so a call
- * with many would time out in a busy application.
+ * Steps that need not wait for the disk are synchronous. Each asynchronous one takes a turn of the event loop, so a
+ * call with many would time out in a busy application.
  */
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
@@ -142,8 +143,9 @@ function read(folder: string, needsValue: (version: string) => boolean): Stored 
 }
 
 /**
- * `link` fails if its target exists, so one writer gets each number. A writer that pauses must not get a number that was
- * deleted meanwhile. So its draft exists before it compares versions, and whatever deletes that number deletes the draft.
+ * `link` fails if its target exists, so one writer gets each number. A writer that pauses must not get a number that
+ * was deleted meanwhile. So its draft exists before it compares versions, and whatever deletes that number deletes the
+ * draft.
  */
 async function write(folder: string, expected: string | undefined, value: string): Promise<string | undefined> {
   const number = (Number.parseInt(expected ?? '', 10) || 0) + 1;

@@ -1,9 +1,9 @@
 /**
  * Chooses and creates a cluster's table in Postgres. Unless the URL names a schema, that is the private table if it has
- * the cluster's rows, or else the public one if it exists. Release 0.4.0 knows only the public one. A cluster must never
- * use the records of both, so each statement on a record also checks that the choice still holds.
- * A private table with row-level security was created for a URL that names its schema, possibly by another application
- * with the same cluster name. So it never replaces the public one.
+ * the cluster's rows, or else the public one if it exists. Release 0.4.0 knows only the public one. A cluster must
+ * never use the records of both, so each statement on a record also checks that the choice still holds. A private table
+ * with row-level security was created for a URL that names its schema, possibly by another application with the same
+ * cluster name. So it never replaces the public one.
  */
 import { randomUUID } from 'node:crypto';
 import { decodeRecord, encodeRecord } from '../modules/lock/record.js';

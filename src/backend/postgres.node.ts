@@ -10,7 +10,9 @@ import { channelOf, fromPayloads, toPayloads } from './postgres-notify.node.js';
 import { type Choice, hidesRows, type Row, Tables, tableIn } from './postgres-table.node.js';
 import type { ServerUrl } from './url.node.js';
 
-/** Builds a statement whose first parameter is the cluster. `outdated` is the condition of the table's {@link Choice}. */
+/**
+ * Builds a statement whose first parameter is the cluster. `outdated` is the condition of the table's {@link Choice}.
+ */
 type Statement = (table: string, outdated: string) => string;
 /** What a statement needs. With `nothing`, a missing table counts as empty. */
 type Needs = 'nothing' | 'table' | 'records';
@@ -49,8 +51,8 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
   const inOrder = oneAtATime();
   const query = async (text: string, values?: unknown[]) => (await client.query<Row>(text, values)).rows;
 
-  // A statement that waits for a lock outlives its client, so each retry would take one more of the server's connections.
-  // A pooler reports another process id, and would pass the setting on to the application's sessions.
+  // A statement that waits for a lock outlives its client, so each retry would take one more of the server's
+  // connections. A pooler reports another process id, and would pass the setting on to the application's sessions.
   const rows = await query(
     `select quote_ident(current_user) as role, current_setting('transaction_read_only') as readonly,
     case when pg_backend_pid()::text = $1 then set_config('lock_timeout', '3s', false) end`,

@@ -1,6 +1,6 @@
 /**
- * Decides when to write: at once while traffic is quiet, and once per tick while it is busy. A write costs far more than
- * the messages in it, so a busy writer saves most of its work by waiting for one tick.
+ * Decides when to write: at once while traffic is quiet, and once per tick while it is busy. A write costs far more
+ * than the messages in it, so a busy writer saves most of its work by waiting for one tick.
  */
 
 /** Writes that may follow each other without a pause. Source: guess; a message, its confirmation and two replies. */

@@ -1,4 +1,7 @@
-/** The numbers in `cluster.stats()` that no module owns. Code that counts imports only the types, so that a page need not load the tables. */
+/**
+ * The numbers in `cluster.stats()` that no module owns. Code that counts imports only the types, so that a page need
+ * not load the tables.
+ */
 import { count, gauge, type Metric, type NameOf } from './metric.js';
 
 /**

@@ -6,7 +6,10 @@ import type { Logger } from './logger.js';
 const INTERVAL_MS = 60_000;
 /** The failures that are remembered. The one that was logged longest ago is forgotten first. Source: guess. */
 const FAILURES_MAX = 256;
-/** The different failures of one source that are logged in an interval. A message may quote what a peer sent. Source: guess. */
+/**
+ * The different failures of one source that are logged in an interval. A message may quote what a peer sent. Source:
+ * guess.
+ */
 const PER_SOURCE_MAX = 20;
 
 /**

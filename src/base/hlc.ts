@@ -1,6 +1,6 @@
 /**
- * Hybrid logical clock: wall-clock microseconds and a counter in one 64-bit number. It only grows, and never falls behind a time that it has
- * observed. Incarnations, versions and message ids are such times.
+ * Hybrid logical clock: wall-clock microseconds and a counter in one 64-bit number. It only grows, and never falls
+ * behind a time that it has observed. Incarnations, versions and message ids are such times.
  */
 
 /** `(microseconds since 2025-01-01T00:00:00Z) << 10 | counter`, the same layout as the Go library's. */
@@ -8,7 +8,10 @@ export type HlcTime = bigint;
 
 const EPOCH_MS = 1_735_689_600_000;
 const COUNTS_PER_US = 2 ** 10;
-/** After a correction of the clock, latest times this far ahead are dropped. Source: guess, above what counters and delays explain. */
+/**
+ * After a correction of the clock, latest times this far ahead are dropped. Source: guess, above what counters and
+ * delays explain.
+ */
 const MINTED_AHEAD_MS = 1000;
 
 /** The clock of one member. Wall time comes in as an argument, so that a simulation owns it. */

@@ -1,6 +1,8 @@
 /** Metadata: the key-value pairs that a member publishes about itself. */
 
-/** A member's metadata. Values may be any that the codec supports: the JSON types, `bigint`, `Uint8Array` and `Date`. */
+/**
+ * A member's metadata. Values may be any that the codec supports: the JSON types, `bigint`, `Uint8Array` and `Date`.
+ */
 export type Metadata = Readonly<Record<string, unknown>>;
 
 /** The metadata of a member that set none. */

@@ -1,6 +1,6 @@
 /**
- * Normalizes a value to what every codec would decode. Stores and voters' logs hold normalized values, so that a value is the same at the member that
- * writes it and at those that receive it.
+ * Normalizes a value to what every codec would decode. Stores and voters' logs hold normalized values, so that a value
+ * is the same at the member that writes it and at those that receive it.
  */
 import { GossipError } from './errors.js';
 
@@ -27,8 +27,8 @@ const MEMORY = {
 const RECORD_KEYS_MAX = 16;
 
 /**
- * Returns a deep copy of a value as other members will decode it. Properties that are `undefined` are omitted, `-0` becomes `0`, and a bigint becomes
- * a number where that is exact.
+ * Returns a deep copy of a value as other members will decode it. Properties that are `undefined` are omitted, `-0`
+ * becomes `0`, and a bigint becomes a number where that is exact.
  * @throws GossipError `ERR_CODEC` if not every codec can encode it (a function, a cycle, NaN).
  */
 export function normalizeValue(value: unknown, options: NormalizeOptions): unknown {

@@ -1,4 +1,6 @@
-/** For callbacks that may be asynchronous: a synchronous result costs no promise, and no turn of the microtask queue. */
+/**
+ * For callbacks that may be asynchronous: a synchronous result costs no promise, and no turn of the microtask queue.
+ */
 
 /** A value, or a promise of it. */
 export type MaybePromise<T> = T | Promise<T>;

@@ -1,6 +1,6 @@
 /**
- * Notifies a leaf or client of the lifecycle of its page. Browsers slow down hidden pages and stop frozen ones. A page in the back-forward cache must
- * have no connection. A page that closes leaves gracefully.
+ * Notifies a leaf or client of the lifecycle of its page. Browsers slow down hidden pages and stop frozen ones. A page
+ * in the back-forward cache must have no connection. A page that closes leaves gracefully.
  */
 
 /** Receives the events of a page. */
@@ -12,7 +12,10 @@ export interface PageListener {
   unloaded(): unknown;
 }
 
-/** How often the leaf checks the clock, which is the only sign that the machine has slept. Source: guess, half of the time within which it must notice. */
+/**
+ * How often the leaf checks the clock, which is the only sign that the machine has slept. Source: guess, half of the
+ * time within which it must notice.
+ */
 const CLOCK_MS = 1000;
 
 /** Follows the page until the signal fires. Does nothing where there is no page, as in workers and servers. */

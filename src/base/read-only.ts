@@ -1,6 +1,6 @@
 /**
- * Protects shared values from changes by the application. Arrays and maps are deeply frozen. Bytes and dates cannot be frozen, so the reader of a
- * value that contains them gets a copy, and a fresh one after modifying it.
+ * Protects shared values from changes by the application. Arrays and maps are deeply frozen. Bytes and dates cannot be
+ * frozen, so the reader of a value that contains them gets a copy, and a fresh one after modifying it.
  */
 
 /** A copy, and each of its mutable parts paired with the original. */
@@ -13,7 +13,10 @@ const PLAIN = [Object.prototype, null];
 export class ReadOnly {
   readonly #copies = new WeakMap<object, Copy>();
 
-  /** Returns a read-only view of a value. It is the same object each time, unless the application has modified bytes or dates in it. */
+  /**
+   * Returns a read-only view of a value. It is the same object each time, unless the application has modified bytes or
+   * dates in it.
+   */
   of<T>(value: T): T {
     const known = this.#copies.get(value as object);
     if (known?.[1].every(isSame)) return known[0] as T;
@@ -29,7 +32,10 @@ function isSame([copy, original]: readonly [Changeable, Changeable]): boolean {
   return copy.length === original.length && copy.every((byte, at) => byte === original[at]);
 }
 
-/** Freezes a value in place, and copies the parts that contain bytes or dates. Class instances from a custom codec are left as they are. */
+/**
+ * Freezes a value in place, and copies the parts that contain bytes or dates. Class instances from a custom codec are
+ * left as they are.
+ */
 function frozen(value: unknown, parts: Copy[1]): unknown {
   if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value;
   if (value instanceof Uint8Array || value instanceof Date) {

@@ -4,7 +4,10 @@ type Handler = (value: never) => unknown;
 
 /** Handlers in the order they were added. A failure of one is reported and does not reach the others. */
 export class Subscribers {
-  /** Each `add` creates its own entry, so a function can be added twice and removed once. The arrays are replaced, never modified. */
+  /**
+   * Each `add` creates its own entry, so a function can be added twice and removed once. The arrays are replaced, never
+   * modified.
+   */
   readonly #entries = new Map<string | number, readonly { handler?: Handler | undefined }[]>();
 
   /** @param owner - gets the handler's index among those of its key. */
@@ -66,7 +69,10 @@ export class Subscribers {
 /** The most bytes that an iterator may fall behind. */
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024;
 
-/** A queue that can be iterated while it is filled. Beyond `max` items or 16 MiB, the oldest items are dropped and reported. */
+/**
+ * A queue that can be iterated while it is filled. Beyond `max` items or 16 MiB, the oldest items are dropped and
+ * reported.
+ */
 export class AsyncQueue<T> implements AsyncIterableIterator<T> {
   #items: { readonly item: T; readonly bytes: number }[] = [];
   #bytes = 0;

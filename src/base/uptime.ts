@@ -1,9 +1,12 @@
-/** The machine's uptime, including sleep. It is the only clock that distinguishes a sleep from a change of the wall clock. */
+/**
+ * The machine's uptime, including sleep. It is the only clock that distinguishes a sleep from a change of the wall
+ * clock.
+ */
 
 /**
  * Finds that clock. Source: CLOCK_BOOTTIME, clock_gettime(2), which Node and Bun read.
- * @returns a function that reads it in milliseconds (some platforms round to seconds). `undefined` if there is none, as in browsers, or if reading it
- * would prompt the user, as in Deno.
+ * @returns a function that reads it in milliseconds (some platforms round to seconds). `undefined` if there is none, as
+ * in browsers, or if reading it would prompt the user, as in Deno.
  */
 export function uptimeClock(): (() => number) | undefined {
   interface Platform {

@@ -1,6 +1,6 @@
 /**
- * The interface for programs: events as JSON lines out, commands as JSON lines in. Every command gets exactly one response, with the command's `ref`.
- * Responses come in the order in which commands finish.
+ * The interface for programs: events as JSON lines out, commands as JSON lines in. Every command gets exactly one
+ * response, with the command's `ref`. Responses come in the order in which commands finish.
  */
 
 import type { Readable, Writable } from 'node:stream';

@@ -1,4 +1,7 @@
-/** The interface for people: one line for each event. On a terminal, a table of the members is shown below the lines and redrawn in place. */
+/**
+ * The interface for people: one line for each event. On a terminal, a table of the members is shown below the lines and
+ * redrawn in place.
+ */
 
 import type { Writable } from 'node:stream';
 import type { WriteStream } from 'node:tty';

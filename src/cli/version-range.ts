@@ -20,9 +20,9 @@ const COMPARATOR =
   /^(>=|<=|>|<|=|\^|~)?[vV]?(\d+|[xX*])(?:\.(\d+|[xX*]))?(?:\.(\d+|[xX*]))?(?:-([0-9A-Za-z.-]+))?(?:\+[0-9A-Za-z.-]+)?$/;
 
 /**
- * Creates a predicate from a range: `1.2.3`, `^1.2.0`, `~1.2`, `1.x`, `>=1.0 <2`, several of them joined by `||`, or `*`, which accepts everything,
- * even a missing version. A word that is not a version accepts only itself. As in npm, a pre-release matches only if the range names a pre-release of
- * the same version.
+ * Creates a predicate from a range: `1.2.3`, `^1.2.0`, `~1.2`, `1.x`, `>=1.0 <2`, several of them joined by `||`, or
+ * `*`, which accepts everything, even a missing version. A word that is not a version accepts only itself. As in npm, a
+ * pre-release matches only if the range names a pre-release of the same version.
  *
  * @throws GossipError `ERR_OPTION` if the range is invalid.
  */

@@ -10,9 +10,10 @@ import { uptimeClock } from '../base/uptime.js';
 const MOVED_MS = 2000;
 
 /**
- * A clock based on `performance.now` and `setTimeout` that also counts the time that the machine sleeps. On Linux `performance.now` is paused during
- * sleep. The machine's uptime is not, so it distinguishes a sleep from a change of the wall clock. Without an uptime, as in browsers, a wall clock
- * that was set forward looks like a sleep. Source: CLOCK_MONOTONIC and CLOCK_BOOTTIME, clock_gettime(2).
+ * A clock based on `performance.now` and `setTimeout` that also counts the time that the machine sleeps. On Linux
+ * `performance.now` is paused during sleep. The machine's uptime is not, so it distinguishes a sleep from a change of
+ * the wall clock. Without an uptime, as in browsers, a wall clock that was set forward looks like a sleep. Source:
+ * CLOCK_MONOTONIC and CLOCK_BOOTTIME, clock_gettime(2).
  */
 export function systemClock(): Clock {
   const uptimeMs = uptimeClock() ?? (() => performance.now());

@@ -1,6 +1,6 @@
 /**
- * A JSON parser that keeps integers beyond 2^53 exact and detects duplicate keys, which `JSON.parse` cannot. It limits the depth while parsing, so
- * that no input can exhaust the stack.
+ * A JSON parser that keeps integers beyond 2^53 exact and detects duplicate keys, which `JSON.parse` cannot. It limits
+ * the depth while parsing, so that no input can exhaust the stack.
  */
 import { type Budget, COST, isDigit, makeSparse, mix } from './budget.js';
 import { exactInteger, malformed, tooDeep } from './value.js';
@@ -15,8 +15,8 @@ const INTEGER_DIGITS_MAX = 20;
 /**
  * Parses exactly one JSON value (RFC 8259).
  *
- * Integers from −2^63 to 2^64 − 1 are exact: `number` when that holds them, else `bigint`; what is written with a fraction or an
- * exponent, or is larger, is a float as it is in Go.
+ * Integers from −2^63 to 2^64 − 1 are exact: `number` when that holds them, else `bigint`; what is written with a
+ * fraction or an exponent, or is larger, is a float as it is in Go.
  *
  * @throws GossipError `ERR_CODEC`: malformed, too deep, over the budget, a duplicate key or the key `__proto__`.
  */

@@ -1,6 +1,6 @@
 /**
- * The msgpack codec for all values. `msgpack.ts` adds a fast path for common ones. The library does the encoding, and this wrapper keeps 64-bit
- * integers exact and guards against hostile input.
+ * The msgpack codec for all values. `msgpack.ts` adds a fast path for common ones. The library does the encoding, and
+ * this wrapper keeps 64-bit integers exact and guards against hostile input.
  */
 
 import { Encoder, ExtData } from '@msgpack/msgpack';
@@ -30,7 +30,10 @@ export function encodeString(this: EncoderParts, text: string): void {
 export function uncheckedMsgpack(limits: CodecLimits): Codec {
   const name = 'msgpack';
   const { depthMax } = limits;
-  /** Small results share a buffer of this size, because allocating one for each takes ten times as long as encoding. Source: Node's Buffer.poolSize. */
+  /**
+   * Small results share a buffer of this size, because allocating one for each takes ten times as long as encoding.
+   * Source: Node's Buffer.poolSize.
+   */
   const POOL_BYTES = 8192;
   const createEncoder = (): Encoder => {
     const fresh = new Encoder({ useBigInt64: true, maxDepth: depthMax + 1 });

@@ -17,8 +17,8 @@ const BYTES = 0xc4;
 /**
  * Creates the encoder.
  *
- * It is fast because values are validated in the library's extension hook, which is called for each object, so nothing is copied first. The library
- * runs without bigint support here, so a value with a bigint goes to the base codec.
+ * It is fast because values are validated in the library's extension hook, which is called for each object, so nothing
+ * is copied first. The library runs without bigint support here, so a value with a bigint goes to the base codec.
  */
 export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Array | undefined {
   /** Small results share a buffer of this size. Source: the same as in the base codec. */
@@ -34,7 +34,10 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
     return encoder;
   };
   let encoder = createEncoder();
-  /** A throw costs as much as encoding a message, and unusual values come in runs. So this many after one go straight to the base codec. */
+  /**
+   * A throw costs as much as encoding a message, and unusual values come in runs. So this many after one go straight to
+   * the base codec.
+   */
   const SKIPPED = 31;
   let skip = 0;
   let pool = new Uint8Array(0);
@@ -66,7 +69,8 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
     let bytes: Uint8Array;
     try {
       bytes = encoder.encodeSharedRef(value);
-      // The library counts the keys of a map and then reads their values again, and a getter may return `undefined` only once.
+      // The library counts the keys of a map and then reads their values again, and a getter may return `undefined`
+      // only once.
       scan(bytes, depthMax);
     } catch {
       skip = SKIPPED;
@@ -85,8 +89,8 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
 const UTF8 = new TextEncoder();
 
 /**
- * Replaces the library's method, which passes over each string twice, to count and then to write, and makes a typical message take a sixth longer.
- * This one assumes ASCII, and falls back to the library for other strings.
+ * Replaces the library's method, which passes over each string twice, to count and then to write, and makes a typical
+ * message take a sixth longer. This one assumes ASCII, and falls back to the library for other strings.
  */
 function encodeString(this: EncoderParts, text: string): void {
   // As a key it would be lost at the receiver.

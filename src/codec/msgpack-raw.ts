@@ -225,7 +225,10 @@ class Writer {
     this.#bytes.set(bytes, at);
   }
 
-  /** Reserves bytes and returns their offset. It may replace `#bytes` and `#view`, so earlier references to them are stale. */
+  /**
+   * Reserves bytes and returns their offset. It may replace `#bytes` and `#view`, so earlier references to them are
+   * stale.
+   */
   #reserve(size: number): number {
     const at = this.#length;
     this.#length += size;

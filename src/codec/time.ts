@@ -1,6 +1,6 @@
 /**
- * MessagePack timestamps, which have nanosecond precision. A `Date` counts only milliseconds, so the rest is kept in its property `nanoseconds`, and
- * a forwarded time stays unchanged.
+ * MessagePack timestamps, which have nanosecond precision. A `Date` counts only milliseconds, so the rest is kept in
+ * its property `nanoseconds`, and a forwarded time stays unchanged.
  */
 import { malformed } from './value.js';
 

@@ -17,7 +17,8 @@ import { type Frame, QueuedFrames } from './limits/shared-frames.js';
 /**
  * - `plain` is written at once, after the batch.
  * - `batched` may wait for one tick while the connection is busy.
- * - `following` joins a batch, but never begins one that waits. So a loop of awaited publishes is not held to one per tick.
+ * - `following` joins a batch, but never begins one that waits. So a loop of awaited publishes is not held to one per
+ *   tick.
  * - `response` was requested, so it counts toward the user's memory, not the backlog.
  * - `bye` says why the connection ends. No other frame is sent after the end of access.
  */

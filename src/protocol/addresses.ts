@@ -1,6 +1,6 @@
 /**
- * Splits addresses. A member with several transports advertises a list of addresses ("parts"), and Go peers can use only some of them. Only
- * the transports interpret the parts further.
+ * Splits addresses. A member with several transports advertises a list of addresses ("parts"), and Go peers can use
+ * only some of them. Only the transports interpret the parts further.
  */
 
 /** The most parts that are read. No member has more listeners. Source: guess. */

@@ -12,8 +12,8 @@ interface CompressionContext {
 
 export class Compression {
   /**
-   * Go peers and members before 0.2.0 do not announce their compressor. This map holds the incarnation in which a peer last sent us a frame
-   * that our compressor could decompress.
+   * Go peers and members before 0.2.0 do not announce their compressor. This map holds the incarnation in which a peer
+   * last sent us a frame that our compressor could decompress.
    */
   readonly #observed = new WeakMap<KnownMember, bigint>();
 

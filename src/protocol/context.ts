@@ -1,6 +1,7 @@
 /**
- * The context through which each part of the protocol reaches its member. The member itself implements it. A part that needs more extends
- * this interface in its own file. Unit tests run a part without a cluster, using `test/support/fake-context.ts`.
+ * The context through which each part of the protocol reaches its member. The member itself implements it. A part that
+ * needs more extends this interface in its own file. Unit tests run a part without a cluster, using
+ * `test/support/fake-context.ts`.
  */
 import type { CounterName } from '../base/core-metrics.js';
 import type { Limits } from '../base/limits.js';
@@ -21,7 +22,10 @@ export interface Context {
   readonly pausedUntilMs: number;
   schedule(delayMs: number, run: () => void): object;
   readonly timers: { cancel(timer: object | undefined): void };
-  /** Runs a task with the first probe after the delay. Waking an idle member for it would cost more than the task itself. */
+  /**
+   * Runs a task with the first probe after the delay. Waking an idle member for it would cost more than the task
+   * itself.
+   */
   putOff(delayMs: number, run: () => void): void;
   /** Repeats a task with {@link putOff}. Calls `pauseMs` for each delay. */
   every(pauseMs: () => number, run: () => void): void;
@@ -37,7 +41,9 @@ export interface Context {
 /** The fields of a member that an {@link Observer} reads. */
 export type Observed = Readonly<Pick<MemberRecord, 'id' | 'address' | 'via' | 'state' | 'incarnation'>>;
 
-/** Why a member was suspected or declared dead. `helpers` is the number of other members that also failed to reach it. */
+/**
+ * Why a member was suspected or declared dead. `helpers` is the number of other members that also failed to reach it.
+ */
 export interface Evidence {
   readonly kind: 'silence' | 'connection' | 'refused' | 'timeout';
   readonly helpers?: number;
@@ -69,7 +75,10 @@ export interface MemberLookup {
 /** Effects that any part may emit. */
 export type PartEffect =
   | { type: 'log'; level: 'debug' | 'info' | 'warn'; message: string; fields?: Record<string, unknown> }
-  /** Reconnect to an address, because the old connection may be dead. `close`: close the old one at once. `force`: even if it is busy. */
+  /**
+   * Reconnect to an address, because the old connection may be dead. `close`: close the old one at once. `force`: even
+   * if it is busy.
+   */
   | { type: 'renew'; address: string; close?: true; force?: true }
   /** Request a `turn-over` input at the end of this turn of the event loop. */
   | { type: 'turn' }

@@ -5,7 +5,10 @@ import type { V1Packet } from '../wire/v1/packet.js';
 import type { ExchangeDone, Outgoing, PacketSource, RequestResult } from './input.js';
 import type { KnownMember, MemberRow } from './membership/row.js';
 
-/** The result of a first contact with an address: a native member, which we join next; a Go peer, which is in the table now; or an error. */
+/**
+ * The result of a first contact with an address: a native member, which we join next; a Go peer, which is in the table
+ * now; or an error.
+ */
 export type Contact = 'native' | 'go' | GossipError;
 
 /** One member's rules for Go peers. They are called only while the member handles an input. */

@@ -1,4 +1,7 @@
-/** Tracks faults that an operator must fix, from when they are certain until they end. Each is logged once when it begins. */
+/**
+ * Tracks faults that an operator must fix, from when they are certain until they end. Each is logged once when it
+ * begins.
+ */
 
 import type { MemberId } from '../base/member-id.js';
 import type { PartEffect } from './context.js';
@@ -20,7 +23,10 @@ export interface Incident {
   readonly message: string;
 }
 
-/** How many open incidents of one code are logged as warnings. Further ones have the same cause, and are logged as `info`. Source: guess. */
+/**
+ * How many open incidents of one code are logged as warnings. Further ones have the same cause, and are logged as
+ * `info`. Source: guess.
+ */
 const WARNINGS = 3;
 
 export class Incidents {

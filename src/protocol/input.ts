@@ -23,7 +23,9 @@ export interface Outgoing {
   payload: Uint8Array;
 }
 
-/** A token for a streamed message or request, held until its handlers have been called. Only the stream looks inside. */
+/**
+ * A token for a streamed message or request, held until its handlers have been called. Only the stream looks inside.
+ */
 export interface Credit {
   readonly lane: number;
 }
@@ -86,8 +88,8 @@ export type Input =
   /** A long transfer to or from an address has made progress. */
   | { type: 'progress'; address: string }
   /**
-   * A leaf's page was hidden or shown. `look`: the page may have been paused or offline, so the leaf checks that its gateway still
-   * responds, as it does when the page is shown. `asleep`: the page is about to be frozen.
+   * A leaf's page was hidden or shown. `look`: the page may have been paused or offline, so the leaf checks that its
+   * gateway still responds, as it does when the page is shown. `asleep`: the page is about to be frozen.
    */
   | { type: 'page'; hidden: boolean; look?: boolean; asleep?: boolean };
 

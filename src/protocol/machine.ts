@@ -1,4 +1,7 @@
-/** The base class of the member's and the leaf's state machines. It holds the time, the HLC (base/hlc.ts), timers, counters and effects. */
+/**
+ * The base class of the member's and the leaf's state machines. It holds the time, the HLC (base/hlc.ts), timers,
+ * counters and effects.
+ */
 
 import type { CounterName } from '../base/core-metrics.js';
 import { shorten } from '../base/errors.js';
@@ -16,7 +19,9 @@ import type { Requests } from './requests/requests.js';
 import { type Timer, Timers } from './timers.js';
 import type { WallClock } from './wall-clock.js';
 
-/** Drops that are normal when processes restart or a path fails. They are logged as `info`, because they need no action. */
+/**
+ * Drops that are normal when processes restart or a path fails. They are logged as `info`, because they need no action.
+ */
 const EVERYDAY: readonly string[] = [
   'acksFromOthers',
   'joinersUnreachable',
@@ -82,7 +87,8 @@ export abstract class Machine {
 
   protected abstract route(input: Input): void;
   /**
-   * Called when this process was paused: a timer fired far too late, or the wall clock jumped. Members that seemed silent may be healthy.
+   * Called when this process was paused: a timer fired far too late, or the wall clock jumped. Members that seemed
+   * silent may be healthy.
    * @param setMs - how far the wall clock has moved ahead of the monotonic clock since the last input.
    */
   protected abstract woke(setMs: number): void;
@@ -90,9 +96,15 @@ export abstract class Machine {
   protected leavesTimers(_input: Input): boolean {
     return false;
   }
-  /** Called while our time differs from the wall clock. A leaf follows its gateway instead. @param _passedMs - since the last input. */
+  /**
+   * Called while our time differs from the wall clock. A leaf follows its gateway instead.
+   * @param _passedMs - since the last input.
+   */
   protected followWall(_passedMs: number): void {}
-  /** Sends one packet to a member. `ref`: the application's call, which settles when the transport has accepted the packet. */
+  /**
+   * Sends one packet to a member. `ref`: the application's call, which settles when the transport has accepted the
+   * packet.
+   */
   abstract send(to: KnownMember, packet: Packet, reliable: boolean, ref?: number): void;
 
   get timing(): Timing {
@@ -161,7 +173,9 @@ export abstract class Machine {
     return this.timers.schedule(this.nowMs + Math.max(0, delayMs), run);
   }
 
-  /** How far the times of two members may differ: each clock may be wrong by `clockDriftMaxMs`, in opposite directions. */
+  /**
+   * How far the times of two members may differ: each clock may be wrong by `clockDriftMaxMs`, in opposite directions.
+   */
   get apartMaxMs(): number {
     return 2 * this.timing.clockDriftMaxMs;
   }

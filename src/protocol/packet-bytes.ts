@@ -11,7 +11,10 @@ export const UPDATE_METADATA_BYTES_MAX = 512;
 /** The encoded size of the smallest membership update. */
 export const STATE_BYTES = 42;
 
-/** A packet's size budget: `usual`, or half a frame if that is less. The other half is a margin for estimates that are too low. */
+/**
+ * A packet's size budget: `usual`, or half a frame if that is less. The other half is a margin for estimates that are
+ * too low.
+ */
 export function fitting(usual: number, { frameBytesMax, decompressedBytesMax }: Limits): number {
   return Math.min(usual, frameBytesMax / 2, decompressedBytesMax / 2);
 }
@@ -40,7 +43,8 @@ export type StatePacket = Extract<NativePacket, { type: 'state' }>;
 
 /**
  * Splits the records of `rows` into one or more packets, and marks the last.
- * @param metadataBytesMax - a budget for all records together. Beyond it, metadata larger than `UPDATE_METADATA_BYTES_MAX` is left out.
+ * @param metadataBytesMax - a budget for all records together. Beyond it, metadata larger than
+ *   `UPDATE_METADATA_BYTES_MAX` is left out.
  */
 export function* statePackets(
   { limits, self: { id: from } }: { readonly limits: Limits; readonly self: MemberRow },

@@ -1,4 +1,7 @@
-/** Multiplexes a member's timers onto one real timer. Few are cancelled: when one fires, its owner checks whether it still matters. */
+/**
+ * Multiplexes a member's timers onto one real timer. Few are cancelled: when one fires, its owner checks whether it
+ * still matters.
+ */
 
 export interface Timer {
   atMs: number;
@@ -8,7 +11,9 @@ export interface Timer {
 export class Timers {
   /** Earliest first; equal times in the order in which they were scheduled. */
   readonly #list: (Timer | undefined)[] = [];
-  /** Slots before this index are empty, because their timers have run. Removing each one would shift the whole array. */
+  /**
+   * Slots before this index are empty, because their timers have run. Removing each one would shift the whole array.
+   */
   #first = 0;
 
   /** When the earliest timer is due, `Infinity` when there is none. */

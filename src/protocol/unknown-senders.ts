@@ -1,7 +1,7 @@
 /**
- * Buffers messages from senders that are not in the table yet. A new member's first messages can overtake the gossip about its join, so they wait
- * briefly and are delivered once the sender is known. Source: simulation, 15 members; a joiner that sends at once loses 38 % of its broadcasts and 81
- * % of its messages without this, and none with it.
+ * Buffers messages from senders that are not in the table yet. A new member's first messages can overtake the gossip
+ * about its join, so they wait briefly and are delivered once the sender is known. Source: simulation, 15 members; a
+ * joiner that sends at once loses 38 % of its broadcasts and 81 % of its messages without this, and none with it.
  */
 
 import type { MemberId } from '../base/member-id.js';
@@ -24,7 +24,10 @@ export class UnknownSenders {
     return this.#waiting.size;
   }
 
-  /** Holds a message until its sender is a member, then calls `retry`. Drops it on timeout, or if it is a duplicate or over a limit. */
+  /**
+   * Holds a message until its sender is a member, then calls `retry`. Drops it on timeout, or if it is a duplicate or
+   * over a limit.
+   */
   hold(from: MemberId, messageId: bigint, bytes: number, retry: () => void): void {
     const key = `${from}${messageId}`;
     this.#lastReceivedMs.delete(from);

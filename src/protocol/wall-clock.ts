@@ -1,11 +1,14 @@
 /**
- * Makes a member's time follow the wall clock, which can be set at any moment, correctly or not. If the time jumped with it, this member
- * and the others would reject each other's packets. So it runs slightly faster or slower until the two agree, and jumps forward only when
- * another member's timestamp confirms the wall clock.
+ * Makes a member's time follow the wall clock, which can be set at any moment, correctly or not. If the time jumped
+ * with it, this member and the others would reject each other's packets. So it runs slightly faster or slower until the
+ * two agree, and jumps forward only when another member's timestamp confirms the wall clock.
  */
 import type { Hlc, HlcTime } from '../base/hlc.js';
 
-/** The fraction by which our time runs faster or slower. Source: guess; a wall clock that is wrong for 20 minutes moves it by one minute. */
+/**
+ * The fraction by which our time runs faster or slower. Source: guess; a wall clock that is wrong for 20 minutes moves
+ * it by one minute.
+ */
 const SLEW = 0.05;
 /** Our time stays this close to that of the other members. Source: guess, a quarter of what they accept. */
 const APART_MS = 15_000;
@@ -17,7 +20,9 @@ const SAME_MS = 500;
 export class WallClock {
   /** Unix milliseconds at monotonic zero, as the wall clock shows it now. */
   epochMs: number;
-  /** Unix milliseconds at monotonic zero, according to the latest message from another member. Initially our own value. */
+  /**
+   * Unix milliseconds at monotonic zero, according to the latest message from another member. Initially our own value.
+   */
   #receivedEpochMs: number;
   /** How far our time may move away from that. */
   #apartMaxMs = APART_MS;
@@ -54,8 +59,8 @@ export class WallClock {
   }
 
   /**
-   * Returns how far another member's timestamp is ahead of our time. If the wall clock is ahead too, this machine slept or its clock was
-   * corrected, so our time first jumps forward by the smaller of the two leads.
+   * Returns how far another member's timestamp is ahead of our time. If the wall clock is ahead too, this machine slept
+   * or its clock was corrected, so our time first jumps forward by the smaller of the two leads.
    * @param maxMs - a lead up to this is ordinary drift, and causes no jump.
    */
   aheadMs(time: HlcTime, nowMs: number, maxMs: number): number {

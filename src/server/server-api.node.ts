@@ -87,8 +87,8 @@ export interface Server extends AsyncDisposable {
   ): Promise<Schedule>;
   /**
    * Calls a function on one replica. When that replica leaves, or loses the majority or the backend, the
-   * function's signal aborts, and another replica calls it. A function that returns stays the leader. One that throws is
-   * logged, and called again on any replica. Call this on every replica.
+   * function's signal aborts, and another replica calls it. A function that returns stays the leader. One that throws
+   * is logged, and called again on any replica. Call this on every replica.
    * @param name - 1 to 64 characters.
    * @throws GossipError the same errors as {@link cron}.
    */

@@ -11,7 +11,10 @@ export const CALL_MS = 15_000;
 /** The key under which a member holds its {@link StreamPort}. */
 export const STREAM_PORT = 'streams';
 
-/** `open`, `resume` or `cancel`, as the codec encodes it. Its result is the `run` of a read, or nothing for an unknown id. */
+/**
+ * `open`, `resume` or `cancel`, as the codec encodes it. Its result is the `run` of a read, or nothing for an unknown
+ * id.
+ */
 export interface StreamCall {
   readonly action: 'open' | 'resume' | 'cancel';
   readonly type: TypeKey;

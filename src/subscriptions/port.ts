@@ -18,7 +18,10 @@ export const PRESENCE_BYTES_MAX = 1024;
 /** How long presence outlives a broken connection. Source: guess; several reconnect attempts. */
 export const LINGER_MS = 10_000;
 
-/** A message of this type stands for one that cannot be delivered. Subscribers emit `gap`; those of 0.2.0 servers ignore it. */
+/**
+ * A message of this type stands for one that cannot be delivered. Subscribers emit `gap`; those of 0.2.0 servers ignore
+ * it.
+ */
 export const GAP_TYPE: (typeof TYPES)['channelFrame']['type'] = 121;
 
 /**
@@ -71,7 +74,10 @@ export interface ChannelPort {
   attach(subscriber: Subscriber, options?: AttachOptions): void;
   /** @param linger - the subscriber may come back at any hub, so its presence stays for a while. */
   detach(subscriber: Subscriber, linger: boolean): void;
-  /** If the list is full, the hub adds the entry when there is capacity. @param state - at most `PRESENCE_BYTES_MAX`. */
+  /**
+   * If the list is full, the hub adds the entry when there is capacity.
+   * @param state - at most `PRESENCE_BYTES_MAX`.
+   */
   setPresence(subscriber: Subscriber, state: Uint8Array | undefined): void;
   /**
    * Publishes for a subscriber that is ready.

@@ -31,7 +31,9 @@ export interface Publication<T> {
 export interface SubscriptionEvents {
   /** The result of the gateway's option `snapshot`: when a handler is added, and after each `gap`. Only in browsers. */
   snapshot: unknown;
-  /** The map of the gateway's option `sharedState`, and as a second argument the keys that changed. Only in browsers. */
+  /**
+   * The map of the gateway's option `sharedState`, and as a second argument the keys that changed. Only in browsers.
+   */
   state: unknown;
   /** Messages may be missing. Reload the state that they change. */
   gap: undefined;
@@ -83,7 +85,9 @@ export interface Subscription<State = unknown, Snapshot = unknown> extends Async
   on<K extends keyof SubscriptionEvents>(event: K, handler: (value: SubscriptionEvents[K]) => unknown): () => void;
   /** The users who are present, each with the states of their tabs. The same map until presence changes. */
   users(): ReadonlyMap<string, readonly State[]>;
-  /** Sends a message to every subscription of the channel except this one, which gets it only while a snapshot loads. */
+  /**
+   * Sends a message to every subscription of the channel except this one, which gets it only while a snapshot loads.
+   */
   publish<T, Input = T>(message: MessageType<T, Input>, data: Input): Promise<void>;
   /** Replaces the presence state of this subscription. `undefined` removes it from `users()`. */
   setPresence(state: State | undefined): void;

@@ -157,7 +157,10 @@ export class Carrier {
     );
   }
 
-  /** Sends one frame on a new connection, as to a Go peer. Unlike an open connection, a dial fails while the path is blocked. */
+  /**
+   * Sends one frame on a new connection, as to a Go peer. Unlike an open connection, a dial fails while the path is
+   * blocked.
+   */
   sendSingle(from: Place, to: string, frame: Uint8Array, done: (error?: GossipError) => void = () => {}): void {
     const sentMs = this.nowMs;
     this.#connect(from, to, frame, done, (place) => {

@@ -1,6 +1,6 @@
 /**
- * Reads the HTTP request behind a WebSocket or a frame, and checks its origin. The request is copied when the socket is accepted, because some
- * runtimes make it unreadable afterwards.
+ * Reads the HTTP request behind a WebSocket or a frame, and checks its origin. The request is copied when the socket is
+ * accepted, because some runtimes make it unreadable afterwards.
  */
 import { isIp } from './address.js';
 
@@ -45,8 +45,9 @@ export function isOwnSite(origin: string, host: string): boolean {
 }
 
 /**
- * The stricter check for full members, which pages rarely need to reach. The host must also be one that no other site can control: with DNS
- * rebinding, a site points its own name at our address, and its pages then pass the same-host check.
+ * The stricter check for full members, which pages rarely need to reach. The host must also be one that no other site
+ * can control: with DNS rebinding, a site points its own name at our address, and its pages then pass the same-host
+ * check.
  * @param advertised - the member's advertised URL.
  */
 export function isOwnPage(origin: string, host: string, advertised = ''): boolean {

@@ -1,4 +1,7 @@
-/** Parses and formats addresses. All other code treats an address as an opaque string. This file does no I/O and resolves no names. */
+/**
+ * Parses and formats addresses. All other code treats an address as an opaque string. This file does no I/O and
+ * resolves no names.
+ */
 import { checkLength, invalid, parseUrlAddress, type UrlAddress } from './url-address.js';
 
 /** `127.0.0.1:8000`, `[::1]:8000`. `host` has no brackets. */

@@ -1,6 +1,6 @@
 /**
- * Combines a timeout, the caller's signal and the closing of the transport into one abort signal. Every dial, lookup and request of a transport runs
- * under a deadline, so that none can hang or leak a timer.
+ * Combines a timeout, the caller's signal and the closing of the transport into one abort signal. Every dial, lookup
+ * and request of a transport runs under a deadline, so that none can hang or leak a timer.
  */
 import { GossipError } from '../base/errors.js';
 

@@ -1,6 +1,6 @@
 /**
- * Detects heavy traffic on a connection. A frame queued behind it may take seconds, so a missing response does not show that the connection is dead.
- * Such a connection is judged by its write deadline instead.
+ * Detects heavy traffic on a connection. A frame queued behind it may take seconds, so a missing response does not show
+ * that the connection is dead. Such a connection is judged by its write deadline instead.
  */
 
 // More than this in one span counts as a flood. Source: guess; a typical link drains this much within a probe interval.

@@ -15,7 +15,9 @@ interface Addresses {
 
 const PASS_ADVERTISE = 'pass advertise, the address at which others reach this member (for a gateway, url)';
 
-/** Parses a bind address. Lists the interfaces only if `text` has no host, because that adds a millisecond to the start. */
+/**
+ * Parses a bind address. Lists the interfaces only if `text` has no host, because that adds a millisecond to the start.
+ */
 export function readBind(text: string, preferIPv6: boolean): BindAddress {
   const { host, port } = parseBind(text, '');
   return { host: host || wildcardHost(preferIPv6), port };
@@ -38,8 +40,8 @@ export function hasIPv6(): boolean {
 /**
  * Replaces a wildcard by the address of the first external interface. Other hosts are returned unchanged.
  *
- * IPv4 comes first unless `preferIPv6` is set. An IPv4 wildcard yields only IPv4 addresses, because nothing else is bound. A link-local IPv4 address
- * is the last choice.
+ * IPv4 comes first unless `preferIPv6` is set. An IPv4 wildcard yields only IPv4 addresses, because nothing else is
+ * bound. A link-local IPv4 address is the last choice.
  * @param interfaces - replaces the machine's interfaces in tests.
  * @throws {GossipError} `ERR_OPTION` if there is none. The message suggests a bind address or `advertise`.
  */
@@ -65,8 +67,8 @@ export function dialableHost(bindHost: string, preferIPv6: boolean, interfaces?:
 }
 
 /**
- * Watches for address changes of a member that is bound to a wildcard, as when a laptop changes networks or a DHCP lease changes. The current address
- * is kept as long as the machine has it, unless it is link-local.
+ * Watches for address changes of a member that is bound to a wildcard, as when a laptop changes networks or a DHCP
+ * lease changes. The current address is kept as long as the machine has it, unless it is link-local.
  * @param host - the advertised host.
  * @param moved - called with the new host. Without it, nothing is watched.
  * @param interfaces - replaces the machine's interfaces in tests.
@@ -100,7 +102,10 @@ export function followAddress(
   return () => clearInterval(timer);
 }
 
-/** The first external address of each IP family. Skips link-local IPv6 addresses, which need a zone that is meaningless on other hosts. */
+/**
+ * The first external address of each IP family. Skips link-local IPv6 addresses, which need a zone that is meaningless
+ * on other hosts.
+ */
 function outsideAddresses(interfaces: Interfaces): Addresses {
   const outside = Object.values(interfaces)
     .flatMap((list) => list ?? [])

@@ -32,8 +32,8 @@ export interface SystemResolverOptions {
  */
 export function systemResolver(options: SystemResolverOptions = {}): Resolver {
   const { servers, timeoutMs = 2_000 } = readOptions(options, { servers: 'texts', timeoutMs: 'positive' });
-  // Each lookup gets a new client. A client reads the system's configuration only once, so one created while the process was out of file descriptors
-  // would use the wrong server for ever.
+  // Each lookup gets a new client. A client reads the system's configuration only once, so one created while the
+  // process was out of file descriptors would use the wrong server for ever.
   const client = () => {
     const dns = new DnsResolver({ timeout: timeoutMs, tries: 2 });
     if (servers) dns.setServers(servers);

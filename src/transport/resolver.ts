@@ -46,8 +46,9 @@ export interface Lookup {
   /**
    * Expands a name into one address for each endpoint, bypassing the cache. An IP address stands for itself.
    *
-   * A URL without `srv+` is also returned itself, last, for servers that are reachable only by name. `https` and `wss` URLs keep the name, because
-   * the certificate is for it. They get `#ip=ADDRESS` if the name has several hosts and `tls` can dial each.
+   * A URL without `srv+` is also returned itself, last, for servers that are reachable only by name. `https` and `wss`
+   * URLs keep the name, because the certificate is for it. They get `#ip=ADDRESS` if the name has several hosts and
+   * `tls` can dial each.
    * @throws {GossipError} `ERR_RESOLVE` if there are no endpoints.
    */
   behind(key: string, address: Address, tls?: TlsDialer): Promise<string[]>;

@@ -1,7 +1,7 @@
 /**
- * Works around stale pooled connections in workerd. It reuses the connection of an HTTP request for the next request or WebSocket, even if the peer
- * has just closed it. That attempt fails with the same message as when nothing listens, and a retry gets another connection. Other runtimes retry by
- * themselves.
+ * Works around stale pooled connections in workerd. It reuses the connection of an HTTP request for the next request or
+ * WebSocket, even if the peer has just closed it. That attempt fails with the same message as when nothing listens, and
+ * a retry gets another connection. Other runtimes retry by themselves.
  *
  * @source `NetworkAddressHttpClient` of capnproto's kj, which pools both; the idle timeout is 5 s at both ends.
  */

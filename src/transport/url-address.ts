@@ -1,4 +1,6 @@
-/** Parses URL addresses, the only kind that the HTTP and WebSocket transports accept. Like `address.ts`, it does no I/O. */
+/**
+ * Parses URL addresses, the only kind that the HTTP and WebSocket transports accept. Like `address.ts`, it does no I/O.
+ */
 import { GossipError } from '../base/errors.js';
 import { DEFAULT_LIMITS } from '../base/limits.js';
 

@@ -1,6 +1,6 @@
 /**
- * Detects whether a peer uses the same codec. Data in another format can decode without an error, to a wrong value: the JSON number 7 is the
- * MessagePack number 55. So handshakes compare codecs.
+ * Detects whether a peer uses the same codec. Data in another format can decode without an error, to a wrong value: the
+ * JSON number 7 is the MessagePack number 55. So handshakes compare codecs.
  */
 import { GossipError } from '../base/errors.js';
 import { decodeValue, encodeValue, type WireEnv } from './env.js';

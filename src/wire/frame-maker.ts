@@ -1,4 +1,7 @@
-/** The interface between a member's link and the wire format. `wire.ts` implements it for full members, `native/open-frame.ts` for leaves. */
+/**
+ * The interface between a member's link and the wire format. `wire.ts` implements it for full members,
+ * `native/open-frame.ts` for leaves.
+ */
 
 import type { MaybePromise } from '../base/now-or-later.js';
 import type { Compressor } from '../compressor/compressor.js';
@@ -9,7 +12,8 @@ import type { WireEnv } from './env.js';
 export interface FrameMaker {
   readonly env: WireEnv;
   /**
-   * @param plain - on this transport (HTTP), v1 frames are not encrypted and native ones not compressed. Native frames still use the cipher.
+   * @param plain - on this transport (HTTP), v1 frames are not encrypted and native ones not compressed. Native frames
+   *   still use the cipher.
    * @throws GossipError `ERR_CODEC`, `ERR_TOO_LARGE`: nothing was sent.
    */
   encode(packet: Packet, plain: boolean): MaybePromise<Uint8Array>;

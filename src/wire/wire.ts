@@ -1,6 +1,6 @@
 /**
- * Converts between frames and packets, in the wire format that a frame's first two bytes indicate. The Go library's v1 format is available only with
- * its plug-in.
+ * Converts between frames and packets, in the wire format that a frame's first two bytes indicate. The Go library's v1
+ * format is available only with its plug-in.
  */
 
 import type { MaybePromise } from '../base/now-or-later.js';
@@ -17,7 +17,9 @@ export interface V1Wire {
   decode(frame: Uint8Array, env: WireEnv, options: { plain: boolean; replyTo?: number }): MaybePromise<V1Packet>;
 }
 
-/** Classifies a frame by its first two bytes. Anything that is not v1 is treated as native, and may be rejected as such. */
+/**
+ * Classifies a frame by its first two bytes. Anything that is not v1 is treated as native, and may be rejected as such.
+ */
 export function peekFrame(frame: Uint8Array): { dialect: 'native' | 'v1'; replyExpected: boolean } {
   /** The largest value of the first u16's low 13 bits that marks a native frame. */
   const NATIVE_MAX = 15;

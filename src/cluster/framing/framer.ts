@@ -213,7 +213,10 @@ export class Framer extends PlainFramer {
     plain: boolean,
     refused?: (error?: unknown) => void,
   ): Promise<undefined> | undefined {
-    /** The most frames that may wait to be decoded. Beyond it, frames arrive faster than we can decode them. Source: guess. */
+    /**
+     * The most frames that may wait to be decoded. Beyond it, frames arrive faster than we can decode them. Source:
+     * guess.
+     */
     const OPENING_MAX = 4096;
     const { sendQueueBytesMax } = this.wire.env.limits;
     const queue = this.#queues.get(OPENING);

@@ -1,4 +1,7 @@
-/** Requests whose response uses the same connection. Only Go peers use them, so this file belongs to the plug-in `isogossip/v1`. */
+/**
+ * Requests whose response uses the same connection. Only Go peers use them, so this file belongs to the plug-in
+ * `isogossip/v1`.
+ */
 
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import { NOBODY } from '../../base/member-id.js';
@@ -28,8 +31,8 @@ export class GoExchanges implements Exchanges {
   }
 
   /**
-   * Sends a v1 request and decodes the response. Nothing is sent over a transport without v1, whose peers are all native. Rejects only with a
-   * GossipError.
+   * Sends a v1 request and decodes the response. Nothing is sent over a transport without v1, whose peers are all
+   * native. Rejects only with a GossipError.
    */
   async ask(to: string, packet: Packet, timeoutMs: number): Promise<Packet> {
     const { wire, transport } = this.link;

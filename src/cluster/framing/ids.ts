@@ -1,4 +1,7 @@
-/** Interns member ids. Maps find a string faster when it is the same object, and sharing it between packets saves memory. */
+/**
+ * Interns member ids. Maps find a string faster when it is the same object, and sharing it between packets saves
+ * memory.
+ */
 import { type MemberId, memberIdFromBytes } from '../../base/member-id.js';
 
 /**

@@ -3,8 +3,8 @@ import { errorMessage } from '../../base/errors.js';
 import type { Cluster } from '../cluster.js';
 
 /**
- * Warns when half of that limit is used up, and again when all of it is. A member knows only its own count, and assumes that each other member has
- * encrypted as many.
+ * Warns when half of that limit is used up, and again when all of it is. A member knows only its own count, and assumes
+ * that each other member has encrypted as many.
  */
 export function watchKey(cluster: Cluster): void {
   /**

@@ -61,7 +61,8 @@ export function networkOf(shell: Shell): Extension {
       subscribers.call('stream-reset', { id: effect.id, direction: 'from', lane: effect.lane });
     } else if (effect.type === 'turn') {
       const nowMs = clock.now();
-      // After a pause it is enough to wait until the running application code returns: the event loop would take 0.1 ms more.
+      // After a pause it is enough to wait until the running application code returns: the event loop would take 0.1 ms
+      // more.
       const isAfterPause = nowMs - turnedMs >= TURNS_APART_MS;
       const isStream = 'needsNoTimer' in effect;
       // A test's clock is paused, and its timers and ticks may never run.

@@ -31,7 +31,10 @@ export interface FramerOwner {
 export class PlainFramer {
   /** At a leaf: the connection of its latest attempt, while it lasts. */
   gateway: { readonly url: string; isAdmitted?: true } | undefined;
-  /** Sees each frame first, because a leaf's channels have frames of their own. @returns whether it consumed the frame. */
+  /**
+   * Sees each frame first, because a leaf's channels have frames of their own.
+   * @returns whether it consumed the frame.
+   */
   divert: ((frame: Uint8Array, source: FrameSource) => boolean) | undefined;
   /** At a leaf with a compressor. */
   compression: (() => FrameCompression) | undefined;

@@ -1,5 +1,6 @@
 /**
- * Remembers which definition a member uses for each message type, and warns when two definitions have the same name or number.
+ * Remembers which definition a member uses for each message type, and warns when two definitions have the same name or
+ * number.
  */
 import type { Logger } from '../../base/logger.js';
 import { checkType } from '../../messages/message.js';

@@ -7,7 +7,10 @@ import type { Clock } from '../../base/clock.js';
 import { HANDLER_CALL_BYTES } from '../../base/memory-costs.js';
 import type { TypeKey } from '../../messages/message-types.js';
 
-/** How long messages are kept, from the start and again from the first contact. Source: guess, a slow database connection. */
+/**
+ * How long messages are kept, from the start and again from the first contact. Source: guess, a slow database
+ * connection.
+ */
 const KEEP_MS = 10_000;
 /** Source: the size of the backlog, which takes them next. */
 const BYTES_MAX = 16 * 1024 * 1024;

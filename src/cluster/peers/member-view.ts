@@ -23,7 +23,8 @@ export class MemberView {
   /**
    * Returns all members, or those in one state. The array is the same object until a member in it
    * changes or a caller edits it.
-   * @param inputs - how many inputs the core has handled. Rows change only with an input, and checking 10,000 takes 3 ms.
+   * @param inputs - how many inputs the core has handled. Rows change only with an input, and checking 10,000 takes 3
+   *   ms.
    */
   list(rows: Iterable<KnownMember>, inputs: number, state?: string): Member[] {
     const before = this.#lists.get(state);

@@ -441,7 +441,10 @@ export class ChannelSession implements SubscriberSession {
     return this.#phase === 'moving' || this.#phase === 'ended';
   }
 
-  /** A state that cannot be decoded would fail at every subscriber, and ends the connection. @returns why it is invalid. */
+  /**
+   * A state that cannot be decoded would fail at every subscriber, and ends the connection.
+   * @returns why it is invalid.
+   */
   #checkPresence(state: Uint8Array | undefined): string | undefined {
     try {
       return state && presenceProblem(this.clients, this.from.id, decodeValue(state, this.clients.shell.options));

@@ -20,7 +20,10 @@ const KEYS_MAX = 50_000;
 const PIECE_BYTES = 32 * 1024;
 /** A key up to this length fits into a frame beside the largest value. */
 const SHORT_KEY_LENGTH = 256;
-/** Changes collect between two rounds, for 20 ms or more. The browser copies its map for each, so a large one waits longer. */
+/**
+ * Changes collect between two rounds, for 20 ms or more. The browser copies its map for each, so a large one waits
+ * longer.
+ */
 const KEYS_PER_MS = 50;
 /** If more keys change than this and than the state had, the next round sends all entries. */
 const CHANGES_MIN = 1024;

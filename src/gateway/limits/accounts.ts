@@ -23,7 +23,10 @@ const PACKET_WORK = 16;
 /** The work that one user may start in a turn of the event loop, and what a measured millisecond counts. */
 const USER_TURN_WORK = 2048;
 const WORK_PER_MS = 400;
-/** Small channel packets start a time slice only once they add up to this work, because a slice costs more than one of them. */
+/**
+ * Small channel packets start a time slice only once they add up to this work, because a slice costs more than one of
+ * them.
+ */
 const UNSLICED_WORK = 8 * PACKET_WORK;
 /** If a value blocks the thread this long, its user is paused equally long. Others need several turns per message. */
 const BLOCK_MS = 20;
@@ -177,7 +180,9 @@ export class Account {
   #turn = -1;
   #turnWork = 0;
   #restsUntilMs = 0;
-  /** The estimated time to decode the latest value. A slow handler alone causes no pause, which would halve its rate. */
+  /**
+   * The estimated time to decode the latest value. A slow handler alone causes no pause, which would halve its rate.
+   */
   #restMsMax = 0;
   #isTimingHandlers = false;
 
@@ -344,7 +349,10 @@ export class Account {
     this.#replays.spend(Math.min((1000 * bytes) / this.limits.replayBytesPerS, msMax), nowMs);
   }
 
-  /** Counts a response that waits for its reader. @returns a function that releases it; `undefined` if there is no room. */
+  /**
+   * Counts a response that waits for its reader.
+   * @returns a function that releases it; `undefined` if there is no room.
+   */
   holdResponse(bytes: number): (() => void) | undefined {
     const hasRoom = this.#heldBytes < RESPONSES_FACTOR * this.limits.memoryBytesPerUserMax;
     return hasRoom ? this.#hold(bytes, 'response') : undefined;

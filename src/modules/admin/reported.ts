@@ -23,7 +23,9 @@ const FIXES = {
 
 /** Dropped input, and the callbacks that get a visitor's input. No visitor should be able to fail a diagnosis. */
 const REFUSAL = /^(dropped: |(authorize|authorizeChannel|policy|schema of .*) failed)/;
-/** The exceptions: what only members or a bug can cause, and what arrives at a port for UDP and TCP, which is private. */
+/**
+ * The exceptions: what only members or a bug can cause, and what arrives at a port for UDP and TCP, which is private.
+ */
 const INTERNAL_DROP = /^dropped: (broadcastGaps|effectsFailed|idConflicts|joinsRejected|packetsFailed|seedAddresses)/;
 const PORT_DROP = /^dropped: (transport\.|frames|packetsNotDecoded|v1FramesRefused)/;
 
@@ -193,7 +195,8 @@ function journalNotes(examinations: Group<Examination>, nowMs: number, names: Na
         `the event loop of ${names(members)} stalled ${times(stalls)}, for as long as ${longest}`,
       );
     }
-    // On the relay, the other cause of a false death is a failure of the backend, which `health()` reports while it lasts.
+    // On the relay, the other cause of a false death is a failure of the backend, which `health()` reports while it
+    // lasts.
     if (names(members).startsWith('relay:')) return notes;
     if (deaths.length > 0)
       add('member-flapping', false, `${names(members)} runs, but was declared dead ${times(deaths)}`);

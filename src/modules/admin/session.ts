@@ -112,7 +112,10 @@ export class AdminSession {
     return (call, timeoutMs) => this.caller.call(address, id, call, timeoutMs);
   }
 
-  /** Finds a route on which a member responds. @param failure - the error of the entry's route, if it was just tried. */
+  /**
+   * Finds a route on which a member responds.
+   * @param failure - the error of the entry's route, if it was just tried.
+   */
   async findRoute(member: MemberRef, failure?: unknown): Promise<Route> {
     const helpers = this.#helpers.filter(({ id }) => id !== member.id && id !== this.#entry?.id).slice(0, 2);
     const routes = [this.direct(member), ...helpers.map((helper) => relay(this.direct(helper), member))];

@@ -13,7 +13,10 @@ export interface SubscribeOptions<State = unknown> {
    * messages. Default: none, and a random key in `users()`. A leaf's user comes from its gateway.
    */
   readonly user?: string;
-  /** How long to wait until the subscription has started; may be `Infinity`. Default: as for a client at a leaf, and no limit at a server. */
+  /**
+   * How long to wait until the subscription has started; may be `Infinity`. Default: as for a client at a leaf, and no
+   * limit at a server.
+   */
   readonly timeoutMs?: number;
   /** Aborts the wait. It has no effect once the subscription has started. */
   readonly signal?: AbortSignal;

@@ -74,7 +74,9 @@ export class RecordKeeper implements LockKeeper {
   #failure: string | undefined;
   /** When a round last failed. */
   #failedMs: number;
-  /** When the previous round ended, if it has read. Only every second one may skip that, so that others get to write. */
+  /**
+   * When the previous round ended, if it has read. Only every second one may skip that, so that others get to write.
+   */
   #previousMs = Number.NEGATIVE_INFINITY;
   /** When the first of the present series of conflicting writes began. */
   #conflictMs: number | undefined;
@@ -152,7 +154,8 @@ export class RecordKeeper implements LockKeeper {
       if (result) return result.value;
       if (signal?.aborted) throw abortError(signal);
       if (this.#closing.signal.aborted) throw new GossipError('ERR_CLOSED', 'the locks were closed');
-      // The wait for a new record must neither fail `acquire()` nor count toward its session. So the client starts again.
+      // The wait for a new record must neither fail `acquire()` nor count toward its session. So the client starts
+      // again.
       if (call.command?.type === 'open' && this.#closed && !this.#failure && !this.records.problem)
         return { type: 'gone' };
       throw new GossipError('ERR_NO_QUORUM', this.silence);

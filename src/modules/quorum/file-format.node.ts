@@ -1,6 +1,6 @@
 /**
- * The bytes of a voter file, as `docs/internals/protocol/voter-file.md` describes them. Format 2 is a header, records and
- * zeros up to a fixed size. Format 1 and JSON hold one state, and are only read.
+ * The bytes of a voter file, as `docs/internals/protocol/voter-file.md` describes them. Format 2 is a header, records
+ * and zeros up to a fixed size. Format 1 and JSON hold one state, and are only read.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { msgpack } from '../../codec/msgpack.js';

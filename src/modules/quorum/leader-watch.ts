@@ -1,4 +1,7 @@
-/** Follows the leader at a member that no leader contacts. It asks one voter, which responds when the leader has changed. */
+/**
+ * Follows the leader at a member that no leader contacts. It asks one voter, which responds when the leader has
+ * changed.
+ */
 import type { GossipError } from '../../base/errors.js';
 import type { Clock, Cluster, Member } from '../../index.js';
 import type { Leadership } from './machine.js';

@@ -58,7 +58,10 @@ interface VoterOwner {
 
 /** Inputs that may wait for a disk. Source: guess, several seconds of messages. */
 const INPUTS_MAX = 1024;
-/** How many of them may carry entries or a snapshot. Each can fill a frame, and a leader repeats it until it is acknowledged. */
+/**
+ * How many of them may carry entries or a snapshot. Each can fill a frame, and a leader repeats it until it is
+ * acknowledged.
+ */
 const APPENDS_MAX = 16;
 /** Names whose members are remembered. Source: above the largest number of voters. */
 const IDS_MAX = 64;

@@ -28,7 +28,9 @@ interface DownloadingStore {
 export class Download {
   /** False also while a starting member has nothing to wait for, because it may still meet a replica with data. */
   isComplete = false;
-  /** Members that were downloading themselves at their latest response, each with the members that it has synced with. */
+  /**
+   * Members that were downloading themselves at their latest response, each with the members that it has synced with.
+   */
   readonly #loading = new Map<string, readonly unknown[]>();
   /** Members that have nothing more to offer. `ignores`: it excludes this member, or still reads its disk. */
   readonly #requested = new Map<string, 'synced' | 'without' | 'ignores'>();
@@ -60,7 +62,9 @@ export class Download {
     return [...this.#requested].flatMap(([id, state]) => (state === 'synced' ? id : [])).slice(0, REPLICAS_MAX);
   }
 
-  /** A seed whose join has timed out may only be overloaded. It delays the member's readiness, but not `whenReady()`. */
+  /**
+   * A seed whose join has timed out may only be overloaded. It delays the member's readiness, but not `whenReady()`.
+   */
   get #seedReason(): string | undefined {
     const seed = this.host.clock.now() < this.#silentUntilMs ? this.host.seeds?.silent[0] : undefined;
     return seed && `waiting for the seed ${seed}, which does not respond but may have its data`;

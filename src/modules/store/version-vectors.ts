@@ -14,7 +14,9 @@ export const REPLICAS_MAX = 256;
 export interface Has {
   readonly writer: string;
   readonly has: ReadonlyMap<string, number>;
-  /** It uses `Seen` to decide whether a missing entry was deleted. Version 0.1.0 (6565b9f) uses only the GC watermark. */
+  /**
+   * It uses `Seen` to decide whether a missing entry was deleted. Version 0.1.0 (6565b9f) uses only the GC watermark.
+   */
   readonly sees: boolean;
   readonly floor: number;
   /** Its GC watermark, capped. A later one could drop entries that have not arrived here yet. */

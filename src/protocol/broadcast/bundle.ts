@@ -1,6 +1,7 @@
 /**
- * Packs the broadcasts that one member sends together into a bundle. Members cache, relay, announce and request it as one message, and
- * unpack it only for delivery. So a hundred messages in a millisecond cost the cluster little more than their bytes.
+ * Packs the broadcasts that one member sends together into a bundle. Members cache, relay, announce and request it as
+ * one message, and unpack it only for delivery. So a hundred messages in a millisecond cost the cluster little more
+ * than their bytes.
  */
 import type { BroadcastMessage } from '../../wire/packet.js';
 
@@ -12,7 +13,9 @@ export const BUNDLE = 0;
 /** The size of each message's header in a bundle. */
 export const PART_BYTES = 4;
 
-/** Packs messages, at most 64 KiB in all, into a new buffer that the cache can keep. A single message is only copied. */
+/**
+ * Packs messages, at most 64 KiB in all, into a new buffer that the cache can keep. A single message is only copied.
+ */
 export function pack(parts: readonly Part[]): Part {
   const { messageType, payload: alone } = parts[0] as Part;
   if (parts.length === 1) return { messageType, payload: new Uint8Array(alone) };

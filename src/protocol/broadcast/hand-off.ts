@@ -1,12 +1,14 @@
 /**
- * Lets a leaving member wait until a neighbor has its broadcasts. Otherwise the leave announcement, which also travels by other paths,
- * overtakes a long transfer, and the neighbors discard the rest.
+ * Lets a leaving member wait until a neighbor has its broadcasts. Otherwise the leave announcement, which also travels
+ * by other paths, overtakes a long transfer, and the neighbors discard the rest.
  */
 import type { MemberId } from '../../base/member-id.js';
 import type { Context, PartEffect } from '../context.js';
 import type { Feed } from './feed.js';
 
-/** Up to this many bytes are sent with the leave message, without waiting. Source: guess, below TCP's initial window. */
+/**
+ * Up to this many bytes are sent with the leave message, without waiting. Source: guess, below TCP's initial window.
+ */
 const SMALL_BYTES = 8192;
 /** Source: guess, well within the default timeout of `leave()`. */
 const WAIT_MS = 10_000;

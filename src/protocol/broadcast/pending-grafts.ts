@@ -1,6 +1,6 @@
 /**
- * Tracks messages that peers have announced but that have not arrived. When the wait for one times out, the tree requests it from a peer
- * that has it (a "graft"), and then from the next. If none can provide it, it is given up.
+ * Tracks messages that peers have announced but that have not arrived. When the wait for one times out, the tree
+ * requests it from a peer that has it (a "graft"), and then from the next. If none can provide it, it is given up.
  * @source Plumtree (2007) §3.5, algorithm 2
  */
 
@@ -11,26 +11,33 @@ import type { Context } from '../context.js';
 import { isActive } from '../membership/row.js';
 import { AGE_MS, NOBODY } from './message-cache.js';
 
-/** The most pending messages. Source: what a cache of the default size holds. `order.ts` detects further ones from their successors. */
+/**
+ * The most pending messages. Source: what a cache of the default size holds. `order.ts` detects further ones from their
+ * successors.
+ */
 const PENDING_MAX = 32_768;
 /**
- * Gossip intervals to wait for an announced message. Source: simulation, 30 members with 200 kB/s each and messages of 5 kB; each is
- * transmitted 1.03 times, or 1.35 times with a wait of one interval.
+ * Gossip intervals to wait for an announced message. Source: simulation, 30 members with 200 kB/s each and messages of
+ * 5 kB; each is transmitted 1.03 times, or 1.35 times with a wait of one interval.
  */
 const WAIT_INTERVALS = 2;
 /**
- * When one of our links ends, the tree is probably broken here, so for `HURRY_MS` the wait shrinks to this fraction. Source: simulation, 30
- * members whose relays are killed; 0.8 % of the messages take over 0.1 s to reach the last member, or 2.9 % without this.
+ * When one of our links ends, the tree is probably broken here, so for `HURRY_MS` the wait shrinks to this fraction.
+ * Source: simulation, 30 members whose relays are killed; 0.8 % of the messages take over 0.1 s to reach the last
+ * member, or 2.9 % without this.
  */
 const HURRY_SHARE = 0.1;
 const HURRY_MS = 60_000;
 /** Peers remembered for one message. Source: guess, more than there are links. */
 const SOURCES_MAX = 16;
-/** An origin's messages count as still arriving for this long after the last one, or a piece of it. Source: several pieces at 128 kbit/s. */
+/**
+ * An origin's messages count as still arriving for this long after the last one, or a piece of it. Source: several
+ * pieces at 128 kbit/s.
+ */
 const FLOWING_MS = 2000;
 /**
- * While older messages are arriving, either the relay or our own link is slow. We try another peer after this many gossip intervals, and
- * multiply the wait by `TRIAL_GROWTH` each time that does not help.
+ * While older messages are arriving, either the relay or our own link is slow. We try another peer after this many
+ * gossip intervals, and multiply the wait by `TRIAL_GROWTH` each time that does not help.
  */
 const TRIAL_INTERVALS = 3;
 const TRIAL_GROWTH = 4;
@@ -173,8 +180,8 @@ export class PendingGrafts {
     const { members, nowMs, pausedUntilMs, timing } = this.context;
     const { origin, messageId, sources, asked } = pending;
     pending.dueMs = nowMs + timing.gossipIntervalMs;
-    // A link preserves order, so while older messages of this origin arrive, this one is probably queued behind them. Source: measured; ten
-    // busy processes transmit a flood 1.06 to 1.3 times, or 1.16 to 1.7 times without this rule.
+    // A link preserves order, so while older messages of this origin arrive, this one is probably queued behind them.
+    // Source: measured; ten busy processes transmit a flood 1.06 to 1.3 times, or 1.16 to 1.7 times without this rule.
     const flow = this.#flows.get(origin);
     const isFlowing = flow !== undefined && messageId >= flow.messageId && nowMs - flow.atMs < FLOWING_MS;
     const isComing = isFlowing || asked.some((id) => nowMs - (this.#sendingMs.get(id) ?? -FLOWING_MS) < FLOWING_MS);
@@ -203,14 +210,18 @@ export class PendingGrafts {
       return row && supports(row, 'relay') && isActive(row);
     });
     if (nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : timeoutMs)) return false;
-    // Our graft may have been lost, so repeat it. Skip members before 0.2.0, which would resend a message that is in flight.
+    // Our graft may have been lost, so repeat it. Skip members before 0.2.0, which would resend a message that is in
+    // flight.
     if (nowMs - pending.askedMs >= (isFlowing ? BLOCKING_MS : RETRY_MS)) {
       sources.push(...asked.filter((id) => supports(members.get(id), 'relay') && members.get(id)?.state !== 'dead'));
     }
     return true;
   }
 
-  /** Returns every missing message that a peer has, and marks them as requested. One graft covers all, so that one link repairs the tree. */
+  /**
+   * Returns every missing message that a peer has, and marks them as requested. One graft covers all, so that one link
+   * repairs the tree.
+   */
   take(source: MemberId): MessageName[] {
     const { nowMs, timing } = this.context;
     const taken: PendingGraft[] = [];

@@ -1,7 +1,7 @@
 /**
- * Tracks what a neighbor has confirmed. After a batch of packets we request a receipt, in which the neighbor states how many packets it got
- * since the previous one. A wrong count or a skipped receipt reveals a loss, even if no connection reported an error. Members before 0.2.0
- * confirm by acknowledging a ping, which has no count.
+ * Tracks what a neighbor has confirmed. After a batch of packets we request a receipt, in which the neighbor states how
+ * many packets it got since the previous one. A wrong count or a skipped receipt reveals a loss, even if no connection
+ * reported an error. Members before 0.2.0 confirm by acknowledging a ping, which has no count.
  */
 import { supports } from '../../base/features.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -9,7 +9,9 @@ import type { Context } from '../context.js';
 import { SendWindow } from '../delivery/window.js';
 import type { Pings } from '../failure/pings.js';
 
-/** A batch that is not full is closed after this time. Source: guess; it only delays the repair of unreported losses. */
+/**
+ * A batch that is not full is closed after this time. Source: guess; it only delays the repair of unreported losses.
+ */
 const CLOSE_MS = 5000;
 /** A neighbor that confirms nothing for this long is asked again. Source: guess, above a relay's longest wait. */
 const RETRY_MS = 2000;

@@ -427,7 +427,10 @@ export class Delivery {
     this.#wake(peer, peer.pollAtMs);
   }
 
-  /** Each peer has one timer, which is only ever moved earlier, because most deadlines are postponed before they are due. */
+  /**
+   * Each peer has one timer, which is only ever moved earlier, because most deadlines are postponed before they are
+   * due.
+   */
   #wake(peer: Peer, atMs: number): void {
     const { context } = this;
     if (atMs >= peer.timerAtMs) return;

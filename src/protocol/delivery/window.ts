@@ -16,7 +16,10 @@ import { type Acknowledged, Acks } from './acks.js';
 const WINDOW_BYTES_MIN = 2048;
 /** The window grows by at most this factor in a round trip. Source: guess; 2 MiB after five. */
 const GROWTH = 4;
-/** A stall this long grows the window faster, or requests would time out. Source: guess, above 450 ms of work on a slow link. */
+/**
+ * A stall this long grows the window faster, or requests would time out. Source: guess, above 450 ms of work on a slow
+ * link.
+ */
 const LONG_STALL_MS = 800;
 const LONG_STALL_GROWTH = 16;
 /** The queueing delay that is allowed on top of the headroom. Source: LEDBAT's target, RFC 6817. */
@@ -24,8 +27,8 @@ const QUEUE_MS = 100;
 /** Multiplies the minimum round-trip time, so that the window can grow on a long path. Source: guess. */
 const HEADROOM = 1.5;
 /**
- * A flight of this many bytes often includes a lost packet, and everything behind it waits for up to two more round trips. Source:
- * measured, 2 % loss at 100 ms.
+ * A flight of this many bytes often includes a lost packet, and everything behind it waits for up to two more round
+ * trips. Source: measured, 2 % loss at 100 ms.
  */
 const LOSSY_BYTES = 512 * 1024;
 const RETRANSMISSION_MS_MAX = 300;
@@ -45,8 +48,9 @@ const LONG_PATH_MS = 300;
 /** This many consecutive bursts must be delayed by a long queue before the window shrinks. Source: guess. */
 const QUEUED_IN_A_ROW = 3;
 /**
- * This many consecutive slow round trips without a queue of our own show that the path has become longer. Fewer may be caused by another
- * sender's queue, and two senders that adapted to each other's queues would keep lengthening them. Source: guess.
+ * This many consecutive slow round trips without a queue of our own show that the path has become longer. Fewer may be
+ * caused by another sender's queue, and two senders that adapted to each other's queues would keep lengthening them.
+ * Source: guess.
  */
 const SLOW_IN_A_ROW = 8;
 /**

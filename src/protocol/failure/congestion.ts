@@ -1,9 +1,9 @@
 /**
- * Distinguishes a congested link from a broken one. Both leave pings and batches unacknowledged, but the remedies for a broken link (polls,
- * new connections, test packets) make congestion worse.
+ * Distinguishes a congested link from a broken one. Both leave pings and batches unacknowledged, but the remedies for a
+ * broken link (polls, new connections, test packets) make congestion worse.
  *
- * A broken path returns no acks, and an outage ends with a single burst of late ones. So a path counts as congested only when a second ack
- * is late for something that was sent after the previous late ack.
+ * A broken path returns no acks, and an outage ends with a single burst of late ones. So a path counts as congested
+ * only when a second ack is late for something that was sent after the previous late ack.
  */
 import type { MemberId } from '../../base/member-id.js';
 import type { Context } from '../context.js';
@@ -41,7 +41,10 @@ export class Congestion {
     return slow.size > 0 && (this.#recent(slow).has(id) || slow.size >= SHARED) ? STRETCH : 1;
   }
 
-  /** Whether a path shows signs of congestion. A single late ack is not enough, because a lost large packet also causes one. */
+  /**
+   * Whether a path shows signs of congestion. A single late ack is not enough, because a lost large packet also causes
+   * one.
+   */
   isLikely(id: MemberId): boolean {
     return this.stretch(id) > 1 || this.#recent(this.#late).size >= SHARED;
   }

@@ -1,10 +1,11 @@
 /**
  * Detects connections that have gone silent, and replaces them.
  *
- * TCP retransmits with exponential backoff, up to two minutes. A connection that was used during an outage can therefore stay silent for as
- * long again afterwards, while a new one would work at once. So when a ping over a connection gets no ack, we ask the transport to
- * reconnect, and ping the member again. Source: simulation; after a firewall has dropped connections for 60 s, a message takes 0.01 s, and
- * 42 s without these pings or without reconnecting.
+ * TCP retransmits with exponential backoff, up to two minutes. A connection that was used during an outage can
+ * therefore stay silent for as long again afterwards, while a new one would work at once. So when a ping over a
+ * connection gets no ack, we ask the transport to reconnect, and ping the member again. Source: simulation; after a
+ * firewall has dropped connections for 60 s, a message takes 0.01 s, and 42 s without these pings or without
+ * reconnecting.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -15,11 +16,14 @@ import { recordBytes } from '../packet-bytes.js';
 import type { Congestion } from './congestion.js';
 import { isHelping, type Pings } from './pings.js';
 
-/** Probe intervals without an ack after which a connection counts as silent. Source: guess; 1.8 s on a LAN, many round trips. */
+/**
+ * Probe intervals without an ack after which a connection counts as silent. Source: guess; 1.8 s on a LAN, many round
+ * trips.
+ */
 const SILENT = 2;
 /**
- * Probe intervals from the first use of a connection to the next check of all used connections. Source: simulation; at ten broadcasts a
- * second, 30 members send 10 % less than if each connection were checked one interval after every use.
+ * Probe intervals from the first use of a connection to the next check of all used connections. Source: simulation; at
+ * ten broadcasts a second, 30 members send 10 % less than if each connection were checked one interval after every use.
  */
 const PAUSE = 2;
 /** How many more probe intervals a timed-out ping is kept, so that a late ack can reveal congestion. Source: guess. */
@@ -41,7 +45,10 @@ interface CheckContext extends Context {
 interface Use {
   readonly sinceMs: number;
   isLarge: boolean;
-  /** It carried a large packet, a request, or traffic for over a probe interval. An occasional broadcast is not worth a ping. */
+  /**
+   * It carried a large packet, a request, or traffic for over a probe interval. An occasional broadcast is not worth a
+   * ping.
+   */
   isWorthPing: boolean;
 }
 
@@ -65,17 +72,18 @@ export class ConnectionChecks {
       ping.timer = context.schedule(timing.probeIntervalMs * LATE, () => this.#pings.delete(seq));
       // If this process was paused, the ack may be waiting to be read.
       if (context.nowMs < context.pausedUntilMs) return;
-      // Reconnect once at a time. Otherwise each timed-out ping would start its own series of reconnects, and keep a slow member
-      // overloaded.
+      // Reconnect once at a time. Otherwise each timed-out ping would start its own series of reconnects, and keep a
+      // slow member overloaded.
       if (context.nowMs < (this.#renewedUntilMs.get(row) ?? 0)) return;
       context.count('connectionsRenewed');
-      // The transport keeps a busy connection, and our own writes keep it busy. So insist once its tests keep failing while UDP works.
+      // The transport keeps a busy connection, and our own writes keep it busy. So insist once its tests keep failing
+      // while UDP works.
       context.emit({ type: 'renew', address: row.address, ...(paths.losesConnections(row.id) && { force: true }) });
       if (isHelping(seq) || !isActive(row)) return;
       this.#renewedUntilMs.set(row, context.nowMs + silentMs);
       paths.doubt(row, 'reliable');
-      // If the new connection is silent too, that confirms an existing suspicion, like a failed dial. It never starts a suspicion, because
-      // an isolated member would soon suspect everyone.
+      // If the new connection is silent too, that confirms an existing suspicion, like a failed dial. It never starts a
+      // suspicion, because an isolated member would soon suspect everyone.
       const sinceMs = context.nowMs;
       context.pings.verify(row, (alive) => {
         if (!alive && row.state === 'suspect' && row.heardMs < sinceMs) context.prober.ask(row, 'failed');
@@ -100,7 +108,8 @@ export class ConnectionChecks {
   sent(rows: readonly MemberRow[], packet: NativePacket, reliable: boolean): void {
     const { limits, nowMs, timing } = this.context;
     const isLarge = bytesOf(packet) > limits.datagramBytesMax;
-    // An ack to a helper's ping or a path test: the sender is testing whether connections work, and our ack would get stuck on a silent one.
+    // An ack to a helper's ping or a path test: the sender is testing whether connections work, and our ack would get
+    // stuck on a silent one.
     const isTried = packet.type === 'ack' && isHelping(packet.seq);
     if (!(reliable || isLarge) || (UNCHECKED.has(packet.type) && !isTried)) return;
     if (this.#used.size === 0) this.context.schedule(timing.probeIntervalMs * PAUSE, () => this.#check());

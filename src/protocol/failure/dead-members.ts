@@ -1,7 +1,8 @@
 /**
- * Pings dead members occasionally, for as long as they stay in the member table. This heals partitions of up to `tombstoneMs`, and finds a
- * member that restarted without seeds. Most pings go to members that died recently. Source: simulation, 4 members and 60 that left long
- * ago; a member that was cut off for 30 s is back after 0.3 s, and after 11 s if all dead members are pinged equally.
+ * Pings dead members occasionally, for as long as they stay in the member table. This heals partitions of up to
+ * `tombstoneMs`, and finds a member that restarted without seeds. Most pings go to members that died recently. Source:
+ * simulation, 4 members and 60 that left long ago; a member that was cut off for 30 s is back after 0.3 s, and after 11
+ * s if all dead members are pinged equally.
  */
 import { isHttpAlone } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
@@ -37,7 +38,9 @@ export class DeadMembers {
     else context.putOff(pauseMs, next);
   }
 
-  /** Aims for one ping per recently dead member and probe interval across the cluster. At most `deadProbeIntervalMs`. */
+  /**
+   * Aims for one ping per recently dead member and probe interval across the cluster. At most `deadProbeIntervalMs`.
+   */
   get #pauseMs(): number {
     const { members, timing } = this.context;
     const { probeIntervalMs, deadProbeIntervalMs } = timing;
@@ -60,14 +63,16 @@ export class DeadMembers {
     const hasNoReturnAddress = isNative && (isHttpAlone(row.address) || row.tcpOnly || self.tcpOnly);
     if (!isNative || hasNoReturnAddress || random.below(SELDOM) === 0) {
       pings.verify(row, (alive, _refused, unsent) => {
-        // A restarted process that receives the ping does not know us, and HTTP and TCP give it no return address. So we join it.
+        // A restarted process that receives the ping does not know us, and HTTP and TCP give it no return address. So
+        // we join it.
         if (hasNoReturnAddress && !alive && !unsent && !members.atAddress(row.address).some(isActive))
           contacts.contact(row.address);
       });
       return;
     }
-    // A datagram also reaches a restarted process that knows no members, which responds by joining us. The ping omits the member's death: a
-    // member that can receive but not send would refute it in vain, over and over. We report the death once the member responds.
+    // A datagram also reaches a restarted process that knows no members, which responds by joining us. The ping omits
+    // the member's death: a member that can receive but not send would refute it in vain, over and over. We report the
+    // death once the member responds.
     const seq = pings.expectAck(row.id, timing.probeIntervalMs, (alive) => {
       if (alive) pings.verify(row, undefined, ['datagram', 'reliable']);
     });

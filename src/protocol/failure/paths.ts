@@ -1,8 +1,8 @@
 /**
- * Diagnoses partly broken paths to live members: a firewall that blocks only UDP or only TCP, or a tunnel that silently drops large
- * packets. When one transport fails, we retest it until the fault is certain. We then open an incident, which ends when the transport works
- * again. While UDP is blocked, its packets go over connections. Source: simulation, 8 members; a member without UDP learns of changes after
- * 0.04 s, and never without this fallback.
+ * Diagnoses partly broken paths to live members: a firewall that blocks only UDP or only TCP, or a tunnel that silently
+ * drops large packets. When one transport fails, we retest it until the fault is certain. We then open an incident,
+ * which ends when the transport works again. While UDP is blocked, its packets go over connections. Source: simulation,
+ * 8 members; a member without UDP learns of changes after 0.04 s, and never without this fallback.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -14,10 +14,12 @@ import { Congestion, STRETCH } from './congestion.js';
 import type { Pings } from './pings.js';
 
 /**
- * The kinds of path ("carriers") that we test. `large` is a connection with full-size packets, and `any` is UDP and a connection together.
+ * The kinds of path ("carriers") that we test. `large` is a connection with full-size packets, and `any` is UDP and a
+ * connection together.
  *
- * - `tries`: consecutive failures that make the fault certain. Any network loses single datagrams, and a restarting process briefly refuses
- *   connections. Source: simulation, 8 members; at 20 % loss each warns wrongly every two hours, and at 10 % never.
+ * - `tries`: consecutive failures that make the fault certain. Any network loses single datagrams, and a restarting
+ *   process briefly refuses connections. Source: simulation, 8 members; at 20 % loss each warns wrongly every two
+ *   hours, and at 10 % never.
  * - `patience`: the timeout of one test, in probe intervals. Large packets need a new connection, and some may be lost.
  * - `pause`: probe intervals between tests once the fault is certain. Large packets may block other traffic.
  */
@@ -40,7 +42,10 @@ const PAUSE = 0.5;
 const LATE = 10;
 /** Membership updates that pad a large ping to 10 kB, or 2 kB compressed. Source: the maximum for one packet. */
 const FILLING = 256;
-/** Probe intervals without any datagram before we assume that none reach us. Normally each brings a ping or an ack. Source: guess. */
+/**
+ * Probe intervals without any datagram before we assume that none reach us. Normally each brings a ping or an ack.
+ * Source: guess.
+ */
 const SILENCE = 5;
 
 interface PathContext extends Context {
@@ -131,8 +136,8 @@ export class Paths {
   }
 
   #tried(row: MemberRow, carrier: Carrier, lives: boolean): void {
-    // If neither transport gets an ack, the member is dead or slow, and the test says nothing about the path. Nor does it count if this
-    // process was paused, because the ack may have been waiting to be read.
+    // If neither transport gets an ack, the member is dead or slow, and the test says nothing about the path. Nor does
+    // it count if this process was paused, because the ack may have been waiting to be read.
     const counts = lives && this.context.nowMs >= this.context.pausedUntilMs;
     const failed = (this.#failed[carrier].get(row.id) ?? 0) + Number(counts);
     this.#failed[carrier].set(row.id, failed);
@@ -174,7 +179,9 @@ export class Paths {
     }
   }
 
-  /** Padding: updates about the receiver itself, which it ignores as outdated. Their random incarnations compress badly. */
+  /**
+   * Padding: updates about the receiver itself, which it ignores as outdated. Their random incarnations compress badly.
+   */
   #filling({ id, incarnation: present }: MemberRow): MemberUpdate[] {
     const { random, self } = this.context;
     return Array.from({ length: FILLING }, () => {

@@ -1,5 +1,6 @@
 /**
- * Sends pings and matches acks to them. Sequence numbers are random, so only a member that received a ping can acknowledge it.
+ * Sends pings and matches acks to them. Sequence numbers are random, so only a member that received a ping can
+ * acknowledge it.
  *
  * @source SWIM §3.1; Lifeguard §III-A (the nack).
  */
@@ -9,11 +10,19 @@ import type { MemberUpdate, NativePacket } from '../../wire/packet.js';
 import type { Context, PacketSource } from '../context.js';
 import type { MemberRow } from '../membership/row.js';
 
-/** After a refused connection, wait this fraction of the probe timeout for an ack over UDP. That is many round trips. */
+/**
+ * After a refused connection, wait this fraction of the probe timeout for an ack over UDP. That is many round trips.
+ */
 export const REFUSED_WAIT = 0.2;
-/** We refuse to ping for others while this many pings are in flight, ours included. Source: guess; a healthy member has one or two. */
+/**
+ * We refuse to ping for others while this many pings are in flight, ours included. Source: guess; a healthy member has
+ * one or two.
+ */
 const PENDING_MAX = 1024;
-/** A helper sends its nack after this fraction of the timeout, so that it reaches the prober in time. Source: Lifeguard §III-A. */
+/**
+ * A helper sends its nack after this fraction of the timeout, so that it reaches the prober in time. Source: Lifeguard
+ * §III-A.
+ */
 const NACK_SHARE = 0.8;
 
 export interface PendingAck {
@@ -21,11 +30,17 @@ export interface PendingAck {
   acked(from: MemberId): boolean;
   /** A helper could not reach the target. `refused`: its connection was refused. */
   nacked(from: MemberId, refused: boolean): void;
-  /** The ping could not be sent. `refused`: the connection was refused. @returns whether this object has handled the failure. */
+  /**
+   * The ping could not be sent. `refused`: the connection was refused.
+   * @returns whether this object has handled the failure.
+   */
   unsent(refused: boolean): boolean;
 }
 
-/** Called once with a ping's result. `refused`: the connection was refused. `unsent`: the ping could not be sent, for any reason. */
+/**
+ * Called once with a ping's result. `refused`: the connection was refused. `unsent`: the ping could not be sent, for
+ * any reason.
+ */
 export type PingDone = (alive: boolean, refused: boolean, unsent?: boolean) => void;
 
 export interface PingContext extends Context {
@@ -51,7 +66,8 @@ export class Pings {
 
   /**
    * Registers a wait for an ack.
-   * @param helping - a failure is no evidence against the target, as when we ping for another member. Only such pings get odd numbers.
+   * @param helping - a failure is no evidence against the target, as when we ping for another member. Only such pings
+   *   get odd numbers.
    * @returns the sequence number that the ping must carry.
    */
   add(pending: PendingAck, helping: boolean): number {
@@ -130,14 +146,20 @@ export class Pings {
     this.#pending.get(seq)?.nacked(from, refused);
   }
 
-  /** Reports that a ping could not be sent. @returns false if the caller should treat that as evidence against the member. */
+  /**
+   * Reports that a ping could not be sent.
+   * @returns false if the caller should treat that as evidence against the member.
+   */
   unsent(seq: number, refused: boolean): boolean {
     this.context.connections.ended(seq);
     return this.#pending.get(seq)?.unsent(refused) || isHelping(seq);
   }
 }
 
-/** Whether a ping's failure is no evidence, as when it was sent for another member. The number shows this even after the ping has ended. */
+/**
+ * Whether a ping's failure is no evidence, as when it was sent for another member. The number shows this even after the
+ * ping has ended.
+ */
 export function isHelping(seq: number): boolean {
   return seq % 2 === 1;
 }
@@ -147,7 +169,10 @@ interface ResponderContext extends Context {
   readonly contacts: { contact(address: string): void };
 }
 
-/** Acknowledges pings, and acts as a helper: it pings a target once for another member. A helper never involves further members. */
+/**
+ * Acknowledges pings, and acts as a helper: it pings a target once for another member. A helper never involves further
+ * members.
+ */
 export class Responder {
   constructor(private readonly context: ResponderContext) {}
 
@@ -156,9 +181,10 @@ export class Responder {
     if (sender) {
       pings.send(sender, seq, source.reliable, 'ack');
     } else if (source.address !== undefined) {
-      // The sender knows us but we do not know it, because we restarted or lost our table. Acknowledge, and join it. Source: simulation; a
-      // process without seeds that replaces one of 3 members is found after 1 s, and never without this. We exchange no membership updates
-      // with it, because anyone can forge a ping and its return address.
+      // The sender knows us but we do not know it, because we restarted or lost our table. Acknowledge, and join it.
+      // Source: simulation; a process without seeds that replaces one of 3 members is found after 1 s, and never
+      // without this. We exchange no membership updates with it, because anyone can forge a ping and its return
+      // address.
       this.context.count('pingsFromStrangers');
       this.context.send(source.address, { type: 'ack', seq, from: self.id, news: [] }, false);
       contacts.contact(source.address);

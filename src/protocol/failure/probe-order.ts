@@ -1,7 +1,8 @@
 /**
- * Chooses the member to probe in each interval. All members sort the ids into a ring, and use the clock to pick the same offset from their
- * own position. If their tables and clocks agree, every member is probed exactly once per interval. Otherwise the targets are in effect
- * random, as in SWIM. Source: simulation, 32 members; a dead one is suspected within 2.5 intervals, or 4.9 with random targets.
+ * Chooses the member to probe in each interval. All members sort the ids into a ring, and use the clock to pick the
+ * same offset from their own position. If their tables and clocks agree, every member is probed exactly once per
+ * interval. Otherwise the targets are in effect random, as in SWIM. Source: simulation, 32 members; a dead one is
+ * suspected within 2.5 intervals, or 4.9 with random targets.
  *
  * @source SWIM §4.3 (round-robin probing, which bounds the detection time). The shared offset is our addition.
  */
@@ -51,7 +52,9 @@ export class ProbeOrder {
 
   /** The target for this interval. Each member gets a different one, and visits every target once in N intervals. */
   #next(): MemberRow | undefined {
-    /** A prime larger than any ring, so that its multiples reach every position. Source: Knuth's multiplier for hashing. */
+    /**
+     * A prime larger than any ring, so that its multiples reach every position. Source: Knuth's multiplier for hashing.
+     */
     const STEP = 2_654_435_761;
     const { config, nowMs, pings, timing, self, members } = this.context;
     const { length: size } = this.#ids;

@@ -1,12 +1,15 @@
 /**
- * Probes one member, as in SWIM. We ping it over UDP. If no ack arrives within the probe timeout, we ask k other members ("helpers") to
- * ping it, in case only our own path is broken, and we also ping it over a connection, in case UDP is blocked. A helper that gets no ack
- * sends us a "nack". If there is still no ack at the end of the probe interval, the member becomes a suspect, and `suspicion.ts` takes over.
+ * Probes one member, as in SWIM. We ping it over UDP. If no ack arrives within the probe timeout, we ask k other
+ * members ("helpers") to ping it, in case only our own path is broken, and we also ping it over a connection, in case
+ * UDP is blocked. A helper that gets no ack sends us a "nack". If there is still no ack at the end of the probe
+ * interval, the member becomes a suspect, and `suspicion.ts` takes over.
  *
- * Probes start each interval (probe-order.ts), and when a connection closes or fails. A refused one suggests that the process is gone, so
- * we ask the helpers at once to connect too. If two are refused and no ack arrives, that is "hard evidence", and the probe fails early.
- * Source: simulation; a killed member of 20 is suspected after 0.09 s, or 0.9 s without this.
- * @source SWIM §3.1 (indirect probes); Lifeguard §III-A (nacks, local health); memberlist (the TCP fallback). Evidence is our addition.
+ * Probes start each interval (probe-order.ts), and when a connection closes or fails. A refused one suggests that the
+ * process is gone, so we ask the helpers at once to connect too. If two are refused and no ack arrives, that is "hard
+ * evidence", and the probe fails early. Source: simulation; a killed member of 20 is suspected after 0.09 s, or 0.9 s
+ * without this.
+ * @source SWIM §3.1 (indirect probes); Lifeguard §III-A (nacks, local health); memberlist (the TCP fallback). Evidence
+ *   is our addition.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -17,8 +20,8 @@ import { type PendingAck, type PingContext, type Pings, REFUSED_WAIT } from './p
 import type { SuspicionTable } from './suspicion.js';
 
 /**
- * A sign of failure other than a missing ack. `closed`: the member closed its connection, so we try a new one. `failed`: the reliable
- * transport could not reach it. `refused`: nothing listens at its address.
+ * A sign of failure other than a missing ack. `closed`: the member closed its connection, so we try a new one.
+ * `failed`: the reliable transport could not reach it. `refused`: nothing listens at its address.
  */
 type Evidence = 'closed' | 'failed' | 'refused';
 
@@ -78,8 +81,9 @@ class ProbeRound implements PendingAck {
   /** The first ping was not acknowledged within the probe timeout. */
   #late = false;
   /**
-   * An ended probe is kept two intervals. If it failed, a late ack still shows that the target is alive. If it succeeded, further evidence
-   * opens no new connection. Source: simulation; when connections break twice a second, 171 frames are sent, or 513 without this.
+   * An ended probe is kept two intervals. If it failed, a late ack still shows that the target is alive. If it
+   * succeeded, further evidence opens no new connection. Source: simulation; when connections break twice a second, 171
+   * frames are sent, or 513 without this.
    */
   state: 'open' | 'answered' | 'failed' = 'open';
   keptUntilMs = Number.POSITIVE_INFINITY;
@@ -165,7 +169,8 @@ class ProbeRound implements PendingAck {
   #probeIndirectly(dial: boolean): void {
     const { context, row } = this;
     context.count('indirectProbes');
-    // Skip helpers at the target's address. Such a restarted process acks our direct pings, which would look like a helper's ack.
+    // Skip helpers at the target's address. Such a restarted process acks our direct pings, which would look like a
+    // helper's ack.
     const fits = (other: MemberRow) =>
       other.state === 'alive' && other.address !== row.address && (row.dialect === 'native' || other.bilingual);
     if (this.#helpers.length === 0)
@@ -188,7 +193,10 @@ class ProbeRound implements PendingAck {
     if (this.context.nowMs >= (this.#refusedMs ?? Number.POSITIVE_INFINITY) && this.#isHard) this.#end(false);
   }
 
-  /** Whether we and two helpers were refused. With one helper, one is enough; with only the target left, our own refusal is. */
+  /**
+   * Whether we and two helpers were refused. With one helper, one is enough; with only the target left, our own refusal
+   * is.
+   */
   get #isHard(): boolean {
     if (this.#refusedMs === undefined || this.#refusedHelpers.length < Math.min(2, this.#helpers.length)) return false;
     return this.#helpers.length > 0 || this.context.members.natives().length <= 1;
@@ -200,17 +208,17 @@ class ProbeRound implements PendingAck {
     const { health, nowMs, suspicion } = context;
     // Cancel the timer, or it would wake an idle member for nothing.
     context.timers.cancel(this.#indirectProbeTimer);
-    // Any packet from the target that cannot be a replay counts as an ack. Source: simulation, 30 % loss; Go peers are suspected 41 times,
-    // or 78 without this.
+    // Any packet from the target that cannot be a replay counts as an ack. Source: simulation, 30 % loss; Go peers are
+    // suspected 41 times, or 78 without this.
     this.state = alive || row.heardMs > this.#startMs ? 'answered' : 'failed';
     this.keptUntilMs = nowMs + context.timing.probeIntervalMs * 2;
     if (this.state === 'answered') {
-      // Only periodic probes improve local health: when a link comes back, all probes started by evidence succeed at once. Source:
-      // simulation; a member with a flapping link dies 2 times, or up to 4 times if those count.
+      // Only periodic probes improve local health: when a link comes back, all probes started by evidence succeed at
+      // once. Source: simulation; a member with a flapping link dies 2 times, or up to 4 times if those count.
       if (this.evidence) return;
-      // While flap damping keeps us dead, a late ack is neutral, because the link may still be flapping. Source: simulation, 96 such links.
-      // If it improved the score, 2 members would die more than 3 times before staying dead. If it worsened the score, one of 7 members
-      // with 14 % packet loss would stay dead for minutes.
+      // While flap damping keeps us dead, a late ack is neutral, because the link may still be flapping. Source:
+      // simulation, 96 such links. If it improved the score, 2 members would die more than 3 times before staying dead.
+      // If it worsened the score, one of 7 members with 14 % packet loss would stay dead for minutes.
       health.adjust(this.#late && context.self.state === 'dead' ? 0 : -1);
       return;
     }
@@ -219,11 +227,12 @@ class ProbeRound implements PendingAck {
     context.count('probesFailed');
     if (!isActive(row)) return;
     if (context.self.state === 'dead') {
-      // Our link is still failing, unless the target refused us. Source: the same simulation; without this a member dies up to 6 times.
+      // Our link is still failing, unless the target refused us. Source: the same simulation; without this a member
+      // dies up to 6 times.
       if (this.#refusedMs === undefined) health.adjust(Number.POSITIVE_INFINITY);
     } else if (row.state === 'alive' && !this.evidence) {
-      // Each helper that sent no nack suggests a fault on our side; without helpers, the probe itself counts once. This is skipped
-      // if the target was already suspect or its connection failed.
+      // Each helper that sent no nack suggests a fault on our side; without helpers, the probe itself counts once. This
+      // is skipped if the target was already suspect or its connection failed.
       health.adjust(this.#helpers.length > 0 ? this.#helpers.length - this.#nacked.length : 1);
     }
     suspicion.suspect(row, this.#nacked, this.evidence);
@@ -231,7 +240,10 @@ class ProbeRound implements PendingAck {
   }
 }
 
-/** Adds an id unless it is present. The lists are short, and creating a Set for each would cost more than the rest of a probe. */
+/**
+ * Adds an id unless it is present. The lists are short, and creating a Set for each would cost more than the rest of a
+ * probe.
+ */
 function add(list: MemberId[], id: MemberId): void {
   if (!list.includes(id)) list.push(id);
 }

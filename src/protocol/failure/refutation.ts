@@ -1,9 +1,10 @@
 /**
  * Refutes claims that we are suspect or dead, by announcing that we are alive with a higher incarnation.
  *
- * The exception is flap damping. If we are declared dead twice within minutes while our own probes time out, our link is probably flapping.
- * We then announce that we are dead, but keep probing, and return when our local health score is 0. Source: simulation, 12 members; in 10
- * minutes the others see such a member die 2 times, or 15 times without damping.
+ * The exception is flap damping. If we are declared dead twice within minutes while our own probes time out, our link
+ * is probably flapping. We then announce that we are dead, but keep probing, and return when our local health score
+ * is 0. Source: simulation, 12 members; in 10 minutes the others see such a member die 2 times, or 15 times without
+ * damping.
  *
  * @source SWIM (2002) §4.2 (refutation). The damping is our addition, for the flip-flop links of Rapid (2018) §7.
  */
@@ -28,13 +29,14 @@ interface RefutationContext extends Context {
 /** Two deaths within this time suggest a flapping link. Source: guess, several periods of such a link. */
 const FLAP_MS = 300_000;
 /**
- * A dead member's return means that a partition has healed. For this many probe intervals, we do not blame our link for our own death.
- * Source: simulation, 150 partitions of 2 to 12 members; 8 members with working links stay dead for half a minute, or 22 without this.
+ * A dead member's return means that a partition has healed. For this many probe intervals, we do not blame our link for
+ * our own death. Source: simulation, 150 partitions of 2 to 12 members; 8 members with working links stay dead for half
+ * a minute, or 22 without this.
  */
 const REUNION = 2;
 /**
- * Our link counts as working after this many intervals without a probe timeout. Source: three probes at the worst health score; in a
- * simulation, one false accuser keeps a member dead for 97 % of the time without this.
+ * Our link counts as working after this many intervals without a probe timeout. Source: three probes at the worst
+ * health score; in a simulation, one false accuser keeps a member dead for 97 % of the time without this.
  */
 const RESPONDED = 27;
 
@@ -61,7 +63,10 @@ export class Refutation {
     return nowMs >= health.unansweredMs + timing.probeIntervalMs * RESPONDED;
   }
 
-  /** Ends flap damping once our local health is perfect or no native peer is left. Called when health or membership changes. */
+  /**
+   * Ends flap damping once our local health is perfect or no native peer is left. Called when health or membership
+   * changes.
+   */
   recover(): void {
     const { health, members, self } = this.context;
     if (self.state !== 'dead' || (health.score > 0 && members.natives().length > 0)) return;
@@ -71,7 +76,10 @@ export class Refutation {
     this.context.goRules?.metadataChanged();
   }
 
-  /** We were declared dead. The same fault may have caused our own accusations, so withdraw them and restart our suspicions. */
+  /**
+   * We were declared dead. The same fault may have caused our own accusations, so withdraw them and restart our
+   * suspicions.
+   */
   #wasDead(): void {
     this.context.suspicion.restart();
     this.context.news.retract();
@@ -105,9 +113,10 @@ export class Refutation {
     hlc.observe(incarnation);
     const isNewDeath = state === 'dead' && incarnation > this.#died;
     if (isNewDeath) {
-      // Blame our link, unless this process was paused, a partition has just healed, or we consider the sender dead. Source: simulation, 48
-      // partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one takes 40 s. A member that uses
-      // backend/relay.ts is never damped: its link is the backend, and traffic must resume once that is back.
+      // Blame our link, unless this process was paused, a partition has just healed, or we consider the sender dead.
+      // Source: simulation, 48 partitions of 2 to 12 members; all heal within 1.2 s, but without the last condition one
+      // takes 40 s. A member that uses backend/relay.ts is never damped: its link is the backend, and traffic must
+      // resume once that is back.
       const wasLink =
         !self.address.startsWith('relay:') &&
         nowMs >= Math.max(pausedUntilMs, this.#reunitedMs + timing.probeIntervalMs * REUNION) &&
@@ -126,8 +135,8 @@ export class Refutation {
       if (state !== 'dead') news.addState(self, self.id);
       this.recover();
     } else if (incarnation < self.incarnation && !isNewDeath) {
-      // We refuted this earlier, but the sender missed it, so gossip our state again. Source: simulation; when leaves move away from a
-      // gateway with a flapping link, 4 of 5 members consider one of them dead without this.
+      // We refuted this earlier, but the sender missed it, so gossip our state again. Source: simulation; when leaves
+      // move away from a gateway with a flapping link, 4 of 5 members consider one of them dead without this.
       if (state !== 'alive') news.addState(self, self.id);
     } else if (incarnation > self.incarnation || state !== 'alive') {
       if (state !== 'alive') {

@@ -1,6 +1,7 @@
 /**
- * Times suspicions. A suspect has a timeout in which to refute, after which we declare it dead. The timeout shrinks as other members
- * independently confirm the suspicion, and refused connections cut it short. An isolated member waits longer: its own link may be at fault.
+ * Times suspicions. A suspect has a timeout in which to refute, after which we declare it dead. The timeout shrinks as
+ * other members independently confirm the suspicion, and refused connections cut it short. An isolated member waits
+ * longer: its own link may be at fault.
  *
  * @source Lifeguard (2017) §III-B, suspicion timeouts; SWIM §4.2.
  */
@@ -13,9 +14,15 @@ import type { MemberRow } from '../membership/row.js';
 import type { LocalHealth } from './local-health.js';
 import type { Pings } from './pings.js';
 
-/** How long a transfer's progress postpones a suspect's death. Source: measured; TCP retransmissions pause for several seconds. */
+/**
+ * How long a transfer's progress postpones a suspect's death. Source: measured; TCP retransmissions pause for several
+ * seconds.
+ */
 const SLOW_MS = 10_000;
-/** Progress is not authenticated, so it counts only this long after a packet or the suspicion's start. Source: 1 MiB takes 66 s at 128 kbit/s. */
+/**
+ * Progress is not authenticated, so it counts only this long after a packet or the suspicion's start. Source: 1 MiB
+ * takes 66 s at 128 kbit/s.
+ */
 const UNPROVEN_MS_MAX = 90_000;
 
 interface SuspicionContext extends Context {
@@ -36,7 +43,10 @@ interface Suspicion {
   witnesses: Set<MemberId>;
   /** When a probe first found hard evidence: refused connections, both ours and the helpers'. */
   hardMs?: number;
-  /** Our own probe started it, and no helper has sent a nack about the suspect, so our packets may not be reaching anyone. */
+  /**
+   * Our own probe started it, and no helper has sent a nack about the suspect, so our packets may not be reaching
+   * anyone.
+   */
   isUnheard?: boolean;
 }
 
@@ -58,8 +68,8 @@ export class SuspicionTable {
   /** How long a leaf may take to reach another gateway: as long as an unconfirmed suspicion, or longer. */
   get #leafMs(): number {
     /**
-     * A leaf may need two of its ping intervals to notice, and several attempts to find a gateway. Source: simulation; with 12 s, one in
-     * ten affected leaves was declared dead.
+     * A leaf may need two of its ping intervals to notice, and several attempts to find a gateway. Source: simulation;
+     * with 12 s, one in ten affected leaves was declared dead.
      */
     const LEAF_MS_MIN = 24_000;
     return Math.max(LEAF_MS_MIN, this.#shortestMs * this.context.timing.suspicionMaxMult);
@@ -67,8 +77,8 @@ export class SuspicionTable {
 
   /**
    * Starts or confirms a suspicion after our own probe has failed.
-   * @param helpers - those that sent a nack. Each is a confirmation. Source: simulation; a silent member of 5 is declared dead 0.5 s
-   * sooner.
+   * @param helpers - those that sent a nack. Each is a confirmation. Source: simulation; a silent member of 5 is
+   * declared dead 0.5 s sooner.
    * @param evidence - a connection to the member also closed or failed.
    */
   suspect(row: MemberRow, helpers: readonly MemberId[], evidence: boolean): void {
@@ -81,14 +91,18 @@ export class SuspicionTable {
     const suspicion = this.#running.get(row.id);
     if (suspicion && (isNew || helpers.length > 0)) suspicion.isUnheard = helpers.length === 0;
     for (const helper of helpers) this.confirm(row, helper, true);
-    /** A failed connection counts as one more witness. Source: simulation, 2 of 3 members go silent; both are dead after 4 s, or 12 s without. */
+    /**
+     * A failed connection counts as one more witness. Source: simulation, 2 of 3 members go silent; both are dead after
+     * 4 s, or 12 s without.
+     */
     const EVIDENCE: MemberId = 'evidence';
     if (evidence) this.confirm(row, EVIDENCE, true);
   }
 
   /**
-   * Declares a suspect dead when two probes, with a pause between them, find hard evidence. Source: simulation; a killed member of 20 is
-   * dead after 0.7 s, or 2.4 s without this. Without the pause, a process that restarts within 0.5 s is declared dead by all others.
+   * Declares a suspect dead when two probes, with a pause between them, find hard evidence. Source: simulation; a
+   * killed member of 20 is dead after 0.7 s, or 2.4 s without this. Without the pause, a process that restarts within
+   * 0.5 s is declared dead by all others.
    */
   refused(row: MemberRow, hard: boolean): void {
     const { context } = this;
@@ -110,8 +124,8 @@ export class SuspicionTable {
   }
 
   /**
-   * Called when a transfer to or from a member makes progress. A suspect then gets more time, because its link is only slow and its
-   * refutation is queued behind the bytes in flight.
+   * Called when a transfer to or from a member makes progress. A suspect then gets more time, because its link is only
+   * slow and its refutation is queued behind the bytes in flight.
    */
   progressed(row: MemberRow): void {
     const { nowMs } = this.context;
@@ -150,7 +164,8 @@ export class SuspicionTable {
   }
 
   /**
-   * Adds an independent confirmation. This shortens the timeout, and gossips the suspicion again in the name of the new witness.
+   * Adds an independent confirmation. This shortens the timeout, and gossips the suspicion again in the name of the new
+   * witness.
    * @param quiet - count the confirmation locally, without gossiping it.
    */
   confirm(row: MemberRow, by: MemberId, quiet = false): void {
@@ -180,17 +195,20 @@ export class SuspicionTable {
     // The deadline has moved, or rounding made the timer fire early.
     if (nowMs < this.#endMs(suspicion)) this.#arm(id, suspicion);
     else if (
-      // This process was paused. Source: simulation; without this, one of 10 members wakes and declares all others dead.
+      // This process was paused. Source: simulation; without this, one of 10 members wakes and declares all others
+      // dead.
       nowMs < pausedUntilMs ||
       (nowMs < health.offlineUntilMs && row.via !== self.id) ||
-      // It has since sent a packet that cannot be a replay. Source: simulation, one of 16 is briefly muted; 68 false deaths, or 73 without.
+      // It has since sent a packet that cannot be a replay. Source: simulation, one of 16 is briefly muted; 68 false
+      // deaths, or 73 without.
       row.heardMs > suspicion.startMs ||
       // Its refutation waits in the queue of a slow or congested link.
       nowMs < (this.#slowUntilMs.get(row) ?? 0) ||
       (stretch > 1 && nowMs < row.stateMs + suspicion.minMs * stretch) ||
       // Our own link is flapping, but we still receive packets. The others will report it if this member is dead.
       (self.state === 'dead' && !health.isIsolated) ||
-      // We are isolated, so our own link may be at fault. After twice the longest timeout, conclude that the others are gone.
+      // We are isolated, so our own link may be at fault. After twice the longest timeout, conclude that the others are
+      // gone.
       (health.isIsolated &&
         members.hasAlivePeer &&
         !health.isAlone &&
@@ -198,7 +216,8 @@ export class SuspicionTable {
     ) {
       // Restart the timeout, and ping the suspect so that it learns of the suspicion.
       suspicion.startMs = nowMs;
-      // The suspect may have started while we were counted as dead. Then it does not know us, and only the datagram has a return address.
+      // The suspect may have started while we were counted as dead. Then it does not know us, and only the datagram has
+      // a return address.
       if (!row.via) pings.verify(row, undefined, ['reliable', 'datagram']);
       this.#arm(id, suspicion);
     } else this.#declare(row, 'timeout');
@@ -211,15 +230,16 @@ export class SuspicionTable {
     this.context.observer?.found(row, { kind });
     // Every member times a leaf's suspicion itself, so only the leaf's own gateway gossips its death.
     const isOthersLeaf = row.via !== undefined && row.via !== self.id;
-    // If our packets were lost, the suspect has had no time to refute, and confirmations may be echoes of our own table. So we do not
-    // gossip this death. Members that did receive the suspicion time it themselves, and those that compare tables with us start one.
+    // If our packets were lost, the suspect has had no time to refute, and confirmations may be echoes of our own
+    // table. So we do not gossip this death. Members that did receive the suspicion time it themselves, and those that
+    // compare tables with us start one.
     const isSilent = row.dialect === 'native' && this.#running.get(row.id)?.isUnheard === true;
     members.mergeState(row, row.incarnation, 'dead', self.id, isOthersLeaf || isSilent);
   }
 
   /**
-   * Restarts all suspicion timeouts, because our own link has failed. Source: simulation, one-way faults among 32 members, 8 runs; healthy
-   * members never declared each other dead, but did so 34 times without this.
+   * Restarts all suspicion timeouts, because our own link has failed. Source: simulation, one-way faults among 32
+   * members, 8 runs; healthy members never declared each other dead, but did so 34 times without this.
    */
   restart(): void {
     for (const suspicion of this.#running.values()) suspicion.startMs = this.context.nowMs;

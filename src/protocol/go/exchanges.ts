@@ -1,4 +1,7 @@
-/** Requests to Go peers, and responses to theirs. Each request has its own connection, which also carries the response: an "exchange". */
+/**
+ * Requests to Go peers, and responses to theirs. Each request has its own connection, which also carries the response:
+ * an "exchange".
+ */
 import type { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../wire/v1/packet.js';
@@ -27,8 +30,8 @@ export class Exchanges {
   }
 
   /**
-   * Responds to a request, or closes its connection if there is no message. The response repeats the request's message id and target: Go
-   * peers require that since v0.31, and older ones ignore both.
+   * Responds to a request, or closes its connection if there is no message. The response repeats the request's message
+   * id and target: Go peers require that since v0.31, and older ones ignore both.
    * @param senderId - the member that responds: this one by default, or a leaf.
    */
   answer({ exchange }: PacketSource, query: V1Packet, message: V1Message | undefined, senderId?: MemberId): void {
@@ -46,7 +49,10 @@ export class Exchanges {
     return peer !== undefined && compression.isAcceptedBy(members.get(peer)) ? { compress: true } : {};
   }
 
-  /** Sends the refusal that the Go library's module expects for this request type. For other types, closes the connection. */
+  /**
+   * Sends the refusal that the Go library's module expects for this request type. For other types, closes the
+   * connection.
+   */
   refuse(source: PacketSource, query: V1Packet, senderId?: MemberId): void {
     const response = REFUSALS[query.type];
     this.answer(source, query, response && { kind: 'refusal', answer: response }, senderId);

@@ -1,6 +1,7 @@
 /**
- * Joins Go peers, handles their joins, and exchanges member lists with them (push/pull). A peer that joins us enters the table only after
- * it has responded to our own join. We join listed members that are unknown or dead in our table. A list makes nobody suspect or dead.
+ * Joins Go peers, handles their joins, and exchanges member lists with them (push/pull). A peer that joins us enters
+ * the table only after it has responded to our own join. We join listed members that are unknown or dead in our table.
+ * A list makes nobody suspect or dead.
  */
 import { type GossipError, isRefused, joinFailure } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -37,7 +38,10 @@ export class Introductions {
     );
   }
 
-  /** Exchanges members with a random peer. Source: simulation; after a 60 s partition, peers find each other in 9 s, or 17 s without this. */
+  /**
+   * Exchanges members with a random peer. Source: simulation; after a 60 s partition, peers find each other in 9 s, or
+   * 17 s without this.
+   */
   #pushPull(): void {
     const { context } = this;
     const { peers } = this.rules;
@@ -46,8 +50,8 @@ export class Introductions {
   }
 
   /**
-   * Sends a new peer the members that appeared while it was joining. Our join reply could not list them, because they enter the table only
-   * after they have responded to our own join.
+   * Sends a new peer the members that appeared while it was joining. Our join reply could not list them, because they
+   * enter the table only after they have responded to our own join.
    */
   #announceNewcomers(id: MemberId, sinceMs: number): void {
     const peer = this.context.members.get(id);
@@ -86,7 +90,8 @@ export class Introductions {
       return joinFailure(`${address}: the join reply has this member's own id`);
     }
     if (!message.accepted) return joinFailure(`${address}: ${message.reason}`, true);
-    // A native member responded. The native join that follows fetches the whole table, and also detects if the address is our own.
+    // A native member responded. The native join that follows fetches the whole table, and also detects if the address
+    // is our own.
     if (message.iso !== undefined) return 'native';
     this.#joinUnknown(message.nodes);
     const { metadataTime: version, metadata, tags } = message;
@@ -97,7 +102,8 @@ export class Introductions {
     const info = { version, metadata, tags };
     const row = members.merge(peers.record(message.id, at, info), self.id);
     if (!row) return joinFailure(`${address}: the member table is full (limits.membersMax)`);
-    // Since v0.31 a reply repeats the request's id, which says nothing about the peer's clock. Use the time of its metadata instead.
+    // Since v0.31 a reply repeats the request's id, which says nothing about the peer's clock. Use the time of its
+    // metadata instead.
     Object.assign(peers.get(row), { latestId: version, introduced: true });
     members.heard(row.id);
     members.setAddress(row, at);
@@ -110,8 +116,8 @@ export class Introductions {
     const reason = this.#refusal(packet, message);
     if (reason === undefined) context.count('joinsAccepted');
     else context.drop('joinsRejected', `${packet.senderId}: ${reason}`);
-    // Do not add a native member, which is only detecting our wire format and sends a native join next. Nor add a Go peer that is leaving,
-    // which may still be retrying its seeds.
+    // Do not add a native member, which is only detecting our wire format and sends a native join next. Nor add a Go
+    // peer that is leaving, which may still be retrying its seeds.
     if (reason === undefined && message.iso === undefined && message.state !== 'leaving') this.#accept(packet, message);
     return {
       kind: 'join-reply',
@@ -137,7 +143,10 @@ export class Introductions {
     return this.context.config.refuseVersion(message.applicationVersion);
   }
 
-  /** Accepts a join. A peer that is new, is returning or has a new address must first respond to our own join at that address. */
+  /**
+   * Accepts a join. A peer that is new, is returning or has a new address must first respond to our own join at that
+   * address.
+   */
   #accept(packet: V1Packet, message: Join): void {
     const { context } = this;
     const { peers } = this.rules;
@@ -188,7 +197,10 @@ export class Introductions {
     }));
   }
 
-  /** Joins a peer that we learned of from other members, because a Go peer drops packets from senders that it does not know. */
+  /**
+   * Joins a peer that we learned of from other members, because a Go peer drops packets from senders that it does not
+   * know.
+   */
   introduce(row: MemberRow): void {
     if (!this.rules.peers.get(row).introduced) this.context.contacts.contact(row.address);
   }

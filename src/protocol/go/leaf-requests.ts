@@ -20,7 +20,10 @@ export class LeafRequests {
     this.context.send(leaf, { type: 'message', ...addressed(leaf, packet, payload) }, true);
   }
 
-  /** Forwards a peer's request to a leaf. The response must use the peer's connection to us, so a leaf of another gateway is refused. */
+  /**
+   * Forwards a peer's request to a leaf. The response must use the peer's connection to us, so a leaf of another
+   * gateway is refused.
+   */
   ask(leaf: MemberRow, packet: V1Packet, payload: Uint8Array, source: PacketSource): void {
     const { context, exchanges } = this;
     const { senderId, messageId } = packet;

@@ -1,6 +1,7 @@
 /**
- * Refusals for requests from the Go library's own modules: locks, key-value stores and partitions. These modules call every member, even
- * one that does not run them, and wait two seconds for a response. So we respond at once with the refusal that each module expects.
+ * Refusals for requests from the Go library's own modules: locks, key-value stores and partitions. These modules call
+ * every member, even one that does not run them, and wait two seconds for a response. So we respond at once with the
+ * refusal that each module expects.
  */
 
 const NOT_LEADER = 'not leader';
@@ -8,7 +9,10 @@ const NOT_OK = { ok: false };
 /** The response to a change or a read: unavailable, and nothing was done. */
 const UNAVAILABLE = { st: 5 };
 
-/** The refusals, by the request's type. A Go peer reads missing fields as zero. @source github.com/paularlott/gossip, lock, kv and partition */
+/**
+ * The refusals, by the request's type. A Go peer reads missing fields as zero. @source github.com/paularlott/gossip,
+ * lock, kv and partition
+ */
 export const REFUSALS: Readonly<Record<number, Readonly<Record<string, unknown>>>> = {
   // Locks: acquire, release, extend, query. Without the reason a query would read as "free".
   74: { g: false, r: NOT_LEADER },

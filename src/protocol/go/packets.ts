@@ -1,6 +1,6 @@
 /**
- * Shared interfaces of the Go rules, and functions that build v1 packets. The packets describe this member, its leaves and other members,
- * using only addresses that a Go peer can dial.
+ * Shared interfaces of the Go rules, and functions that build v1 packets. The packets describe this member, its leaves
+ * and other members, using only addresses that a Go peer can dial.
  */
 import type { GossipError } from '../../base/errors.js';
 import { type MemberId, NOBODY } from '../../base/member-id.js';
@@ -69,7 +69,10 @@ export interface Rules {
   readonly presence: { whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void };
 }
 
-/** Called once with the result of a request. No packet and no error means that a native member without the v1 plug-in responded. */
+/**
+ * Called once with the result of a request. No packet and no error means that a native member without the v1 plug-in
+ * responded.
+ */
 export type Done = (reply?: V1Packet, error?: GossipError) => void;
 
 /** A join that we sent to a peer on behalf of a leaf. */
@@ -79,7 +82,11 @@ export interface LeafJoin {
   readonly waiting: (() => void)[];
 }
 
-/** Builds a v1 packet with a new id. @param targetId - `undefined` for a broadcast. @param senderId - this member or one of its leaves. */
+/**
+ * Builds a v1 packet with a new id.
+ * @param targetId - `undefined` for a broadcast.
+ * @param senderId - this member or one of its leaves.
+ */
 export function v1Packet(
   context: GoContext,
   type: number,
@@ -134,7 +141,10 @@ export function v1Address({ members }: GoContext, row: MemberRow, peer = ''): st
   return host && (host.dialect === 'v1' || host.bilingual) ? v1Part(host.address, peer) : undefined;
 }
 
-/** The `iso` field, by which native members recognize each other in v1 packets. Its value is the native protocol version. */
+/**
+ * The `iso` field, by which native members recognize each other in v1 packets. Its value is the native protocol
+ * version.
+ */
 export function isoMark({ dialect, protocolVersion }: MemberRow): { iso?: number } {
   return dialect === 'native' ? { iso: protocolVersion } : {};
 }

@@ -1,10 +1,11 @@
 /**
- * Sends keep-alives to Go peers for this member and its leaves, because a Go peer pings every member that has been silent. The gateway
- * joins each peer on behalf of each leaf, so the peer sees the leaf as a node at the gateway's address.
+ * Sends keep-alives to Go peers for this member and its leaves, because a Go peer pings every member that has been
+ * silent. The gateway joins each peer on behalf of each leaf, so the peer sees the leaf as a node at the gateway's
+ * address.
  *
- * A Go peer learns a member's new address only from the response to a ping at the old one. So a member that is pinged for a leaf of another
- * gateway responds with that gateway's address. The new gateway holds back the leaf's keep-alives at first, because the peer would not send
- * that ping while it receives them.
+ * A Go peer learns a member's new address only from the response to a ping at the old one. So a member that is pinged
+ * for a leaf of another gateway responds with that gateway's address. The new gateway holds back the leaf's keep-alives
+ * at first, because the peer would not send that ping while it receives them.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -12,32 +13,44 @@ import { V1_TYPE } from '../../wire/v1/packet.js';
 import type { MemberRow } from '../membership/row.js';
 import { type GoContext, joinPacket, type LeafJoin, metadataPacket, type Rules, v1Packet } from './packets.js';
 
-/** With this many leaf joins in flight, others wait for the next keep-alive, unless the leaf is sending. Source: guess. */
+/**
+ * With this many leaf joins in flight, others wait for the next keep-alive, unless the leaf is sending. Source: guess.
+ */
 const JOINS_MAX = 64;
-/** By this time a peer has pinged a leaf at its former gateway. Source: every 2 s, a peer pings members that were silent for 1.5 s. */
+/**
+ * By this time a peer has pinged a leaf at its former gateway. Source: every 2 s, a peer pings members that were silent
+ * for 1.5 s.
+ */
 const FOLLOW_MS = 4000;
 /**
- * The interval between keep-alives, which are metadata updates. A peer opens a connection to ping any member that was silent for 1.5 s.
- * Source: its SuspectTimeout, and a live measurement (no ping in 45 s at 1.2 s). In simulations peers ping twice as often without this.
+ * The interval between keep-alives, which are metadata updates. A peer opens a connection to ping any member that was
+ * silent for 1.5 s. Source: its SuspectTimeout, and a live measurement (no ping in 45 s at 1.2 s). In simulations peers
+ * ping twice as often without this.
  */
 const KEEPALIVE_MS = 1200;
 /**
- * Metadata changes within this time are sent as one packet. A Go peer compares and stores metadata in two steps, so of two simultaneous
- * packets it may keep the older until the next keep-alive. Without the pause, that happened to 12 of 6,000 consecutive changes. Source:
- * guess, many times as long as its handlers take.
+ * Metadata changes within this time are sent as one packet. A Go peer compares and stores metadata in two steps, so of
+ * two simultaneous packets it may keep the older until the next keep-alive. Without the pause, that happened to 12 of
+ * 6,000 consecutive changes. Source: guess, many times as long as its handlers take.
  */
 const METADATA_PAUSE_MS = 50;
 /**
- * The most keep-alives per second, enough for 1,200 leaf-peer pairs. Each datagram saves a connection of about ten packets every 2 s, so
- * more would be better. But nothing else bounds our sends, while a peer bounds its pings (256 queued, four at a time). Peers ping the
- * remaining leaves, and we respond. Source: guess, a few percent of a core.
+ * The most keep-alives per second, enough for 1,200 leaf-peer pairs. Each datagram saves a connection of about ten
+ * packets every 2 s, so more would be better. But nothing else bounds our sends, while a peer bounds its pings (256
+ * queued, four at a time). Peers ping the remaining leaves, and we respond. Source: guess, a few percent of a core.
  */
 const KEEPALIVES_PER_S = 1000;
-/** More does not fit a datagram. Such a leaf gets no keep-alives: a connection every 1.2 s costs more than the peer's ping every 2 s. */
+/**
+ * More does not fit a datagram. Such a leaf gets no keep-alives: a connection every 1.2 s costs more than the peer's
+ * ping every 2 s.
+ */
 const KEEPALIVE_METADATA_BYTES_MAX = 1000;
 /** The keep-alives of our leaves are spread over this many slices of the interval. Source: guess. */
 const PARTS = 10;
-/** The most packets that wait for a peer's response to a leaf's join. Source: about what a leaf may send in `EXCHANGE_TIMEOUT_MS`. */
+/**
+ * The most packets that wait for a peer's response to a leaf's join. Source: about what a leaf may send in
+ * `EXCHANGE_TIMEOUT_MS`.
+ */
 const WAITING_MAX = 500;
 /** The memory of a waiting packet, in addition to its payload. Source: estimated from its objects and closures. */
 const WAITING_OVERHEAD_BYTES = 768;
@@ -55,7 +68,10 @@ export class Presence {
     private readonly rules: Omit<Rules, 'presence'>,
   ) {}
 
-  /** Updates the peers when one of our leaves attaches, returns or changes its metadata. @param gone - it is no longer our leaf. */
+  /**
+   * Updates the peers when one of our leaves attaches, returns or changes its metadata.
+   * @param gone - it is no longer our leaf.
+   */
   leafChanged(row: MemberRow, gone: boolean): void {
     const { context } = this;
     if (!gone) {

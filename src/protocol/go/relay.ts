@@ -1,4 +1,7 @@
-/** Forwards broadcasts to Go peers. Each peer gets a broadcast from one member: its designated forwarder, or the gateway of a sending leaf. */
+/**
+ * Forwards broadcasts to Go peers. Each peer gets a broadcast from one member: its designated forwarder, or the gateway
+ * of a sending leaf.
+ */
 
 import { isNativeOnly } from '../../messages/message-types.js';
 import type { BroadcastMessage } from '../../wire/packet.js';
@@ -6,8 +9,9 @@ import type { MemberRow } from '../membership/row.js';
 import { type GoContext, type Rules, v1Packet } from './packets.js';
 
 /**
- * The age limit for broadcasts sent before our incarnation, so before we started or while we were cut off. Another member has forwarded
- * those. A Go peer forgets message ids after 30 s, and would deliver them twice. Source: those 30 s, minus time in transit.
+ * The age limit for broadcasts sent before our incarnation, so before we started or while we were cut off. Another
+ * member has forwarded those. A Go peer forgets message ids after 30 s, and would deliver them twice. Source: those 30
+ * s, minus time in transit.
  */
 const AGE_MAX_MS = 20_000;
 
@@ -17,7 +21,10 @@ export class Relay {
     private readonly rules: Omit<Rules, 'exchanges'>,
   ) {}
 
-  /** @param from - the address that the broadcast came from, or `undefined` for our own. @returns whether any peer gets it from us. */
+  /**
+   * @param from - the address that the broadcast came from, or `undefined` for our own.
+   * @returns whether any peer gets it from us.
+   */
   broadcast(message: BroadcastMessage, from: string | undefined): boolean {
     const { context } = this;
     const { peers, presence, sender } = this.rules;

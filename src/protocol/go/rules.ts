@@ -1,9 +1,11 @@
 /**
- * The rules for peers that run the Go library, installed by the v1 plug-in (src/v1.ts). Go peers only ever get v1 frames.
+ * The rules for peers that run the Go library, installed by the v1 plug-in (src/v1.ts). Go peers only ever get v1
+ * frames.
  *
- * We trust what a Go peer reports about itself. What it reports about other members is only a hint, which we check by contacting them.
- * Members with the plug-in probe and suspect Go peers (failure/probe.ts) by v1 pings, each on its own connection. A refused ping is no
- * hard evidence. A Go peer cannot refute, so we do that for it when it sends a new packet (peers.ts).
+ * We trust what a Go peer reports about itself. What it reports about other members is only a hint, which we check by
+ * contacting them. Members with the plug-in probe and suspect Go peers (failure/probe.ts) by v1 pings, each on its own
+ * connection. A refused ping is no hard evidence. A Go peer cannot refute, so we do that for it when it sends a new
+ * packet (peers.ts).
  */
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -35,7 +37,10 @@ interface RulesContext extends GoContext {
   readonly requests: Pick<MemberRequests, 'deliver' | 'hear'>;
 }
 
-/** Creates a member's Go rules, unless Go peers cannot dial its address. @param datagrams - `false`: never send UDP to Go peers. */
+/**
+ * Creates a member's Go rules, unless Go peers cannot dial its address.
+ * @param datagrams - `false`: never send UDP to Go peers.
+ */
 export function createV1Rules(context: RulesContext, datagrams = true): GoRules | undefined {
   return v1Part(context.self.address) === undefined ? undefined : new V1Rules(context, datagrams);
 }
@@ -81,7 +86,10 @@ class V1Rules implements GoRules, Rules {
     return row?.via && row.state === 'alive' && v1Address(this.context, row) !== undefined ? row : undefined;
   }
 
-  /** Accepts a packet if its time is plausible, it is for us or a leaf, and we know its sender. Anyone may send a join or a ping. */
+  /**
+   * Accepts a packet if its time is plausible, it is for us or a leaf, and we know its sender. Anyone may send a join
+   * or a ping.
+   */
   #isWelcome(packet: V1Packet, source: PacketSource, leaf: MemberRow | undefined): boolean {
     const { context } = this;
     // Respond to our own join, sent to one of our own addresses. The native join that follows detects that.
@@ -95,15 +103,17 @@ class V1Rules implements GoRules, Rules {
     } else if (packet.message.kind !== 'ping' && !context.members.get(packet.senderId)) {
       this.#onStranger(packet, source);
     } else if (isNativeOnly(packet.type) && context.members.get(packet.senderId)?.dialect === 'native') {
-      // Our modules trust native senders. We never give their message types to a Go peer to relay, so this packet is forged.
+      // Our modules trust native senders. We never give their message types to a Go peer to relay, so this packet is
+      // forged.
       context.drop('packetsMisplaced', `v1 type ${packet.type} with the id of a native member`);
     } else return true;
     return false;
   }
 
   /**
-   * Holds a message from an unknown sender, because a joiner's first messages can overtake its response to our join. Source: simulation, 12
-   * members; 1 % of a peer's messages in its first half second are lost without this. Requests are not held: their sender is waiting.
+   * Holds a message from an unknown sender, because a joiner's first messages can overtake its response to our join.
+   * Source: simulation, 12 members; 1 % of a peer's messages in its first half second are lost without this. Requests
+   * are not held: their sender is waiting.
    */
   #onStranger(packet: V1Packet, source: PacketSource): void {
     const { senderId, messageId, message } = packet;

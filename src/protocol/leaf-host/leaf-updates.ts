@@ -59,7 +59,10 @@ export class LeafUpdates {
     this.arm();
   }
 
-  /** Schedules a batch: at once after a quiet period, otherwise once per interval, so that changes and new leaves share one encoded packet. */
+  /**
+   * Schedules a batch: at once after a quiet period, otherwise once per interval, so that changes and new leaves share
+   * one encoded packet.
+   */
   arm(): void {
     if (this.#armed) return;
     this.#armed = true;
@@ -67,7 +70,10 @@ export class LeafUpdates {
     this.core.schedule(this.#notifiedMs + pauseMs - this.core.nowMs, () => this.#notify());
   }
 
-  /** Sends a leaf a member's record ahead of that member's message. Without this, 2 % of new members' first messages are lost (simulation). */
+  /**
+   * Sends a leaf a member's record ahead of that member's message. Without this, 2 % of new members' first messages are
+   * lost (simulation).
+   */
   introduce(id: MemberId, leaf: Leaf): void {
     if (leaf.fresh || this.#changed.has(id)) this.#notify();
     // A policy that depends on the application's state may show a member that has not changed.
@@ -154,7 +160,10 @@ export class LeafUpdates {
     for (const { update, sessions } of groups.values()) this.#send(update, sessions);
   }
 
-  /** Sends new leaves the member list. A leaf whose fingerprint matches gets an empty one: 0.5 KB instead of 9 KB with 200 members. */
+  /**
+   * Sends new leaves the member list. A leaf whose fingerprint matches gets an empty one: 0.5 KB instead of 9 KB with
+   * 200 members.
+   */
   #show(fresh: readonly Leaf[]): void {
     const { members } = this.core;
     const current: number[] = [];

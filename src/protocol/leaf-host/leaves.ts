@@ -1,6 +1,7 @@
 /**
- * How every full member treats leaves. Packets for a leaf go to its gateway, the only member that probes it. When a gateway
- * dies, each member independently suspects its leaves, and later declares dead those that have not attached elsewhere.
+ * How every full member treats leaves. Packets for a leaf go to its gateway, the only member that probes it. When a
+ * gateway dies, each member independently suspects its leaves, and later declares dead those that have not attached
+ * elsewhere.
  */
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
@@ -22,7 +23,10 @@ export class Leaves {
 
   constructor(private readonly context: LeafContext) {}
 
-  /** @returns the next hop for a packet: the member itself, or a leaf's gateway. Empty if the packet was delivered here or has no route. */
+  /**
+   * @returns the next hop for a packet: the member itself, or a leaf's gateway. Empty if the packet was delivered here
+   * or has no route.
+   */
   way(row: KnownMember, packet: object, ref?: number): readonly KnownMember[] {
     if (!row.via) return [row];
     const gateway = this.context.members.get(row.via);
@@ -66,7 +70,10 @@ export class Leaves {
 
   /** Called when a row was added or changed. Suspects the leaves of a gateway that is gone. */
   changed(row: MemberRow): void {
-    /** A leaf whose gateway is unknown is suspected after this. Source: as `unknown-senders.ts`; with 0, a seventh more false suspicions. */
+    /**
+     * A leaf whose gateway is unknown is suspected after this. Source: as `unknown-senders.ts`; with 0, a seventh more
+     * false suspicions.
+     */
     const GATEWAY_UNKNOWN_MS = 5000;
     if (!row.via) {
       if (isActive(row)) return;
@@ -76,7 +83,8 @@ export class Leaves {
     if (this.host?.review(row) || !isActive(row)) return;
     const gateway = this.context.members.get(row.via);
     if (gateway && isActive(gateway)) this.#lookAfter(row);
-    // If the gateway is gone, read the rest of the packet first: the record that names a new gateway follows the leaf's new state.
+    // If the gateway is gone, read the rest of the packet first: the record that names a new gateway follows the leaf's
+    // new state.
     else this.context.schedule(gateway ? 0 : GATEWAY_UNKNOWN_MS, () => this.#lookAfter(row));
   }
 

@@ -1,6 +1,9 @@
 /** Derives the state of a leaf from how long it has been silent. */
 
-/** The ping intervals of silence until a leaf is suspect, and until it is dead. All members then know within two intervals. */
+/**
+ * The ping intervals of silence until a leaf is suspect, and until it is dead. All members then know within two
+ * intervals.
+ */
 const SUSPECT_INTERVALS = 1.4;
 const DEAD_INTERVALS = 1.7;
 /** A hidden page may run only once a minute. Source: Chromium's intensive throttling, plus a margin. */

@@ -1,4 +1,7 @@
-/** Remembers since when members have been suspected. A congested gateway refutes each suspicion, but falls behind on broadcasts. */
+/**
+ * Remembers since when members have been suspected. A congested gateway refutes each suspicion, but falls behind on
+ * broadcasts.
+ */
 import type { MemberRow } from '../membership/row.js';
 import { REPEATED_MS } from './inbox-transfer.js';
 

@@ -1,9 +1,14 @@
 /** Measures for how long a leaf may have missed messages. All times are monotonic milliseconds. */
 import type { Hlc } from '../../base/hlc.js';
 
-/** After this long at a gateway, the leaf has its inbox from the former one. Source: `inbox-transfer.ts` waits for 5 s. */
+/**
+ * After this long at a gateway, the leaf has its inbox from the former one. Source: `inbox-transfer.ts` waits for 5 s.
+ */
 const COMPLETE_MS = 6000;
-/** A ping that seems later than this comes from a gateway whose clock was set back. Source: gateways replay nothing older. */
+/**
+ * A ping that seems later than this comes from a gateway whose clock was set back. Source: gateways replay nothing
+ * older.
+ */
 const LATE_MAX_MS = 60_000;
 
 /** A transfer has ended when it has made no progress for this long. Source: above the deadline of a ping. */
@@ -54,7 +59,8 @@ export class Absence {
   }
 
   /**
-   * Records a ping from the gateway. The leaf's clock follows the fastest pings, so a ping with an earlier time was delayed.
+   * Records a ping from the gateway. The leaf's clock follows the fastest pings, so a ping with an earlier time was
+   * delayed.
    * @param shownMs - the gateway's time, in milliseconds modulo 2^32, or 0 if the ping carries none.
    */
   pinged(nowMs: number, shownMs: number): void {

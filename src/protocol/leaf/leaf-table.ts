@@ -38,7 +38,10 @@ export class LeafTable {
 
   heard(): void {}
 
-  /** The fingerprint and count of the other members, computed as a full member does, so that the gateway can compare them. */
+  /**
+   * The fingerprint and count of the other members, computed as a full member does, so that the gateway can compare
+   * them.
+   */
   digest(): { fingerprint: number; members: number } {
     const others = [...this.#rows.values()].filter((row) => row !== this.self && isActive(row));
     return { fingerprint: others.reduce((all, row) => all ^ hash(row), 0) >>> 0, members: others.length };
@@ -92,7 +95,9 @@ export class LeafTable {
     this.core.requests.changed(row);
   }
 
-  /** Adopts the id that the gateway has assigned. An existing row with that id describes this same leaf, and is removed. */
+  /**
+   * Adopts the id that the gateway has assigned. An existing row with that id describes this same leaf, and is removed.
+   */
   rename(id: MemberId): void {
     this.remove(id);
     this.#rows.delete(this.self.id);

@@ -1,7 +1,8 @@
 /**
- * Both sides of the join handshake. The joiner sends `join` with its record. The receiver sends `join-reply` to the advertised address, and only when
- * the joiner acks that does it add the joiner and send the whole table. So a forged join costs one packet.
- * With the v1 plug-in, the joiner first sends a v1 join, to find out whether the address has a Go peer (go/introductions.ts).
+ * Both sides of the join handshake. The joiner sends `join` with its record. The receiver sends `join-reply` to the
+ * advertised address, and only when the joiner acks that does it add the joiner and send the whole table. So a forged
+ * join costs one packet. With the v1 plug-in, the joiner first sends a v1 join, to find out whether the address has a
+ * Go peer (go/introductions.ts).
  */
 
 import { type GossipError, joinFailure } from '../../base/errors.js';
@@ -87,7 +88,10 @@ export class Contacts {
   readonly #joins = new Map<string, Join>();
   /** Joiners that have not yet acked our reply, by id and address. */
   readonly #unverified = new Map<string, Joiner>();
-  /** Recent rejections and repeated replies. They are limited, because an unauthenticated peer chooses the address that they go to. */
+  /**
+   * Recent rejections and repeated replies. They are limited, because an unauthenticated peer chooses the address that
+   * they go to.
+   */
   #extraReplies = 0;
   /** Addresses that recently rejected this member. */
   readonly refusers = new Set<string>();
@@ -105,7 +109,10 @@ export class Contacts {
     return this.#joins.has(address);
   }
 
-  /** Joins the process at an address. `ours`: the application or a seed supplied the address, so the flood limits do not apply. */
+  /**
+   * Joins the process at an address. `ours`: the application or a seed supplied the address, so the flood limits do not
+   * apply.
+   */
   contact(address: string, done: Done = () => {}, ours = false): void {
     const { goRules, limits, random, self } = this.context;
     const waiting = this.#joins.get(address);
@@ -163,7 +170,10 @@ export class Contacts {
   }
 
   #finish(join: Join, error?: GossipError, code?: Reason): void {
-    /** How long to avoid a member that rejected us. Its version may change. Source: guess; retries this rare cost nothing. */
+    /**
+     * How long to avoid a member that rejected us. Its version may change. Source: guess; retries this rare cost
+     * nothing.
+     */
     const REFUSED_MS = 300_000;
     const { address, accepted, callers } = join;
     if (this.#joins.get(address) !== join) return;
@@ -172,7 +182,8 @@ export class Contacts {
       const refused = error.code === 'ERR_JOIN_REJECTED';
       // A wrong clock may be corrected at any moment.
       const isForLong = refused && code !== WRONG_CLOCK;
-      // That member may keep pinging us if it knew an earlier process at our address. Its pings must not each start a join.
+      // That member may keep pinging us if it knew an earlier process at our address. Its pings must not each start a
+      // join.
       if (isForLong && this.refusers.size < this.context.limits.pendingContactsMax) {
         this.refusers.add(address);
         this.context.schedule(REFUSED_MS, () => this.refusers.delete(address));
@@ -190,7 +201,10 @@ export class Contacts {
     return undefined;
   }
 
-  /** Handles a packet with our own id: our join looped back, or another process has the id. @returns whether it was one of these cases. */
+  /**
+   * Handles a packet with our own id: our join looped back, or another process has the id.
+   * @returns whether it was one of these cases.
+   */
   cameBack(packet: NativePacket): boolean {
     const join = this.#joinOf(packet);
     if (packet.type === 'join-reply' && join) {
@@ -226,7 +240,10 @@ export class Contacts {
     }
   }
 
-  /** Warns once that a joiner advertises our address. Our reply then comes back to us, or goes to whichever a load balancer chooses. */
+  /**
+   * Warns once that a joiner advertises our address. Our reply then comes back to us, or goes to whichever a load
+   * balancer chooses.
+   */
   #warnOfSharedAddress(id: MemberId): void {
     if (this.#hasSharedAddress) return;
     this.#hasSharedAddress = true;
@@ -235,7 +252,10 @@ export class Contacts {
     this.context.emit({ type: 'log', level: 'warn', message: `${problem}; ${fix}` });
   }
 
-  /** Accepts a joiner, or rejects it if there is a `reason`. `idInUseAt` is the address of another live process with its id. */
+  /**
+   * Accepts a joiner, or rejects it if there is a `reason`. `idInUseAt` is the address of another live process with its
+   * id.
+   */
   #respond({ seq, from, record, extensions }: JoinPacket, reason = '', idInUseAt?: string, code = OTHER): void {
     if (reason) this.context.drop(isUnread(record) ? 'packetsNotDecoded' : 'joinsRejected', `${from}: ${reason}`);
     if (reason && !this.#hasExtraReply()) return;
@@ -275,8 +295,8 @@ export class Contacts {
   }
 
   /**
-   * Waits for a joiner to ack our reply, which goes to the address that it advertises. This prevents amplification: otherwise one small packet could
-   * direct the whole table to any address (43 kB for 1,000 members, by simulation).
+   * Waits for a joiner to ack our reply, which goes to the address that it advertises. This prevents amplification:
+   * otherwise one small packet could direct the whole table to any address (43 kB for 1,000 members, by simulation).
    * @returns the sequence number to ack; `undefined` if we have just replied, or too many joiners are waiting.
    */
   #verify(record: MemberRecord): number | undefined {
@@ -286,8 +306,9 @@ export class Contacts {
     if (waiting) {
       this.context.count('joinsRepeated');
       waiting.record = record;
-      // Our reply may have gone to a vanished machine whose name the joiner now has, so redial. Joiners never retry sooner than this. Source: live;
-      // 16 pods return at other addresses 0.2 s after they vanished, and 5 of 12 joins fail without this.
+      // Our reply may have gone to a vanished machine whose name the joiner now has, so redial. Joiners never retry
+      // sooner than this. Source: live; 16 pods return at other addresses 0.2 s after they vanished, and 5 of 12 joins
+      // fail without this.
       if (nowMs - waiting.repliedMs < timing.joinTimeoutMs / JOIN_TRIES / 2 || !this.#hasExtraReply()) return undefined;
       waiting.repliedMs = nowMs;
       this.context.emit({ type: 'renew', address: record.address });
@@ -313,7 +334,10 @@ export class Contacts {
     return verify;
   }
 
-  /** Adds a member whose address is verified. That address overrides one from an earlier process with the same id and a faster clock. */
+  /**
+   * Adds a member whose address is verified. That address overrides one from an earlier process with the same id and a
+   * faster clock.
+   */
   #met(record: MemberRecord): MemberRow | undefined {
     const row = this.context.members.merge(record, record.id);
     if (row) this.context.members.setAddress(row, record.address);
@@ -384,7 +408,10 @@ export class Contacts {
     if (row?.state === 'dead') this.context.pings.verify(row);
   }
 
-  /** Compares our clock with that of the member that accepts us. If they are too far apart, one would reject the other's updates. */
+  /**
+   * Compares our clock with that of the member that accepts us. If they are too far apart, one would reject the other's
+   * updates.
+   */
   #wrongClock({ record, extensions }: Extract<NativePacket, { type: 'join-reply' }>): string | undefined {
     const { context } = this;
     const time = extensions?.time;
@@ -395,7 +422,10 @@ export class Contacts {
     return isAhead ? CLOCK_AHEAD_TEXT : undefined;
   }
 
-  /** Completes the joins that were waiting for this member's table. @returns whether we were alone when one of them began. */
+  /**
+   * Completes the joins that were waiting for this member's table.
+   * @returns whether we were alone when one of them began.
+   */
   viewArrived(from: MemberId): boolean {
     const ended = [...this.#joins.values()].filter(({ accepted }) => accepted === from);
     for (const join of ended) this.#finish(join);

@@ -1,14 +1,16 @@
 /**
- * Detects two live processes with the same id, as after a machine image was cloned, and notifies both. A restart or a move to another address is not
- * a conflict.
+ * Detects two live processes with the same id, as after a machine image was cloned, and notifies both. A restart or a
+ * move to another address is not a conflict.
  *
- * - If a joiner's id is active at another address, we query that address, and reject the joiner if a process responds with the id. Without this rule,
- *   both processes would be members, and their competing refutations would triple the traffic.
- * - A member that sees its own id at another address joins the process there. That process rejects it, so both learn of the conflict.
+ * - If a joiner's id is active at another address, we query that address, and reject the joiner if a process responds
+ *   with the id. Without this rule, both processes would be members, and their competing refutations would triple the
+ *   traffic.
+ * - A member that sees its own id at another address joins the process there. That process rejects it, so both learn of
+ *   the conflict.
  * - A few of those that learn a member's new address forward the record to the old address.
  *
- * Source: simulation; two clusters of 9 merge, each with a process of the same id. Both are notified after 5 ms; without the second rule after 53 s,
- * without the third after 35 s.
+ * Source: simulation; two clusters of 9 merge, each with a process of the same id. Both are notified after 5 ms;
+ * without the second rule after 53 s, without the third after 35 s.
  */
 
 import type { MemberId } from '../../base/member-id.js';
@@ -41,7 +43,8 @@ export class IdConflicts {
 
   /**
    * Checks whether the process that our table lists under a joiner's id is still alive.
-   * @param then - gets its address, or nothing if it is gone. Never called if an earlier check of the same id is still in flight.
+   * @param then - gets its address, or nothing if it is gone. Never called if an earlier check of the same id is still
+   *   in flight.
    */
   look(row: MemberRow, joiner: string, then: (other?: string) => void): void {
     const { context } = this;
@@ -60,7 +63,8 @@ export class IdConflicts {
       },
     };
     this.#looks.set(row.id, look);
-    // A pull, not a ping: the old address may lead to the joiner itself, which acks any ping but ignores pulls from unknown members.
+    // A pull, not a ping: the old address may lead to the joiner itself, which acks any ping but ignores pulls from
+    // unknown members.
     context.send(row, { type: 'pull', from: context.self.id, ids: [row.id] }, true);
     context.schedule(context.timing.probeTimeoutMs, () => look.done());
   }
@@ -77,7 +81,8 @@ export class IdConflicts {
 
   /**
    * Handles a claim about our own id, and contacts the other address if it names one.
-   * @returns whether it describes the other process of a known conflict. The two would refute each other forever, adding a quarter more packets.
+   * @returns whether it describes the other process of a known conflict. The two would refute each other forever,
+   *   adding a quarter more packets.
    */
   heard(said: Pick<MemberRecord, 'state'> & { readonly address?: string }): boolean {
     const { contacts, nowMs, self } = this.context;

@@ -16,7 +16,8 @@ export function outranks(aIncarnation: bigint, a: MemberState, bIncarnation: big
 }
 
 /**
- * Returns why two members cannot share a cluster, or `undefined`. The check is symmetric. Go peers have no cluster name and are always accepted.
+ * Returns why two members cannot share a cluster, or `undefined`. The check is symmetric. Go peers have no cluster name
+ * and are always accepted.
  * @param ours - the member that rejects the other. Its name comes first in the text.
  */
 export function otherCluster(ours: Pick<MemberRecord, 'cluster' | 'dialect'>, theirs: typeof ours): string | undefined {
@@ -63,7 +64,9 @@ function traitsOf(record: Readonly<MemberRecord>): MemberTraits {
   };
 }
 
-/** One member. All fields are set from the start: V8 needs three times the memory for an object that gets more later. */
+/**
+ * One member. All fields are set from the start: V8 needs three times the memory for an object that gets more later.
+ */
 export class MemberRow {
   readonly id: MemberId;
   // The member's own description, covered by `version`.
@@ -186,8 +189,8 @@ export function bucketOf(id: MemberId): number {
 }
 
 /**
- * A hash of what two tables must agree on: FNV-1a over the id, the incarnation, the version and the state, mixed in the end so that
- * equal changes of two rows do not cancel out. Rows that are not active count as absent.
+ * A hash of what two tables must agree on: FNV-1a over the id, the incarnation, the version and the state, mixed in the
+ * end so that equal changes of two rows do not cancel out. Rows that are not active count as absent.
  */
 export function hash(row: Readonly<MemberRecord>): number {
   if (!isActive(row)) return 0;

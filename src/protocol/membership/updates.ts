@@ -1,6 +1,7 @@
 /**
- * Gossips membership updates ("news"): a member's record, its state, or a metadata delta. Updates are piggybacked on pings and acks, and sent to a
- * few random members every gossip interval. Each is sent O(log n) times, and a receiver that learns something from it queues it in turn.
+ * Gossips membership updates ("news"): a member's record, its state, or a metadata delta. Updates are piggybacked on
+ * pings and acks, and sent to a few random members every gossip interval. Each is sent O(log n) times, and a receiver
+ * that learns something from it queues it in turn.
  * @source SWIM §4.1 (piggyback, λ log n), §4.1 last paragraph (least sent first); memberlist's gossip interval.
  */
 
@@ -15,8 +16,9 @@ import { type MemberRow, stateUpdate, toRecord } from './row.js';
 /** A larger metadata delta is not gossiped; receivers pull the record. Source: what fits in a datagram. */
 const CHANGE_BYTES_MAX = 1000;
 /**
- * With more updates queued, as after a gateway died with all its leaves, gossip uses much larger packets over a connection. Otherwise suspicions
- * would expire before their refutations arrive. Source: simulation; 200 leaves of a dead gateway are suspected 748 times, not 1,225.
+ * With more updates queued, as after a gateway died with all its leaves, gossip uses much larger packets over a
+ * connection. Otherwise suspicions would expire before their refutations arrive. Source: simulation; 200 leaves of a
+ * dead gateway are suspected 748 times, not 1,225.
  */
 const STORM = 64;
 /** The fewest additions between two compactions. Source: guess, about a megabyte. */
@@ -39,7 +41,9 @@ interface Waiting {
 
 export class UpdateQueue {
   readonly #waiting = new Map<string, Waiting>();
-  /** The same updates, grouped by transmit count, newest last. Replaced ones stay until they are reached or compacted. */
+  /**
+   * The same updates, grouped by transmit count, newest last. Replaced ones stay until they are reached or compacted.
+   */
   #bySent: Waiting[][] = [];
   #added = 0;
   /** The value of `#added` that triggers the next compaction. */
@@ -59,7 +63,10 @@ export class UpdateQueue {
     this.#add('r', row.id, { kind: 'record', record: toRecord(row, row.metadataBytes <= UPDATE_METADATA_BYTES_MAX) });
   }
 
-  /** Queues only the changed keys, if that is smaller. Source: simulation; one key of 30 KB of metadata costs each of 20 members 0.1 KB, not 31. */
+  /**
+   * Queues only the changed keys, if that is smaller. Source: simulation; one key of 30 KB of metadata costs each of 20
+   * members 0.1 KB, not 31.
+   */
   addChange(row: MemberRow, change: MetadataChange): void {
     const waits = this.#waiting.get(`c${row.id}`)?.news;
     let { from, set, deleted } = change;
@@ -85,7 +92,10 @@ export class UpdateQueue {
     this.#add('s', row.id, stateUpdate(row, by));
   }
 
-  /** Drops our queued accusations, as our own link may be at fault. Source: simulation; they made 233 of 1,000 declare a healthy member dead. */
+  /**
+   * Drops our queued accusations, as our own link may be at fault. Source: simulation; they made 233 of 1,000 declare a
+   * healthy member dead.
+   */
   retract(): void {
     const { members, self } = this.context;
     for (const [key, { news }] of this.#waiting) {
@@ -110,8 +120,8 @@ export class UpdateQueue {
   }
 
   /**
-   * Removes replaced updates, which `take` never reaches while newer ones fill each packet. When members come and go faster than updates are sent, it
-   * also removes those about forgotten members.
+   * Removes replaced updates, which `take` never reaches while newer ones fill each packet. When members come and go
+   * faster than updates are sent, it also removes those about forgotten members.
    */
   #compact(): void {
     const { limits, members } = this.context;
@@ -132,9 +142,10 @@ export class UpdateQueue {
   }
 
   /**
-   * Picks the updates for one packet: least sent first, then newest first. A receiver that is not alive gets its own state before anything else, so
-   * that it can refute it (Lifeguard's buddy system).
-   * @param large - the packet may exceed a datagram and go over a connection: for one oversized update, or during a storm.
+   * Picks the updates for one packet: least sent first, then newest first. A receiver that is not alive gets its own
+   * state before anything else, so that it can refute it (Lifeguard's buddy system).
+   * @param large - the packet may exceed a datagram and go over a connection: for one oversized update, or during a
+   *   storm.
    */
   take(receiver?: MemberRow, large = false): MemberUpdate[] {
     /** The space for updates in one datagram, after the rest of the packet, the cipher and the IP and UDP headers. */
@@ -162,8 +173,8 @@ export class UpdateQueue {
         if (this.#waiting.get(item.key) !== item) continue;
         const { news } = item;
         const itself = (news.kind === 'record' ? news.record.id : news.id) === receiver?.id;
-        // Skip updates about the receiver: with few members alive, they would use up transmits that the others need. If the receiver is the only
-        // peer, count the update as sent, or it would stay queued forever.
+        // Skip updates about the receiver: with few members alive, they would use up transmits that the others need. If
+        // the receiver is the only peer, count the update as sent, or it would stay queued forever.
         if (itself ? !onlyReceiver : item.bytes > room && !(large && out.length === 0)) {
           kept.push(item);
           passed++;
@@ -186,11 +197,17 @@ export class UpdateQueue {
     return out;
   }
 
-  /** Schedules the next gossip round, early after an idle period. Source: simulation; 20 members learn of a death 0.5 s sooner. */
+  /**
+   * Schedules the next gossip round, early after an idle period. Source: simulation; 20 members learn of a death 0.5 s
+   * sooner.
+   */
   #arm(): void {
     /** Long enough to batch related updates. Source: guess, far below what a person notices. */
     const FIRST_PAUSE_MS = 5;
-    /** The delay grows by this factor each round, up to the gossip interval. Source: simulation; 30 members are updated in 0.1 s. */
+    /**
+     * The delay grows by this factor each round, up to the gossip interval. Source: simulation; 30 members are updated
+     * in 0.1 s.
+     */
     const LONGER = 4;
     if (this.#armed) return;
     this.#armed = true;
@@ -202,7 +219,8 @@ export class UpdateQueue {
       this.#gossipedMs = this.context.nowMs;
       this.#gossip();
       if (this.size > 0) this.#arm();
-      // Gossip misses more members when the queue is long. Source: simulation; 2,000 that start at once converge after 2 s, not 8.
+      // Gossip misses more members when the queue is long. Source: simulation; 2,000 that start at once converge after
+      // 2 s, not 8.
       if (this.size === 0 || this.size > STORM) this.context.sync.afterNews();
     });
   }
@@ -219,7 +237,10 @@ export class UpdateQueue {
 
   /** Sends our leave message immediately, because there will be no next gossip round. */
   announceLeave(): void {
-    /** Members notified by datagram, besides our neighbours. Source: simulation; 14 of 29 probe us when our connections close, not 23. */
+    /**
+     * Members notified by datagram, besides our neighbours. Source: simulation; 14 of 29 probe us when our connections
+     * close, not 23.
+     */
     const LEAVE_RECIPIENTS = 24;
     const { members, neighbours, random, self } = this.context;
     const packet = { type: 'news', from: self.id, news: [stateUpdate(self, self.id)] } as const;

@@ -1,9 +1,11 @@
 /**
- * Batches frames for each peer. One request is in flight at a time, and the frames that arrive meanwhile share the next one. A burst of a hundred
- * frames therefore takes only a few requests.
+ * Batches frames for each peer. One request is in flight at a time, and the frames that arrive meanwhile share the next
+ * one. A burst of a hundred frames therefore takes only a few requests.
  */
 
-/** The largest batch, including 4 bytes of length for each frame. Source: guess, far below the usual `frameBytesMax`. */
+/**
+ * The largest batch, including 4 bytes of length for each frame. Source: guess, far below the usual `frameBytesMax`.
+ */
 const BATCH_BYTES_MAX = 262_144;
 /** The most frames in a batch. Source: guess. */
 const BATCH_FRAMES_MAX = 1_024;

@@ -31,9 +31,9 @@ export type ListenFunction = (
   onError?: (error: Error) => void,
 ) => Promise<Listening>;
 
-// An unanswered dial is restarted after this long. TCP retransmits its SYN after 1, 3, 7 and 15 s, so a dial begun in an outage may wait for seconds
-// after it ends. Source: guess, far above a round trip. The first attempt stays open beside the latest one, because Windows takes just over 2 s to
-// report a refusal.
+// An unanswered dial is restarted after this long. TCP retransmits its SYN after 1, 3, 7 and 15 s, so a dial begun in
+// an outage may wait for seconds after it ends. Source: guess, far above a round trip. The first attempt stays open
+// beside the latest one, because Windows takes just over 2 s to report a refusal.
 const RECONNECT_MS = 2_000;
 
 /** The default {@link DialFunction}: TCP, without Nagle's delay. */

@@ -1,6 +1,6 @@
 /**
- * The connection hub of shared tabs. It runs in the tab that leads, has one real WebSocket per URL, and carries the channels
- * of all tabs over them. It stores nothing and sets no timer, so it works in a hidden page, too.
+ * The connection hub of shared tabs. It runs in the tab that leads, has one real WebSocket per URL, and carries the
+ * channels of all tabs over them. It stores nothing and sets no timer, so it works in a hidden page, too.
  */
 import { errorMessage } from '../../base/errors.js';
 import type { WebSocketConstructor } from '../websocket/client.js';
@@ -91,7 +91,8 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
           if (kind === KIND.close) forget(channel);
           post?.(kind, payload);
         },
-        // In Firefox, the leave message of a closing tab may be lost. This close code tells the gateway that the tab has left.
+        // In Firefox, the leave message of a closing tab may be lost. This close code tells the gateway that the tab
+        // has left.
         leave() {
           for (const channel of [...posts.keys()])
             port.post(channel, KIND.close, closePayload('the tab is gone', GOING_AWAY));

@@ -21,7 +21,8 @@ export interface SharedTabsOptions {
   limits?: Partial<Limits>;
 }
 
-// A new leader posts this on the common channel to discover tabs. Any other message there is the id of a tab that seeks its leader.
+// A new leader posts this on the common channel to discover tabs. Any other message there is the id of a tab that seeks
+// its leader.
 const WHO_IS_THERE = '';
 
 // A tab's last messages may arrive after its lock is released. Source: guess, a few turns of a busy page.
@@ -254,7 +255,9 @@ function createTab(name: string, locks: LockManager, Real: WebSocketConstructor,
     ending.abort();
   };
 
-  /** Ends the session after a delay: a tab that lost its socket will reconnect, and should stay the leader meanwhile. */
+  /**
+   * Ends the session after a delay: a tab that lost its socket will reconnect, and should stay the leader meanwhile.
+   */
   const endSoon = () => {
     const timer = setTimeout(() => {
       if (sockets.size === 0 && !session?.hub?.busy) end();

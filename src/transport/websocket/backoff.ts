@@ -1,6 +1,6 @@
 /**
- * Exponential backoff for addresses that could not be dialled. The delay is random, so that members that lost the same peer do not all reconnect at
- * the same moment.
+ * Exponential backoff for addresses that could not be dialled. The delay is random, so that members that lost the same
+ * peer do not all reconnect at the same moment.
  */
 import { GossipError } from '../../base/errors.js';
 

@@ -1,7 +1,7 @@
 /**
- * One socket of a shared connection, with the interface of a WebSocket. It posts each message as a kind and a payload. Messages beyond the
- * flow-control window wait at the sender, so a socket that is not read costs only its own sender memory, up to a limit, and does not block the
- * others.
+ * One socket of a shared connection, with the interface of a WebSocket. It posts each message as a kind and a payload.
+ * Messages beyond the flow-control window wait at the sender, so a socket that is not read costs only its own sender
+ * memory, up to a limit, and does not block the others.
  */
 
 import type { ConnectionCounter } from '../../base/core-metrics.js';
@@ -11,7 +11,10 @@ import { CLOSE, type WebSocketLike } from './connection.js';
 
 /** The kinds of payload. The numbers are part of the wire format. */
 export const KIND = {
-  /** Opens a socket. The payload is one byte if the socket belongs to the page that owns the connection, and otherwise empty. */
+  /**
+   * Opens a socket. The payload is one byte if the socket belongs to the page that owns the connection, and otherwise
+   * empty.
+   */
   open: 0,
   /** A text message, in UTF-8. */
   text: 1,
@@ -26,7 +29,8 @@ export const KIND = {
 /** Sends a payload to the other end of a socket. Never throws. */
 export type Post = (kind: number, payload: Uint8Array<ArrayBuffer>) => void;
 
-// The most unacknowledged bytes in flight. Source: guess, like the stream windows of HTTP/2 clients: 10 Mbit/s at 200 ms.
+// The most unacknowledged bytes in flight. Source: guess, like the stream windows of HTTP/2 clients: 10 Mbit/s at 200
+// ms.
 const WINDOW_BYTES = 256 * 1024;
 // The receiver acknowledges after half a window, so a blocked sender always gets an acknowledgement.
 const REPORT_BYTES = WINDOW_BYTES / 2;
@@ -172,7 +176,9 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
     this.#post(KIND.taken, taken);
   }
 
-  /** Sends queued messages until the window is full. The last may overshoot, so a message can be larger than the window. */
+  /**
+   * Sends queued messages until the window is full. The last may overshoot, so a message can be larger than the window.
+   */
   #pump(): void {
     for (const message of this.#queue) {
       if (this.#inFlightBytes >= WINDOW_BYTES) return;

@@ -1,6 +1,6 @@
 /**
- * Multiplexes many sockets over one WebSocket. Each message begins with a socket number and a kind. The dialling end opens sockets, and the
- * accepting end gets an ordinary-looking socket for each.
+ * Multiplexes many sockets over one WebSocket. Each message begins with a socket number and a kind. The dialling end
+ * opens sockets, and the accepting end gets an ordinary-looking socket for each.
  */
 import type { ConnectionCounter } from '../../base/core-metrics.js';
 import { errorMessage } from '../../base/errors.js';
@@ -29,7 +29,8 @@ const OWN = new Uint8Array(1);
 export interface Mux {
   /**
    * Opens a socket, now or once the connection is open. The sink then receives {@link KIND.open}.
-   * @param isOwn - the socket belongs to the page that owns the connection. If that page goes, only this socket is gone for good.
+   * @param isOwn - the socket belongs to the page that owns the connection. If that page goes, only this socket is gone
+   *   for good.
    * @returns `undefined` if there are too many sockets.
    */
   open(sink: Post, isOwn?: boolean): Post | undefined;

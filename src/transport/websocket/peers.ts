@@ -1,12 +1,15 @@
 /**
- * Tracks incoming peers: which are authenticated, and which addresses they have proven. An incoming connection is used to send to the address in its
- * hello only after the member has confirmed that claim.
+ * Tracks incoming peers: which are authenticated, and which addresses they have proven. An incoming connection is used
+ * to send to the address in its hello only after the member has confirmed that claim.
  */
 import type { AddressClaim, FrameSource } from '../transport.js';
 import { canDial } from './base-transport.js';
 import type { WebSocketConnection } from './connection.js';
 
-/** Frames for a claimed address wait this long for the proof, and then the address is dialled. Source: guess, above any round trip. */
+/**
+ * Frames for a claimed address wait this long for the proof, and then the address is dialled. Source: guess, above any
+ * round trip.
+ */
 const PROOF_MS = 1_000;
 
 /** The peers of one transport. */

@@ -1,6 +1,6 @@
 /**
- * Support for servers that call handlers instead of providing a standard WebSocket (Bun, hibernating Durable Objects): a socket whose events are
- * pushed into it, and the parts of an upgrade that such servers leave to us.
+ * Support for servers that call handlers instead of providing a standard WebSocket (Bun, hibernating Durable Objects):
+ * a socket whose events are pushed into it, and the parts of an upgrade that such servers leave to us.
  */
 
 import type { AcceptedInfo } from '../accepted-request.js';

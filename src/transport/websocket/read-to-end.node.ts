@@ -1,7 +1,7 @@
 /**
- * Preserves the last frame of a peer that closes. If the peer had unread data, its kernel resets the connection, and our next write fails while that
- * frame is still unread. Node destroys a socket at its first failed write, which would lose the frame: a page that left gracefully would look as if
- * it had crashed.
+ * Preserves the last frame of a peer that closes. If the peer had unread data, its kernel resets the connection, and
+ * our next write fails while that frame is still unread. Node destroys a socket at its first failed write, which would
+ * lose the frame: a page that left gracefully would look as if it had crashed.
  */
 import type { Duplex } from 'node:stream';
 

@@ -8,7 +8,9 @@ import type { Socket } from 'node:net';
 import process from 'node:process';
 import type { UpgradeListener } from '../http/server.node.js';
 
-/** The listener of a path. A gateway's also runs the application's `shouldUpgradeCallback`, to warn if it is ignored. */
+/**
+ * The listener of a path. A gateway's also runs the application's `shouldUpgradeCallback`, to warn if it is ignored.
+ */
 export type Owner = UpgradeListener & { checkCallback?(shouldUpgrade: () => boolean): void };
 
 /** What the hooks ask about a server's listeners. */

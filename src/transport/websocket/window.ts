@@ -1,9 +1,11 @@
 /**
- * Tracks the bytes in flight for sockets that do not report their queue (workerd's have no `bufferedAmount`). Both sides count the bytes of every
- * message after the hello. If one side requests it, the other periodically reports its count in a text message.
+ * Tracks the bytes in flight for sockets that do not report their queue (workerd's have no `bufferedAmount`). Both
+ * sides count the bytes of every message after the hello. If one side requests it, the other periodically reports its
+ * count in a text message.
  */
 
-// The count is reported after this many bytes, so it may lag by as much. Source: guess, a sixteenth of the high-water mark.
+// The count is reported after this many bytes, so it may lag by as much. Source: guess, a sixteenth of the high-water
+// mark.
 const REPORT_EVERY_BYTES = 64 * 1024;
 const TEXT = /^got (\d{1,16})$/;
 

@@ -6,22 +6,33 @@ import { type MemberId, memberIdFromBytes, memberIdToBytes } from '../../base/me
 const UTF8 = new TextEncoder();
 /** Without `fatal`, which common polyfills for React Native reject. */
 const FROM_UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
-/** Converts between a 64-bit value and two 32-bit halves. Creating a DataView for each packet would take longer than reading it. */
+/**
+ * Converts between a 64-bit value and two 32-bit halves. Creating a DataView for each packet would take longer than
+ * reading it.
+ */
 const LONG = new DataView(new ArrayBuffer(8));
 
-/** Short packets share a buffer of this size, because allocating one each costs more than writing them. Source: Node's Buffer.poolSize. */
+/**
+ * Short packets share a buffer of this size, because allocating one each costs more than writing them. Source: Node's
+ * Buffer.poolSize.
+ */
 const SHARED_BYTES = 8192;
 
 /** `TextEncoder` takes longer for an ASCII string up to this length than a loop does. */
 const SHORT_LENGTH = 64;
 
-/** Appends fields to memory that is never overwritten. `finish` returns what was written, and starts the next packet after it. */
+/**
+ * Appends fields to memory that is never overwritten. `finish` returns what was written, and starts the next packet
+ * after it.
+ */
 export class Writer {
   #bytes = new Uint8Array();
   /** The start of the current packet, and the write position. */
   #start = 0;
   #at = 0;
-  /** Caches the bytes of the last id written: most packets name one member twice, and the next packet names it again. */
+  /**
+   * Caches the bytes of the last id written: most packets name one member twice, and the next packet names it again.
+   */
   #id = '';
   #idBytes: Uint8Array = this.#bytes;
 
@@ -182,7 +193,10 @@ export class Reader {
     return text;
   }
 
-  /** Reads a count of items of at least `bytesEach` bytes. Throws if it exceeds `max`, or the rest of the packet cannot hold them. */
+  /**
+   * Reads a count of items of at least `bytesEach` bytes. Throws if it exceeds `max`, or the rest of the packet cannot
+   * hold them.
+   */
   count(max: number, bytesEach: number): number {
     const count = this.varint();
     if (count > max || count * bytesEach > this.left)

@@ -1,4 +1,6 @@
-/** The building blocks of native packets, each with a writer and a reader: primitives, lists, structs and tagged unions. */
+/**
+ * The building blocks of native packets, each with a writer and a reader: primitives, lists, structs and tagged unions.
+ */
 import { GossipError } from '../../base/errors.js';
 import type { Limits } from '../../base/limits.js';
 import { ownBytesMax, type WireEnv } from '../env.js';
@@ -102,8 +104,8 @@ export type Table<K extends string, P extends Readonly<Record<K, string>>> = {
 };
 
 /**
- * A tagged union: one byte for the variant, then its fields. The byte is the variant's index in its table, plus 16 for each earlier table. So only
- * append, and never reorder. Pass an empty table in place of one that is not needed.
+ * A tagged union: one byte for the variant, then its fields. The byte is the variant's index in its table, plus 16 for
+ * each earlier table. So only append, and never reorder. Pass an empty table in place of one that is not needed.
  */
 export function union<K extends string, P extends Readonly<Record<K, string>>>(
   key: K,

@@ -1,6 +1,6 @@
 /**
- * Native frames without encryption or compression: `[version u8][0 u8][packet]`. Gateways and leaves use these, and rely on TLS to protect the
- * connection. `frame.ts` has the compressed and encrypted frames of full members.
+ * Native frames without encryption or compression: `[version u8][0 u8][packet]`. Gateways and leaves use these, and
+ * rely on TLS to protect the connection. `frame.ts` has the compressed and encrypted frames of full members.
  */
 import { checkBytes, GossipError } from '../../base/errors.js';
 import type { NativeEnv, WireEnv } from '../env.js';
@@ -43,7 +43,11 @@ export function plainFrame(packet: NativePacket, env: NativeEnv): Uint8Array {
   return plain;
 }
 
-/** Checks a frame's size and header. @returns its flags, a subset of `known`. @throws GossipError `ERR_TOO_LARGE`, `ERR_FRAME` */
+/**
+ * Checks a frame's size and header.
+ * @returns its flags, a subset of `known`.
+ * @throws GossipError `ERR_TOO_LARGE`, `ERR_FRAME`
+ */
 export function readHead(frame: Uint8Array, env: WireEnv, known: number): number {
   checkFrame(frame, env);
   const version = frame[0];

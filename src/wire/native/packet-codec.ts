@@ -1,7 +1,7 @@
 /**
- * Encodes native packets as `[type u8][fields]`. The tables here, in `member-packets.ts` and in `leaf-packets.ts` define the wire format, field by
- * field and in order; `docs/internals/protocol/packets.md` documents it. Payloads and metadata use the cluster's codec, and everything else has a
- * fixed encoding.
+ * Encodes native packets as `[type u8][fields]`. The tables here, in `member-packets.ts` and in `leaf-packets.ts`
+ * define the wire format, field by field and in order; `docs/internals/protocol/packets.md` documents it. Payloads and
+ * metadata use the cluster's codec, and everything else has a fixed encoding.
  */
 
 import { GossipError } from '../../base/errors.js';
@@ -147,8 +147,8 @@ export const ownRecord: Field<MemberRecord> = {
 type Known = [keyof Extensions, Field<unknown>][];
 
 /**
- * Named values, valid only as the last field. An empty set takes no bytes, so versions that predate extensions can read the packet. The reader skips
- * unknown names, and any bytes that a later version has appended to a known value.
+ * Named values, valid only as the last field. An empty set takes no bytes, so versions that predate extensions can read
+ * the packet. The reader skips unknown names, and any bytes that a later version has appended to a known value.
  */
 export function extensionsOf(fields: Partial<Fields<Required<Extensions>>>): Field<Extensions | undefined> {
   const known = new Map(Object.entries(fields) as Known);
@@ -190,7 +190,10 @@ const addressed = { from: id, to: id, messageId: hlc, messageType, payload };
 /** Ids of members. */
 export const ids = list(id, IDS_MAX, 16);
 
-/** The packets that all members and leaves use. @param change - the layout of metadata deltas, which leaves never receive. */
+/**
+ * The packets that all members and leaves use.
+ * @param change - the layout of metadata deltas, which leaves never receive.
+ */
 export function sharedPackets(change: Partial<Table<'kind', MemberUpdate>> = {}): Table<'type', SharedPacket> {
   const one = union<'kind', MemberUpdate>('kind', {
     state: { id, incarnation: hlc, state, by: id },

@@ -1,6 +1,6 @@
 /**
- * Reads and validates the fields of decoded v1 maps. It is lenient where the four Go codecs differ (integer widths, order, nil, unknown
- * keys), and strict where a wrong value could do harm (id lengths, ranges, counts, sizes).
+ * Reads and validates the fields of decoded v1 maps. It is lenient where the four Go codecs differ (integer widths,
+ * order, nil, unknown keys), and strict where a wrong value could do harm (id lengths, ranges, counts, sizes).
  */
 
 import { GossipError } from '../../base/errors.js';
@@ -92,7 +92,10 @@ export function readBoolean(fields: Fields, key: string): boolean {
   return value;
 }
 
-/** Reads a string of at most `limits.stringBytesMax` UTF-8 bytes; nil and absent are empty. @throws GossipError `ERR_PACKET`, `ERR_TOO_LARGE` */
+/**
+ * Reads a string of at most `limits.stringBytesMax` UTF-8 bytes; nil and absent are empty.
+ * @throws GossipError `ERR_PACKET`, `ERR_TOO_LARGE`
+ */
 export function readString(fields: Fields, key: string, limits: Limits): string {
   const value = fields[key];
   return isNil(value) ? '' : checkString(value, key, limits);
@@ -138,7 +141,8 @@ export function readState(fields: Fields, key: string): V1State {
 
 /**
  * Reads metadata of at most `limits.metadataBytesMax` encoded bytes; nil is empty.
- * @param payloadBytes - the size of the enclosing payload. If that is within the limit, the metadata need not be measured.
+ * @param payloadBytes - the size of the enclosing payload. If that is within the limit, the metadata need not be
+ *   measured.
  * @throws GossipError `ERR_PACKET`, `ERR_TOO_LARGE`
  */
 export function readMetadata(fields: Fields, payloadBytes: number, env: WireEnv): Metadata {

@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the Go library's frames: `[u16 LE flags | header bytes][header][payload]`. With a cipher, header and payload are
- * encrypted together. The Go library neither encrypts nor authenticates the first two bytes.
+ * Encodes and decodes the Go library's frames: `[u16 LE flags | header bytes][header][payload]`. With a cipher, header
+ * and payload are encrypted together. The Go library neither encrypts nor authenticates the first two bytes.
  */
 import { GossipError } from '../../base/errors.js';
 import { andThen, type MaybePromise } from '../../base/now-or-later.js';
@@ -23,17 +23,26 @@ import { V1_TYPE, type V1Packet } from './packet.js';
 const FLAGS_BYTES = 2;
 const FLAG_COMPRESSED = 0x8000;
 const FLAG_REPLY_EXPECTED = 0x4000;
-/** The packet opens a stream (since v0.22). Older versions read this as the top bit of the header length, which no header needs. */
+/**
+ * The packet opens a stream (since v0.22). Older versions read this as the top bit of the header length, which no
+ * header needs.
+ */
 const FLAG_STREAM = 0x2000;
 const HEADER_BYTES_MASK = 0x1fff;
-/** The shortest header. A smaller number in its place marks a native frame. Source: docs/internals/protocol/frames.md, Frames. */
+/**
+ * The shortest header. A smaller number in its place marks a native frame. Source: docs/internals/protocol/frames.md,
+ * Frames.
+ */
 const HEADER_BYTES_MIN = 30;
 const TTL_MAX = 0xff;
 const NO_BYTES = new Uint8Array(0);
 
 /** Options that depend on a frame's transport and receiver. */
 export interface V1FrameOptions {
-  /** For HTTP: no encryption, because the Go library uses none there, and no compression, which versions before v0.20 cannot read there. */
+  /**
+   * For HTTP: no encryption, because the Go library uses none there, and no compression, which versions before v0.20
+   * cannot read there.
+   */
   plain: boolean;
   /** `false`: the receiver is not known to have our compressor. Default `true`. */
   compress?: boolean;
@@ -41,8 +50,8 @@ export interface V1FrameOptions {
 
 /**
  * Encodes one packet as a frame.
- * @throws GossipError `ERR_CODEC`, `ERR_TOO_LARGE` (above `limits.frameBytesMax`), `ERR_CIPHER`, `ERR_COMPRESSED`; thrown, or
- *   as a rejection when the cipher is asynchronous. Nothing was sent.
+ * @throws GossipError `ERR_CODEC`, `ERR_TOO_LARGE` (above `limits.frameBytesMax`), `ERR_CIPHER`, `ERR_COMPRESSED`;
+ *   thrown, or as a rejection when the cipher is asynchronous. Nothing was sent.
  */
 export function encodeV1Frame(packet: V1Packet, env: WireEnv, options: V1FrameOptions): MaybePromise<Uint8Array> {
   const payload = encodeMessage(packet.message, env);
@@ -118,10 +127,11 @@ function checkSize(frame: Uint8Array, env: WireEnv): Uint8Array {
  * Decodes one frame into a packet.
  *
  * @param frame - not retained: payloads are copies.
- * @param options.replyTo - the type of the request that this frame responds to. The frame must then be a reply, and this type decides how
- * its payload is decoded. Without it, a reply's payload stays encoded, and the core drops it as unsolicited.
- * @throws GossipError `ERR_FRAME`, `ERR_CIPHER`, `ERR_COMPRESSED`, `ERR_PACKET`, `ERR_CODEC`, `ERR_TOO_LARGE`; thrown, or as a rejection
- * when the cipher is asynchronous. The frame is dropped.
+ * @param options.replyTo - the type of the request that this frame responds to. The frame must then be a reply, and
+ * this type decides how its payload is decoded. Without it, a reply's payload stays encoded, and the core drops it as
+ * unsolicited.
+ * @throws GossipError `ERR_FRAME`, `ERR_CIPHER`, `ERR_COMPRESSED`, `ERR_PACKET`, `ERR_CODEC`, `ERR_TOO_LARGE`; thrown,
+ * or as a rejection when the cipher is asynchronous. The frame is dropped.
  */
 export function decodeV1Frame(
   frame: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * A fast path that writes and reads a v1 header as MessagePack without the codec: up to six fields, in a fixed order. The codec would build
- * a map first, which takes longer than encoding most payloads.
+ * A fast path that writes and reads a v1 header as MessagePack without the codec: up to six fields, in a fixed order.
+ * The codec would build a map first, which takes longer than encoding most payloads.
  */
 import { type MemberId, memberIdFromBytes } from '../../base/member-id.js';
 import type { WireEnv } from '../env.js';
@@ -23,7 +23,9 @@ const TEXT_BYTES_MAX = 31;
 const HALF_A_PAIR = /\p{Surrogate}/u;
 /** MessagePack type bytes. */
 const HEAD = { map: 0x80, text: 0xa0, bytes: 0xc4, u8: 0xcc, u16: 0xcd, u32: 0xce, u64: 0xcf };
-/** Each key with its length byte, packed into one little-endian number, so that it is written and compared in few steps. */
+/**
+ * Each key with its length byte, packed into one little-endian number, so that it is written and compared in few steps.
+ */
 const KEY = { mt: 0x746da2, si: 0x6973a2, ti: 0x6974a2, tag: 0x676174a3, mi: 0x696da2, ttl: 0x6c7474a3 };
 /** Scratch space for converting between a 64-bit integer and its 32-bit halves. */
 const LONG = new DataView(new ArrayBuffer(8));
@@ -31,8 +33,8 @@ const UTF8 = new TextEncoder();
 const FROM_UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * Whether the codec encodes and decodes headers exactly as this file does. We test that with sample headers, because a custom codec can
- * have any name.
+ * Whether the codec encodes and decodes headers exactly as this file does. We test that with sample headers, because a
+ * custom codec can have any name.
  */
 export function hasSameForm(env: WireEnv, generic: HeaderCodec): boolean {
   if (env.headersAsMsgpack !== undefined) return env.headersAsMsgpack;

@@ -1,4 +1,6 @@
-/** Converts the payloads of v1 packets between message objects and the maps, with short keys, that the codec encodes. */
+/**
+ * Converts the payloads of v1 packets between message objects and the maps, with short keys, that the codec encodes.
+ */
 import { GossipError } from '../../base/errors.js';
 import type { Limits } from '../../base/limits.js';
 import { decodeValue, encodeValue, ownBytesMax, type WireEnv } from '../env.js';

@@ -2,7 +2,10 @@
 import type { MemberId } from '../../base/member-id.js';
 import type { Metadata } from '../../base/metadata.js';
 
-/** The protocol's own message types. 6–63 are reserved, 64–127 belong to the library's modules, and those from 128 to the application. */
+/**
+ * The protocol's own message types. 6–63 are reserved, 64–127 belong to the library's modules, and those from 128 to
+ * the application.
+ */
 export const V1_TYPE = {
   reply: 0,
   join: 1,
@@ -40,7 +43,10 @@ export interface V1StateEntry {
   iso?: number;
 }
 
-/** A packet's decoded payload. `iso` is our own field, which Go peers ignore: it marks a native sender, and holds its protocol version. */
+/**
+ * A packet's decoded payload. `iso` is our own field, which Go peers ignore: it marks a native sender, and holds its
+ * protocol version.
+ */
 export type V1Message =
   | {
       kind: 'join';
@@ -72,7 +78,10 @@ export type V1Message =
   | { kind: 'ping'; id: MemberId; address: string }
   | { kind: 'pong'; id: MemberId; address: string; metadataTime: bigint; metadata: Metadata; state: V1State }
   | { kind: 'leave' }
-  /** Refuses a request from one of the Go library's modules, in the form that it expects. Only sent: a received one decodes as `data`. */
+  /**
+   * Refuses a request from one of the Go library's modules, in the form that it expects. Only sent: a received one
+   * decodes as `data`.
+   */
   | { kind: 'refusal'; answer: Readonly<Record<string, unknown>> }
   /** Every other type, and replies to it: the codec's bytes, untouched. */
   | { kind: 'data'; payload: Uint8Array };

@@ -1,6 +1,7 @@
 /**
  * Compatibility with hubs of 0.2.0 and 0.3.0. They get only the operations that they know, and every frame
- * in the stream. Their `wantsAck` gets the same response as ours, and the stream itself answers the bit that 0.3.0 sets there.
+ * in the stream. Their `wantsAck` gets the same response as ours, and the stream itself answers the bit that 0.3.0 sets
+ * there.
  */
 import { isInbox } from '../../../subscriptions/port.js';
 import type { Op } from './frames.js';

@@ -3,7 +3,9 @@ import { type Configuration, nameOf } from '../log.js';
 import { LOST, NEVER, type PilotContext } from './context.js';
 import { type Origin, replicaId, type View } from './status.js';
 
-/** In leases: a missing first quorum is logged after this long. Source: guess, above an ordinary start of all replicas. */
+/**
+ * In leases: a missing first quorum is logged after this long. Source: guess, above an ordinary start of all replicas.
+ */
 const UNFOUNDED = 7;
 
 interface DiagnosedPilot extends PilotContext {

@@ -27,7 +27,9 @@ export class Steering {
 
   constructor(private readonly pilot: SteeringPilot) {}
 
-  /** Notes whether there are three voters. A replica that is cut off or paused does not learn that they became fewer. */
+  /**
+   * Notes whether there are three voters. A replica that is cut off or paused does not learn that they became fewer.
+   */
   countVoters(leads: boolean, ledAtMs: number): void {
     const { nowMs, voters, options } = this.pilot;
     if (ledAtMs - (this.#ledAtMs ?? ledAtMs) > LOST * options.leaseMs) this.#returnedAtMs = ledAtMs;
@@ -58,7 +60,9 @@ export class Steering {
     pilot.input({ type: 'steer', ids });
   }
 
-  /** A new leader may have no current status of a replica that could fill a seat, and asks before it gives the seat up. */
+  /**
+   * A new leader may have no current status of a replica that could fill a seat, and asks before it gives the seat up.
+   */
   #awaitsSuccessors(origin: Origin): boolean {
     const { pilot } = this;
     const { leaseMs, tagged } = pilot.options;
