@@ -110,8 +110,11 @@ describeWithGoOrStandIn('leaving', () => {
         expect(await leaver.exited).toBe(0);
         expect(leaver.events.at(-1)).toEqual({ event: 'stopped' });
       }
-      for (const stayer of stayers) {
-        for (const leaver of leavers) expect(stayer.statesOf(leaver.id)).not.toContain('suspect');
+      for (const { id } of leavers) {
+        expect((observer as Peer).statesOf(id)).not.toContain('suspect');
+        // Go suspects a member whenever a ping fails, even if that member left while the ping was in flight.
+        const states = seed.statesOf(id);
+        expect(states.slice(0, states.indexOf('leaving'))).not.toContain('suspect');
       }
     });
   }
