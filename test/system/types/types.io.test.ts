@@ -13,22 +13,35 @@ import { documented } from '../docs/doc-examples.js';
 /** Globals that the code in the docs assumes. */
 const GIVEN = `
   import type { Server } from 'node:http';
-  import type { Cluster } from 'isogossip';
+  import type { Cluster, MessageType } from 'isogossip';
   import type { Channels } from 'isogossip/channels';
+  import type { Client, Subscription } from 'isogossip/client';
+  import type { Election } from 'isogossip/election';
   import type * as gateways from 'isogossip/gateway';
   import type * as listeners from 'isogossip/transport/websocket-listener';
   import type { Locks } from 'isogossip/lock';
   import type { QuorumStorage } from 'isogossip/quorum';
+  import type { Ring } from 'isogossip/ring';
+  import type { Store } from 'isogossip/store';
   import type { Simulation } from 'isogossip/testing';
   import type { HibernationContext } from 'isogossip/transport/websocket-hibernation';
   import type { Transport } from 'isogossip';
   declare global {
+    var authorize: gateways.Authorize;
     var channels: Channels;
+    var chat: MessageType<{ text: string }>;
+    var client: Client;
     var cluster: Cluster;
     var context: HibernationContext;
+    var db: any;
+    var election: Election;
+    var gateway: gateways.Gateway;
     var locks: Locks;
+    var ring: Ring;
+    var room: Subscription;
     var sim: Simulation;
     var storage: QuorumStorage;
+    var store: Store;
     var transport: Transport;
     var server: Server;
     var sessions: { find(cookie: string | undefined): Promise<{ id: string; tenant: string } | undefined> };
@@ -47,7 +60,7 @@ function programs(): Map<string, { code: string; title: string }> {
     const slug = title.replace(/\W+/g, '-');
     const name = file ? `${dirname(page).replaceAll('/', '-')}/${file}` : `${slug}.${language === 'ts' ? 'ts' : 'mjs'}`;
     const path = `${ROOT}dist.docs/${name}`;
-    files.set(path, { title, code: (files.get(path)?.code ?? '') + code });
+    files.set(path, { title, code: (files.get(path)?.code ?? 'export {};') + code });
   }
   for (const { name, example } of documented()) {
     const title = `the docstring of ${name}`;
