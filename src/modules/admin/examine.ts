@@ -40,7 +40,7 @@ export async function examine(session: AdminSession): Promise<Examination> {
   }
   // The other side of a partition may know members that this side does not.
   while (fresh.length > 0) {
-    const round = await session.askAll(fresh, 'report', () => ({ token }), { triesDead: true });
+    const round = await session.requestAll(fresh, 'report', () => ({ token }), { triesDead: true });
     first.push(...round.answers);
     unanswered.push(...round.unanswered);
     const unread = groupBy(round.answers, ({ result }) => result.view).filter(([one]) => !views[one.result.view]);
@@ -63,11 +63,11 @@ export async function examine(session: AdminSession): Promise<Examination> {
   );
   const { timeoutMs } = session;
   const probeOf = ({ id }: MemberInfo) => ({ token, targets: targets.get(id) ?? [], timeoutMs });
-  const probes = await session.askAll(responders, 'probe', probeOf, { timeoutMs: 2 * timeoutMs, triesDead: true });
+  const probes = await session.requestAll(responders, 'probe', probeOf, { timeoutMs: 2 * timeoutMs, triesDead: true });
   const large = await probeLarge(session, token, probes.answers, found);
-  const last = await session.askAll(responders, 'report', () => ({ token }), { triesDead: true });
+  const last = await session.requestAll(responders, 'report', () => ({ token }), { triesDead: true });
   const running = last.answers.map(({ member }) => member);
-  const journals = await session.askAll(running, 'events', () => ({ ageMsMax: RECENT_MS }), { triesDead: true });
+  const journals = await session.requestAll(running, 'events', () => ({ ageMsMax: RECENT_MS }), { triesDead: true });
   // A member that has stalled during the tests has made them time out, in both directions.
   const stalled = new Set(
     journals.answers
@@ -111,7 +111,7 @@ async function probeLarge(
       result.flatMap(({ to, tcp }) => (tcp === 'ok' && to !== id ? to : [])),
     ]),
   );
-  const { answers, unanswered } = await session.askAll(
+  const { answers, unanswered } = await session.requestAll(
     probes.map(({ member }) => member),
     'probeLarge',
     ({ id }) => ({ token, targets: reached.get(id) ?? [], timeoutMs }),

@@ -28,7 +28,7 @@ export async function forgetMember(session: AdminSession, id: string): Promise<F
   if (target?.state === 'alive' || target?.state === 'suspect') throw isAlive(`is ${target.state}`);
   const others = members.filter((member) => member !== target);
   const [{ answers }, responds] = await Promise.all([
-    session.askAll(others, 'report', () => ({})),
+    session.requestAll(others, 'report', () => ({})),
     // It may run behind a partition, or with another key.
     target?.library === 'current' &&
       session.findRoute(target).then(
@@ -48,7 +48,7 @@ export async function forgetMember(session: AdminSession, id: string): Promise<F
   if (!isKnown) {
     throw new GossipError('ERR_UNKNOWN_MEMBER', `no full member has the id ${id}; "isogossip members" lists the ids`);
   }
-  const done = await session.askAll(others, 'forget', () => ({ id }));
+  const done = await session.requestAll(others, 'forget', () => ({ id }));
   return {
     id,
     forgottenBy: done.answers.map(({ member }) => ({ id: member.id, address: member.address })),
@@ -74,7 +74,7 @@ export interface Recovery {
  */
 export async function planRecovery(session: AdminSession, name: string, wantedKind?: string): Promise<Recovery> {
   const members = await session.members(true);
-  const { answers } = await session.askAll(members, 'report', () => ({}));
+  const { answers } = await session.requestAll(members, 'report', () => ({}));
   const all = quorumsOf(answers.map(({ result }) => result));
   const [views, other] = all.filter(([one]) => one.name === name && (wantedKind ?? one.kind) === one.kind);
   if (!views) {
@@ -112,7 +112,7 @@ export async function listKeys(
   session: AdminSession,
 ): Promise<{ keys: KeyUse[]; members: MemberRef[]; unanswered: Unanswered[] }> {
   const members = await session.members(true);
-  const { answers, unanswered } = await session.askAll(members, 'report', () => ({}), { triesDead: true });
+  const { answers, unanswered } = await session.requestAll(members, 'report', () => ({}), { triesDead: true });
   const reports = answers.map(({ result }) => result);
   const keys = [...new Set(reports.flatMap((report) => report.keys))].map((fingerprint) => ({
     fingerprint,

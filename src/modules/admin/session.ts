@@ -128,7 +128,7 @@ export class AdminSession {
   }
 
   /** Sends a call to each member that can serve it. Members that have left are skipped. */
-  async askAll<Name extends Op>(
+  async requestAll<Name extends Op>(
     members: readonly MemberInfo[],
     op: Name,
     argsOf: (member: MemberInfo) => Arguments<Name>,

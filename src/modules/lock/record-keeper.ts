@@ -50,7 +50,7 @@ interface KeeperOptions {
   readonly random: () => number;
   /** Notifies a member that its session was granted a lock. */
   tell(member: MemberId, response: LockResponse): void;
-  askToPause(member: MemberId, pauseMs: number): void;
+  requestPause(member: MemberId, pauseMs: number): void;
 }
 
 export class RecordKeeper implements LockKeeper {
@@ -316,7 +316,7 @@ export class RecordKeeper implements LockKeeper {
     const tripMs = this.host.clock.now() - writeMs;
     // The pause covers that time, the random delay, a read and a write.
     for (const { member } of this.#table.sessions())
-      if (member !== this.host.cluster.id) this.options.askToPause(member as MemberId, 5 * tripMs);
+      if (member !== this.host.cluster.id) this.options.requestPause(member as MemberId, 5 * tripMs);
     return tripMs;
   }
 

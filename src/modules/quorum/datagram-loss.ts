@@ -39,7 +39,7 @@ export class DatagramLoss {
   }
 
   /** Only requests ask for reliable responses, or two voters would keep each other doubling. */
-  sending(name: string, type: QuorumMessage['type'], nowMs: number): { isDoubled: boolean; asksReliable: boolean } {
+  sending(name: string, type: QuorumMessage['type'], nowMs: number): { isDoubled: boolean; requestsReliable: boolean } {
     const peer = this.#peer(name);
     // These are rare, and the loss of one costs an election timeout.
     const isElection = type === 'vote' || type === 'timeout-now';
@@ -50,6 +50,6 @@ export class DatagramLoss {
     }
     // No lease depends on the search for a restarted voter.
     const isDoubled = isElection || (type !== 'who' && nowMs < peer.doubledUntilMs);
-    return { isDoubled, asksReliable: isDoubled && (isRequest || isElection) };
+    return { isDoubled, requestsReliable: isDoubled && (isRequest || isElection) };
   }
 }

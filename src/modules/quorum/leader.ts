@@ -149,7 +149,7 @@ export class Leader {
 
   /** Whether a replica has responded within a time. A leader assumes so during its first lease. */
   hears(id: string, ms: number): boolean {
-    return this.replica.nowMs - this.#sinceMs < this.replica.options.leaseMs || this.heardWithin(id, ms);
+    return this.replica.nowMs - this.#sinceMs < this.replica.options.leaseMs || this.receivedWithin(id, ms);
   }
 
   /** Sends the next heartbeat at once. */
@@ -249,7 +249,7 @@ export class Leader {
     if (!this.#isPlain || known.includes(id) || this.#newcomers.get(name) === id) return;
     if (!former && !this.#change?.names.includes(name)) return;
     // Two processes use this name, or a message from the former one was still in flight.
-    if (former && this.heardWithin(former, this.replica.electionMs)) {
+    if (former && this.receivedWithin(former, this.replica.electionMs)) {
       this.replica.count('namesTwice');
       return;
     }
@@ -258,7 +258,7 @@ export class Leader {
   }
 
   /** Whether a replica has really responded to this leader within a time. */
-  heardWithin(id: string, ms: number): boolean {
+  receivedWithin(id: string, ms: number): boolean {
     return id === this.replica.id || this.replica.nowMs - this.#of(id).ackedAtMs < ms;
   }
 
@@ -280,7 +280,7 @@ export class Leader {
   #lookForVoters(): void {
     const { replica } = this;
     const known = votersOf(this.#configuration);
-    const silent = known.filter((id) => !this.heardWithin(id, replica.electionMs)).map(nameOf);
+    const silent = known.filter((id) => !this.receivedWithin(id, replica.electionMs)).map(nameOf);
     const wanted = this.#change?.names.filter((name) => !known.some((id) => nameOf(id) === name)) ?? [];
     for (const name of new Set([...silent, ...wanted])) {
       if (!this.#newcomers.has(name)) replica.send({ type: 'who', to: `${name}#` });
@@ -427,7 +427,7 @@ export class Leader {
     }
     // A voter that crashed or lost its disk just before the change would block all decisions for ever.
     const responds = (other: string) =>
-      other === id || (this.heardWithin(other, electionMs) && this.#of(other).ackedAtMs >= change.sinceMs);
+      other === id || (this.receivedWithin(other, electionMs) && this.#of(other).ackedAtMs >= change.sinceMs);
     if (!isQuorum({ voters: target }, responds)) return undefined;
     // A voter that was just removed for its silence still has a matching log.
     const caughtUp = (other: string) =>
@@ -440,7 +440,7 @@ export class Leader {
     const { replica } = this;
     const { voters, next = voters } = this.#configuration;
     const others = next.filter((id) => id !== replica.id);
-    const responsive = others.filter((id) => this.heardWithin(id, replica.options.leaseMs));
+    const responsive = others.filter((id) => this.receivedWithin(id, replica.options.leaseMs));
     const eligible = responsive.filter((id) => this.#of(id).eligible);
     // If all automatic voters leave, one of them must still lead to find their successors.
     const needsAnyone = replica.options.automatic && this.#leavingUntilMs !== undefined && !next.includes(replica.id);

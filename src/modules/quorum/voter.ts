@@ -341,11 +341,11 @@ export class Voter {
       owner.host.count('votersNotFound');
       return;
     }
-    const { isDoubled, asksReliable } = this.#loss.sending(name, message.type, owner.clock.now());
+    const { isDoubled, requestsReliable } = this.#loss.sending(name, message.type, owner.clock.now());
     const data = {
       q: owner.name,
       ...(this.#origin && { o: this.#origin }),
-      ...(asksReliable && { r: true }),
+      ...(requestsReliable && { r: true }),
       m: message,
     };
     const send = (reliable: boolean) =>

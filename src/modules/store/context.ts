@@ -15,7 +15,7 @@ export interface ReplicaContext {
   readonly table: Table;
   readonly vectors: VersionVectors;
   readonly seen: Seen;
-  readonly electorate: ReplicaSet;
+  readonly replicaSet: ReplicaSet;
   readonly clock: HybridClock;
   readonly unixMs: number;
   readonly alive: readonly string[];

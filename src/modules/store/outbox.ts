@@ -14,7 +14,7 @@ export class StoreOutbox {
   /** When the entries are sent. */
   atMs = Number.POSITIVE_INFINITY;
   /** The others were sent everything that was written here up to this time. */
-  toldThrough = 0;
+  sentThrough = 0;
 
   constructor(private readonly replica: ReplicaContext) {}
 
@@ -34,9 +34,9 @@ export class StoreOutbox {
     timed.sort((a, b) => a.time - b.time || b.cell.time - a.cell.time);
     for (const page of pagesOf(timed.map(({ cell }) => cell))) {
       const last = lastOf(writer, page);
-      const b = this.toldThrough;
+      const b = this.sentThrough;
       const message = last > b ? { ...replica.messageOf(page, [writer]), b } : replica.messageOf(page);
-      this.toldThrough = Math.max(b, last);
+      this.sentThrough = Math.max(b, last);
       replica.effects.push({ type: 'tell', message });
     }
     this.#entries.clear();

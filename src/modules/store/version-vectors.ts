@@ -112,7 +112,7 @@ export class VersionVectors {
   }
 
   /** Whether each of these members has sent its vector or reported that it does not keep the store. */
-  allHeard(members: readonly string[]): boolean {
+  allReported(members: readonly string[]): boolean {
     return this.unheard(members).length === 0;
   }
 
@@ -148,7 +148,7 @@ export class VersionVectors {
    */
   stable(now: number, members: readonly string[]): number {
     if (this.#peers.size === 0 || this.#peers.size >= REPLICAS_MAX) return 0;
-    if (!this.allHeard(members)) return 0;
+    if (!this.allReported(members)) return 0;
     let stable = now;
     for (const writer of this.#peers.keys()) stable = Math.min(stable, this.#has.get(writer) ?? 0);
     for (const { has } of this.#peers.values()) {

@@ -110,7 +110,9 @@ test('tries all routes to a dead member at the same time', async () => {
   const route: Route = async ({ op }) => (op === 'members' ? { members: [dead], more: false } : silent());
   const entries = async () => new Map([['a:1', Promise.resolve({ ...member('a'), route })]]);
   const session = new AdminSession({ call: silent } as unknown as Caller, entries, 1000);
-  const { unanswered } = await session.askAll(await session.members(true), 'report', () => ({}), { triesDead: true });
+  const { unanswered } = await session.requestAll(await session.members(true), 'report', () => ({}), {
+    triesDead: true,
+  });
   expect(unanswered).toMatchObject([{ id: 'b', reason: 'dead' }]);
   expect(most).toBe(2);
 });
@@ -129,6 +131,6 @@ test('asks 1,000 members with 64 calls in flight', async () => {
     async () => new Map([['m0:1', Promise.resolve({ ...member('m0'), route })]]),
     1000,
   );
-  const { answers } = await session.askAll(await session.members(true), 'hello', () => ({}));
+  const { answers } = await session.requestAll(await session.members(true), 'hello', () => ({}));
   expect([answers.length, most]).toEqual([1000, 64]);
 });

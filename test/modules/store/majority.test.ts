@@ -112,16 +112,16 @@ test('a successor with its disk replaces a crashed member', async () => {
 });
 
 test('a successor may arrive before the crash is detected', () => {
-  const electorate = new ReplicaSet();
+  const replicaSet = new ReplicaSet();
   const look = (alive: string[], all: string[]) =>
-    electorate.look({ alive, all, full: all, ended: new Map() }, () => false);
+    replicaSet.look({ alive, all, full: all, ended: new Map() }, () => false);
   look(['a', 'b'], ['a', 'b']);
-  electorate.remove('b', 'c');
-  expect([...electorate.voters()]).toEqual(['a', 'b']);
+  replicaSet.remove('b', 'c');
+  expect([...replicaSet.voters()]).toEqual(['a', 'b']);
   look(['a', 'c'], ['a', 'b', 'c']);
-  expect([...electorate.voters()]).toEqual(['a', 'c']);
+  expect([...replicaSet.voters()]).toEqual(['a', 'c']);
   look(['a'], ['a', 'c']);
-  expect(electorate.missing()).toEqual(['c']);
+  expect(replicaSet.missing()).toEqual(['c']);
 });
 
 test('a member still connecting is no majority alone', async () => {

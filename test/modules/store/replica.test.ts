@@ -510,7 +510,7 @@ test('restarted replicas poll everyone before counting a majority', () => {
   expect(settled(['x', 'y'])).toBe(false);
   hears('y', 'c', { m: ['p', 'q', 'r'], u: undefined });
   expect(settled(['x', 'y'])).toBe(false);
-  expect([...one.electorate.voters()].sort()).toEqual(['p', 'q', 'r', 'x', 'y']);
+  expect([...one.replicaSet.voters()].sort()).toEqual(['p', 'q', 'r', 'x', 'y']);
 });
 
 test('sends a new peer the whole replica set', () => {

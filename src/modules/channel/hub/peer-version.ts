@@ -13,12 +13,12 @@ export class PeerVersion {
   /** Whether it accepts direct packets. */
   readonly takesDirect: boolean;
   /** The longest wait before requesting an ack. Up to 0.3.0, an unrequested ack waits for a heartbeat. */
-  readonly patientMsMax: number;
+  readonly ackDelayMsMax: number;
 
   /** @param ops - the operations that both hubs know. */
   constructor(private readonly ops: readonly string[]) {
     this.takesDirect = this.knows('direct');
-    this.patientMsMax = this.takesDirect ? Number.POSITIVE_INFINITY : ACK_DELAY_MS_MAX;
+    this.ackDelayMsMax = this.takesDirect ? Number.POSITIVE_INFINITY : ACK_DELAY_MS_MAX;
   }
 
   knows(op: Op['op']): boolean {

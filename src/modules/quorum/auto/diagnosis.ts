@@ -15,7 +15,7 @@ interface DiagnosedPilot extends PilotContext {
   readonly isStartingReplica: boolean;
   readonly rollCall: { readonly problem: string | undefined };
   latestView(): View | undefined;
-  electorate(origin: Origin): Configuration;
+  voterSet(origin: Origin): Configuration;
 }
 
 export class Diagnosis {
@@ -49,7 +49,7 @@ export class Diagnosis {
     const missing =
       waitedMs >= LOST * leaseMs
         ? // A replica that is catching up may have only former voters in its log.
-          (missingOf(pilot.latestView()?.configuration) ?? missingOf(pilot.electorate(origin)))
+          (missingOf(pilot.latestView()?.configuration) ?? missingOf(pilot.voterSet(origin)))
         : undefined;
     this.missing = missing;
     const waits =

@@ -142,7 +142,7 @@ export class PeerStatuses {
     const ids = chooseVoters({ staying, others, silent, seats, founders, hadThree, isReleaseBad, leaseMs });
     // A voter that has just crashed would make a larger quorum fail with the next crash. A new leader must not
     // assume that it runs, because it may be the previous leader.
-    const isLate = ({ id }: Candidate) => !replica.leader?.heardWithin(id, LATE * leaseMs);
+    const isLate = ({ id }: Candidate) => !replica.leader?.receivedWithin(id, LATE * leaseMs);
     if (ids.length > Math.max(3, seats) && staying.some(isLate)) return ids.slice(0, Math.max(3, seats));
     if (ids.length > 0) return ids;
     // If all replicas leave, the last voter is one that still has work to finish, or else the leader.

@@ -312,7 +312,7 @@ export class Pilot {
   }
 
   #trackVoters(origin: Origin): void {
-    const known = [this.latestView()?.configuration, this.#isLed ? undefined : this.electorate(origin)];
+    const known = [this.latestView()?.configuration, this.#isLed ? undefined : this.voterSet(origin)];
     this.proofs.track(
       known.flatMap((one) => (one ? votersOf(one) : [])),
       this.nowMs,
@@ -457,7 +457,7 @@ export class Pilot {
   }
 
   /** The voters that the next leader needs: those in the latest log of a member that responds. */
-  electorate(origin: Origin): Configuration {
+  voterSet(origin: Origin): Configuration {
     const latest = this.peers.latestLog(origin, this.#ownView(), this.nowMs) ?? this.#view;
     return latest?.configuration ?? { voters: [] };
   }
@@ -469,7 +469,7 @@ export class Pilot {
     this.polledAtMs = this.nowMs;
     if (this.leader !== undefined) this.ask(this.leader);
     else if (this.origin) {
-      const voters = [...new Set([...this.voters, ...votersOf(this.electorate(this.origin)).map(nameOf)])];
+      const voters = [...new Set([...this.voters, ...votersOf(this.voterSet(this.origin)).map(nameOf)])];
       // All of them are asked before any is reported as missing.
       const isLastCall = !this.problem && this.nowMs - this.ledAtMs >= (LOST - 1) * this.options.leaseMs;
       for (const name of isLastCall ? voters : [next(voters)]) this.ask(name);

@@ -179,7 +179,7 @@ test('only an in-order frame answers an operation', () => {
   const held = hubs.sent.splice(0);
   let isAnswered = false;
   const isConfirmed = hubs.publish(0, 'ada');
-  hubs.all[0]?.mesh.links.get('1')?.whenAnswered(() => (isAnswered = true));
+  hubs.all[0]?.mesh.links.get('1')?.whenResponded(() => (isAnswered = true));
   hubs.deliver({ passes: (one) => one.from === 0 || one.isDirect || held.push(one) < 0 });
   expect([isConfirmed(), isAnswered]).toEqual([true, false]);
   hubs.sent.push(...held);
