@@ -6,7 +6,7 @@ COPY isogossip-*.tgz ./
 RUN npm install ./isogossip-*.tgz
 COPY service.mjs ./
 USER node
-# Cluster traffic uses UDP and TCP on port 8000. Port 8080 serves HTTP.
-EXPOSE 8000/udp 8000/tcp 8080/tcp
+# Cluster traffic uses UDP and TCP on port 7946. Port 8080 serves HTTP.
+EXPOSE 7946/udp 7946/tcp 8080/tcp
 # Run node directly, not "npm start", so that the service receives SIGTERM.
 CMD ["node", "service.mjs"]

@@ -5,9 +5,9 @@ services:
     deploy:
       replicas: 3
     environment:
-      ISOGOSSIP_BIND: ":8000"
+      ISOGOSSIP_BIND: ":7946"
       # The service name resolves to the addresses of all replicas.
-      ISOGOSSIP_JOIN: shop:8000
+      ISOGOSSIP_JOIN: shop:7946
       ISOGOSSIP_REPLICAS: "3"
       ISOGOSSIP_CLUSTER_NAME: shop-development
       ISOGOSSIP_KEY_FILE: /run/secrets/cluster-key

@@ -13,10 +13,10 @@ spec:
   ports:
     - name: members-udp
       protocol: UDP
-      port: 8000
+      port: 7946
     - name: members-tcp
       protocol: TCP
-      port: 8000
+      port: 7946
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -45,10 +45,10 @@ spec:
           ports:
             - name: members-udp
               protocol: UDP
-              containerPort: 8000
+              containerPort: 7946
             - name: members-tcp
               protocol: TCP
-              containerPort: 8000
+              containerPort: 7946
             - name: http
               containerPort: 8080
           env:
@@ -59,13 +59,13 @@ spec:
             - name: AUTO_RECOVER
               value: "true"
             - name: ISOGOSSIP_BIND
-              value: ":8000"
+              value: ":7946"
             - name: ISOGOSSIP_ADVERTISE
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
             - name: ISOGOSSIP_JOIN
-              value: shop-members:8000
+              value: shop-members:7946
             - name: ISOGOSSIP_CLUSTER_NAME
               value: shop-production
             - name: ISOGOSSIP_KEY_FILE

@@ -14,10 +14,10 @@ spec:
   ports:
     - name: members-udp
       protocol: UDP
-      port: 8000
+      port: 7946
     - name: members-tcp
       protocol: TCP
-      port: 8000
+      port: 7946
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -46,10 +46,10 @@ spec:
           ports:
             - name: members-udp
               protocol: UDP
-              containerPort: 8000
+              containerPort: 7946
             - name: members-tcp
               protocol: TCP
-              containerPort: 8000
+              containerPort: 7946
             - name: http
               containerPort: 8080
           env:
@@ -60,18 +60,18 @@ spec:
             # The name stays the same when the pod restarts with a new IP address. DNS caches may
             # return the old address for up to 30 s, which delays the new pod's readiness.
             - name: ISOGOSSIP_ADVERTISE
-              value: $(POD_NAME).shop-members:8000
+              value: $(POD_NAME).shop-members:7946
             - name: VOTERS
-              value: shop-0.shop-members:8000,shop-1.shop-members:8000,shop-2.shop-members:8000
+              value: shop-0.shop-members:7946,shop-1.shop-members:7946,shop-2.shop-members:7946
             - name: ISOGOSSIP_REPLICAS
               value: "3"
             # Safe, because the Service above lists a pod for as long as it runs.
             - name: AUTO_RECOVER
               value: "true"
             - name: ISOGOSSIP_BIND
-              value: ":8000"
+              value: ":7946"
             - name: ISOGOSSIP_JOIN
-              value: shop-members:8000
+              value: shop-members:7946
             - name: ISOGOSSIP_CLUSTER_NAME
               value: shop-production
             - name: ISOGOSSIP_KEY_FILE

@@ -76,12 +76,12 @@ describe.each(manifests)('the manifest of a $name', ({ objects }) => {
     expect(workload.spec?.template.metadata?.labels).toMatchObject(service.spec?.selector ?? {});
     expect(workload.spec?.selector.matchLabels).toEqual(service.spec?.selector);
     const ports = service.spec?.ports?.map(({ port, protocol }) => `${port} ${protocol}`);
-    expect(ports).toEqual(['8000 UDP', '8000 TCP']);
+    expect(ports).toEqual(['7946 UDP', '7946 TCP']);
     for (const port of ports ?? []) {
       expect(container?.ports?.map(({ containerPort, protocol }) => `${containerPort} ${protocol}`)).toContain(port);
     }
     const seeds = container?.env?.find((one) => one.name === 'ISOGOSSIP_JOIN')?.value;
-    expect(seeds).toBe(`${service.metadata?.name}:8000`);
+    expect(seeds).toBe(`${service.metadata?.name}:7946`);
   });
 
   test('the pod gives the service what it reads', () => {
@@ -103,7 +103,7 @@ test('compose.yaml gives the service what it reads', () => {
   expectVariables(Object.keys(services.shop.environment));
   expect(services.shop.secrets).toEqual(Object.keys(secrets));
   expect(services.shop.environment.ISOGOSSIP_KEY_FILE).toBe(`/run/secrets/${services.shop.secrets[0]}`);
-  expect(services.shop.environment.ISOGOSSIP_JOIN).toBe('shop:8000');
+  expect(services.shop.environment.ISOGOSSIP_JOIN).toBe('shop:7946');
 });
 
 test('npm pack leaves out the key of the Compose recipe', { timeout: 60_000 }, async () => {
