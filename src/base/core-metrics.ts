@@ -171,6 +171,7 @@ export const CORE_METRICS = {
   'gateway.exposeSet': gauge('gateway', '1 if this gateway sets the expose option'),
   'gateway.connections': gauge('connection', 'Connections to this gateway, including those not admitted yet'),
   'gateway.clients': gauge('client', 'Clients connected to this gateway'),
+  'gateway.stateFollowers': gauge('subscription', 'Subscriptions that follow shared state at this gateway'),
   'gateway.leaves': gauge('leaf', 'Leaf members of this gateway'),
   leavesAttached: count('leaf', 'Leaf members that this gateway admitted'),
   leavesRefused: count('leaf', 'Leaf members that this gateway refused'),

@@ -19,6 +19,8 @@ export interface Entry {
   hasSnapshot?: boolean;
   /** Whether it offers shared state. */
   hasState?: boolean | undefined;
+  /** Whether the page shows shared state from before the latest resume. */
+  isStateStale?: boolean;
   /** Present until a snapshot that the application wants has arrived. */
   snapshot?: 'due' | 'requested' | undefined;
   /**

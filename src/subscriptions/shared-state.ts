@@ -2,6 +2,9 @@
 import type { StateRound } from '../wire/client-packets.js';
 import { isSameBytes } from './port.js';
 
+/** The longest time that a response waits for shared state. Source: a tenth of a request's default timeout. */
+export const STATE_WAIT_MS = 1000;
+
 export class SharedState {
   /** A new map after each change, so that handlers may keep it. */
   entries = new Map<string, unknown>();

@@ -205,6 +205,7 @@ export class Subscriptions {
     else if (packet.kind === 'snapshot' && entry) this.#snapshots.receive(entry, packet);
     else if (packet.kind === 'state' && entry) {
       entry.failures = 0;
+      if (packet.isLast) entry.isStateStale = false;
       entry.state.sharedState(packet);
     } else if (packet.kind === 'done') this.calls.result(packet.call, undefined, packet.payload);
     else if (packet.kind === 'failed') this.calls.result(packet.call, packet.failure);
@@ -216,6 +217,11 @@ export class Subscriptions {
       if (entry) this.#ready(entry, packet);
       this.calls.result(packet.call, undefined);
     }
+  }
+
+  /** Whether shared state is being loaded again. A gateway that has not been asked for it yet delays no response. */
+  get isReloadingState(): boolean {
+    return [...this.#entries.values()].some((one) => one.isStateStale && one.hasState && one.state.wantsState);
   }
 
   /** Empties the shared state if a refusal by all gateways may mean a logout, in this tab or in another. */
@@ -283,6 +289,7 @@ export class Subscriptions {
     const { number: subscription, channel, state, isPublisher } = entry;
     const presence = entry.isPresenceHeld ? undefined : entry.presence;
     entry.asked = this.calls.nextNumber;
+    entry.isStateStale = state.wantsState;
     const call = this.calls.add(
       {
         kind: 'subscribe',

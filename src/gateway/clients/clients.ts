@@ -17,6 +17,7 @@ import { CallbackQueue } from '../limits/callback-queue.js';
 import type { Frame } from '../limits/shared-frames.js';
 import { Bans } from './bans.js';
 import { ChannelChecks } from './checks.js';
+import { Followers } from './followers.js';
 import type { Caller, ClientsOptions, Identity } from './options.js';
 import { Saves } from './saves.js';
 
@@ -50,6 +51,7 @@ export class Clients {
   readonly checkQueue: CallbackQueue;
   readonly snapshotQueue: CallbackQueue;
   readonly stateQueue: CallbackQueue;
+  readonly followers = new Followers();
   /** For the jitter of retries. */
   readonly random: Random;
   readonly events: Events;

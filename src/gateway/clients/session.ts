@@ -407,7 +407,9 @@ export class ChannelSession implements SubscriberSession {
     if (isWanted && subscriber.feed) subscriber.feed.restart();
     else {
       subscriber.feed?.stop();
-      subscriber.feed = isWanted ? new StateFeed(this, subscriber, subscription, sharedState) : undefined;
+      subscriber.feed = isWanted
+        ? new StateFeed(this, subscriber, subscription, this.connection.socket, sharedState)
+        : undefined;
     }
   }
 
@@ -543,6 +545,8 @@ export class ChannelSession implements SubscriberSession {
     const response = await (isStreamCall(packet)
       ? this.#ownStreams().call(packet.payload)
       : runRequest(clients, packet, this.from));
+    const flushed = !isStreamCall(packet) && clients.followers.flush(this);
+    if (flushed) await flushed;
     clients.requests--;
     this.#requests--;
     this.#result(packet, response);

@@ -1,6 +1,7 @@
 /**
  * Sends the option `sharedState` to one subscription, in rounds. The first has all entries, and each later one the
  * latest values of the keys that changed during the round before. The browser shows a round when it is complete.
+ * A response waits for the round that has its handler's writes.
  */
 
 import { isolate } from '../../base/async-context.js';
@@ -8,6 +9,8 @@ import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { isLoadingStores } from '../../cluster/starting.js';
 import { RequestError } from '../../messages/request-error.js';
+import { STATE_WAIT_MS } from '../../subscriptions/shared-state.js';
+import type { WebSocketConnection } from '../../transport/websocket/connection.js';
 import type { StateEntry } from '../../wire/client-packets.js';
 import { Intake } from '../limits/accounts.js';
 import { isAbort } from '../limits/callback-queue.js';
@@ -35,9 +38,11 @@ const COUNTED_KEYS = 64;
 const ENTRY_BYTES = 100;
 /** Encoding this many bytes takes about as long as one delivery, and so does a quarter of an entry. */
 const ENCODE_BYTES = 256;
-/** Listing an entry of a store takes as long as this many deliveries. Source: as for `KEYS_MAX`. */
+/** Listing or sorting an entry of a store takes as long as this many deliveries. Source: as for `KEYS_MAX`. */
 const LIST_DELIVERIES = 0.4;
 const STARTING_CHECK_MS = 100;
+/** How often a response checks whether a round still waits for a slow link. */
+const LINK_CHECK_MS = 10;
 
 export class StateFeed {
   readonly #intake: Intake;
@@ -49,11 +54,20 @@ export class StateFeed {
   #heldChanges: (() => void)[] = [];
   #heldRound: (() => void)[] = [];
   #wake: (() => void) | undefined;
+  /** Numbers of rounds: the latest that has begun, that is whole in the send queue, and that a response needs. */
+  #begun = 0;
+  #queued = 0;
+  #needed = 0;
+  /** Whether the latest queued round waits for a slow link, where a response would overtake it. */
+  #isWaitingForLink: (() => boolean) | undefined;
+  readonly #pause = new Set<() => void>();
+  readonly #responses = new Set<() => void>();
 
   constructor(
     private readonly session: SubscriberSession,
     private readonly subscriber: ClientSubscriber,
     private readonly subscription: number,
+    private readonly socket: Pick<WebSocketConnection, 'trackQueued'>,
     load: LoadSharedState,
   ) {
     const { clients, account, from } = session;
@@ -61,6 +75,7 @@ export class StateFeed {
     const call = clients.stateQueue.add(account, () => load(from, subscriber.channel));
     this.#intake = new Intake(account);
     signal.addEventListener('abort', call.abort);
+    signal.addEventListener('abort', clients.followers.add(session, this));
     isolate(() => call.result.then((source) => this.#follow(source))).catch((error) => {
       const isLogged = !(error instanceof RequestError || (signal.aborted && isAbort(error)));
       if (isLogged) clients.shell.failed(error instanceof Unsendable ? error.cause : error, 'sharedState');
@@ -78,8 +93,22 @@ export class StateFeed {
   stop(): void {
     this.#stop.abort();
     this.#intake.clear();
+    for (const wake of this.#responses) wake();
     this.restart();
     for (const release of this.#heldRound.splice(0)) release();
+  }
+
+  /** Sends the changes so far without a pause. Resolves when no response can overtake them, or at the time limit. */
+  async flush(): Promise<void> {
+    const { clock } = this.session.clients;
+    const untilMs = clock.now() + STATE_WAIT_MS;
+    const mayWait = () => clock.now() < untilMs && !this.#stop.signal.aborted;
+    const round = this.#begun + (this.#changes?.size === 0 ? 0 : 1);
+    this.#needed = round;
+    if (round > this.#begun) for (const wake of this.#pause) wake();
+    while (this.#queued < round && mayWait()) await sleep(clock, untilMs - clock.now(), { sleepers: this.#responses });
+    const isWaiting = this.#isWaitingForLink;
+    while (isWaiting?.() && mayWait()) await sleep(clock, LINK_CHECK_MS, {});
   }
 
   async #follow(source: SharedStateSource | undefined): Promise<void> {
@@ -105,7 +134,8 @@ export class StateFeed {
     while (!signal.aborted) {
       if (this.#changes?.size === 0) await new Promise<void>((resolve) => (this.#wake = resolve));
       if (!signal.aborted) await this.#sendRound(source);
-      await sleep(clock, Math.floor(this.#changesMax / KEYS_PER_MS), { signals: [signal] });
+      if (this.#needed > this.#begun) continue;
+      await sleep(clock, Math.floor(this.#changesMax / KEYS_PER_MS), { signals: [signal], sleepers: this.#pause });
     }
   }
 
@@ -127,6 +157,7 @@ export class StateFeed {
     let at = 0;
     const sendPiece = () => {
       if (at === 0) {
+        this.#begun++;
         isFirst = !this.#changes;
         entries = this.#changes ? [...this.#changes] : this.#listAll(source);
         this.#heldRound.push(...this.#heldChanges.splice(0));
@@ -147,6 +178,11 @@ export class StateFeed {
       // Charged afterwards, because nothing is compressed for a user in debt.
       const sent = session.respond(subscription, frame);
       session.account.spend(bytes / ENCODE_BYTES + piece.length / 4);
+      if (isLast) {
+        this.#queued = this.#begun;
+        this.#isWaitingForLink = this.socket.trackQueued();
+        for (const wake of this.#responses) wake();
+      }
       return sent;
     };
     // Only a new list waits for memory. The other pieces free it.
@@ -179,7 +215,10 @@ export class StateFeed {
     const release = this.session.account.holdResponse(entries.length * ENTRY_BYTES);
     if (release) this.#heldRound.push(release);
     this.#changesMax = Math.max(CHANGES_MIN, entries.length);
-    return entries;
+    // Each replica lists a map in the order of arrival. The order of any other source may have a meaning.
+    if (Reflect.get(source, Symbol.toStringTag) !== 'StoreMap') return entries;
+    this.session.account.spend(entries.length * LIST_DELIVERIES);
+    return entries.sort((a, b) => (a[0] < b[0] ? -1 : 1));
   }
 
   #encode(key: string, value: unknown): StateEntry {

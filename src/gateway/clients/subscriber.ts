@@ -32,6 +32,7 @@ export type Publish = Extract<CallPacket, { kind: 'publish' }>;
 export interface SubscriberSession extends Caller {
   readonly clients: Clients;
   readonly revision: number | undefined;
+  readonly isOfLeaf: boolean;
   readonly resume: Resume;
   /** Sends a frame that is about a subscription. */
   send(subscription: number, frame: Frame): void;

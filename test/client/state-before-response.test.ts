@@ -1,0 +1,70 @@
+/** A request resolves after the shared state has its handler's writes. */
+import { expect, test } from 'vitest';
+import type { SharedStateSource } from '../../src/gateway/clients/options.js';
+import type { GatewayInput } from '../../src/gateway/gateway.js';
+import { createStore, type StoreMap } from '../../src/modules/store/store.js';
+import { ask, clientWorld, range } from './world.js';
+
+async function board(kind = 'client', options: GatewayInput = {}) {
+  const w = await clientWorld(1, { sharedState: () => cards, ...options });
+  const { cluster } = w.servers[0];
+  const cards: StoreMap<unknown> = (await createStore(cluster, { serverOnly: true })).map('board');
+  cluster.handle(ask, ({ data }) => cards.set('title', data));
+  const browser = kind === 'client' ? w.client('ada') : await w.leaf('ada');
+  const room = await w.wait(('leaf' in browser ? browser.channels : browser).subscribe('board'));
+  let shown: unknown;
+  const stop = room.on('state', (entries) => (shown = entries.get('title')));
+  await w.h.clock.advance(100);
+  /** @returns the title that is shown when the request resolves, and how long that took. */
+  async function rename(title: unknown) {
+    const startMs = w.h.clock.now();
+    await ('leaf' in browser ? browser.leaf.request(cluster.id, ask, title) : browser.request(ask, title));
+    return [shown, w.h.clock.now() - startMs];
+  }
+  return { w, cluster, cards, route: browser.route, rename, stop };
+}
+
+test.each(['client', 'leaf'])('a %s sees its write without a pause', async (kind) => {
+  const { w, cards, rename } = await board(kind);
+  for (const edit of range(20)) {
+    void cards.set('dragged', edit);
+    await w.h.clock.advance(edit);
+    expect(await w.wait(rename(edit))).toEqual([edit, 0]);
+  }
+});
+
+test.each(['client', 'leaf'])('a %s waits one second for a stalled state', async (kind) => {
+  const { w, rename } = await board(kind, { sharedState: () => new Promise(() => {}) });
+  expect(await w.wait(rename('a'))).toEqual([undefined, 1000]);
+});
+
+test('a response stops waiting when nobody follows the state', async () => {
+  const { w, cluster, rename, stop } = await board('client', { sharedState: () => new Promise(() => {}) });
+  expect(cluster.stats()['gateway.stateFollowers']).toBe(1);
+  w.h.clock.schedule(50, stop);
+  expect(await w.wait(rename('a'))).toEqual([undefined, 50]);
+  expect(cluster.stats()['gateway.stateFollowers']).toBe(0);
+});
+
+test.each([
+  [300, 'a'],
+  [1100, undefined],
+])('on a link that stalls %i ms, the title is %s', async (stallMs, title) => {
+  const { w, cards, route, rename } = await board();
+  route.socket.hold();
+  void cards.set('picture', 'x'.repeat(50_000));
+  w.h.clock.schedule(stallMs, () => route.socket.release());
+  expect((await w.wait(rename('a')))[0]).toBe(title);
+});
+
+test('new tabs list a store by key, and a ranking as given', async () => {
+  const w = await clientWorld(1, { sharedState: (_, name) => (name === 'board' ? cards : ranking) });
+  const cards: StoreMap<number> = (await createStore(w.servers[0].cluster)).map('board');
+  const ranking: SharedStateSource = { entries: () => cards.entries(), watch: (handler) => cards.watch(handler) };
+  for (const key of 'bca') void cards.set(key, 1);
+  const keysOf = async (name: string) => {
+    const room = await w.client('ada').subscribe(name);
+    return new Promise((resolve) => room.on('state', (entries) => resolve([...entries.keys()].join(''))));
+  };
+  expect(await w.wait(Promise.all(['board', 'ranking'].map(keysOf)))).toEqual(['abc', 'bca']);
+});
