@@ -1,7 +1,10 @@
 /**
- * npm's script `prepare`: builds `dist/` when another project installs this repository by a git URL or from its folder. npm runs it after
- * `npm ci` in a clone too, where `npm start` and `npm test` build anyway: there it does nothing.
+ * npm's script `postprepare`: builds `dist/` after `npm ci` or `npm install` in a clone, so that another project can
+ * install that folder. npm also runs it in its own clone when it installs from a git URL.
  *
- * npm warns when it installs a tarball that has this script. So `prepack` removes it from package.json, and `postpack` puts it back.
+ * The usual script for this is `prepare`, but npm 11 warns everybody who installs a tarball that has one.
  */
-if (process.env.INIT_CWD !== process.cwd()) await import('../build.mjs');
+import { existsSync } from 'node:fs';
+
+if (existsSync(new URL('../node_modules/esbuild', import.meta.url))) await import('../build.mjs');
+else console.warn('dist/ was not built, because the devDependencies are not installed');

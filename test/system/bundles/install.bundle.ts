@@ -74,7 +74,10 @@ test('from a clone, with the commands of the README', async () => {
   const commands = blocksOf('README.md').find(({ code }) => code.includes('npm pack'))?.code as string;
   const { stderr } = await run('sh', ['-ec', commands], { cwd: repository });
   expect(stderr).not.toMatch(/npm warn.*isogossip/);
-  // Packing edits package.json, and must restore it.
+  // A pack that fails after its build must change no tracked file. An empty build saves time.
+  await writeFile(join(repository, 'build.mjs'), '');
+  await expect(run('npm', ['pack', '--pack-destination', 'missing'], { cwd: repository })).rejects.toThrow(/ENOENT/);
+  await run('git', ['checkout', 'build.mjs'], { cwd: repository });
   expect((await run('git', ['status', '--porcelain'], { cwd: repository })).stdout).toBe('');
   await tryIn(join(repository, 'hello'));
   await tryServerIn(join(repository, 'hello'));
