@@ -1,11 +1,30 @@
 import { OptionDefaults } from 'typedoc';
-import { entries, importable } from '../entries.mjs';
+import { entries, singleFile } from '../entries.mjs';
+import { plainHeadings } from './manual.mjs';
 
 const fromRoot = (path) => `../../${path}`;
+const sources = new Set(entries.map(({ source }) => source).filter((source) => source !== singleFile));
 
-/** `npm run docs`: the API of every entry, into docs/api/. */
+/** `npm run docs`: the manual and the API of every entry as one site, in docs/api/. */
 export default {
-  entryPoints: importable.filter((source) => !entries.some(({ nodeSource }) => nodeSource === source)).map(fromRoot),
+  // A name is documented under the first entry that exports it, and the single file only repeats others.
+  entryPoints: [...sources, singleFile].map(fromRoot),
+  projectDocuments: [
+    '{CONTRIBUTING,SECURITY}.md',
+    'docs/*.md',
+    'docs/!(api)/**/*.md',
+    '{bench,examples}/README.md',
+    'examples/*/README.md',
+  ].map(fromRoot),
+  plugin: ['./manual.mjs'],
+  theme: 'manual',
+  customCss: 'manual.css',
+  navigation: { includeFolders: false },
+  headings: { readme: false, document: false },
+  markdownItLoader: plainHeadings,
+  searchInDocuments: true,
+  searchGroupBoosts: { Properties: 0.2 },
+  highlightLanguages: [...OptionDefaults.highlightLanguages, 'go', 'nginx', 'sql', 'toml'],
   out: fromRoot('docs/api'),
   tsconfig: fromRoot('tsconfig.build.json'),
   name: 'isogossip',
