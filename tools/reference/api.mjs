@@ -30,9 +30,17 @@ export function loadApi(sources = entries) {
     files: program.getSourceFiles().filter((file) => !file.isDeclarationFile),
     entries: sources.map((entry) => {
       const file = program.getSourceFile(ROOT + entry.source);
+      const module = checker.getSymbolAtLocation(file);
+      // A class that is exported with `export type` is not a property of the module.
+      const values = new Set(
+        checker
+          .getTypeOfSymbol(module)
+          .getProperties()
+          .map(({ name }) => name),
+      );
       const exports = checker
-        .getExportsOfModule(checker.getSymbolAtLocation(file))
-        .map((symbol) => ({ name: symbol.name, symbol: unalias(checker, symbol) }))
+        .getExportsOfModule(module)
+        .map((symbol) => ({ name: symbol.name, symbol: unalias(checker, symbol), isValue: values.has(symbol.name) }))
         .filter(({ symbol }) => isPublic(symbol));
       return { ...entry, path: `isogossip${entry.subpath.slice(1)}`, file, exports };
     }),
@@ -51,16 +59,16 @@ export const membersOf = (checker, symbol) =>
     ? checker.getDeclaredTypeOfSymbol(symbol).getProperties().filter(isPublic)
     : [];
 
+/** The text of a docstring or of one of its tags as Markdown. */
+export const markdownOf = (comment) => (ts.getTextOfJSDocComment(comment) ?? '').replace(/\{@link (\S+?) ?\}/g, '`$1`');
+
 /** The docstring of a declaration as Markdown, without its tags. */
-export function docOf(node) {
-  const { comment } = node?.jsDoc?.at(-1) ?? {};
-  return (ts.getTextOfJSDocComment(comment) ?? '').replace(/\{@link (\S+?) ?\}/g, '`$1`');
-}
+export const docOf = (node) => markdownOf(node?.jsDoc?.at(-1)?.comment);
 
 /** The text of a declaration's `@deprecated` tag as Markdown, if it has one. */
 export function deprecationOf(node) {
   const tag = node && ts.getJSDocDeprecatedTag(node);
-  return tag && (ts.getTextOfJSDocComment(tag.comment) ?? 'None.').replace(/\{@link (\S+?) ?\}/g, '`$1`');
+  return tag && (markdownOf(tag.comment) || 'None.');
 }
 
 /** The first cell of each row in a page that is empty in the column `description` or `provides`. */

@@ -28,7 +28,7 @@ export function importsPage({ entries }) {
   const rows = entries.map(({ path, file, exports, isomorphic }) => {
     const [sentence] = (ALIASES[path] ?? commentIn(file.text)).replace(/^`isogossip.*?`: /, '').split(/(?<=\.) /);
     const values = exports
-      .filter(({ symbol }) => symbol.flags & ts.SymbolFlags.Value && !deprecationOf(symbol.declarations[0]))
+      .filter(({ symbol, isValue }) => isValue && !deprecationOf(symbol.declarations[0]))
       .map(({ name }) => code(name));
     return [
       code(path),
@@ -39,6 +39,7 @@ export function importsPage({ entries }) {
   });
   return `# Import paths
 
+Most programs need only [six of these paths](compatibility.md).
 Each feature has its own import path, so a bundle contains only what you import. Paths work with \`import\` and with
 [\`require\`](../integrations/nestjs.md). In a browser bundle, \`isogossip\` creates only [leaves](../guide/leaves.md).
 The [support matrix](runtimes-matrix.md) shows what is tested in each runtime.
@@ -87,6 +88,14 @@ function eventOf(checker, signature, name) {
   return { payload: checker.getTypeOfSymbol(property), node: property.declarations?.[0] };
 }
 
+/** The types of a handler's arguments in the overload of `on` for this event alone, if there is one. */
+function narrowedPayload(signature, name) {
+  const overload = signature.declaration.symbol.declarations.find(
+    ({ parameters }) => parameters[0].type.literal?.text === name,
+  );
+  return overload?.parameters[1].type.parameters.map((parameter) => code(parameter.getText())).join(', ');
+}
+
 function eventRow(checker, signature, name) {
   const { payload, node } = eventOf(checker, signature, name);
   const [declared] = payload.symbol?.declarations ?? [];
@@ -103,7 +112,8 @@ function eventRow(checker, signature, name) {
     payload.isUnion() || payload.flags & ts.TypeFlags.Unknown
       ? code(checker.typeToString(payload))
       : fields.map((field) => code(field.name)).join(', ');
-  return [code(name), carried || 'none', doc];
+  const narrowed = payload.flags & ts.TypeFlags.Unknown && narrowedPayload(signature, name);
+  return [code(name), narrowed || carried || 'none', doc];
 }
 
 /** @returns the page, and the events that have no docstring. */

@@ -6,6 +6,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { loadApi, ROOT, undescribed } from './api.mjs';
 import { deprecatedPage, errorsPage, eventsPage, importsPage } from './lists.mjs';
+import { methodsPage } from './methods.mjs';
 import { loadMetrics, metricsPage } from './metrics.mjs';
 import { optionsPage } from './options.mjs';
 
@@ -17,6 +18,7 @@ const pages = {
   options: optionsPage(api),
   errors: errorsPage(api),
   events: eventsPage(api),
+  methods: methodsPage(api),
   deprecated: { page: deprecatedPage(api) },
   metrics: { page: metricsPage(await loadMetrics()) },
 };

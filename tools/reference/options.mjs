@@ -60,13 +60,19 @@ function* callsOf({ checker, entries }) {
     for (const { name, symbol } of [...functions, ...methods]) {
       // Of several overloads, the one with the most options.
       const size = (parameter) => checker.getTypeOfSymbol(parameter).getNonNullableType().getProperties().length;
-      const [options] = checker
+      const [options, ...others] = checker
         .getTypeOfSymbol(symbol)
         .getCallSignatures()
         .flatMap(({ parameters }) => parameters)
         .filter(({ valueDeclaration }) => /options|criteria|^\{/i.test(valueDeclaration.getText()))
         .sort((a, b) => size(b) - size(a));
       const fields = options ? fieldsOf(checker, checker.getTypeOfSymbol(options).getNonNullableType()) : [];
+      // An option is required only if every overload has it.
+      for (const field of fields) {
+        field.isRequired &&= others.every((other) =>
+          checker.getTypeOfSymbol(other).getNonNullableType().getProperty(field.name),
+        );
+      }
       // A method may describe its few options in one tag.
       const tag = options && ts.getJSDocParameterTags(options.valueDeclaration)[0];
       const summary = ts.getTextOfJSDocComment(tag?.comment)?.replace(/^- /, '').replace(/\s+/g, ' ');
@@ -146,16 +152,23 @@ function checkDefault(doc, defaults) {
   return `its docstring has the default "${stated}", but the code has ${found}`;
 }
 
+/** An option's type as it is written, without comments. */
+function typeOf(node) {
+  const parameters = ts.isMethodSignature(node)
+    ? `(${node.parameters.map((one) => one.getText()).join(', ')}) => `
+    : '';
+  const written = (parameters + node.type.getText()).replace(/\/\*.*?\*\/|^\| /gs, '');
+  return code(ts.isUnionTypeNode(node.type) && !parameters ? written.replace(/ \| undefined$/, '') : written);
+}
+
 function optionsTable(fields) {
   const row = ({ name, node, isRequired, section }) => {
     const { stated, rest } = splitDefault(docOf(node));
     const deprecated = ts.getJSDocDeprecatedTag(node);
     const note = deprecated ? `**Deprecated.** ${ts.getTextOfJSDocComment(deprecated.comment) ?? ''} ` : '';
-    const written = node.type.getText().replace(/ \| undefined$/, '');
-    const type = ts.isMethodSignature(node) || written.includes('=>') ? 'function' : code(written);
     return [
       code(name),
-      section ? `[object](#${anchor(section.title)})` : type,
+      section ? `[object](#${anchor(section.title)})` : typeOf(node),
       stated || (isRequired ? '*required*' : ''),
       note + rest,
     ];

@@ -1,0 +1,85 @@
+// @ts-check
+/** The page of properties and methods of the objects that most programs use. */
+import { deprecationOf, docOf, markdownOf, membersOf, table, ts } from './api.mjs';
+
+/** The types on the page, and where a program gets one. */
+const TYPES = {
+  Cluster: '`startCluster` and `createCluster` resolve to the local [member](../guide/membership.md).',
+  Member: '`cluster.members()`, `cluster.member(id)` and membership events describe a member with these fields.',
+  Server: '`startServer` resolves to a [server](../guide/server.md).',
+  Client: '`connect` returns a [client](../guide/client.md).',
+  Subscription: '`client.subscribe` and `channels.subscribe` resolve to a [subscription](../guide/channels.md).',
+};
+
+const INTRO = `# Methods and properties
+
+This page describes ${Object.keys(TYPES)
+  .map((name) => `[${name}](#${name.toLowerCase()})`)
+  .join(', ')}.
+See also their [options](options.md), [events](events.md) and [error codes](errors.md).`;
+
+/** The tags that the page shows besides parameters, with their labels. */
+const LABELS = new Map([
+  ['returns', 'Returns'],
+  ['throws', 'Throws'],
+]);
+
+/** @param {string} text */
+const oneLine = (text) => text.replace(/\s+/g, ' ').trim();
+
+/**
+ * Spells out a union of strings, whose name alone would not tell its values.
+ * @param {import('typescript').TypeChecker} checker
+ * @param {import('typescript').Type} type
+ */
+const typeText = (checker, type) =>
+  type.isUnion() && type.types.every((one) => one.isStringLiteral())
+    ? type.types
+        .map(({ value }) => `'${value}'`)
+        .sort()
+        .join(' | ')
+    : checker.typeToString(type);
+
+/**
+ * One overload of a method: its signature, its docstring, and a list of its tags.
+ * @param {import('typescript').TypeChecker} checker
+ * @param {string} name
+ * @param {import('typescript').Signature} signature
+ */
+function describeOverload(checker, name, signature) {
+  const flags = ts.TypeFormatFlags.NoTruncation | ts.TypeFormatFlags.UseSingleQuotesForStringLiteralType;
+  const node = signature.getDeclaration();
+  /** @type {import('typescript').JSDocParameterTag[]} */
+  const tags = ts.getJSDocTags(node);
+  const items = tags.flatMap((tag) => {
+    const label = tag.tagName.text === 'param' ? `\`${tag.name.getText()}\`:` : LABELS.get(tag.tagName.text);
+    return label ? [`- ${label} ${oneLine(markdownOf(tag.comment)).replace(/^- /, '')}`] : [];
+  });
+  return [`\`${name}${checker.signatureToString(signature, node, flags)}\``, docOf(node), items.join('\n')];
+}
+
+/**
+ * @param {ReturnType<typeof import('./api.mjs').loadApi>} api
+ * @returns the page, and the methods that have no docstring.
+ */
+export function methodsPage({ checker, entries }) {
+  const exported = entries.flatMap(({ exports }) => exports);
+  const blocks = [INTRO];
+  const problems = [];
+  for (const [owner, origin] of Object.entries(TYPES)) {
+    const properties = [];
+    const methods = [];
+    for (const member of membersOf(checker, exported.find(({ name }) => name === owner).symbol)) {
+      const [node] = member.declarations;
+      if (deprecationOf(node)) continue;
+      const type = checker.getTypeOfSymbol(member);
+      if (member.flags & ts.SymbolFlags.Method) {
+        if (!docOf(node)) problems.push(`${owner}.${member.name} has no docstring`);
+        methods.push(`### ${owner.toLowerCase()}.${member.name}`);
+        for (const one of type.getCallSignatures()) methods.push(...describeOverload(checker, member.name, one));
+      } else properties.push([`\`${member.name}\``, `\`${typeText(checker, type)}\``, docOf(node)]);
+    }
+    blocks.push(`## ${owner}`, origin, table(['property', 'type', 'description'], properties), ...methods);
+  }
+  return { page: blocks.filter(Boolean).join('\n\n'), problems };
+}
