@@ -57,6 +57,7 @@ export interface SubscriptionEvents {
  * ```
  */
 export interface Subscription<State = unknown, Snapshot = unknown> extends AsyncDisposable {
+  /** The name of the channel. */
   readonly name: string;
   /**
    * Whether messages arrive now. It is `false` without a connection, until the subscription has resumed, without
@@ -91,6 +92,7 @@ export interface Subscription<State = unknown, Snapshot = unknown> extends Async
   publish<T, Input = T>(message: MessageType<T, Input>, data: Input): Promise<void>;
   /** Replaces the presence state of this subscription. `undefined` removes it from `users()`. */
   setPresence(state: State | undefined): void;
+  /** Ends the subscription, which emits `closed`. Idempotent. */
   unsubscribe(): Promise<void>;
 }
 

@@ -16,8 +16,8 @@ export interface IndexedDbStorageOptions {
   name: string;
   /**
    * Asks the browser not to evict this site's data when disk space is low
-   * (`navigator.storage.persist()`). Default: on, except in Firefox, where the call shows a
-   * permission prompt. Pass `true` to show it.
+   * (`navigator.storage.persist()`). Default: on, except in Firefox.
+   * Pass `true` to ask in Firefox too, which shows a prompt.
    */
   persist?: boolean;
 }
