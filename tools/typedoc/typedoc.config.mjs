@@ -46,7 +46,7 @@ export default {
     'NativePacket',
     'V1Packet',
     'Exchanges',
-    'Link',
+    'Framer',
     'ClusterName',
     'Named',
     'KEY',
