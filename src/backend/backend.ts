@@ -2,6 +2,7 @@
  * The interface between a member and the database that replicas share. An adapter only translates calls.
  * Timeouts, retries and reconnects are in `connection.ts`, where simulations run them.
  */
+import type { LogPage, LogPosition } from '../modules/backend-logs.js';
 
 /** A database for the option `backend`. Created by `postgresBackend` or `redisBackend`; its members are internal. */
 export interface Backend {
@@ -77,6 +78,12 @@ export interface Database {
    * @returns its new version, which no write has had before. `undefined`: nothing was written, or that is unknown.
    */
   write(name: string, expected: string | undefined, value: string): Promise<string | undefined>;
+  /** `Logs` has the contract of these three calls. */
+  appendLog(name: string, bytes: Uint8Array): Promise<void>;
+  /** An item that is missing between two others is left out, or has an empty id. */
+  readLog(name: string, after: LogPosition | undefined): Promise<LogPage>;
+  /** Deletes up to {@link TRIM_ITEMS} items. @returns whether more may be left to delete. */
+  trimLog(name: string, before: LogPosition): Promise<boolean>;
   /**
    * Opens a second connection, which receives the messages for a name. Called at most once.
    * @param name - 32 hexadecimal digits.
@@ -86,6 +93,9 @@ export interface Database {
   /** Sends messages in their order, on the connection for commands. Those without a listener are lost. */
   publish?(messages: readonly RelayMessage[]): Promise<void>;
 }
+
+/** @internal The most items that one call deletes. Source: guess; locks and the relay wait behind it. */
+export const TRIM_ITEMS = 200;
 
 /** @internal The most members that a registry lists. It is the default of `limits.seedAddressesMax`. */
 export const REGISTERED_MAX = 256;

@@ -3,7 +3,8 @@ import type { Clock } from '../base/clock.js';
 import { sleep, within } from '../base/deadline.js';
 import { whenAborted } from '../base/drive.js';
 import { errorMessage, GossipError, shorten } from '../base/errors.js';
-import type { Records } from '../modules/lock/record.js';
+import type { LogPage, LogPosition, Logs } from '../modules/backend-logs.js';
+import type { BackendStats, Records } from '../modules/lock/record.js';
 import { type Backend, type Database, RefusedError, type Registration, type Stored } from './backend.js';
 
 /** The timeout of a connect and of a call. Source: guess; a silent connection must be replaced within 10 s. */
@@ -29,7 +30,7 @@ interface Dial {
   readonly opened: Promise<Database>;
 }
 
-export class BackendConnection implements Records {
+export class BackendConnection implements Records, Logs {
   /** Runs on each new connection, before any call. It must limit its steps, and a second connect to `connectMs`. */
   prepare: (database: Database, connectMs: number) => Promise<void> = async () => {};
   log: (problem: string) => void = () => {};
@@ -46,6 +47,9 @@ export class BackendConnection implements Records {
   #connectAtMs = Number.NEGATIVE_INFINITY;
   #logged = { problem: '', atMs: 0 };
   #isClosed = false;
+  readonly #counts = { calls: 0, errors: 0, totalMs: 0, latencyMs: 0 };
+  /** The end of the latest connection on which a call has succeeded. */
+  #working: AbortSignal | undefined;
 
   constructor(
     private readonly backend: Backend,
@@ -75,6 +79,10 @@ export class BackendConnection implements Records {
     return this.#attempt?.ended.signal ?? AbortSignal.abort();
   }
 
+  stats(): BackendStats {
+    return { connected: this.#working?.aborted === false, ...this.#counts };
+  }
+
   /** @throws GossipError `ERR_UNREACHABLE`, after which the call may still take effect. `ERR_CLOSED`. */
   async use<T>(call: (database: Database) => Promise<T>): Promise<T> {
     if (this.#isClosed) throw closed();
@@ -83,10 +91,16 @@ export class BackendConnection implements Records {
     try {
       const database = await opened;
       ended.signal.throwIfAborted();
+      const startMs = this.clock.now();
       const result = await this.limit(call(database), ended.signal);
       this.#failure = undefined;
+      this.#working = ended.signal;
+      this.#counts.calls++;
+      this.#counts.latencyMs = this.clock.now() - startMs;
+      this.#counts.totalMs += this.#counts.latencyMs;
       return result;
     } catch (error) {
+      this.#counts.errors++;
       // The errors have no `cause`, because a driver's error may contain the password.
       if (error instanceof RefusedError) {
         const refusal = this.#report(error);
@@ -114,6 +128,24 @@ export class BackendConnection implements Records {
 
   write(name: string, expected: string | undefined, value: string): Promise<string | undefined> {
     return this.use((database) => database.write(name, expected, value));
+  }
+
+  appendLog(name: string, bytes: Uint8Array): Promise<void> {
+    return this.use((database) => database.appendLog(name, bytes));
+  }
+
+  async readLog(name: string, after: LogPosition | undefined): Promise<LogPage> {
+    const page = await this.use((database) => database.readLog(name, after));
+    const first = after && page.continues ? after.number + 1 : (page.items[0]?.number ?? 0);
+    const gap = page.items.findIndex(({ number, id }, at) => number !== first + at || !id);
+    if (gap < 0) return page;
+    const cause = `item ${first + gap} of the log "${name}" in ${this.label} is missing or damaged`;
+    throw new GossipError('ERR_STORAGE', `${cause}; restore a backup, or delete the whole log`);
+  }
+
+  /** Each piece has its own timeout, and other calls run between them. */
+  async trimLog(name: string, before: LogPosition): Promise<void> {
+    while (await this.use((database) => database.trimLog(name, before)));
   }
 
   /** Puts the timeout of one call on a step of the present connection. */

@@ -4,6 +4,7 @@
  * - `cluster-NAME/members/ID.json` is an entry with its expiry.
  * - `cluster-NAME/record-NAME/NUMBER` is a record: a line with a random UUID, then the value. The highest number
  *   counts.
+ * - `cluster-NAME/log-NAME/NUMBER` is an item of a log, in the same form.
  *
  * A version is the number and the UUID, so none repeats after the directory is emptied.
  *
@@ -16,18 +17,25 @@ import * as fs from 'node:fs';
 import { link } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import { errorMessage, GossipError } from '../base/errors.js';
 import { renameWithRetries } from '../modules/files.node.js';
 import { codeOf, oneAtATime, storedName } from './adapter.node.js';
 import { type Backend, type Database, REGISTERED_MAX, type Registration, type Stored } from './backend.js';
-
-const PRIVATE_FOLDER = { recursive: true, mode: 0o700 };
-const PRIVATE_FILE = 0o600;
-/** A UUID and a line break. */
-const HEADER_BYTES = 37;
-/** A read starts again when a writer has replaced the file that it was about to open. */
-const READ_ATTEMPTS_MAX = 100;
+import {
+  ATTEMPTS_MAX,
+  flushFolder,
+  HEADER_BYTES,
+  ifMissing,
+  list,
+  numbersOf,
+  PRIVATE_FILE,
+  PRIVATE_FOLDER,
+  readId,
+  remove,
+  unlessMissing,
+  writeDraft,
+} from './file-access.node.js';
+import { FileLog } from './file-log.node.js';
 
 const fileName = (name: string): string => storedName(name).replaceAll('/', '+');
 
@@ -43,6 +51,12 @@ export function fileBackend(directory: string): Backend {
 function openCluster(root: string): Database {
   const members = join(root, 'members');
   const folderOf = (name: string) => join(root, `record-${fileName(name)}`);
+  const logs = new Map<string, FileLog>();
+  const logOf = (name: string) => {
+    const log = logs.get(name) ?? new FileLog(join(root, `log-${fileName(name)}`));
+    logs.set(name, log);
+    return log;
+  };
   // A removal must not overtake a renewal.
   const inOrder = oneAtATime();
   return {
@@ -50,6 +64,9 @@ function openCluster(root: string): Database {
     registered: () => inNextTurn(() => liveEntries(members, false).slice(0, REGISTERED_MAX)),
     read: (name, known) => inNextTurn(() => read(folderOf(name), (version) => version !== known)),
     write: (name, expected, value) => write(folderOf(name), expected, value).catch(ifMissing).catch(fail),
+    appendLog: (name, bytes) => logOf(name).append(bytes).catch(fail),
+    readLog: (name, after) => inNextTurn(() => logOf(name).read(after)),
+    trimLog: (name, before) => inNextTurn(() => logOf(name).trim(before)),
   };
 }
 
@@ -62,24 +79,6 @@ function fail(cause: unknown): never {
   const text = errorMessage(cause).replace(/[\da-f-]{36}\.tmp/, '*.tmp');
   throw cause instanceof GossipError ? cause : new GossipError('ERR_STORAGE', `${text}. ${fix}`, { cause });
 }
-
-function ifMissing(error: unknown): undefined {
-  if (codeOf(error) !== 'ENOENT') throw error;
-}
-
-function unlessMissing<T>(step: () => T): T | undefined {
-  try {
-    return step();
-  } catch (error) {
-    return ifMissing(error);
-  }
-}
-
-const list = (folder: string): string[] => unlessMissing(() => fs.readdirSync(folder)) ?? [];
-const remove = (path: string): void => unlessMissing(() => fs.unlinkSync(path));
-
-/** Waits until an open file or folder is on the disk, and closes it. */
-const flush = (file: number): Promise<void> => promisify(fs.fsync)(file).finally(() => fs.closeSync(file));
 
 async function register(folder: string, { id, address }: Registration, ttlMs: number): Promise<void> {
   const path = join(folder, `${fileName(id)}.json`);
@@ -115,29 +114,22 @@ function parseEntry(text: string): Registration | undefined {
   }
 }
 
-const highest = (names: string[]): number => Math.max(0, ...names.filter((name) => /^\d+$/.test(name)).map(Number));
+const highest = (names: string[]): number => numbersOf(names).at(-1) ?? 0;
 
 function read(folder: string, needsValue: (version: string) => boolean): Stored {
-  for (let attempt = 0; attempt < READ_ATTEMPTS_MAX; attempt++) {
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const number = highest(list(folder));
     if (number === 0) return { nowMs: Date.now() };
     const path = join(folder, String(number));
-    const file = unlessMissing(() => fs.openSync(path, 'r'));
-    if (file === undefined) continue;
-    const buffer = Buffer.alloc(HEADER_BYTES);
-    try {
-      fs.readSync(file, buffer, 0, HEADER_BYTES, 0);
-    } finally {
-      fs.closeSync(file);
-    }
-    const header = buffer.toString();
-    if (!/^[\da-f-]{36}\n$/.test(header)) {
+    const id = readId(path);
+    if (id === undefined) continue;
+    if (!id) {
       throw new GossipError('ERR_STORAGE', `${path} is damaged. Delete its directory, and the record is created again`);
     }
-    const version = `${number} ${header.trim()}`;
+    const version = `${number} ${id}`;
     if (!needsValue(version)) return { nowMs: Date.now(), version };
     const text = unlessMissing(() => fs.readFileSync(path, 'utf8'));
-    if (text?.startsWith(header)) return { nowMs: Date.now(), version, value: text.slice(HEADER_BYTES) };
+    if (text?.startsWith(id)) return { nowMs: Date.now(), version, value: text.slice(HEADER_BYTES) };
   }
   throw new Error(`the newest file in ${folder} cannot be opened`);
 }
@@ -153,8 +145,7 @@ async function write(folder: string, expected: string | undefined, value: string
   const draft = join(folder, `${number}.${uuid}.tmp`);
   fs.mkdirSync(folder, PRIVATE_FOLDER);
   try {
-    fs.writeFileSync(draft, `${uuid}\n${value}`, { flag: 'wx', mode: PRIVATE_FILE });
-    await flush(fs.openSync(draft, 'r+'));
+    await writeDraft(draft, uuid, Buffer.from(value));
     if (read(folder, () => false).version !== expected) return undefined;
     await link(draft, join(folder, String(number)));
   } catch (error) {
@@ -163,7 +154,7 @@ async function write(folder: string, expected: string | undefined, value: string
   } finally {
     remove(draft);
   }
-  if (process.platform !== 'win32') await flush(fs.openSync(folder, 'r'));
+  await flushFolder(folder);
 
   const names = list(folder);
   if (highest(names) !== number) return undefined;

@@ -1,8 +1,9 @@
-/** Starts a member on a backend, which gives it seeds, lock records and, if it has no transport, the relay. */
+/** Starts a member on a backend, which gives it seeds, lock records, logs and, if it has no transport, the relay. */
 import { isolate } from '../base/async-context.js';
 import { readAddresses } from '../base/read-options.js';
 import { systemClock } from '../cluster/system-clock.js';
 import type { Cluster, ClusterOptions, Transport } from '../index.js';
+import { setLogs } from '../modules/backend-logs.js';
 import { setRecords } from '../modules/lock/record.js';
 import type { Backend } from './backend.js';
 import { BackendConnection } from './connection.js';
@@ -33,6 +34,7 @@ export async function createBackendMember(
   connection.log = (problem) => cluster.logger.error(`${problem}; retrying`);
   if (transport instanceof Relay) transport.onOffline = (forMs) => cluster.shell.input({ type: 'offline', forMs });
   setRecords(cluster, connection);
+  setLogs(cluster, connection);
   isolate(() => discovery.start(cluster));
   return cluster;
 }

@@ -11,6 +11,8 @@ import { codeOf } from './adapter.node.js';
 
 /** @internal */
 export type Row = Record<string, string | null>;
+/** @internal Builds a statement whose first parameter is the cluster. `outdated` is that of a {@link Choice}. */
+export type Statement = (table: string, outdated: string) => string;
 type Query = (text: string, values?: unknown[]) => Promise<Row[]>;
 
 /** @internal */
@@ -22,6 +24,8 @@ export interface Choice {
   readonly conflict?: string;
   /** The public table has rows of replicas that have stopped. */
   readonly hasLeftovers?: boolean;
+  /** Logs may be used although records may not, because the other table has none. */
+  readonly allowsLogs?: boolean;
 }
 
 const PRIVATE = 'isogossip';
@@ -36,6 +40,13 @@ const CREATED_TWICE = ['42P06', '42P07', '42710', '23505'];
 const TWO_TABLES =
   'this cluster uses the table isogossip.isogossip, but a replica is registered in public.isogossip, so locks and ' +
   'jobs stop here until it is gone. Upgrade replicas of isogossip 0.4.0, or add ?schema=isogossip to their URL';
+const STRANDED_LOGS =
+  'this cluster has durable stores in public.isogossip, and also rows in isogossip.isogossip. Give all replicas the ' +
+  "same URL, and delete the cluster's rows from the table that is outdated";
+const IS_LOG = "kind like 'log/%'";
+
+/** @internal */
+export const NOW_MS = 'floor(extract(epoch from clock_timestamp()) * 1000)::text';
 
 /** @internal */
 export const tableIn = (schema: string): string => `"${schema}".isogossip`;
@@ -117,7 +128,7 @@ export class Tables {
     const term = (row: string) => `substring(${row}.value from '"term":([0-9]+)')::numeric`;
     await this.query(
       `with stray as (delete from ${tableIn(PUBLIC)}
-        where cluster = $1 and not ${hasRows(PUBLIC, 'expires > now()')} returning *)
+        where cluster = $1 and not ${hasRows(PUBLIC, `(expires > now() or ${IS_LOG})`)} returning *)
       delete from ${tableIn(PRIVATE)} own using stray
       where (own.cluster, own.kind, own.name) = ($1, stray.kind, stray.name) and ${term('stray')} > ${term('own')}`,
       [this.cluster],
@@ -144,6 +155,7 @@ export class Tables {
     // The next statement fails, and its error names the missing right.
     if (inPrivate === 'unreadable') return blocked;
     if (inPublic === 'empty') return { schema: PRIVATE, outdated: mayHaveRows(PUBLIC) };
+    if (inPublic === 'logs') return { ...blocked, conflict: STRANDED_LOGS };
     if (inPublic === 'rows') return { ...blocked, hasLeftovers: true };
     if (inPublic === 'unreadable') {
       const cause = 'this role cannot read public.isogossip, where replicas of isogossip 0.4.0 may hold the same locks';
@@ -153,14 +165,14 @@ export class Tables {
       };
     }
     await this.#delayPublicRecords();
-    return { ...blocked, conflict: TWO_TABLES };
+    return { ...blocked, conflict: TWO_TABLES, allowsLogs: true };
   }
 
   /** What a table has of this cluster. `live`: a member whose entry has not expired. */
-  async #inspect(schema: string): Promise<'unreadable' | 'live' | 'rows' | 'empty'> {
+  async #inspect(schema: string): Promise<'unreadable' | 'logs' | 'live' | 'rows' | 'empty'> {
     try {
       const [row] = await this.query(
-        `select case when ${hidesRows(tableIn(schema))} then 'unreadable'
+        `select case when ${hidesRows(tableIn(schema))} then 'unreadable' when ${hasRows(schema, IS_LOG)} then 'logs'
         when ${hasRows(schema, 'expires > now()')} then 'live' when ${hasRows(schema)} then 'rows' else 'empty' end as state`,
         [this.cluster],
       );

@@ -1,21 +1,18 @@
 /**
- * The Postgres adapter. Entries and records are rows of one table, which is a stored format. Each command is one
+ * The Postgres adapter. Entries, records and logs are rows of one table, a stored format. Each command is one
  * unnamed statement, and names the table's schema, so it works through a pooler in transaction mode.
  */
 import { randomUUID } from 'node:crypto';
 import { codeOf, driverError, type Fix, oneAtATime, PASSWORD_FIX, storedName } from './adapter.node.js';
 import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX, RefusedError } from './backend.js';
 import { connectClient, type PostgresDriver } from './postgres-client.node.js';
+import { postgresLogs } from './postgres-log.node.js';
 import { channelOf, fromPayloads, toPayloads } from './postgres-notify.node.js';
-import { type Choice, hidesRows, type Row, Tables, tableIn } from './postgres-table.node.js';
+import { type Choice, hidesRows, NOW_MS, type Row, type Statement, Tables, tableIn } from './postgres-table.node.js';
 import type { ServerUrl } from './url.node.js';
 
-/**
- * Builds a statement whose first parameter is the cluster. `outdated` is the condition of the table's {@link Choice}.
- */
-type Statement = (table: string, outdated: string) => string;
 /** What a statement needs. With `nothing`, a missing table counts as empty. */
-type Needs = 'nothing' | 'table' | 'records';
+type Needs = 'nothing' | 'table' | 'records' | 'logs';
 
 /** The table or its schema is missing. */
 const MISSING = ['42P01', '3F000'];
@@ -67,12 +64,14 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     const isNew = !choice;
     choice ??= await tables.choose();
     if (!choice) return needs === 'nothing' ? [] : void (await tables.create());
-    const { schema, outdated, conflict, hasLeftovers } = choice;
-    if (needs === 'records' && isNew && conflict) throw new RefusedError(conflict);
-    if (needs === 'records' && hasLeftovers) return void (await tables.removeLeftovers());
-    const found = await query(statement(tableIn(schema), outdated), [cluster, ...values]);
+    const { schema, conflict, hasLeftovers, allowsLogs } = choice;
+    const isExempt = needs === 'logs' && allowsLogs;
+    const isGuarded = needs === 'records' || (needs === 'logs' && !isExempt);
+    if (isGuarded && isNew && conflict) throw new RefusedError(conflict);
+    if (isGuarded && hasLeftovers) return void (await tables.removeLeftovers());
+    const found = await query(statement(tableIn(schema), isExempt ? 'false' : choice.outdated), [cluster, ...values]);
     if (found[0]?.hidden === 'true') throw new Error(`row-level security hides the rows of ${tableIn(schema)}`);
-    return found[0]?.outdated === 'true' && (needs === 'records' || !isNew) ? undefined : found;
+    return found[0]?.outdated === 'true' && (isGuarded || !isNew) ? undefined : found;
   }
 
   async function retry(statement: Statement, values: unknown[], needs: Needs): Promise<Row[]> {
@@ -134,7 +133,7 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     },
     async read(name, known) {
       const [row] = await select(
-        `floor(extract(epoch from clock_timestamp()) * 1000)::text as now, version,
+        `${NOW_MS} as now, version,
         case when version is distinct from $3 then value end as value`,
         "kind = 'record' and name = $2",
         [storedName(name), known],
@@ -159,6 +158,7 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
           ));
       return row?.version ?? undefined;
     },
+    ...postgresLogs((statement, values) => run(statement, values, 'logs')),
     async listen(name, bytesMax, receive) {
       const listener = await open();
       const channel = channelOf(name);

@@ -1,5 +1,5 @@
 /**
- * The Redis adapter. A cluster's entries are one hash, and each record is another; the keys are a stored format.
+ * The Redis adapter. A cluster's entries are one hash, and each record or log is another: a stored format.
  * Commands are Lua scripts, which are atomic and read Redis's clock. Hosted servers often forbid `INFO`, `CONFIG`,
  * `CLIENT` and `KEYS`, so none is sent.
  */
@@ -7,8 +7,16 @@ import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Redis, RedisOptions } from 'ioredis';
+import { LOG_PAGE } from '../modules/backend-logs.js';
 import { driverError, type Fix, PASSWORD_FIX, storedName } from './adapter.node.js';
-import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX, RefusedError } from './backend.js';
+import {
+  type Backend,
+  type ConnectOptions,
+  type Database,
+  REGISTERED_MAX,
+  RefusedError,
+  TRIM_ITEMS,
+} from './backend.js';
 import type { ServerUrl } from './url.node.js';
 
 /** @internal The default export of `ioredis`. */
@@ -48,6 +56,35 @@ return {now, version, version and version ~= ARGV[1] and redis.call('hget', KEYS
 const WRITE = `if (redis.call('hget', KEYS[1], 'version') or '') ~= ARGV[1] then return false end
 redis.call('hset', KEYS[1], 'version', ARGV[2], 'value', ARGV[3])
 return ARGV[2]`;
+
+const UUID_LENGTH = 36;
+
+/** A log is one hash, so Redis never evicts a part. An item's field is its number, and its value a UUID and base64. */
+const LOG = `local function get(field) return redis.call('hget', KEYS[1], field) end
+local function hasPosition() return string.sub(get(ARGV[1]) or '-', 1, ${UUID_LENGTH}) == ARGV[2] end
+local first, last = tonumber(get('first') or 1), tonumber(get('last') or 0)`;
+
+const APPEND_LOG = `${LOG}
+redis.call('hset', KEYS[1], 'last', last + 1, last + 1, ARGV[1])`;
+
+const READ_LOG = `${NOW} ${LOG}
+local continues, items, bytes = hasPosition(), {}, 0
+if continues then first = ARGV[1] + 1 end
+while first + #items <= last and #items < ${LOG_PAGE.items} and bytes < ${LOG_PAGE.bytes} do
+  items[#items + 1] = get(first + #items) or ''
+  bytes = bytes + #items[#items]
+end
+return {now, continues, first, last, items}`;
+
+/** It deletes before it writes, so it also works in a full Redis. */
+const TRIM_LOG = `${LOG}
+local kept = math.min(first + ${TRIM_ITEMS}, tonumber(ARGV[1]))
+if kept <= first or not hasPosition() then return false end
+for number = first, kept - 1 do redis.call('hdel', KEYS[1], number) end
+redis.call('hset', KEYS[1], 'first', kept)
+return kept < tonumber(ARGV[1])`;
+
+const logKey = (name: string) => `log:${storedName(name)}`;
 
 /** Redis refuses a pattern for a user who already has all keys or all channels. */
 const RUN_ACL = 'Run this as an administrator, without the ~ or & pattern if the user has ~* or &*: ACL SETUSER';
@@ -160,6 +197,20 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
       const key = `record:${storedName(name)}`;
       return (await run<string | null>(WRITE, key, expected ?? '', randomUUID(), value)) ?? undefined;
     },
+    async appendLog(name, bytes) {
+      await run(APPEND_LOG, logKey(name), randomUUID() + Buffer.from(bytes).toString('base64'));
+    },
+    async readLog(name, { number, id } = { number: 0, id: '' }) {
+      type Reply = [nowMs: number, continues: 1 | null, first: number, last: number, values: string[]];
+      const [nowMs, continues, first, last, values] = await run<Reply>(READ_LOG, logKey(name), number, id);
+      const items = values.map((value, at) => ({
+        number: first + at,
+        id: value.slice(0, UUID_LENGTH),
+        bytes: Buffer.from(value.slice(UUID_LENGTH), 'base64'),
+      }));
+      return { nowMs, continues: continues === 1, items, hasMore: first + items.length <= last };
+    },
+    trimLog: async (name, { number, id }) => (await run(TRIM_LOG, logKey(name), number, id)) === 1,
     async listen(name, bytesMax, receive) {
       const listener = await open().catch(fail);
       listener.on('messageBuffer', (_channel, bytes) => bytes.length <= bytesMax && receive(new Uint8Array(bytes)));

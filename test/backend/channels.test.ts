@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { defineMessage } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
-import { pass, withBackend } from './memory-backend.js';
+import { pass, withBackend } from './world.js';
 
 const world = withBackend();
 const count = defineMessage<number>('count');

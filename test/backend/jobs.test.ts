@@ -8,7 +8,7 @@ import { once, type ScheduleOptions } from '../../src/modules/schedule/index.js'
 import { createStore } from '../../src/modules/store/store.js';
 import { Jobs } from '../../src/server/jobs.js';
 import { Reloads } from '../../src/server/reloads.js';
-import { pass, withBackend } from './memory-backend.js';
+import { pass, withBackend } from './world.js';
 
 const world = withBackend();
 const START_MS = Date.UTC(2030, 0, 1);

@@ -6,7 +6,7 @@ import { Relay } from '../../src/backend/relay.js';
 import { systemClock } from '../../src/cluster/system-clock.js';
 import { startCluster } from '../../src/server/server.node.js';
 import type { TransportHost } from '../../src/transport/transport.js';
-import { pass, withBackend } from './memory-backend.js';
+import { pass, withBackend } from './world.js';
 
 const world = withBackend();
 const LARGE = 200_000;

@@ -13,7 +13,7 @@ import { once } from '../../src/modules/schedule/index.js';
 import { Jobs, SERVER_TAG } from '../../src/server/jobs.js';
 import { Reloads } from '../../src/server/reloads.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { pass, withBackend } from './memory-backend.js';
+import { pass, withBackend } from './world.js';
 
 const world = withBackend();
 const open = async (options: BackendLocksOptions = {}, latencyMs = 1) =>
@@ -170,7 +170,7 @@ test('an outage ends locks, and its errors name the backend', async () => {
   await pass(12_100);
   expect([lock.signal.aborted, next]).toEqual([true, {}]);
   await pass(20_000);
-  expect(next.error).toMatchObject({ code: 'ERR_NO_QUORUM', message: expect.stringMatching(/backend memory:/) });
+  expect(next.error).toMatchObject({ code: 'ERR_NO_QUORUM', message: expect.stringMatching(/backend simulated:/) });
   world.backend.fault = undefined;
   const again = acquire(b);
   await pass(10_000);

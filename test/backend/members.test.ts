@@ -4,7 +4,7 @@ import { type Cluster, defineMessage } from '../../src/index.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
-import { pass, withBackend } from './memory-backend.js';
+import { pass, withBackend } from './world.js';
 
 const world = withBackend();
 const NOTE = defineMessage<number>('note');
@@ -23,7 +23,7 @@ test('members with addresses find each other without seeds', async () => {
   const members = await Promise.all([1, 2].map(() => world.start({ transport: network.transport() })));
   await pass(200);
   expect(members.map(alive)).toEqual([2, 2]);
-  expect(world.backend.listeners.size).toBe(0);
+  expect(world.backend.listeners.length).toBe(0);
 });
 
 test('a leaving member removes its entry, connection and timers', async () => {
@@ -33,7 +33,7 @@ test('a leaving member removes its entry, connection and timers', async () => {
   await pass(2000);
   await left;
   expect([...world.backend.entries.values()].filter(({ untilMs }) => untilMs > Date.now())).toEqual([]);
-  expect([world.backend.connections.size, vi.getTimerCount()]).toEqual([0, 0]);
+  expect([world.backend.links.size, vi.getTimerCount()]).toEqual([0, 0]);
 });
 
 test('a member is not ready until it reaches the backend', async () => {
@@ -47,7 +47,7 @@ test('a member is not ready until it reaches the backend', async () => {
     [2, true],
     [2, false],
   ]);
-  for (const one of [seed, late]) expect(reasons(one)).toMatch(/backend memory:\/\/test: ECONNREFUSED/);
+  for (const one of [seed, late]) expect(reasons(one)).toMatch(/backend simulated:\/\/database: ECONNREFUSED/);
   expect(world.errors).toHaveLength(2);
   world.backend.fault = undefined;
   await pass(2000);
@@ -101,7 +101,7 @@ test('messages lost while the receiver reconnects are repeated', async () => {
   b.on(NOTE, ({ data }) => void received.push(data));
   await pass(2000);
   for (let n = 0; n < 50; n++) {
-    if (n === 10) for (const { lost } of [...world.backend.connections].slice(1)) lost(new Error('reset'));
+    if (n === 10) world.backend.listeners[1]?.reset();
     void a.send(b.id, NOTE, n, { reliable: true });
     await pass(1);
   }
@@ -112,7 +112,7 @@ test('messages lost while the receiver reconnects are repeated', async () => {
 test('a listener that goes silent is replaced', async () => {
   const member = await world.start();
   await pass(200);
-  world.backend.listeners.clear();
+  for (const link of world.backend.listeners) link.name = undefined;
   await pass(10_000);
   const other = await world.start();
   await pass(200);
@@ -122,9 +122,9 @@ test('a listener that goes silent is replaced', async () => {
 test('a silent listener is replaced soon after a send', async () => {
   await Promise.all([world.start(), world.start()]);
   await pass(5500);
-  world.backend.listeners.clear();
+  for (const link of world.backend.listeners) link.name = undefined;
   await pass(6500);
-  expect(world.backend.listeners.size).toBe(2);
+  expect(world.backend.listeners.length).toBe(2);
 });
 
 test('behind a pooler, the error names the right URL', async () => {
@@ -138,10 +138,10 @@ test('behind a pooler, the error names the right URL', async () => {
 test('malformed relay messages are counted and dropped', async () => {
   const member = await world.start();
   await pass(200);
-  const [receive] = world.backend.listeners.values();
+  const [listener] = world.backend.listeners;
   const head = [1, ...Array(16).fill(7)];
   for (const bytes of [[], [2, ...head], [...head, 0], [...head, 0, 0, 0, 9, 1], [...head, 0, 0, 0, 0]])
-    receive?.(Uint8Array.from(bytes));
+    listener?.receive(Uint8Array.from(bytes));
   expect(member.stats()).toMatchObject({ 'transport.badFrames': 5 });
 });
 

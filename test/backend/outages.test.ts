@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { defineMessage } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
-import { pass, withBackend } from './memory-backend.js';
+import { pass, withBackend } from './world.js';
 
 const world = withBackend();
 const DIRECT = defineMessage<number>('direct');
@@ -49,7 +49,8 @@ test('a crashed peer is still found dead within 5 s', async () => {
 
 test('a slow backend does not hide a crashed peer', async () => {
   const [a, b] = await Promise.all([world.start(), world.start({ latencyMs: 500 })]);
-  await pass(20_000);
+  // The listener's connect takes one of these seconds.
+  await pass(21_000);
   expect(b.member(a.id)?.state).toBe('alive');
   void a.close();
   await pass(60_000);
@@ -87,7 +88,7 @@ test.each([5000, 11_000])('connects that always take %i ms succeed', async (conn
   const members = await Promise.all([world.start(), world.start()]);
   await pass(2 * connectMs + 7000);
   expect(members.map((one) => [one.health().ready, one.members().length])).toEqual(Array(2).fill([true, 2]));
-  expect(world.backend.connections.size).toBe(2);
+  expect(world.backend.links.size).toBe(4);
 });
 
 test('closing a member ends its slow connects', async () => {
@@ -96,7 +97,7 @@ test('closing a member ends its slow connects', async () => {
   await pass(4500);
   void member.close();
   await pass(20_000);
-  expect(world.backend.connections.size).toBe(0);
+  expect(world.backend.links.size).toBe(0);
 });
 
 test('refused writes stop locks, and keep the connection', async () => {
@@ -104,14 +105,14 @@ test('refused writes stop locks, and keep the connection', async () => {
   const acquired = (await createLocks(member)).acquire('job');
   await pass(17_000);
   const { backend } = world;
-  const [connection] = backend.connections;
+  const links = [...backend.links];
   Object.assign(backend, { fault: 'full', commands: 0 });
   await pass(13_000);
   for (let second = 0; second < 17; second++) {
     await pass(1000);
     expect(member.health()).toMatchObject({ ready: true, reasons: [expect.stringMatching(/OOM/)] });
   }
-  expect([(await acquired).signal.aborted, connection?.signal.aborted]).toEqual([true, false]);
+  expect([(await acquired).signal.aborted, links.map((link) => backend.links.has(link))]).toEqual([true, [true, true]]);
   expect(world.errors.filter((line) => line.includes('OOM'))).toHaveLength(1);
   expect(backend.commands).toBeLessThan(150);
   backend.fault = undefined;

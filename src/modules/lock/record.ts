@@ -6,11 +6,26 @@ import { LOCK_LIMITS, readState, type TableState } from './commands.js';
 
 const FORMAT = 1;
 
+/** The state of a member's connection to its backend. Counts are since the member's start. */
+export interface BackendStats {
+  /** A connection is open, and a call has succeeded on it. */
+  readonly connected: boolean;
+  /** Calls that succeeded. */
+  readonly calls: number;
+  /** Calls that failed, timed out, were refused or got no connection. */
+  readonly errors: number;
+  /** The total duration of the calls that succeeded, without connects. */
+  readonly totalMs: number;
+  /** The duration of the latest of them. */
+  readonly latencyMs: number;
+}
+
 /** The records of a member's backend. `Database` in `backend/` describes the two calls. */
 export interface Records {
   readonly label: string;
   /** Why the latest call failed, if it did. */
   readonly problem: string | undefined;
+  stats(): BackendStats;
   read(
     name: string,
     known: string | undefined,

@@ -1,17 +1,33 @@
 /** A database in virtual time. Its connections behave like TCP: ordered, retransmitted, and alive after their process. */
-import type { Backend, ConnectOptions, Database, Registration } from '../../../../src/backend/backend.js';
-import type { Application } from '../application.js';
-import type { Host } from '../platform/host.js';
+import {
+  type Backend,
+  type ConnectOptions,
+  type Database,
+  RefusedError,
+  type Registration,
+} from '../../../../src/backend/backend.js';
+import { MemoryLogs } from '../../../../src/testing/memory-logs.js';
 import { EPOCH_MS } from '../platform/node.js';
 
 /** TCP's retransmission timeout doubles from these. */
 const [RETRY_MS, SYN_RETRY_MS] = [200, 1000];
-/** After TCP's own handshake: TLS, the login and the first statements. */
-const HANDSHAKE_TRIPS = 4;
+/** Few, so that faults hit trims that are half done. */
+const TRIM_ITEMS = 3;
 
-/** `refused` resets connections, and `silent` drops packets. Without `hosts` it affects all. */
+/** What a connection needs of its process. */
+export interface Host {
+  readonly name: string;
+  readonly time: { readonly nowMs: number; at(ms: number, run: () => void): unknown };
+  write(send: () => void): void;
+  queue(phase: 'io', run: () => void): void;
+}
+
+/**
+ * `refused` resets connections, `silent` drops packets, `pooler` delivers no message, and `full` refuses writes. Without
+ * `hosts` it affects all.
+ */
 export interface Outage {
-  readonly kind: 'refused' | 'silent';
+  readonly kind: 'refused' | 'silent' | 'pooler' | 'full';
   readonly hosts?: readonly Host[] | undefined;
 }
 
@@ -69,6 +85,7 @@ export class Link {
 
   async open(): Promise<void> {
     const { backend, host } = this;
+    this.up.heldUntilMs = host.time.nowMs + backend.connectMs;
     await this.#call((respond) => {
       const accept = () => {
         if (backend.has('refused', host)) return this.reset('ECONNREFUSED');
@@ -77,12 +94,13 @@ export class Link {
       };
       this.up.send(accept, SYN_RETRY_MS);
     });
-    for (let trip = 0; trip < HANDSHAKE_TRIPS; trip++) await this.run(() => {});
+    for (let trip = 0; trip < backend.handshakeTrips; trip++) await this.run(() => {});
   }
 
   /** Runs a command in the database, also if the process has closed the connection or ended meanwhile. */
-  run<T>(command: () => T, onSend?: () => void): Promise<T> {
+  run<T>(command: () => T | Promise<T>, onSend?: () => void): Promise<T> {
     return this.#call((respond) => {
+      this.backend.commands++;
       onSend?.();
       this.up.send(() => this.backend.links.has(this) && respond(command()));
     });
@@ -93,8 +111,8 @@ export class Link {
     if (this.backend.links.delete(this) || message === 'ECONNREFUSED')
       this.deliver(() => {
         const error = new Error(message);
-        this.options.lost(error);
         this.#fail(error);
+        this.options.lost(error);
       });
   }
 
@@ -106,11 +124,11 @@ export class Link {
     this.#down.send(() => this.#inbox.push(read) === 1 && this.host.queue('io', readAll));
   }
 
-  #call<T>(send: (respond: (result: T) => void) => void): Promise<T> {
+  #call<T>(send: (respond: (result: T | Promise<T>) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#error || this.options.signal.aborted) return reject(this.#error ?? this.options.signal.reason);
       this.#pending.add(reject);
-      const respond = (result: T) => this.deliver(() => this.#pending.delete(reject) && resolve(result));
+      const respond = (result: T | Promise<T>) => this.deliver(() => this.#pending.delete(reject) && resolve(result));
       this.host.write(() => send(respond));
     });
   }
@@ -125,6 +143,7 @@ export class Link {
 export class SimulatedBackend {
   readonly records = new Map<string, { version: string; value: string }>();
   readonly entries = new Map<string, Registration & { untilMs: number }>();
+  readonly logs = new MemoryLogs(() => this.#nowMs);
   /** The connections that the database considers open. */
   readonly links = new Set<Link>();
   readonly outages = new Set<Outage>();
@@ -134,9 +153,18 @@ export class SimulatedBackend {
   skewMs = 0;
   /** Each is called once: when the next write is sent, or when the next one has taken effect. */
   readonly traps = { sent: [] as ((link: Link) => void)[], written: [] as ((link: Link) => void)[] };
+  /** After TCP's own handshake: TLS, the login and the first statements. */
+  handshakeTrips = 4;
+  /** How much longer each connect takes. */
+  connectMs = 0;
+  /** Writes wait until this time, as for a slow disk. */
+  stalledUntilMs = 0;
+  commands = 0;
   #version = 0;
 
-  constructor(private readonly app: Application) {}
+  constructor(
+    private readonly app: { readonly nowMs: number; readonly world: { readonly random: { unit(): number } } },
+  ) {}
 
   get #nowMs(): number {
     return Math.floor(EPOCH_MS + this.skewMs + this.app.nowMs);
@@ -167,7 +195,7 @@ export class SimulatedBackend {
   }
 
   #database(link: Link, options: ConnectOptions): Database {
-    const { records, entries, traps } = this;
+    const { records, entries, logs, traps } = this;
     const write = (name: string, expected: string | undefined, value: string) => {
       if (records.get(name)?.version !== expected) return undefined;
       const version = String(++this.#version);
@@ -175,20 +203,34 @@ export class SimulatedBackend {
       traps.written.shift()?.(link);
       return version;
     };
+    const refusal = () => (this.has('full', link.host) ? 'OOM' : undefined);
+    const change = <T>(command: () => T): Promise<T> => {
+      if (refusal()) return link.run(refusal).then((text) => Promise.reject(new RefusedError(text)));
+      link.up.heldUntilMs = Math.max(link.up.heldUntilMs, this.stalledUntilMs);
+      return link.run(command, () => traps.sent.shift()?.(link));
+    };
     return {
       register: (entry, ttlMs) =>
-        link.run(() => void entries.set(entry.id, { ...entry, untilMs: this.#nowMs + ttlMs })),
+        link.run(() => entries.set(entry.id, { ...entry, untilMs: this.#nowMs + ttlMs }) && refusal()),
       registered: () => link.run(() => [...entries.values()].filter(({ untilMs }) => untilMs > this.#nowMs)),
       read: (name, known) =>
         link.run(() => {
           const { version, value } = records.get(name) ?? {};
           return { nowMs: this.#nowMs, version, value: version === known ? undefined : value };
         }),
-      write: (name, expected, value) =>
-        link.run(
-          () => write(name, expected, value),
-          () => traps.sent.shift()?.(link),
-        ),
+      write: (name, expected, value) => change(() => write(name, expected, value)),
+      appendLog: (name, bytes) =>
+        change(() => {
+          void logs.appendLog(name, bytes);
+          traps.written.shift()?.(link);
+        }),
+      readLog: (name, after) => link.run(() => logs.readLog(name, after)),
+      trimLog: (name, before) =>
+        link.run(() => {
+          const log = logs.items.get(name) ?? [];
+          const count = log.findIndex(({ id }) => id === before.id);
+          return log.splice(0, Math.min(count, TRIM_ITEMS)).length < count;
+        }),
       listen: async (name, _bytesMax, receive) => {
         const listener = new Link(this, link.host, options);
         await listener.open();
@@ -196,6 +238,7 @@ export class SimulatedBackend {
       },
       publish: (messages) =>
         link.run(() => {
+          if (this.has('pooler', link.host)) return;
           for (const [name, bytes] of messages)
             for (const to of this.links) if (to.name === name) to.deliver(() => to.receive(bytes.slice()));
         }),
