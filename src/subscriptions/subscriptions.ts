@@ -5,6 +5,7 @@
  */
 
 import type { Clock } from '../base/clock.js';
+import { sleep } from '../base/deadline.js';
 import { abortError, attempt, GossipError } from '../base/errors.js';
 import { readOptions } from '../base/read-options.js';
 import { CHANNELS_FULL, PRESENCE_FULL, type Reason } from '../base/reasons.js';
@@ -16,8 +17,11 @@ import { Calls, type Line, reasonOf, toError } from './calls.js';
 import type { Entry } from './entry.js';
 import { checkChannelName, isSameBytes, PRESENCE_BYTES_MAX } from './port.js';
 import { Publishers } from './publishers.js';
+import { STATE_WAIT_MS } from './shared-state.js';
 import { Snapshots } from './snapshots.js';
 import { type Subscription, SubscriptionState } from './subscription.js';
+
+const STATE_CHECK_MS = 20;
 
 /** Options of a client's `subscribe`. */
 export interface SubscribeOptions<State = unknown> {
@@ -222,6 +226,13 @@ export class Subscriptions {
   /** Whether shared state is being loaded again. A gateway that has not been asked for it yet delays no response. */
   get isReloadingState(): boolean {
     return [...this.#entries.values()].some((one) => one.isStateStale && one.hasState && one.state.wantsState);
+  }
+
+  /** Delays a response while shared state is being loaded again, but not beyond the request's deadline. */
+  async waitForState(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const { clock } = this.host;
+    const untilMs = Math.min(deadlineMs, clock.now() + STATE_WAIT_MS);
+    while (this.isReloadingState && clock.now() < untilMs && !signal?.aborted) await sleep(clock, STATE_CHECK_MS, {});
   }
 
   /** Empties the shared state if a refusal by all gateways may mean a logout, in this tab or in another. */

@@ -1,5 +1,5 @@
 /** A request resolves after the shared state has its handler's writes. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { SharedStateSource } from '../../src/gateway/clients/options.js';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
 import { createStore, type StoreMap } from '../../src/modules/store/store.js';
@@ -55,6 +55,22 @@ test.each([
   void cards.set('picture', 'x'.repeat(50_000));
   w.h.clock.schedule(stallMs, () => route.socket.release());
   expect((await w.wait(rename('a')))[0]).toBe(title);
+});
+
+test.each([
+  [300, 'a'],
+  [4000, undefined],
+])('after a resume of %i ms, the title is %s', async (resumeMs, title) => {
+  const authorizeChannel = vi.fn(async () => true);
+  const { w, route, rename } = await board('client', { authorizeChannel });
+  authorizeChannel.mockImplementation(
+    () => new Promise((resolve) => w.h.clock.schedule(resumeMs, () => resolve(true))),
+  );
+  route.socket.terminate();
+  await w.h.clock.advance(0);
+  expect((await w.wait(rename('a')))[0]).toBe(title);
+  await w.h.clock.advance(5000);
+  expect(await w.wait(rename('b'))).toEqual(['b', 0]);
 });
 
 test('new tabs list a store by key, and a ranking as given', async () => {
