@@ -6,6 +6,7 @@ export { DEFAULT_LIMITS, type Limits } from './base/limits.js';
 export type { Logger, LogLevel, LogMethod, ResolvedLogger } from './base/logger.js';
 export type { MemberId } from './base/member-id.js';
 export type { Metadata } from './base/metadata.js';
+export type { TracedCall, Tracing } from './base/tracing.js';
 export type { Cipher, KeyedCipher, Keyring } from './cipher/cipher.js';
 export { Cluster } from './cluster/cluster.js';
 export type { ClusterEvent, EventMap, Member, Message } from './cluster/events.js';

@@ -5,7 +5,7 @@
  */
 
 interface Resource {
-  runInAsyncScope<A, T>(run: (argument: A) => T, self: undefined, argument: A): T;
+  runInAsyncScope<A, T>(run: (argument: A) => T, self?: undefined, argument?: A): T;
 }
 
 interface Platform {
@@ -16,7 +16,7 @@ interface Platform {
 }
 
 /** Calls `run` in the async context in which this library was loaded. */
-export type Isolate = <T>(run: () => T) => T;
+export type Isolate = <T, A = void>(run: (argument: A) => T, argument?: A) => T;
 
 function findAsyncResource(): (new (type: string) => Resource) | undefined {
   const platform = globalThis as Platform;
@@ -27,19 +27,27 @@ function findAsyncResource(): (new (type: string) => Resource) | undefined {
 
 function createIsolate(): Isolate {
   const AsyncResource = findAsyncResource();
-  if (!AsyncResource) return (run) => run();
+  if (!AsyncResource) return (run, argument) => run(argument as never);
   const root = new AsyncResource('isogossip');
   // A new resource for each call, so that a handler's `enterWith()` does not change the root.
-  const inChild = <T>(run: () => T): T => new AsyncResource('isogossip').runInAsyncScope(run, undefined, undefined);
-  return (run) => root.runInAsyncScope(inChild, undefined, run);
+  const createChild = () => new AsyncResource('isogossip');
+  return (run, argument) => root.runInAsyncScope(createChild).runInAsyncScope(run, undefined, argument);
 }
 
 export const isolate: Isolate = /* @__PURE__ */ createIsolate();
 
-/** Returns a function that calls `run` in the current async context. */
-export function bindContext(run: () => void): () => void {
+const errorContexts = /* @__PURE__ */ new WeakMap<object, Resource>();
+
+/** Remembers the current async context as that of an error, so that its log line gets the handler's trace id. */
+export function rememberContext(error: unknown): void {
   const AsyncResource = findAsyncResource();
-  if (!AsyncResource) return run;
-  const resource = new AsyncResource('isogossip');
-  return () => resource.runInAsyncScope(run, undefined, undefined);
+  if (AsyncResource) errorContexts.set(Object(error), new AsyncResource('isogossip'));
+}
+
+/** Calls `run` in the remembered context of an error, or else in the current one. */
+export function inContextOf(error: unknown, run: () => void): void {
+  const resource = errorContexts.get(error as object);
+  errorContexts.delete(error as object);
+  if (resource) resource.runInAsyncScope(run);
+  else run();
 }

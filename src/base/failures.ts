@@ -1,4 +1,5 @@
 /** Logs a failure that keeps repeating only once in a while. */
+import { inContextOf } from './async-context.js';
 import { errorMessage, errorStack, shorten } from './errors.js';
 import type { Logger } from './logger.js';
 
@@ -66,6 +67,6 @@ export class Failures {
     // The stack repeats the message, which may quote a large payload.
     const text = errorMessage(error);
     const stack = errorStack(error)?.replace(text, () => shorten(text, 200));
-    write(message, { ...fields, error: shorten(describeFailure(error)), stack });
+    inContextOf(error, () => write(message, { ...fields, error: shorten(describeFailure(error)), stack }));
   }
 }

@@ -1,4 +1,5 @@
 /** Event delivery: handlers by name or message type, and async iterators with bounded memory. */
+import { isolate } from './async-context.js';
 
 type Handler = (value: never) => unknown;
 
@@ -53,16 +54,18 @@ export class Subscribers {
     }
   }
 
-  /** Calls one handler, and reports its exception or rejection. */
+  /** Calls one handler in a clean async context, and reports its exception or rejection. */
   run(key: string | number, handler: Handler, value: unknown, index = 0): void {
-    try {
-      const result = handler(value as never);
-      // Only an object can be a promise, and creating one for each message would be slow.
-      if (typeof result === 'object' && result)
-        Promise.resolve(result).catch((error) => this.owner.failed(error, key, index));
-    } catch (error) {
-      this.owner.failed(error, key, index);
-    }
+    isolate(() => {
+      try {
+        const result = handler(value as never);
+        // Only an object can be a promise, and creating one for each message would be slow.
+        if (typeof result === 'object' && result)
+          Promise.resolve(result).catch((error) => this.owner.failed(error, key, index));
+      } catch (error) {
+        this.owner.failed(error, key, index);
+      }
+    });
   }
 }
 

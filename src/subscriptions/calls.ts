@@ -19,6 +19,8 @@ const WAITING_MAX = 10_000;
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 /** The largest request that may overtake messages. Source: with its header, it fits the pacer's smallest piece. */
 const URGENT_BYTES_MAX = 3500;
+/** The longest trace context, with its length. */
+const CONTEXT_BYTES_MAX = 257;
 
 /** The end of a call: an error, or the payload of its result. `reason` comes with a gateway's error. */
 type Settle = (error: GossipError | undefined, payload?: Uint8Array, reason?: Reason) => void;
@@ -78,6 +80,8 @@ export class Calls {
   /** Why there is no connection, for the errors of calls that time out. */
   problem: GossipError | undefined;
   line: Line | undefined;
+  /** Returns the caller's trace context. Absent without the option `tracing`. */
+  inject: (() => string | undefined) | undefined;
   readonly #windows = {
     subscribe: new CallWindow<Call>(bytesOf),
     request: new CallWindow<Call>(bytesOf),
@@ -115,7 +119,8 @@ export class Calls {
 
   /** Queues a call. `settle` runs exactly once, possibly before this returns. */
   add(packet: CallPacket, settle: Settle, { timeoutMs, signal }: WaitOptions = {}): Call {
-    const call: Call = { packet, settle };
+    const context = packet.kind !== 'subscribe' && !isRead(packet) && this.inject?.();
+    const call: Call = { packet: context ? { ...packet, context } : packet, settle };
     const abort = () =>
       this.cancel(call, new GossipError('ERR_ABORTED', `${packet.kind} was aborted`, { cause: signal?.reason }));
     const expire = () => this.cancel(call, this.timeoutError(packet.kind, timeoutMs));
@@ -260,7 +265,9 @@ export class Calls {
           break;
         } else if (packet.kind !== 'publish' || this.isReady(packet.subscription)) {
           window.send(call);
-          line.send(packet, this.#overtakes(call));
+          // The gateway's limit for a frame leaves no room for a context beside the largest payload.
+          const isLong = 'context' in packet && bytesOf(call) + CONTEXT_BYTES_MAX > line.terms.payloadBytesMax;
+          line.send(isLong ? { ...packet, context: undefined } : packet, this.#overtakes(call));
         }
       }
     }

@@ -91,6 +91,7 @@ export interface ChannelPort {
     type: string | number,
     payload: Uint8Array,
     confirmed: () => void,
+    browserContext?: string,
   ): void;
   /** The number of subscribers that a channel has at this hub. */
   subscribers(channel: string): number;

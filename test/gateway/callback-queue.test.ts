@@ -158,11 +158,11 @@ test('an aborted call keeps its place until abandoned', async () => {
   expect(await results).toEqual([code('ERR_TIMEOUT'), code('ERR_ABORTED'), code('ERR_TIMEOUT')]);
 });
 
-test('a call runs in the async context of its caller', async () => {
+test('a call runs in a clean async context', async () => {
   const w = world(1);
   const storage = new AsyncLocalStorage<string>();
   const seen: unknown[] = [];
   const call = (user: string) => storage.run(user, () => w.timed(user, () => seen.push(storage.getStore())));
   await w.slowest(['ada', 'ben'].map(call));
-  expect(seen).toEqual(['ada', 'ben']);
+  expect(seen).toEqual([undefined, undefined]);
 });

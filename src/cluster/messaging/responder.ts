@@ -7,6 +7,7 @@ import type { CounterName } from '../../base/core-metrics.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { checkKind } from '../../base/read-options.js';
+import type { Contexts } from '../../base/tracing.js';
 import { checkType, type RequestType, type Schema, validate } from '../../messages/message.js';
 import { isModuleType, isNativeOnly, keyOf, readNamed, type TypeKey } from '../../messages/message-types.js';
 import { encodeFailure, RequestError } from '../../messages/request-error.js';
@@ -127,19 +128,24 @@ export class Responder {
   }
 
   /** Runs a handler for a caller that is not a member, such as a client of this gateway. */
-  call(messageType: number, payload: Uint8Array, from: Member): Promise<Response> {
+  call(messageType: number, payload: Uint8Array, from: Member, browserContext?: string): Promise<Response> {
     return new Promise((resolve) => {
       this.#callers.set(--this.#lastCall, resolve);
-      this.answer({ type: 'incoming-request', exchange: this.#lastCall, messageType, payload, from: from.id }, from);
+      this.answer(
+        { type: 'incoming-request', exchange: this.#lastCall, messageType, payload, from: from.id },
+        from,
+        browserContext,
+      );
     });
   }
 
   /** Runs the handler of a request and sends its response. */
-  answer(effect: Incoming, from: Member | undefined): void {
+  answer(effect: Incoming, from: Member | undefined, browserContext?: string): void {
     const { exchange, messageType } = effect;
     const intercept = this.interceptors.get(messageType);
+    const { context, payload = effect.payload } = this.options.tracer.takeContext?.(effect, from) ?? {};
     // No handler has the bare number of a malformed name.
-    const { key: type, data } = readNamed(messageType, effect.payload) ?? { key: messageType, data: EMPTY };
+    const { key: type, data } = readNamed(messageType, payload) ?? { key: messageType, data: EMPTY };
     const entry = this.#handlers.get(type);
     // A draining gateway serves its clients, which have negative exchanges, until it asks them to move.
     const isDrained = this.#onIdle && (exchange >= 0 || this.#closed);
@@ -152,7 +158,7 @@ export class Responder {
       this.#reply(exchange, 'no-handler');
     } else {
       try {
-        void this.#run(exchange, type, entry, decodeValue(data, this.options), from);
+        void this.#run(exchange, type, entry, decodeValue(data, this.options), from, { context, browserContext });
       } catch (error) {
         this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${errorMessage(error)}`);
         this.#reply(exchange, 'failed');
@@ -161,7 +167,14 @@ export class Responder {
   }
 
   /** Never rejects. */
-  async #run(exchange: number, type: TypeKey, entry: Entry, value: unknown, from: Member): Promise<void> {
+  async #run(
+    exchange: number,
+    type: TypeKey,
+    entry: Entry,
+    value: unknown,
+    from: Member,
+    contexts: Contexts,
+  ): Promise<void> {
     const { owner, options } = this;
     const ofApplication = typeof type === 'number' && isModuleType(type) ? 0 : 1;
     const deadline = new Deadline();
@@ -181,7 +194,8 @@ export class Responder {
       if (deadline.reason) throw deadline.reason;
       refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
       if (refused) throw new Error('the handler was removed');
-      let response = entry.handler(new LazyRequest(data, from, deadline));
+      const run = () => entry.handler(new LazyRequest(data, from, deadline));
+      let response = ofApplication ? options.tracer.run('request', type, run, { user: from.user, ...contexts }) : run();
       if (typeof (response as PromiseLike<unknown>)?.then === 'function') response = await inTime(response);
       // The handler may have closed this member.
       if (deadline.reason) throw deadline.reason;

@@ -155,8 +155,15 @@ export function readChannelOptions(cluster: Cluster, options: ChannelOptions, ex
     const message = "option channels must be the result of createChannels() for the gateway's cluster";
     throw new GossipError('ERR_OPTION', message);
   }
+  const traced =
+    <T>(name: string, callback: (from: ConnectedUser, channel: string) => T) =>
+    (from: ConnectedUser, channel: string) =>
+      cluster.shell.options.tracer.run('gateway', name, () => callback(from, channel), from);
   return {
     ...options,
+    ...(authorizeChannel && { authorizeChannel: traced('authorizeChannel', authorizeChannel) }),
+    ...(snapshot && { snapshot: traced('snapshot', snapshot) }),
+    ...(sharedState && { sharedState: traced('sharedState', sharedState) }),
     port: channels?.port,
     exposure: exposure ?? new Exposure([]),
     hasExpose: exposure !== undefined,

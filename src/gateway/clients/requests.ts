@@ -1,4 +1,5 @@
 /** Runs the request of a client with the handler that `cluster.handle` has added at this gateway. */
+import { isolate } from '../../base/async-context.js';
 import { GossipError } from '../../base/errors.js';
 import { NO_METADATA } from '../../base/metadata.js';
 import type { Member } from '../../cluster/events.js';
@@ -37,7 +38,10 @@ export function isRequestAllowed(
   const type = typeof key === 'string' ? { type: NAMED, name: key } : { type: key };
   try {
     const message = { kind: 'request', ...type, tag: '', to: shell.member(shell.core.self.id) } as const;
-    return isGranted('send', policy.send(asMember(clients, from), message));
+    return isGranted(
+      'send',
+      isolate(() => policy.send?.(asMember(clients, from), message)),
+    );
   } catch (error) {
     shell.failed(error, 'policy', 0, 'policiesFailed');
     return false;
@@ -47,14 +51,14 @@ export function isRequestAllowed(
 /** @returns the encoded response, or an error that the client may see. Never rejects. */
 export async function runRequest(
   clients: Clients,
-  { type, payload }: Extract<CallPacket, { kind: 'request' }>,
+  { type, payload, context }: Extract<CallPacket, { kind: 'request' }>,
   user: ChannelUser,
 ): Promise<Uint8Array | GossipError> {
   const { shell } = clients;
   const from = asMember(clients, user);
   const response = await (typeof type === 'number'
-    ? shell.answers.call(type, payload, from)
-    : shell.answers.call(NAMED, withName(type, payload, shell.payloads), from));
+    ? shell.answers.call(type, payload, from, context)
+    : shell.answers.call(NAMED, withName(type, payload, shell.payloads), from, context));
   if (response.status === 'ok') return response.payload;
   const [code, why] = FAILURES[response.status];
   return readFailure(response.payload, shell.options) ?? new GossipError(code, `the gateway ${why}`);

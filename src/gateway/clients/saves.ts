@@ -23,6 +23,7 @@ type Sender = Pick<Subscriber, 'channel' | 'sender' | 'user'>;
 
 /** A message that waits for `onPublish`. */
 export interface Unsaved {
+  readonly browserContext?: string | undefined;
   /** Decodes and validates it, just before the call. @throws GossipError */
   read(): PublishEvent | Promise<PublishEvent>;
   /** @throws GossipError if `onPublish` must no longer start. */
@@ -79,15 +80,16 @@ export class Saves {
   ): void | Promise<void> {
     const from = { channel, sender, user };
     const { onPublish } = this;
-    const { bans, clock } = this.clients;
+    const { bans, clock, shell } = this.clients;
     message.checkOpen();
     let ban: GossipError | undefined;
     let isAbandoned = false;
     const unwatch = bans.watch(caller, channel, (isLate = false) => {
       if (!ban || !isLate) ban = new GossipError('ERR_REFUSED', 'access was revoked', { temporary: isLate });
     });
+    const origin = { user: caller.from.user, browserContext: message.browserContext };
     const saved = settle(
-      () => onPublish(event),
+      () => shell.options.tracer.run('gateway', 'onPublish', () => onPublish(event), origin),
       () => {
         unwatch();
         try {

@@ -3,6 +3,7 @@
 import { within } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { andThen, isThenable, settle } from '../../base/now-or-later.js';
+import { validContext } from '../../base/tracing.js';
 import { applySchema } from '../../messages/message.js';
 import type { TypeKey } from '../../messages/message-types.js';
 import { toFailure } from '../../subscriptions/calls.js';
@@ -163,7 +164,9 @@ export class ClientSubscriber implements Subscriber, Applicant {
     const { session } = this;
     const { saves } = session.clients;
     const read = () => this.#read(packet);
-    const publish = () => this.port.publish(this, packet.seq, packet.type, packet.payload, hooks.confirmed);
+    const browserContext = session.clients.shell.options.tracing && validContext(packet.context);
+    const publish = () =>
+      this.port.publish(this, packet.seq, packet.type, packet.payload, hooks.confirmed, browserContext);
     const checkOpen = () => {
       hooks.checkSession();
       if (this.#isEnded) throw notActive();
@@ -184,7 +187,14 @@ export class ClientSubscriber implements Subscriber, Applicant {
       hooks.release();
     };
     hooks.hold();
-    const { drop } = saves.add(session, this, { read, checkOpen, publish, timedOut: hooks.failed, ended });
+    const { drop } = saves.add(session, this, {
+      read,
+      checkOpen,
+      publish,
+      timedOut: hooks.failed,
+      ended,
+      browserContext,
+    });
     if (!isEnded) this.#unsaved = { packet, drop };
   }
 

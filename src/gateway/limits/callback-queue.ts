@@ -3,7 +3,7 @@
  * their share of the thread, and serves users in turn. The limits of a connection bound how many of its calls can wait.
  */
 
-import { bindContext } from '../../base/async-context.js';
+import { isolate } from '../../base/async-context.js';
 import type { Clock } from '../../base/clock.js';
 import { GossipError } from '../../base/errors.js';
 import { settle } from '../../base/now-or-later.js';
@@ -188,8 +188,7 @@ export class CallbackQueue {
       if (this.clock.now() - startMs > WINDOW_MS) this.#service?.gaveUp();
       controller.abort(unwanted());
     };
-    // It must not inherit the async context of the user whose call has just ended.
-    const entry = { sinceMs: this.clock.now(), start: bindContext(start) };
+    const entry = { sinceMs: this.clock.now(), start };
     this.#lanes.set(key, lane);
     if (lane.waiting.push(entry) === 1) this.#turns.push(lane);
     this.#startCalls();
@@ -219,7 +218,8 @@ export class CallbackQueue {
       // The index -1 selects the newest.
       const [call] = lane.waiting.splice(lane.waiting.findIndex(isInTime), 1);
       if (lane.waiting.length > 0) turns.push(lane);
-      call?.start();
+      // Its timers and schemas must not inherit the async context of the user whose call has just ended.
+      if (call) isolate(call.start);
     }
     this.#isStarting = false;
     if (turns.length > 0) this.#slice.wakeIn(CHECK_MS);

@@ -1,5 +1,6 @@
 /** The watchers of a store: handlers, and iterators with a limited queue. */
 
+import { isolate } from '../../base/async-context.js';
 import { checkKind, readOptions } from '../../base/read-options.js';
 import { AsyncQueue } from '../../base/subscribers.js';
 import { GossipError } from '../../index.js';
@@ -34,7 +35,7 @@ interface Watcher {
   readonly kind: Kind | undefined;
   readonly handler: (change: StoreChange, bytes: number) => unknown;
   stop(): void;
-  onClosed?: () => void;
+  onClosed: (() => void) | undefined;
 }
 
 export class Watchers {
@@ -42,19 +43,30 @@ export class Watchers {
   /** The same by key, because a gateway has one for each browser. Those of prefixes are under `undefined`. */
   readonly #byKey = new Map<string | undefined, Set<Watcher>>();
   #added = 0;
-  readonly #queues = new Set<AsyncQueue<StoreChange>>();
   #closed = false;
   dropped = 0;
 
-  /** @param onFailed - called with the error of a handler. */
-  constructor(private readonly onFailed: (error: unknown) => void) {}
+  /**
+   * @param onFailed - called with the error of a handler.
+   * @param run - calls a handler of the application.
+   */
+  constructor(
+    private readonly onFailed: (error: unknown) => void,
+    private readonly run: (handler: () => unknown) => unknown = isolate,
+  ) {}
 
   get size(): number {
     return this.#watchers.size;
   }
 
   /** @throws GossipError `ERR_CLOSED` */
-  add(what: Watched, kind: Kind | undefined, handler: Watcher['handler'], signal?: AbortSignal): () => void {
+  add(
+    what: Watched,
+    kind: Kind | undefined,
+    handler: Watcher['handler'],
+    signal?: AbortSignal,
+    onClosed?: () => void,
+  ): () => void {
     if (this.#closed) throw closed();
     if (typeof what !== 'string') checkKind('prefix', readOptions(what, { prefix: 'text' }).prefix, 'text');
     const key = typeof what === 'string' ? what : undefined;
@@ -65,7 +77,7 @@ export class Watchers {
       signal?.removeEventListener('abort', stop);
     };
     const copy = typeof what === 'string' ? what : { prefix: what.prefix };
-    const watcher: Watcher = { number: this.#added++, what: copy, kind, handler, stop };
+    const watcher: Watcher = { number: this.#added++, what: copy, kind, handler, stop, onClosed };
     if (signal?.aborted) return stop;
     this.#watchers.add(watcher);
     this.#byKey.set(key, same.add(watcher));
@@ -91,7 +103,8 @@ export class Watchers {
       if (one.kind !== undefined && one.kind !== kind) continue;
       if (typeof one.what !== 'string' && !key.startsWith(one.what.prefix)) continue;
       try {
-        const result = one.handler(change, bytes);
+        // Only our own watchers, those of iterators and gateways, have `onClosed`.
+        const result = one.onClosed ? one.handler(change, bytes) : this.run(() => one.handler(change, bytes));
         if (typeof result === 'object' && result) Promise.resolve(result).catch(this.onFailed);
       } catch (error) {
         this.onFailed(error);
@@ -110,9 +123,8 @@ export class Watchers {
       () => {
         this.dropped++;
       },
-      (ended) => {
+      () => {
         stop();
-        this.#queues.delete(ended);
         signal?.removeEventListener('abort', end);
       },
     );
@@ -121,15 +133,13 @@ export class Watchers {
       end();
       return queue;
     }
-    stop = this.add(what, undefined, (change, bytes) => queue.push(change, bytes));
-    this.#queues.add(queue);
+    stop = this.add(what, undefined, (change, bytes) => queue.push(change, bytes), undefined, end);
     signal?.addEventListener('abort', end);
     return queue;
   }
 
   close(): void {
     this.#closed = true;
-    for (const queue of [...this.#queues]) queue.end();
     for (const { stop, onClosed } of this.#watchers) {
       stop();
       onClosed?.();
