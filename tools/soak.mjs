@@ -30,6 +30,7 @@ const steps = [
   { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
   { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },
+  { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/modules/store/durable.sim' },
 ];
 
 /** A test runs its seeds on one core, so each core gets a process with a part of the range. */

@@ -49,3 +49,8 @@ export function logsOf(cluster: Cluster): Logs | undefined {
 export function setLogs(cluster: Cluster, logs: Logs): void {
   perMember(cluster, 'logs', () => logs);
 }
+
+/** False in a test cluster, whose members have logs but no lock records. */
+export function hasBackend(cluster: Cluster): boolean {
+  return perMember<unknown>(cluster, 'records', () => undefined) !== undefined;
+}

@@ -37,7 +37,7 @@ export class WriteBehind {
   failed = 0;
 
   constructor(
-    private readonly place: StorePersistence,
+    private readonly place: Omit<StorePersistence, 'open'>,
     private readonly later: (delayMs: number, run: () => void) => () => void,
     /** Called for the first of several failures in a row. */
     private readonly onFailure: (error: unknown) => void = () => {},

@@ -1,0 +1,189 @@
+/** The option `durable`, through the public API. */
+import { expect, test, vi } from 'vitest';
+import { fnv1a } from '../../../src/base/hash.js';
+import { GossipError } from '../../../src/index.js';
+import { type LogItem, setLogs } from '../../../src/modules/backend-logs.js';
+import { decodeItem } from '../../../src/modules/store/log-format.js';
+import { createStore, type StoreOptions } from '../../../src/modules/store/store.js';
+import { MemoryLogs } from '../../../src/testing/memory-logs.js';
+import { code, Harness, recorder } from '../../support/cluster-harness.js';
+
+class Site extends Harness {
+  skewMs = 0;
+  readonly logs = new MemoryLogs(() => this.clock.epochMs + this.clock.now() + this.skewMs);
+  readonly logger = recorder();
+
+  get log(): LogItem[] {
+    return this.logs.items.get('default') ?? [];
+  }
+
+  get warnings(): string[] {
+    return this.logger.lines.filter((line) => /^(warn|error)/.test(line));
+  }
+
+  /** Without `join`, the member meets nobody, as after a full stop. */
+  async open(options: StoreOptions = {}, join?: string) {
+    const member = await this.member({ logger: this.logger });
+    setLogs(member, this.logs);
+    if (join) await this.within(member.join(join), 5000);
+    return Object.assign(await createStore(member, { durable: true, ...options }), { member });
+  }
+
+  async three() {
+    const stores = [await this.open(), await this.open({}, 'm0'), await this.open({}, 'm0')] as const;
+    await this.clock.advance(3000);
+    return stores;
+  }
+
+  /** @returns a function that ends the outage. */
+  fail(call: 'appendLog' | 'readLog' | 'trimLog'): () => void {
+    const spy = vi.spyOn(this.logs, call).mockRejectedValue(new GossipError('ERR_UNREACHABLE', 'down'));
+    return () => spy.mockRestore();
+  }
+}
+
+test('the option needs a backend and excludes storage', async () => {
+  const site = new Site();
+  const member = await site.member();
+  await expect(createStore(member, { durable: true })).rejects.toEqual(code('ERR_OPTION', /ISOGOSSIP_BACKEND/));
+  await expect(createStore(await site.leafAt(member), { durable: true })).rejects.toThrow('only on the servers');
+  const storage = { open: async () => [], save: async () => {}, close: async () => {} };
+  await expect(site.open({ storage })).rejects.toEqual(code('ERR_OPTION', /not both/));
+});
+
+test.each([0, 'majority'] as const)('one append serves a write with acks %s', async (acks) => {
+  const site = new Site();
+  const stores = await site.three();
+  for (let n = 0; n < 20; n++) {
+    for (const store of stores) {
+      await site.within(Promise.all([store.map('map').set('busy', n, { acks }), store.flush()]), 1000);
+      await site.clock.advance(100);
+    }
+  }
+  await site.clock.advance(5000);
+  const reads = vi.spyOn(site.logs, 'readLog');
+  await site.clock.advance(20_000);
+  expect(reads.mock.settledResults.flatMap(({ value }) => value.items)).toEqual([]);
+  expect([site.logs.appends, site.warnings]).toEqual([60, []]);
+  expect((await site.open()).map('map').get('busy')).toBe(19);
+});
+
+test('writes time out in an outage and are saved later', async () => {
+  const site = new Site();
+  const [a, b] = await site.three();
+  await a.map('map').set('old', 1);
+  const recover = site.fail('appendLog');
+  for (const write of [() => a.set('new', 1), () => a.map('map').delete('old'), () => b.map('map').delete('old')])
+    await expect(site.within(write(), 11_000)).rejects.toEqual(code('ERR_TIMEOUT', /saved later/));
+  expect([a.stats().unsaved, b.stats().unsaved]).toEqual([2, 2]);
+  recover();
+  await site.clock.advance(3000);
+  const next = await site.open();
+  expect([next.get('new'), next.map('map').size, a.stats().unsaved, b.stats().unsaved]).toEqual([1, 0, 0, 0]);
+});
+
+test('opening waits for the backend until the member closes', async () => {
+  const site = new Site();
+  const first = await site.open();
+  await first.set('key', 1);
+  await first.close();
+  const recover = site.fail('readLog');
+  const [waiting, closed] = [site.open(), createStore(first.member, { durable: true }).catch((error) => error)];
+  await site.clock.advance(120_000);
+  await first.member.close();
+  expect(await closed).toEqual(code('ERR_CLOSED'));
+  recover();
+  expect((await site.within(waiting, 3000)).get('key')).toBe(1);
+});
+
+function toNewerFormat({ bytes }: LogItem): void {
+  bytes[4] = 2;
+  new DataView(bytes.buffer).setInt32(0, fnv1a(String.fromCharCode(...bytes.subarray(4))));
+}
+
+test.each<[string, (log: [LogItem]) => unknown, RegExp]>([
+  ['a changed byte', ([{ bytes }]) => bytes.set([7], bytes.length - 1), /damaged: item 1/],
+  ['an empty item', ([item]) => Object.assign(item, { bytes: new Uint8Array() }), /damaged: item 1/],
+  ['no first item', (log) => log.shift(), /first items are missing/],
+  ['a newer format', ([item]) => toNewerFormat(item), /"default".*newer release/],
+])('a log with %s is refused and left unchanged', async (_, damage, message) => {
+  const site = new Site();
+  const store = await site.open();
+  for (const key of 'ab') await store.set(key, 1);
+  await store.close();
+  damage(site.log as [LogItem]);
+  const before = structuredClone(site.log);
+  await expect(site.open()).rejects.toEqual(code('ERR_STORAGE', message));
+  await site.clock.advance(30_000);
+  expect(site.log).toEqual(before);
+});
+
+test('a running replica reports damage and refills a deleted log', async () => {
+  const site = new Site();
+  const store = await site.open();
+  await store.set('a', 1);
+  await site.logs.appendLog('default', new Uint8Array(9));
+  await site.clock.advance(3000);
+  await expect(site.within(store.set('b', 2), 11_000)).rejects.toThrow('damaged');
+  expect([site.log.length, store.member.health().reasons.join()]).toEqual([2, expect.stringContaining('damaged')]);
+  site.logs.items.clear();
+  await site.clock.advance(5000);
+  expect([(await site.open()).keys().sort(), store.member.health().reasons]).toEqual([['a', 'b'], []]);
+  expect(site.warnings.at(-1)).toContain('the backend has lost saved data');
+});
+
+test("a clock ahead of the backend's saves nothing", async () => {
+  const site = new Site();
+  site.skewMs = -61_000;
+  const store = await site.open();
+  await expect(site.within(store.set('key', 1), 11_000)).rejects.toThrow('synchronize the clocks');
+  expect(site.log).toEqual([]);
+  site.skewMs = 0;
+  await site.within(store.flush(), 2000);
+  expect((await site.open()).get('key')).toBe(1);
+});
+
+test('a log loads whole above lowered limits', async () => {
+  const site = new Site();
+  const store = await site.open();
+  for (const key of ['one', 'two']) await store.set(key, 'x'.repeat(100));
+  expect((await site.open({ limits: { cellsMax: 1, keyBytesMax: 1, valueBytesMax: 1 } })).keys()).toHaveLength(2);
+});
+
+test('a store in memory becomes durable in a rolling update', async () => {
+  const site = new Site();
+  const old = await site.open({ durable: false });
+  for (let n = 0; n < 900; n++) await old.set(`${n}`, n);
+  const updated = await site.open({}, 'm0');
+  await site.within(old.member.leave(), 5000);
+  await site.within(updated.member.leave(), 5000);
+  expect([(await site.open()).keys().length, site.warnings]).toEqual([900, []]);
+});
+
+test("a leaf's write is saved soon, or before its ack", async () => {
+  const site = new Site();
+  const [gateway] = await site.three();
+  const leaf = await createStore(await site.leafAt(gateway.member, { expose: [{ store: 'default', write: true }] }));
+  const savedKeys = () => site.log.flatMap((item) => decodeItem(item).entries.map(({ key }) => key));
+  await site.clock.advance(3000);
+  await leaf.set('plain', 1);
+  await site.clock.advance(5100);
+  expect(savedKeys()).toEqual(['plain']);
+  expect(await site.within(leaf.set('acked', 1, { acks: 1 }).then(savedKeys), 50)).toEqual(['plain', 'acked']);
+  await site.clock.advance(10_000);
+  expect(savedKeys()).toHaveLength(2);
+  site.fail('appendLog');
+  await expect(site.within(leaf.set('late', 1, { acks: 1 }), 11_000)).rejects.toEqual(code('ERR_TIMEOUT'));
+});
+
+test('a failing trim is retried without another copy', async () => {
+  const site = new Site();
+  const [store] = await site.three();
+  const recover = site.fail('trimLog');
+  for (let n = 0; n < 30; n++) await store.set('key', `${n}`.padEnd(60_000));
+  await site.clock.advance(60_000);
+  expect(site.log).toHaveLength(33);
+  recover();
+  await site.clock.advance(3000);
+  expect([site.log.length, (await site.open()).get<string>('key')?.trim()]).toEqual([3, '29']);
+});
