@@ -4,6 +4,7 @@
  */
 import { sleep } from '../base/deadline.js';
 import { type GossipError, toGossipError } from '../base/errors.js';
+import type { HealthReason, HealthReasons } from '../base/health-reason.js';
 import type { MemberId } from '../base/member-id.js';
 import { adminHello } from '../cluster/serve-admin.js';
 import type { Cluster, Transport } from '../index.js';
@@ -50,7 +51,7 @@ interface Missing {
   readonly sinceMs: number;
   isChecked?: boolean;
   /** What `health()` says about it. */
-  problem?: string;
+  problem?: HealthReason | string;
 }
 
 export class Discovery {
@@ -162,14 +163,15 @@ export class Discovery {
       await adminHello(cluster, missing.address, CALL_MS);
     } catch (error) {
       if ((error as GossipError).code !== 'ERR_KEY' || cluster.shell.closed.aborted) return;
-      missing.problem =
+      const text =
         `the member at ${missing.address} uses this backend with the same cluster name and another key; ` +
         'give all replicas the same ISOGOSSIP_KEY, and each application its own ISOGOSSIP_CLUSTER_NAME';
-      cluster.logger.error(missing.problem);
+      missing.problem = { kind: 'key', text };
+      cluster.logger.error(text);
     }
   }
 
-  #problems(cluster: Cluster): string[] {
+  #problems(cluster: Cluster): HealthReasons {
     const { problem } = this.connection;
     if (problem) return [problem];
     const missing = [...this.#missing].filter(([id]) => !isMember(cluster, id));

@@ -2,6 +2,7 @@
  * Versions up to 0.3.0 send no {@link Reason}, and recognize some by their English text. This file reads the texts of
  * those peers, and words ours for them. The patterns match whole released texts, so that an application's do not.
  */
+import type { HealthReason } from './health-reason.js';
 import * as REASON from './reasons.js';
 
 /** Old leaves look for "id is in use" and "ticket expires". */
@@ -56,4 +57,16 @@ export function reasonOfOldMember(text: string): REASON.Reason {
 /** Whether a connection has closed as it does at a gateway of 0.1.0, which takes a client for a leaf. */
 export function isGatewayWithoutClients(closeText: string): boolean {
   return /^closed with \d+, the first packet must be /.test(closeText);
+}
+
+/** The kind of an entry of `health().reasons` of a member up to 0.4.0, which reports only the text. */
+export function healthReasonOfOldMember(text: string): HealthReason {
+  const counter = /^dropped: ([\w.]+)/.exec(text)?.[1];
+  if (counter) return { kind: 'dropped', name: counter, text };
+  if (/^(authorize|authorizeChannel|policy|schema of .*) failed/.test(text)) return { kind: 'callback', text };
+  const name = /^\w+ "([^"]*)": /.exec(text)?.[1];
+  if (name !== undefined) return { kind: 'module', name, text };
+  if (/^the (seed|member at) .* another key/.test(text)) return { kind: 'key', text };
+  const isOfSeed = /^(could not join through the seed|waiting for the other seeds) /.test(text);
+  return { kind: isOfSeed ? 'seed' : 'problem', text };
 }

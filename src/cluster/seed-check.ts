@@ -43,10 +43,10 @@ export function checkSeeds(shell: Shell, hello: (address: string, timeoutMs: num
       });
     },
     notReady() {
-      if (otherKey && !seeds.hasMet && clock.now() < otherKey.untilMs) return [otherKey.reason];
+      if (otherKey && !seeds.hasMet && clock.now() < otherKey.untilMs) return [{ kind: 'key', text: otherKey.reason }];
       // Its own address has responded, but another seed may still turn out to reject it.
       const isWaiting = seeds.isFirstJoin && !seeds.hasMet && contacts.alone && shell.status.connection === 'connected';
-      return isWaiting ? ['waiting for the other seeds to respond'] : [];
+      return isWaiting ? [{ kind: 'seed', text: 'waiting for the other seeds to respond' }] : [];
     },
   };
 }

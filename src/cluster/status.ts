@@ -1,5 +1,6 @@
 /** The status of a member, derived from what it knows about the others, and its response to health probes. */
 import { shorten } from '../base/errors.js';
+import type { HealthReason, HealthReasons } from '../base/health-reason.js';
 import type { MemberId } from '../base/member-id.js';
 import type { MembershipChange } from '../protocol/effect.js';
 import type { Machine } from '../protocol/machine.js';
@@ -61,9 +62,9 @@ export class Status {
   #rejection: string | undefined;
   #hasMet = false;
   #last: ClusterStatus;
-  readonly #sources: (() => readonly string[])[] = [];
+  readonly #sources: (() => HealthReasons)[] = [];
   /** The latest warnings, and when each was logged. */
-  readonly #warnings = new Map<string, { atMs: number; isOfSeed: boolean }>();
+  readonly #warnings = new Map<string, { atMs: number; reason: HealthReason }>();
 
   /**
    * @param seeking - there are seeds or gateways that have not responded yet.
@@ -96,11 +97,22 @@ export class Status {
   }
 
   /** @param waiting - why modules that are built on this member are not ready. */
-  health(waiting: readonly string[] = []): Health {
+  health(waiting: HealthReasons): Health {
     const status = this.now;
-    for (const [text, { atMs, isOfSeed }] of this.#warnings) {
+    return {
+      status,
+      ready: (status === 'connected' || status === 'isolated') && waiting.length === 0,
+      live: status !== 'closed',
+      reasons: this.reasons(waiting).flatMap(({ kind, text }) => (kind === 'advice' ? [] : text)),
+    };
+  }
+
+  /** The reasons of {@link health} with their kinds, and advice. */
+  reasons(waiting: HealthReasons): HealthReason[] {
+    for (const [text, { atMs, reason }] of this.#warnings) {
       // A seed that does not respond no longer matters once this member has found the cluster.
-      if (this.core.nowMs - atMs > WARNING_MS || (isOfSeed && this.#others.size > 0)) this.#warnings.delete(text);
+      if (this.core.nowMs - atMs > WARNING_MS || (reason.kind === 'seed' && this.#others.size > 0))
+        this.#warnings.delete(text);
     }
     const why: Record<ClusterStatus, string[]> = {
       connecting: [this.#rejection ?? `no seed or gateway has responded yet${this.#why && `: ${this.#why}`}`],
@@ -109,31 +121,27 @@ export class Status {
       leaving: ['this member is leaving'],
       closed: ['this member is closed'],
     };
-    return {
-      status,
-      ready: (status === 'connected' || status === 'isolated') && waiting.length === 0,
-      live: status !== 'closed',
-      reasons: [
-        ...why[status],
-        ...waiting,
-        ...this.#sources.flatMap((problems) => problems()),
-        ...this.core.incidents.open.map(({ message }) => message),
-        ...this.#warnings.keys(),
-      ],
-    };
+    return [
+      ...why[this.now],
+      ...waiting,
+      ...this.#sources.flatMap((problems) => problems()),
+      ...this.core.incidents.open.map(({ message }) => message),
+      ...Array.from(this.#warnings.values(), ({ reason }) => reason),
+    ].map((one) => (typeof one === 'string' ? { kind: 'problem', text: one } : one));
   }
 
   /** Adds a source of ongoing problems that leave the member ready. */
-  include(problems: () => readonly string[]): void {
+  include(problems: () => HealthReasons): void {
     this.#sources.push(problems);
   }
 
   /** Keeps a logged warning. Warnings with a code are incidents, which the core knows until they are over. */
-  warned(message: string, { code, detail, seed }: Record<string, unknown> = {}): void {
+  warned(message: string, { code, detail, seed, counter, callback }: Record<string, unknown> = {}): void {
     if (code !== undefined) return;
     const text = shorten(detail ? `${message}: ${detail}` : message);
     this.#warnings.delete(text);
-    this.#warnings.set(text, { atMs: this.core.nowMs, isOfSeed: seed !== undefined });
+    const kind = counter ? 'dropped' : callback ? 'callback' : seed ? 'seed' : 'problem';
+    this.#warnings.set(text, { atMs: this.core.nowMs, reason: { kind, name: counter as string | undefined, text } });
     const [oldest] = this.#warnings.keys();
     if (oldest !== undefined && this.#warnings.size > WARNINGS_MAX) this.#warnings.delete(oldest);
   }

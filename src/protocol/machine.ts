@@ -199,7 +199,7 @@ export abstract class Machine {
         type: 'log',
         level: EVERYDAY.includes(name) ? 'info' : 'warn',
         message,
-        fields: { detail: shorten(detail) },
+        fields: { counter: name, detail: shorten(detail) },
       });
     }
     this.#droppedMs.set(name, this.nowMs);

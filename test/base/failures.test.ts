@@ -150,7 +150,7 @@ describe('a member', () => {
     expect(logger.lines.at(-1)).toBe('info: isogossip: behind it');
     a.shell.input({ type: 'tick' });
     expect(logger.lines.at(-1)).toBe('warn: isogossip: dropped: effectsFailed (logged once, counted in stats)');
-    expect(logger.fields.at(-1)).toEqual({ detail: 'disconnect: a carrier of our own' });
+    expect(logger.fields.at(-1)).toEqual({ counter: 'effectsFailed', detail: 'disconnect: a carrier of our own' });
     expect(a.stats().effectsFailed).toBe(1);
     const heard: string[] = [];
     b.on(note, ({ data }) => heard.push(data));

@@ -8,7 +8,7 @@ import { Caller } from './caller.js';
 import type { Result } from './calls.js';
 import { confirmed, deadReplicaNotes, diagnose } from './diagnose.js';
 import { examine } from './examine.js';
-import { addReported, refusals } from './reported.js';
+import { addReported, harmlessNotes } from './reported.js';
 import { AdminSession, type Entry, withoutRestarted } from './session.js';
 import { summarize } from './status.js';
 import { mergeJournals } from './timeline.js';
@@ -151,7 +151,7 @@ function operate(session: AdminSession, close: () => Promise<void>): Operator {
         findings = addReported(confirmed(found, diagnose(facts)), [earlier, facts], Date.now());
       }
       const { reports, unanswered } = facts;
-      const notes = [...refusals(facts, findings), ...deadReplicaNotes(facts)];
+      const notes = [...harmlessNotes(facts, findings), ...deadReplicaNotes(facts)];
       return {
         findings,
         checked: reports.length,

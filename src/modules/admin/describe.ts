@@ -56,6 +56,9 @@ export async function describeSelf(
   const stats = shell.stats() as Record<string, number>;
   const stat = (name: string) => stats[name] ?? 0;
   const { status, ready, reasons } = shell.health();
+  const withKinds = shell.status.reasons(shell.notReady());
+  // Advice must not displace a problem.
+  withKinds.sort((a, b) => Number(a.kind === 'advice') - Number(b.kind === 'advice'));
   const active = [...core.members.all()].filter((row) => isActive(row) && !row.via);
   const modules = host.operables();
   const describe = (kinds: readonly string[]) =>
@@ -69,6 +72,7 @@ export async function describeSelf(
     version: core.self.applicationVersion,
     nowMs: options.clock.now() + options.clock.epochMs,
     health: { status, ready, reasons: reasons.slice(0, LISTED_MAX) },
+    reasons: withKinds.slice(0, LISTED_MAX),
     counters: {
       broadcastsSent: stat('broadcastsSent'),
       broadcastsReceived: stat('broadcastsReceived'),

@@ -272,13 +272,14 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
         const message = `${label} has lost its majority; missing voters: ${names(lost)}`;
         const fix = `bring them back; if they are stopped for good, ${repair}`;
         const members = lost.map((voter) => unanswered.find(({ address }) => address === voter)?.id ?? voter);
-        return [{ code: 'quorum-lost', members, message, fix }];
+        return [{ code: 'quorum-lost', quorum: name, members, message, fix }];
       }
     }
     if (hasLeader && !problem) return [];
     return [
       {
         code: 'quorum-problem',
+        quorum: name,
         members: ids(problem ? troubled.map(({ member }) => member) : open),
         message: `${label} ${problem ? `reports: ${problem}` : 'has no leader'}`,
         fix:

@@ -3,6 +3,10 @@
  * in their journals. A new warning needs no code here. Each note either supports a finding that
  * explains it, or shares a new finding with the other notes about the same thing.
  */
+import type { CounterName } from '../../base/core-metrics.js';
+import type { HealthReason } from '../../base/health-reason.js';
+import { healthReasonOfOldMember } from '../../base/released-texts.js';
+import type { Report } from './calls.js';
 import { type Examination, type Names, namesOf } from './diagnose.js';
 import { type Group, groupBy } from './status.js';
 import { mergeJournals, seconds } from './timeline.js';
@@ -21,13 +25,17 @@ const FIXES = {
   'health-warning': "fix the cause that it names, and see the member's log; a past warning expires after 10 minutes",
 } as const;
 
-/** Dropped input, and the callbacks that get a visitor's input. No visitor should be able to fail a diagnosis. */
-const REFUSAL = /^(dropped: |(authorize|authorizeChannel|policy|schema of .*) failed)/;
-/**
- * The exceptions: what only members or a bug can cause, and what arrives at a port for UDP and TCP, which is private.
- */
-const INTERNAL_DROP = /^dropped: (broadcastGaps|effectsFailed|idConflicts|joinsRejected|packetsFailed|seedAddresses)/;
-const PORT_DROP = /^dropped: (transport\.|frames|packetsNotDecoded|v1FramesRefused)/;
+/** Dropped input that only members or a bug can cause. */
+const INTERNAL_DROPS: readonly string[] = [
+  'broadcastGaps',
+  'effectsFailed',
+  'idConflicts',
+  'joinsRejected',
+  'packetsFailed',
+  'seedAddressesOverLimit',
+] satisfies CounterName[];
+/** The prefixes of the counters for what arrives at the transport. A port for UDP and TCP is private. */
+const PORT_DROPS = ['transport.', 'frames', 'packetsNotDecoded', 'v1FramesRefused'];
 
 /** One fact that members report. */
 interface Note {
@@ -39,8 +47,10 @@ interface Note {
   /** Notes with the same topic share a finding. */
   readonly topic: string;
   readonly text: string;
-  /** A visitor may have caused it, so it can only support a finding. */
-  readonly isRefusal?: boolean;
+  /** Absent for a note from a journal. */
+  readonly reason?: HealthReason;
+  /** It never becomes a finding of its own. */
+  readonly isHarmless?: boolean;
 }
 
 /** Findings that explain whatever other members have noticed about their members. */
@@ -57,12 +67,12 @@ const OUTAGES: readonly Finding['code'][] = [
   'event-loop-stalled',
 ];
 
-/** Findings that explain the warnings with certain words, which need not name a member. */
-const KEYWORDS: { readonly [Code in Finding['code']]?: RegExp } = {
-  'clock-skew': /clock/i,
-  'keys-differ': /decrypt|\bkeys?\b/i,
-  'not-joined': /\b(seed|joining)\b/,
-  'address-unreachable': /joinersUnreachable/,
+/** Findings that explain the reasons of these kinds or counters, which need not name a member. */
+const SYMPTOMS: { readonly [Code in Finding['code']]?: readonly (HealthReason['kind'] | CounterName)[] } = {
+  'clock-skew': ['clockDrift'],
+  'keys-differ': ['key', 'framesNotOpened', 'adminRequestsRefused'],
+  'not-joined': ['seed', 'key'],
+  'address-unreachable': ['joinersUnreachable'],
 };
 
 /**
@@ -80,7 +90,7 @@ export function addReported(found: readonly Finding[], examinations: Group<Exami
     for (const note of notes.filter((one) => one.code === code)) {
       const cause = findings.find((finding) => explains(finding, note));
       if (cause) details.set(cause, [...(details.get(cause) ?? []), note.text]);
-      else if (!note.isRefusal) unexplained.push(note);
+      else if (!note.isHarmless) unexplained.push(note);
     }
     for (const group of groupBy(unexplained, ({ topic }) => topic)) {
       const [message, ...others] = group.sort((a, b) => rank(b) - rank(a)).map(({ text }) => text) as Group<string>;
@@ -97,37 +107,47 @@ export function addReported(found: readonly Finding[], examinations: Group<Exami
   });
 }
 
-/** The warnings that {@link addReported} leaves out of its findings, because a visitor may have caused them. */
-export function refusals(facts: Examination, findings: readonly Finding[]): string[] {
-  const notes = healthNotes([facts], namesOf(facts.reports)).filter(({ isRefusal }) => isRefusal);
+/** What {@link addReported} leaves out of its findings: advice, and warnings that a visitor may have caused. */
+export function harmlessNotes(facts: Examination, findings: readonly Finding[]): string[] {
+  const notes = healthNotes([facts], namesOf(facts.reports)).filter(({ isHarmless }) => isHarmless);
   return notes.filter((note) => !findings.some((finding) => explains(finding, note))).map(({ text }) => text);
 }
 
-/** @param address - of the member that reports it. A URL may be on the application's public port. */
-function isRefusal(reason: string, address: string): boolean {
-  return REFUSAL.test(reason) && !INTERNAL_DROP.test(reason) && (address.includes('://') || !PORT_DROP.test(reason));
+/**
+ * Whether it is advice, or a visitor may have caused it. No visitor should be able to fail a diagnosis.
+ * @param address - of the member that reports it. A URL may be on the application's public port.
+ */
+function isHarmless({ kind, name = '' }: HealthReason, address: string): boolean {
+  if (kind !== 'dropped') return kind === 'advice' || kind === 'callback';
+  if (INTERNAL_DROPS.includes(name)) return false;
+  return address.includes('://') || !PORT_DROPS.some((prefix) => name.startsWith(prefix));
 }
 
-function explains({ code, members, from = [], message }: Finding, note: Note): boolean {
-  if (note.code === 'health-warning') {
-    if (KEYWORDS[code]?.test(note.text)) return true;
+function explains({ code, members, from = [], quorum }: Finding, note: Note): boolean {
+  if (note.reason) {
+    const { kind, name } = note.reason;
+    if (kind === 'advice') return false;
+    if (SYMPTOMS[code]?.some((symptom) => symptom === (kind === 'dropped' ? name : kind))) return true;
     // Members that share an address cannot meet, which causes their other warnings.
     if (code === 'address-unreachable' && members.length > 1) return note.members.every((id) => members.includes(id));
-    // A quorum's findings and its warnings both quote its name.
-    const name = code.startsWith('quorum-') && /"[^"]*"/.exec(message)?.[0];
-    if (name) return note.text.includes(`${name}: `);
+    if (quorum !== undefined) return kind === 'module' && name === quorum;
   }
   return !note.isOwn && OUTAGES.includes(code) && note.members.some((id) => members.includes(id) || from.includes(id));
 }
 
 /** Ranks a member's own report first, and counts of dropped input last. */
-function rank({ isOwn, text }: Note): number {
-  return Number(isOwn) + (text.includes(': dropped: ') ? 0 : 2);
+function rank({ isOwn, reason }: Note): number {
+  return Number(isOwn) + (reason?.kind === 'dropped' ? 0 : 2);
 }
 
-/** The kind of a warning: its text without ids, addresses and numbers. */
-function kindOf(reason: string): string {
-  return reason.replace(/[\w.:/[\]-]+/g, (word) => (/\d/.test(word) ? '' : word));
+/** What the copies of a reason have in common: its kind, and its text without ids, addresses and numbers. */
+function patternOf({ kind, text }: HealthReason): string {
+  // Advice about `cart1` and about `cart2` are two notes.
+  return `${kind} ${kind === 'advice' ? text : text.replace(/[\w.:/[\]-]+/g, (word) => (/\d/.test(word) ? '' : word))}`;
+}
+
+function reasonsOf({ reasons, health }: Report): readonly HealthReason[] {
+  return reasons ?? health.reasons.map(healthReasonOfOldMember);
 }
 
 function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
@@ -140,28 +160,30 @@ function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
     ({ id }) => id,
   );
   const all = reportsOfMembers.flatMap((reports) => {
-    const { id: by, address, health } = reports.at(-1) ?? reports[0];
+    const latest = reports.at(-1) ?? reports[0];
+    const { id: by, address, health } = latest;
     if (health.status === 'leaving' || health.status === 'closed') return [];
-    const before = new Set(reports[0].health.reasons.map(kindOf));
+    const before = new Set(reasonsOf(reports[0]).map(patternOf));
     // The first reason restates the status, which is already checked. Transient reasons are ignored.
-    const reasons = health.reasons.slice(health.status === 'connected' ? 0 : 1);
+    const reasons = reasonsOf(latest).slice(health.status === 'connected' ? 0 : 1);
     return reasons
-      .filter((reason) => before.has(kindOf(reason)))
+      .filter((reason) => before.has(patternOf(reason)))
       .map((reason) => {
-        const words = reason.split(/[\s(),;]+/).map((word) => word.replace(/[:.]$/, ''));
+        const words = reason.text.split(/[\s(),;]+/).map((word) => word.replace(/[:.]$/, ''));
         return { by, address, reason, about: words.map((word) => ids.get(word)).find(Boolean) };
       });
   });
-  return groupBy(all, ({ about, reason }) => `${about} ${kindOf(reason)}`).map((copies): Note => {
+  return groupBy(all, ({ about, reason }) => `${about} ${patternOf(reason)}`).map((copies): Note => {
     const [{ about, reason }] = copies;
     const sources = [...new Set(copies.map(({ by }) => by))];
     return {
       code: 'health-warning',
       members: about ? [about] : sources,
       isOwn: !about || sources.includes(about),
-      topic: about ?? kindOf(reason),
-      isRefusal: copies.every(({ address }) => isRefusal(reason, address)),
-      text: `${names(sources)} ${sources.length > 1 ? 'report' : 'reports'}: ${reason}`,
+      topic: about ?? patternOf(reason),
+      isHarmless: copies.every(({ address }) => isHarmless(reason, address)),
+      text: `${names(sources)} ${sources.length > 1 ? 'report' : 'reports'}: ${reason.text}`,
+      reason,
     };
   });
 }

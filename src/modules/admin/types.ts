@@ -126,6 +126,8 @@ export interface Finding {
   readonly members: readonly string[];
   /** For a blocked path or lost large packets, the ids of the senders. */
   readonly from?: readonly string[];
+  /** For a fault of an election, a set of locks or a quorum, its name. */
+  readonly quorum?: string;
   readonly message: string;
   readonly fix: string;
   /** What else the members know about this fault, from their `health()` and their journals. */
@@ -138,8 +140,8 @@ export interface Diagnosis {
   /** The number of members that responded. */
   readonly checked: number;
   /**
-   * What needs no repair: input of a visitor that was dropped or made a gateway's callback throw, and dead members of
-   * a cluster with a backend.
+   * What needs no repair: advice, input of a visitor that was dropped or made a gateway's callback throw, and dead
+   * members of a cluster with a backend.
    */
   readonly notes?: readonly string[];
   readonly unanswered: readonly Unanswered[];

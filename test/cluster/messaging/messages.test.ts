@@ -200,6 +200,7 @@ describe('schemas', () => {
       const told = logger.lines.filter((line) => line.includes('messagesInvalid'));
       expect(told).toEqual(['warn: isogossip: dropped: messagesInvalid (logged once, counted in stats)']);
       expect(logger.fields[logger.lines.indexOf(told[0] as string)]).toEqual({
+        counter: 'messagesInvalid',
         detail: 'type 300: string is no number',
       });
     },

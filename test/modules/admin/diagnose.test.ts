@@ -1,10 +1,11 @@
 /** The diagnosis as a pure function: each fault, and the situations that only look like one. */
 import { describe, expect, test } from 'vitest';
+import type { HealthReason } from '../../../src/base/health-reason.js';
 import type { JournalEntry } from '../../../src/cluster/journal.js';
 import type { QuorumReport } from '../../../src/modules/admin/calls.js';
 import { confirmed, diagnose, type Examination, type Path } from '../../../src/modules/admin/diagnose.js';
 import { chooseTargets } from '../../../src/modules/admin/examine.js';
-import { addReported, refusals } from '../../../src/modules/admin/reported.js';
+import { addReported, harmlessNotes } from '../../../src/modules/admin/reported.js';
 import type { MemberInfo, Unanswered } from '../../../src/modules/admin/types.js';
 
 type Report = Examination['reports'][number];
@@ -288,11 +289,29 @@ describe('what members already know', () => {
     ['ws://a:1/', 'dropped: framesNotOpened'],
   ])('only notes what a visitor causes at %s: %s', (address, reason) => {
     const faults = { reports: { a: { ...warns(reason), address } } };
-    expect([brief(faults), refusals(facts(faults), [])]).toEqual([[], [`${address} reports: ${reason}`]]);
+    expect([brief(faults), harmlessNotes(facts(faults), [])]).toEqual([[], [`${address} reports: ${reason}`]]);
   });
 
   test.each(['framesNotOpened', 'joinsRejected', 'effectsFailed'])('reports %s at a private port', (name) => {
     expect(brief({ reports: { a: warns(`dropped: ${name}`) } })).toEqual(['health-warning a +0']);
+  });
+
+  test.each<[HealthReason, string[]]>([
+    [{ kind: 'advice', text: 'the moon is full' }, []],
+    [{ kind: 'callback', text: 'the moon is full' }, []],
+    [{ kind: 'dropped', name: 'messagesInvalid', text: 'the moon is full' }, []],
+    [{ kind: 'dropped', name: 'effectsFailed', text: 'dropped: messagesInvalid' }, ['health-warning a +0']],
+    [{ kind: 'problem', text: 'authorize failed' }, ['health-warning a +0']],
+    [{ kind: 'from a later release' as never, text: 'authorize failed' }, ['health-warning a +0']],
+  ])('judges %j by its kind alone', (reason, expected) => {
+    const faults = { reports: { a: { ...warns(reason.text), reasons: [reason] } } };
+    expect([brief(faults), harmlessNotes(facts(faults), []).length]).toEqual([expected, 1 - expected.length]);
+  });
+
+  test('a store named clock is no symptom of skew', () => {
+    const reasons = [{ kind: 'module', name: 'clock', text: 'store "clock": it is full' }] as const;
+    const reports = { a: { aheadMs: 90_000 }, b: { reasons } };
+    expect(brief({ reports })).toEqual(['clock-skew a +0', 'health-warning b +0']);
   });
 
   test('names an address that three members advertise', () => {

@@ -95,6 +95,21 @@ function declare(version: Version, directions: readonly ('in' | 'out')[]): void 
 describe('doctor', () => {
   declare(today, ['in', 'out']);
 
+  test.concurrent('shows advice and refused visitors only as notes', async (context) => {
+    const member = await setUp(context).start();
+    member.shell.status.include(() => [{ kind: 'advice', text: 'use a larger disk' }]);
+    member.shell.drop('messagesInvalid', 'from a visitor');
+    member.shell.failed(new Error('jwt malformed'), 'authorize', 0, 'authorizeFailed');
+    const transport = setUp(context).socket();
+    const admin = await connectAdmin({ transport, join: [member.address] });
+    // An older doctor takes every reason in these reports for a fault.
+    const { members } = await admin.status();
+    const { findings, notes } = await admin.doctor().finally(() => admin.close());
+    context.expect(JSON.stringify([members, member.health()])).not.toContain('larger disk');
+    context.expect(findings.filter(({ code }) => code !== 'event-loop-stalled')).toEqual([]);
+    context.expect(notes).toContain(`${member.address} reports: use a larger disk`);
+  });
+
   test.concurrent('names the overdue schedules of a ready member', async (context) => {
     const { start, doctor } = setUp(context);
     const member = await start();

@@ -1,0 +1,24 @@
+/** The options of `createGateway`. `startServer` accepts them too. */
+
+export const GATEWAY_OPTION_KINDS = {
+  url: 'address',
+  listen: 'function',
+  authorize: 'function',
+  expose: 'list',
+  channels: 'object',
+  authorizeChannel: 'function',
+  onPublish: 'function',
+  snapshot: 'function',
+  sharedState: 'function',
+  presence: 'schema',
+  callbacksMax: 'positive',
+  origins: 'any',
+  limits: 'object',
+  policy: 'object',
+  gatewayConnectionsMax: 'positive',
+  leavesMax: 'positive',
+  memoryBytesMax: 'positive',
+  pingIntervalMs: 'positive',
+  batchMs: 'positive',
+  resumeMs: 'number',
+} as const;
