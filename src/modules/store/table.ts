@@ -34,6 +34,8 @@ export class Table {
   /** The fingerprint of the whole table. */
   readonly root: [low: number, high: number] = [0, 0];
   bytes = 0;
+  /** The part of `bytes` without tombstones and expired entries. */
+  liveBytes = 0;
   floor = 0;
   /** No tombstone and no expired entry is older than this. */
   #endsFrom = Number.POSITIVE_INFINITY;
@@ -246,7 +248,7 @@ export class Table {
     this.#entries.delete(entry.id);
     this.#parts[entry.part]?.delete(entry.id);
     this.#expiring.delete(entry.id);
-    this.#over.delete(entry.id);
+    this.#unmarkExpired(entry.id);
     this.#empty.delete(entry.id);
     this.#sum(entry, -1);
     if (entry.kind !== 'register') this.#index(entry, undefined);
@@ -268,14 +270,20 @@ export class Table {
   /** Notes that an entry has expired, or when it will expire. */
   #time(entry: Entry, nowMs: number): void {
     this.#expiring.delete(entry.id);
-    this.#over.delete(entry.id);
+    this.#unmarkExpired(entry.id);
     const { expiresAtMs, value } = entry;
     if (expiresAtMs === 0 || value === undefined) return;
     if (expiresAtMs <= nowMs) {
       this.#over.set(entry.id, entry);
+      this.liveBytes -= entry.bytes;
       this.#endsFrom = Math.min(this.#endsFrom, endOf(entry));
       if (expiresAtMs > this.#overAtMs) this.#overAtMs = expiresAtMs;
     } else this.#expiring.add(entry);
+  }
+
+  #unmarkExpired(id: string): void {
+    this.liveBytes += this.#over.get(id)?.bytes ?? 0;
+    this.#over.delete(id);
   }
 
   /** Replaces an entry in the index, or removes it. */
@@ -293,6 +301,7 @@ export class Table {
   #sum(entry: Entry, sign: 1 | -1): void {
     const { hashLow: low, hashHigh: high } = entry;
     this.bytes += sign * entry.bytes;
+    if (entry.value !== undefined) this.liveBytes += sign * entry.bytes;
     this.fingerprints[entry.part] = ((this.fingerprints[entry.part] as number) ^ low) >>> 0;
     this.root[0] = (this.root[0] ^ low) >>> 0;
     this.root[1] = (this.root[1] ^ high) >>> 0;
