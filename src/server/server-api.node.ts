@@ -96,6 +96,7 @@ export interface Server extends AsyncDisposable {
   /**
    * Moves browsers to other replicas, finishes running work and leaves the cluster, as `cluster.leave()`
    * does. Stop your HTTP server afterwards, because this needs its connections. Idempotent.
+   * Streams may run for most of the timeout, 19.5 s by default. Their handlers then get 2.5 s to save.
    */
   close(options?: { timeoutMs?: number }): Promise<void>;
 }

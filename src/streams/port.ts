@@ -28,8 +28,34 @@ export interface StreamPort<From> {
   call(call: StreamCall, from: From, owner: string): Promise<string | undefined>;
   /** @returns the encoded page. */
   read(read: Read): Promise<Uint8Array>;
-  /** Present while the only server shuts down and waits for its streams, whose readers have nowhere to move. */
-  readonly lastStreams: Promise<void> | undefined;
+  /** For a gateway that shuts down: finds out where its readers could go on. Never rejects. */
+  otherServers(): Promise<OtherServers>;
+}
+
+/** What a member that shuts down knows of the others. */
+export interface OtherServers {
+  /** Whether one of them has streams, and is not known to shut down. */
+  readonly canOpen: boolean;
+  /** Whether one of them produces this run, and is known to stay. */
+  keeps(run: string): boolean;
+}
+
+/** The streams of one connection, as a gateway that shuts down sees them. */
+export interface BrowserStreams {
+  /** Set while a shutdown holds the connection. @returns whether it stays, in spite of a renewal or a new call. */
+  staysFor: ((cause: 'renewal' | 'call') => boolean) | undefined;
+  readonly isCalling: boolean;
+  /** Whether the browser opens or reads a stream that it may be unable to finish at another gateway. */
+  needsGateway(others: OtherServers): boolean;
+}
+
+/**
+ * Divides the timeout of `leave()`. Streams run for `runMs`, and their aborted handlers then get `saveMs`. Modules
+ * close in the rest. Source: 3 s is what they always get; 2.5 s is a guess for a slow database write.
+ */
+export function drainTimes(timeoutMs: number): { runMs: number; saveMs: number } {
+  const saveMs = Math.min(2500, timeoutMs * 0.15);
+  return { runMs: timeoutMs - saveMs - Math.min(3000, timeoutMs * 0.15), saveMs };
 }
 
 /** How one reader reaches its stream. */

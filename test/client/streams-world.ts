@@ -12,20 +12,29 @@ export async function streamWorld(count = 2, handler?: StreamHandler<unknown, un
   const runs: { signal: AbortSignal; user: string | undefined; sent: number }[] = [];
   const sleep = (ms: number) => new Promise<void>((resolve) => w.h.clock.schedule(ms, resolve));
   const streamsOf = ({ cluster }: Server) => createStreams(cluster);
+  const countUp: StreamHandler<{ count: number; everyMs?: number }, number> = async function* ({ data, from, signal }) {
+    const run = { signal, user: from.user, sent: 0 };
+    runs.push(run);
+    while (run.sent < data.count) {
+      if (data.everyMs) await sleep(data.everyMs);
+      yield run.sent++;
+    }
+  };
   async function addServer() {
     const streams = streamsOf(await w.addServer());
-    streams.handle(numbers, async function* ({ data, from, signal }) {
-      const run = { signal, user: from.user, sent: 0 };
-      runs.push(run);
-      while (run.sent < data.count) {
-        if (data.everyMs) await sleep(data.everyMs);
-        yield run.sent++;
-      }
-    });
+    streams.handle(numbers, countUp);
     if (handler) streams.handle(custom, handler);
   }
   for (let at = 0; at < count; at++) await addServer();
-  return { ...w, addServer, runs, sleep, streamsOf, at: (index: number) => streamsOf(w.servers[index] as Server) };
+  return {
+    ...w,
+    addServer,
+    countUp,
+    runs,
+    sleep,
+    streamsOf,
+    at: (index: number) => streamsOf(w.servers[index] as Server),
+  };
 }
 
 /** What a gateway sees of its member's streams. */

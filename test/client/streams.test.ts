@@ -262,7 +262,7 @@ test('the last page may overtake an earlier read', async () => {
   expect(await w.wait(done)).toEqual([page, 'END']);
 });
 
-test.each([1, 2])('a shutdown among %i servers waits for half its timeout', async (count) => {
+test.each([1, 2])('a shutdown among %i servers uses most of its timeout', async (count) => {
   const w = await streamWorld(count);
   const streams = clientStreams(w.client('ada'));
   const readers = [{}, { id: 'a' }].map((options) =>
@@ -271,10 +271,10 @@ test.each([1, 2])('a shutdown among %i servers waits for half its timeout', asyn
   const long = collect(streams.open(numbers, { count: 1000, everyMs: 100 }, { id: 'b' }));
   await w.h.clock.advance(500);
   w.servers[0].isUp = false;
-  await w.wait(w.servers[0].cluster.leave({ timeoutMs: 10_000 }), 8000);
+  await w.wait(w.servers[0].cluster.leave({ timeoutMs: 10_000 }), 9000);
   expect(readers.map(({ seen }) => seen)).toEqual(Array(2).fill([...range(30), 'END']));
   expect(long.seen).toEqual([...range(long.seen.length - 1), 'ERR_CLOSED']);
-  expect(long.seen.length).toSatisfy((length: number) => length > 45 && length <= 56);
+  expect(long.seen.length).toSatisfy((length: number) => length > 70 && length <= 76);
 });
 
 test('errors follow the chunks, and exceptions stay private', async () => {

@@ -89,7 +89,7 @@ export async function clientWorld(count = 2, options: GatewayInput = {}, member:
     /** Waits for a promise in virtual time. */
     wait: <T>(promise: Promise<T>, ms = 5000) => h.within(promise, ms),
 
-    client(user: string, to = 0, more: Partial<ClientOptions> = {}) {
+    client(user: string, to = 0, more: Partial<ClientOptions> = {}, connectWith = connect) {
       const { route: own, accept } = route(to);
       class Socket extends PairSocket {
         constructor(url: string) {
@@ -104,7 +104,7 @@ export async function clientWorld(count = 2, options: GatewayInput = {}, member:
       }
       const log = recorder();
       const gateways = ['wss://balancer/'];
-      const client = connect({ gateways, ticket: user, WebSocket: Socket, clock: h.clock, logger: log, ...more });
+      const client = connectWith({ gateways, ticket: user, WebSocket: Socket, clock: h.clock, logger: log, ...more });
       onTestFinished(() => void client.close());
       return Object.assign(client, { route: own, log });
     },

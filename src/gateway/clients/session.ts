@@ -34,7 +34,7 @@ import { isRequestAllowed, runRequest } from './requests.js';
 import { Resume } from './resume.js';
 import { StateFeed } from './shared-state.js';
 import { Snapshots } from './snapshots.js';
-import { SessionStreams, streamPortOf } from './streams.js';
+import { SessionStreams } from './streams.js';
 import { ClientSubscriber, type SubscriberSession } from './subscriber.js';
 import { connectUser, endUser } from './user.js';
 
@@ -144,6 +144,10 @@ export class ChannelSession implements SubscriberSession {
     return this.#phase === 'leaving';
   }
 
+  get streams(): SessionStreams | undefined {
+    return this.#streams;
+  }
+
   get isOfLeaf(): boolean {
     return !this.client;
   }
@@ -184,13 +188,9 @@ export class ChannelSession implements SubscriberSession {
 
   /** Asks the client to reconnect once its messages in flight are confirmed. */
   handOver(): void {
-    const port = this.#streams && streamPortOf(this.clients);
-    // Deferred, because `leave()` may reach the streams after the gateway.
-    if (port)
-      void Promise.resolve()
-        .then(() => port.lastStreams)
-        .then(() => this.#move());
-    else this.#move();
+    // A held leaf gets here at the start of a shutdown, and a held client only to renew its ticket.
+    const staysFor = this.#streams?.staysFor;
+    if (!staysFor || (this.client && !staysFor('renewal'))) this.#move();
   }
 
   #move(): void {
@@ -371,7 +371,7 @@ export class ChannelSession implements SubscriberSession {
   /** @returns whether it calls `release` itself, when no callback or handler has the packet's data any more. */
   #start(packet: ToGateway, release: () => void): boolean {
     // A new stream would be cut short here.
-    if (this.clients.isHandingOver && isStreamCall(packet) && !streamPortOf(this.clients)?.lastStreams) this.#move();
+    if (this.clients.isHandingOver && isStreamCall(packet) && !this.#streams?.staysFor?.('call')) this.#move();
     if (!('call' in packet)) {
       this.#open--;
       if (packet.kind === 'unsubscribe') {

@@ -2,7 +2,14 @@
 import { errorMessage, GossipError } from '../../base/errors.js';
 import type { Member } from '../../cluster/events.js';
 import type { TypeKey } from '../../messages/message-types.js';
-import { BROWSER_PAGE_BYTES, STREAM_PORT, type StreamCall, type StreamPort } from '../../streams/port.js';
+import {
+  BROWSER_PAGE_BYTES,
+  type BrowserStreams,
+  type OtherServers,
+  STREAM_PORT,
+  type StreamCall,
+  type StreamPort,
+} from '../../streams/port.js';
 import { checkChannelName } from '../../subscriptions/port.js';
 import { decodeValue } from '../../wire/env.js';
 import { PAGE, READ, type Read } from '../../wire/stream-reads.js';
@@ -14,8 +21,12 @@ import { asMember, isRequestAllowed } from './requests.js';
 
 /** Streams that a connection ends when it breaks. The producer ends any others when they are idle. */
 const TRACKED_MAX = 1000;
+/** No producer gives a run a longer name. */
+const RUN_LENGTH_MAX = 32;
 /** Sending this many bytes of a page takes about as long as one delivery. */
 const PAGE_WORK_BYTES = 1024;
+/** The reader of a kept stream does not report that it stops. Source: a read waits for 3 s at most. */
+const READER_IDLE_MS = 5000;
 
 type Result = Uint8Array | GossipError;
 
@@ -23,11 +34,15 @@ export function streamPortOf({ shell }: Clients): StreamPort<Member> | undefined
   return (shell as unknown as Record<symbol, StreamPort<Member>>)[Symbol.for(`isogossip.${STREAM_PORT}`)];
 }
 
-export class SessionStreams {
+export class SessionStreams implements BrowserStreams {
+  staysFor: BrowserStreams['staysFor'];
   /** Reads have their own queue and are exempt from `messagesPerS`, so they block no other packet. */
   readonly #intake: Intake;
   /** The types of the streams being read that have no id, by run. */
   readonly #reading = new Map<string, TypeKey>();
+  /** The kept streams being read, and when each was last, oldest first. */
+  readonly #kept = new Map<string, number>();
+  #calls = 0;
   #isGone = false;
 
   constructor(
@@ -40,6 +55,7 @@ export class SessionStreams {
   /** Runs `open`, `resume` or `cancel`. Never rejects. */
   async call(payload: Uint8Array): Promise<Result> {
     const { clients, from, name } = this.session;
+    this.#calls++;
     try {
       const { action, type, id, data } = decodeValue(payload, clients.shell.options) as StreamCall;
       if (!['open', 'resume', 'cancel'].includes(action)) throw new Error('its action is unknown');
@@ -49,10 +65,22 @@ export class SessionStreams {
         throw new GossipError('ERR_REFUSED', 'a stream with an id needs a user, and authorize has returned none');
       const run = await port.call({ action, type, id, data }, asMember(clients, from), name);
       if (run && id === undefined) this.#track(run, type);
+      else if (run && action !== 'cancel') this.#followKept(run, 'open');
       return clients.shell.encode(run);
     } catch (error) {
       return this.#failure(error);
+    } finally {
+      this.#calls--;
     }
+  }
+
+  get isCalling(): boolean {
+    return this.#calls > 0;
+  }
+
+  needsGateway({ keeps }: OtherServers): boolean {
+    this.#forgetIdle();
+    return this.isCalling || [...this.#reading.keys(), ...this.#kept.keys()].some((run) => !keeps(run));
   }
 
   /** Passes a read to the producer when the user's account allows it. */
@@ -73,9 +101,14 @@ export class SessionStreams {
     try {
       const read = READ.decode(payload);
       const bytesMax = Math.min(read.bytesMax, BROWSER_PAGE_BYTES);
-      const page = await this.#port(read.type).read({ ...read, owner, bytesMax });
+      const port = this.#port(read.type);
+      // A reader that has just come from another gateway may wait seconds for its first page.
+      if (read.after !== undefined && read.run.length <= RUN_LENGTH_MAX) this.#followKept(read.run, 'open');
+      const page = await port.read({ ...read, owner, bytesMax });
       account.spend(page.length / PAGE_WORK_BYTES);
-      if (read.after === undefined) this.#follow(read, PAGE.decode(page).state);
+      const { state } = PAGE.decode(page);
+      if (read.after === undefined) this.#follow(read, state);
+      else this.#followKept(read.run, state);
       return page;
     } catch (error) {
       return this.#failure(error);
@@ -85,6 +118,20 @@ export class SessionStreams {
   #follow({ action, run, type }: Read, state: string): void {
     if (action === 'close' || state === 'ended' || state === 'lost') this.#reading.delete(run);
     else this.#track(run, type);
+  }
+
+  #followKept(run: string, state: string): void {
+    this.#kept.delete(run);
+    if (state !== 'ended' && state !== 'lost') this.#kept.set(run, this.session.clients.clock.now());
+    this.#forgetIdle();
+  }
+
+  #forgetIdle(): void {
+    const nowMs = this.session.clients.clock.now();
+    for (const [run, readMs] of this.#kept) {
+      if (nowMs - readMs < READER_IDLE_MS && this.#kept.size <= TRACKED_MAX) return;
+      this.#kept.delete(run);
+    }
   }
 
   #track(run: string, type: TypeKey): void {

@@ -34,6 +34,8 @@ export class StoreHandover {
   /** The store's time up to which the others must have everything. */
   #through = 0;
   #startMs = 0;
+  /** The states are from a handover during the drain, so the last one must compare again. */
+  #isEarly = false;
   #running: Promise<void> | undefined;
 
   /**
@@ -41,7 +43,10 @@ export class StoreHandover {
    * @param isWithout - whether a response to a comparison shows that its sender shares no such store with this member.
    */
   constructor(
-    private readonly host: Pick<ModuleHost, 'clock' | 'closed' | 'cluster' | 'firstJoin' | 'log' | 'onDetach'>,
+    private readonly host: Pick<
+      ModuleHost,
+      'clock' | 'closed' | 'cluster' | 'duringLeave' | 'firstJoin' | 'log' | 'onDetach'
+    >,
     private readonly replica: Replica,
     private readonly replicas: () => string[],
     private readonly isWithout: (response: unknown) => boolean,
@@ -51,6 +56,11 @@ export class StoreHandover {
       for (const [id, untilMs] of this.#starting) if (untilMs <= nowMs) this.#starting.delete(id);
       if (!member.via && !host.firstJoin?.isRunning) this.#starting.set(member.id, nowMs + STARTING_MS);
     });
+    const handOver = () => {
+      void this.run();
+      this.#isEarly = true;
+    };
+    host.duringLeave({ handOver });
     host.onDetach(
       stop,
       host.cluster.on('removed', ({ member }) => this.#downloading.delete(member.id)),
@@ -78,7 +88,8 @@ export class StoreHandover {
   run(timeoutMs = Number.POSITIVE_INFINITY): Promise<void> | undefined {
     const { host, replica } = this;
     if (host.closed.aborted || replica.table.size === 0) return this.#running;
-    if (this.#through <= replica.writtenThrough) {
+    if (this.#isEarly || this.#through <= replica.writtenThrough) {
+      this.#isEarly = false;
       this.#through = replica.mint();
       this.#startMs = host.clock.now();
       this.#states.clear();

@@ -1,6 +1,6 @@
-/** The streams whose handlers run at this member: their limits, their lifetimes, and their end at a shutdown. */
+/** The streams whose handlers run at this member: their limits and their lifetimes. */
 import { isolate } from '../../base/async-context.js';
-import { sleep, within } from '../../base/deadline.js';
+import { within } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { fnv1a } from '../../base/hash.js';
 import { checkKind } from '../../base/read-options.js';
@@ -18,7 +18,8 @@ import { Run, type TakePage } from './run.js';
 
 /**
  * Produces the chunks of one response. `signal` aborts when the stream is cancelled, reaches a limit or is cut
- * short by a shutdown. For a stream without an id, it also aborts when the reader has gone.
+ * short by a shutdown. For a stream without an id, it also aborts when the reader has gone. Its reason is a
+ * `GossipError` with the name `AbortError`.
  */
 export type StreamHandler<Q, A> = (request: {
   data: Q;
@@ -39,8 +40,8 @@ const KEPT_MS = 300_000;
 const IDLE_MS = 90_000;
 const SCHEMA_MS = 10_000;
 const TICK_MS = 1000;
-/** At a shutdown, the time for readers to fetch the end of their streams. */
-const LAST_READ_MS = 500;
+/** At a shutdown, how long the reader of a stream that has ended may take to request its next page. */
+const NEXT_READ_MS = 2000;
 
 type Usage = typeof USER_LIMITS;
 type Start = (signal: AbortSignal) => ReturnType<StreamHandler<never, unknown>>;
@@ -54,6 +55,8 @@ interface Entry {
   /** Forgets it, and frees its memory. */
   remove(): void;
 }
+
+export const shuttingDown = () => new GossipError('ERR_UNREACHABLE', 'the server is shutting down');
 
 export const keyOfKept = ({ type, id }: StreamCall, owner: string) => JSON.stringify([owner, type, id]);
 
@@ -71,8 +74,9 @@ export class Producer {
   /** Starts at the time, so that a member that restarts with its id repeats no number. */
   #lastRun: number;
   #stopTimer: (() => void) | undefined;
-  #isLeaving = false;
-  readonly #onEnd = new Set<() => void>();
+  #isClosed = false;
+  /** For each handler that has not returned since its stream ended, when that was. */
+  readonly #stopping = new Map<Run, number>();
 
   constructor(private readonly host: StreamsHost) {
     this.alias = aliasOf(host.cluster.id);
@@ -115,7 +119,7 @@ export class Producer {
     });
     const known = call.id === undefined ? undefined : this.find(call, owner);
     if (known) return known;
-    if (this.#isLeaving) throw new GossipError('ERR_UNREACHABLE', 'the server is shutting down');
+    if (this.#isClosed || host.cluster.closed.aborted) throw shuttingDown();
     return this.#start(call, from, owner, (signal) => handler({ data: data as never, from, signal }));
   }
 
@@ -135,24 +139,21 @@ export class Producer {
     for (const entry of this.#entries.values()) if (!entry.run.isKept && entry.reader === reader) this.#abandon(entry);
   }
 
-  /** Waits for the streams for at most this long, and cuts the others short. @returns nothing if none runs. */
-  drain(timeoutMs: number): Promise<void> | undefined {
-    const { clock, closed } = this.host;
-    const lastReadMs = Math.min(LAST_READ_MS, timeoutMs / 4);
-    const untilMs = clock.now() + timeoutMs - lastReadMs;
-    const isBusy = () => this.#total.running > 0 || this.#entries.size > this.#kept.size;
-    const wait = async () => {
-      while (isBusy() && clock.now() < untilMs && !closed.aborted)
-        await sleep(clock, untilMs - clock.now(), { sleepers: this.#onEnd, signals: [closed] });
-      this.close();
-      await sleep(clock, lastReadMs, { signals: [closed] });
-    };
-    this.#isLeaving = true;
-    return isBusy() ? wait() : undefined;
+  get isRunning(): boolean {
+    return this.#total.running > 0;
   }
 
+  /** Whether a handler runs, a reader lacks chunks, or a handler that was aborted within `saveMs` has not returned. */
+  isBusy(saveMs: number): boolean {
+    if (this.isRunning || this.#entries.size > this.#kept.size) return true;
+    const nowMs = this.host.clock.now();
+    for (const { run } of this.#entries.values()) if (nowMs - run.unreadSinceMs < NEXT_READ_MS) return true;
+    return [...this.#stopping.values()].some((sinceMs) => nowMs - sinceMs < saveMs);
+  }
+
+  /** Aborts the handlers, and starts no more. Their chunks can still be read. */
   close(): void {
-    this.#isLeaving = true;
+    this.#isClosed = true;
     this.#stopTimer?.();
     for (const { run } of this.#entries.values())
       run.end(new GossipError('ERR_CLOSED', 'the stream was cut short, because its server has shut down'));
@@ -180,7 +181,11 @@ export class Producer {
         if (failure) host.count('cutShort');
         this.#charge(owner, -1, 0);
         // A handler that ignores its signal still holds the request.
-        const release = () => this.#charge(owner, 0, -requestBytes);
+        const release = () => {
+          this.#stopping.delete(run);
+          this.#charge(owner, 0, -requestBytes);
+        };
+        this.#stopping.set(run, host.clock.now());
         within(host.clock, IDLE_MS, { work: returned, signals: [host.closed] }).then(release, release);
       },
       finished: remove,
@@ -211,10 +216,9 @@ export class Producer {
     }
     if (user.bytes > 0) this.#users.set(owner, user);
     else this.#users.delete(owner);
-    if (bytes <= 0) for (const wake of this.#onEnd) wake();
   }
 
-  /** Never rejects. */
+  /** Resolves when the handler has returned, also from its `finally`. Never rejects. */
   async #produce(type: TypeKey, run: Run, start: Start): Promise<void> {
     const { host } = this;
     const { signal } = run.controller;
@@ -223,9 +227,12 @@ export class Producer {
       if (error instanceof RequestError) run.end(error);
       else if (!isAbort) run.end(this.#handlerFailed(`the handler of stream ${type}`, error));
     };
+    let stopped: Promise<unknown> | undefined;
     try {
       const chunks = iteratorOf(await start(signal), signal);
-      const stop = () => void (async () => chunks.return?.())().catch(failed);
+      const stop = () => {
+        stopped = (async () => chunks.return?.())().catch(failed);
+      };
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
       while (!run.isEnded) {
@@ -236,6 +243,7 @@ export class Producer {
     } catch (error) {
       failed(error);
     }
+    await stopped;
   }
 
   #addChunk(type: TypeKey, run: Run, chunk: unknown): Promise<unknown> | undefined {

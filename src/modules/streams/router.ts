@@ -5,24 +5,39 @@ import { isActive, ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import type { Cluster, Member, MemberId } from '../../index.js';
 import { TYPES } from '../../messages/message-types.js';
 import type { SendCall } from '../../streams/calls.js';
-import { CALL_MS, type StreamCall, type StreamConnection, type StreamPort } from '../../streams/port.js';
+import {
+  CALL_MS,
+  type OtherServers,
+  type StreamCall,
+  type StreamConnection,
+  type StreamPort,
+} from '../../streams/port.js';
 import { toError, toFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
 import { emptyPage, READ, type Read } from '../../wire/stream-reads.js';
 import { moduleRequest } from '../wire-types.js';
-import { aliasOf, keyOfKept, Producer, type StreamsHost } from './producer.js';
+import { StreamDrain } from './drain.js';
+import { aliasOf, keyOfKept, Producer, type StreamsHost, shuttingDown } from './producer.js';
 import type { TakePage } from './run.js';
 
+interface CallResponse {
+  run?: string;
+  failure?: Failure;
+  /** Whether the server shuts down. Comes with an unknown id, except from 0.4.0. */
+  leaving?: boolean;
+}
+
 /** A call between servers. `resume` and `cancel` concern only the streams of their receiver. */
-const CALL = moduleRequest<StreamCall & { n: string; owner: string }, { run?: string; failure?: Failure } | null>(
-  'shared',
-);
+const CALL = moduleRequest<StreamCall & { n: string; owner: string }, CallResponse | null>('shared');
 
 /** Source: the window is twice the credit of a lane, which also limits `send()`. */
 const PAGE_BYTES = 256 * 1024;
 const WINDOW_BYTES = 8 * 1024 * 1024;
 /** A search for an id waits this long for each server. */
 const SEARCH_MS = 12_000;
+/** No stream has an empty id, so the response says only whether its sender shuts down. */
+const STATUS_CALL = { action: 'resume', type: '', id: '' } as const;
+const STATUS_MS = 2000;
 const RETRY_MS = 250;
 /** How often a page checks whether the send queue has room. */
 const ROOM_MS = 5;
@@ -31,7 +46,7 @@ const READ_MS = 60_000;
 
 export class StreamRouter implements StreamPort<Member> {
   readonly producer: Producer;
-  lastStreams: Promise<void> | undefined;
+  readonly #drain: StreamDrain;
   readonly #host: StreamsHost;
   readonly #pageBytes: number;
   /** The calls of `open` that have not started their kept stream yet. */
@@ -48,15 +63,20 @@ export class StreamRouter implements StreamPort<Member> {
     const { frameBytesMax, decompressedBytesMax } = settingsOf(cluster).limits;
     this.#host = host;
     this.producer = producer;
+    this.#drain = new StreamDrain(host, producer);
     this.#pageBytes = Math.floor(Math.min(PAGE_BYTES, frameBytesMax / 4, decompressedBytesMax / 4));
     // Leaves must use their gateway, which knows their user and applies its limits.
     host.onRequest(CALL, CALL_MS, async ({ owner, ...call }, from) => {
       if (from.via) return null;
       try {
-        const run = await (call.action === 'open'
+        const leaving = cluster.status === 'leaving';
+        const isOpen = call.action === 'open';
+        const run = await (isOpen && !leaving
           ? this.call(call, withUser(from, owner), owner)
           : producer.find(call, owner));
-        return run ? { run } : {};
+        // As with a request, the caller has chosen this member, and can choose another.
+        if (isOpen && !run) throw shuttingDown();
+        return run ? { run } : { leaving };
       } catch (error) {
         if (error instanceof GossipError) return { failure: toFailure(error) };
         throw error;
@@ -73,13 +93,6 @@ export class StreamRouter implements StreamPort<Member> {
     });
     cluster.on('left', ({ member }) => producer.readerGone(member.id));
     cluster.on('state', ({ member }) => member.state === 'dead' && producer.readerGone(member.id));
-    host.duringLeave({
-      drain: (timeoutMs) => {
-        const drained = producer.drain(timeoutMs / 2);
-        if (this.#servers().length === 0) this.lastStreams = drained;
-        return drained;
-      },
-    });
     host.onLeave(() => producer.close());
   }
 
@@ -105,7 +118,24 @@ export class StreamRouter implements StreamPort<Member> {
     return run === undefined ? undefined : [run, connection];
   };
 
-  async call(call: StreamCall, from: Member, owner: string): Promise<string | undefined> {
+  call(call: StreamCall, from: Member, owner: string): Promise<string | undefined> {
+    const result = this.#call(call, from, owner);
+    return call.action === 'open' ? this.#drain.include(result) : result;
+  }
+
+  async otherServers(): Promise<OtherServers> {
+    const staying = new Set<MemberId>();
+    let canOpen = false;
+    const check = async ({ id }: Member) => {
+      const response = await this.#request(id, STATUS_CALL, '', STATUS_MS);
+      if (response?.leaving === false) staying.add(id);
+      if (response && !response.leaving) canOpen = true;
+    };
+    await Promise.allSettled(this.#servers().map(check));
+    return { canOpen, keeps: (run) => staying.has(this.#producerOf(run)) };
+  }
+
+  async #call(call: StreamCall, from: Member, owner: string): Promise<string | undefined> {
     if (call.id === undefined) return this.producer.open(call, from, owner);
     const key = keyOfKept(call, owner);
     // Otherwise a stop button that is pressed at once would find nothing to cancel.

@@ -33,11 +33,19 @@ interface Waiter extends Pick<Read, 'after' | 'bytesMax'> {
   resolve(take: TakePage): void;
 }
 
+/** `fetch` and SDKs recognize an abort by its name. This makes a copy, because the error may be the application's. */
+function asAbortError(error: GossipError): GossipError {
+  const copy = Object.assign(new Error(error.message), error, { name: 'AbortError' });
+  return Object.setPrototypeOf(copy, Object.getPrototypeOf(error));
+}
+
 export class Run {
   readonly controller = new AbortController();
   /** When it ended, if it is kept. Otherwise when its reader was last heard of. */
   sinceMs: number;
   isEnded = false;
+  /** When a reader last learned that more follows, unless one has taken the last page since. */
+  unreadSinceMs: number;
   #failure: Failure | undefined;
   /** All chunks share one buffer, because an object for each token would take twenty times its size. */
   #bytes = new Uint8Array();
@@ -59,6 +67,7 @@ export class Run {
     private readonly owner: RunOwner,
   ) {
     this.sinceMs = owner.clock.now();
+    this.unreadSinceMs = this.sinceMs;
   }
 
   /** @returns a promise if the handler must wait for the reader. @throws GossipError above a limit. */
@@ -91,7 +100,7 @@ export class Run {
     if (this.isKept) this.sinceMs = this.owner.clock.now();
     this.owner.ended(error);
     this.#serve();
-    if (error) this.controller.abort(error);
+    if (error) this.controller.abort(asAbortError(error));
     this.#resume?.();
   }
 
@@ -173,6 +182,7 @@ export class Run {
     const failure = state === 'ended' ? this.#failure : undefined;
     const bytes = this.#bytes.subarray(start, end);
     const page = PAGE.encode({ state, first: this.#first + from, lengths, bytes, failure });
+    this.unreadSinceMs = state === 'ended' ? Number.NEGATIVE_INFINITY : this.owner.clock.now();
     if (this.isKept) return page;
     this.#first += lengths.length;
     this.#bytes.copyWithin(0, end, ends.at(-1) ?? 0);
