@@ -85,7 +85,8 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
         if (error instanceof RefusedError) throw error;
         const isMissing = MISSING.includes(codeOf(error));
         if (isMissing) choice = undefined;
-        if (count < ATTEMPTS_MAX && (isMissing || codeOf(error) === NOT_SERIALIZABLE)) continue;
+        // All writers of a log compete for one row. The timeout of the call limits these retries.
+        if (codeOf(error) === NOT_SERIALIZABLE || (isMissing && count < ATTEMPTS_MAX)) continue;
         throw driverError(error, url.password, [[/^(42501|3F000)|row-level security/, tables.rightsFix()], ...FIXES]);
       }
     }

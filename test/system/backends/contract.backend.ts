@@ -7,6 +7,7 @@ import { REGISTERED_MAX } from '../../../src/backend/backend.js';
 import { readBackend } from '../../../src/backend/open.node.js';
 import { SECRET } from '../../support/io/databases.js';
 import { connect, failure, KINDS, newName, type Running, VARIANTS } from './kinds.js';
+import { testLogs } from './log-contract.js';
 
 const SOON = { timeout: 10_000 };
 const ODD_NAMES = [
@@ -37,6 +38,8 @@ describe.each([...KINDS, ...VARIANTS])('$name', (kind) => {
     server = await kind.start();
   });
   afterAll(() => server.close());
+
+  if (!kind.name.endsWith('TLS')) testLogs(() => server, ODD_NAMES);
 
   test('ten clients create one record in an empty backend', async () => {
     await server.empty();

@@ -99,6 +99,9 @@ export async function useAll(url: string): Promise<void> {
   await database.register({ id: 'a', address: 'here' }, 0);
   const version = await database.write('locks', await database.write('locks', undefined, 'first'), 'second');
   expect(await database.read('locks', undefined)).toMatchObject({ version, value: 'second' });
+  for (const byte of [1, 2]) await database.appendLog('store', Uint8Array.of(byte));
+  for (const item of (await database.readLog('store', undefined)).items) await database.trimLog('store', item);
+  expect((await database.readLog('store', undefined)).items).toMatchObject([{ number: 2 }]);
   await database.listen(newName(), 100, () => {});
   await database.publish([[newName(), new Uint8Array(1)]]);
 }

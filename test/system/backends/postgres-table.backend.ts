@@ -47,6 +47,40 @@ const stored = async (url: string, cluster = 'shop') =>
 const store = async (url: string, value: string, cluster = 'shop') =>
   (await connect(url, cluster)).write('locks', undefined, value);
 
+test('private logs work beside a replica in the public table', async () => {
+  const { url, sql } = await createDatabase();
+  const database = await connect(url, 'shop');
+  await database.appendLog('store', Uint8Array.of(1));
+  await sql(`${PUBLIC_TABLE}; insert into public.isogossip values ('shop', 'member', 'a', '', null, '2100-01-01')`);
+  await database.appendLog('store', Uint8Array.of(2));
+  expect(await failure(database.read('locks', undefined))).toMatch(/a replica is registered in public/);
+  expect((await database.readLog('store', undefined)).items.map(({ bytes }) => bytes[0])).toEqual([1, 2]);
+});
+
+test('a public log is never hidden or deleted as a leftover', async () => {
+  const { url, sql } = await createDatabase();
+  await store(url, 'held', 'other');
+  await sql(PUBLIC_TABLE);
+  const database = await connect(url, 'shop');
+  await database.appendLog('store', Uint8Array.of(1));
+  await store(`${url}?schema=isogossip`, 'stray');
+  const calls = [database.appendLog('store', Uint8Array.of(2)), database.readLog('store', undefined), stored(url)];
+  for (const message of await Promise.all(calls.map(failure))) expect(message).toMatch(/durable stores in public/);
+  await sql("delete from isogossip.isogossip where cluster = 'shop'");
+  expect((await database.readLog('store', undefined)).items).toHaveLength(1);
+});
+
+test.each(['repeatable read', 'serializable'])('busy writers all append to a log: %s', async (level) => {
+  const { name, url, sql } = await createDatabase();
+  await sql(`alter database ${name} set default_transaction_isolation = '${level}'`);
+  const append = async () => {
+    const database = await connect(url, 'shop');
+    for (let count = 0; count < 50; count++) await database.appendLog('store', new Uint8Array(1));
+  };
+  await Promise.all(Array.from({ length: 6 }, append));
+  expect((await (await connect(url, 'shop')).readLog('store', undefined)).items).toHaveLength(300);
+});
+
 test('drizzle-kit push and a read-only pg_dump work', async () => {
   const { name, url, sql } = await createDatabase();
   await store(`${url}?schema=public`, 'held');
