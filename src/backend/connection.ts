@@ -3,6 +3,7 @@ import type { Clock } from '../base/clock.js';
 import { sleep, within } from '../base/deadline.js';
 import { whenAborted } from '../base/drive.js';
 import { errorMessage, GossipError, shorten } from '../base/errors.js';
+import { UNTRACED } from '../base/tracing.js';
 import type { LogPage, LogPosition, Logs } from '../modules/backend-logs.js';
 import type { BackendStats, Records } from '../modules/lock/record.js';
 import { type Backend, type Database, RefusedError, type Registration, type Stored } from './backend.js';
@@ -34,6 +35,8 @@ export class BackendConnection implements Records, Logs {
   /** Runs on each new connection, before any call. It must limit its steps, and a second connect to `connectMs`. */
   prepare: (database: Database, connectMs: number) => Promise<void> = async () => {};
   log: (problem: string) => void = () => {};
+  /** Wraps each call, with the connect and `prepare` that it causes. */
+  tracer = UNTRACED;
   #attempt: Attempt | undefined;
   /** Why the latest call failed, unless it was only refused. */
   #failure: string | undefined;
@@ -84,7 +87,11 @@ export class BackendConnection implements Records, Logs {
   }
 
   /** @throws GossipError `ERR_UNREACHABLE`, after which the call may still take effect. `ERR_CLOSED`. */
-  async use<T>(call: (database: Database) => Promise<T>): Promise<T> {
+  use<T>(call: (database: Database) => Promise<T>): Promise<T> {
+    return this.tracer.run('backend', this.label, () => this.#use(call));
+  }
+
+  async #use<T>(call: (database: Database) => Promise<T>): Promise<T> {
     if (this.#isClosed) throw closed();
     if (!this.#attempt || this.#attempt.ended.signal.aborted) this.#attempt = this.#connect();
     const { ended, opened } = this.#attempt;

@@ -31,6 +31,7 @@ export async function createBackendMember(
     () => discovery.close(),
   );
   const cluster = await create({ ...options, transport, join: [...readAddresses(options.join), BACKEND_SEED] });
+  connection.tracer = cluster.shell.options.tracer;
   connection.log = (problem) => cluster.logger.error(`${problem}; retrying`);
   if (transport instanceof Relay) transport.onOffline = (forMs) => cluster.shell.input({ type: 'offline', forMs });
   setRecords(cluster, connection);

@@ -1,0 +1,52 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { expect, test, vi } from 'vitest';
+import type { Backend } from '../../src/backend/backend.js';
+import { type LogItem, type Logs, logsOf } from '../../src/modules/backend-logs.js';
+import { createLocks } from '../../src/modules/lock/index.js';
+import { recordsOf } from '../../src/modules/lock/record.js';
+import { pass, withBackend } from './world.js';
+
+const world = withBackend();
+
+test('statistics show latency, an outage and its end', async () => {
+  const records = recordsOf(await world.start({ latencyMs: 10 }));
+  expect(records?.stats()).toEqual({ connected: false, calls: 0, errors: 0, totalMs: 0, latencyMs: 0 });
+  await pass(500);
+  expect(records?.stats()).toEqual({ connected: true, calls: 2, errors: 0, totalMs: 40, latencyMs: 20 });
+  world.backend.stop();
+  await pass(3000);
+  expect(records?.stats()).toMatchObject({ connected: false, calls: 2, errors: expect.toSatisfy((n) => n > 0) });
+  world.backend.fault = undefined;
+  await pass(2000);
+  expect(records?.stats().connected).toBe(true);
+});
+
+test('a trim goes on until all its pieces are deleted', async () => {
+  const { logs } = world.backend;
+  for (let count = 0; count < 20; count++) await logs.appendLog('log', new Uint8Array());
+  const last = logs.items.get('log')?.at(-1) as LogItem;
+  await Promise.all([(logsOf(await world.start()) as Logs).trimLog('log', last), pass(500)]);
+  expect(logs.items.get('log')).toEqual([last]);
+});
+
+test('every connect and command runs inside the tracing hook', async () => {
+  const kind = new AsyncLocalStorage<string>();
+  const seen = new Set<string>();
+  const note = (method: string | symbol) => seen.add(`${String(method)} in ${kind.getStore()}`);
+  const backend = world.backend.client();
+  const connect: Backend['connect'] = async (options) => {
+    note('connect');
+    return new Proxy(await backend.connect(options), {
+      get: (database, method) => method !== 'then' && note(method) && Reflect.get(database, method),
+    });
+  };
+  vi.spyOn(world.backend, 'client').mockReturnValue({ ...backend, connect });
+  const member = await world.start({ tracing: { around: (call, run) => kind.run(call.kind, run) } });
+  await createLocks(member);
+  await pass(6000);
+  for (const link of world.backend.links) link.reset();
+  await pass(6000);
+  await Promise.all([member.leave(), pass(3000)]);
+  const methods = ['connect', 'listen', 'publish', 'read', 'register', 'registered', 'write'];
+  expect([...seen].sort()).toEqual(methods.map((method) => `${method} in backend`));
+});
