@@ -1,8 +1,10 @@
 /** The option `durable`, through the public API. */
+import { readFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { fnv1a } from '../../../src/base/hash.js';
 import { GossipError } from '../../../src/index.js';
 import { type LogItem, setLogs } from '../../../src/modules/backend-logs.js';
+import { setRecords } from '../../../src/modules/lock/record.js';
 import { decodeItem } from '../../../src/modules/store/log-format.js';
 import { createStore, type StoreOptions } from '../../../src/modules/store/store.js';
 import { MemoryLogs } from '../../../src/testing/memory-logs.js';
@@ -186,4 +188,52 @@ test('a failing trim is retried without another copy', async () => {
   recover();
   await site.clock.advance(3000);
   expect([site.log.length, (await site.open()).get<string>('key')?.trim()]).toEqual([3, '29']);
+});
+
+// Never regenerate this file: it stands for logs that users have. Its trim and its second compaction are unfinished.
+test('a stored log of format 1 opens whole', async () => {
+  const site = new Site();
+  const lines = readFileSync(new URL('log-format-1.txt', import.meta.url), 'utf8').matchAll(/(\d+) (\S+) (\S+)/g);
+  site.logs.items.set(
+    'default',
+    Array.from(lines, ([, number, id = '', text = '']) => ({
+      number: Number(number),
+      id,
+      bytes: Buffer.from(text, 'base64'),
+    })),
+  );
+  const list = [null, true, -1.5, 2n ** 63n];
+  const value = { text: 'grüß 🌍', bytes: new Uint8Array([0, 255]), date: new Date(86_400_000), list };
+  for (const registers of [{ value, expiring: 1 }, { value }]) {
+    const store = await site.open();
+    expect(Object.fromEntries(store.entries())).toEqual(registers);
+    expect([store.map('map').get('field'), store.counter('count').value]).toEqual(['new', 3]);
+    expect(new Set(store.setOf('set').values())).toEqual(new Set(['ada', 7]));
+    await site.clock.advance(61_000);
+  }
+  expect([site.log[0]?.id, site.warnings]).toEqual(['item-13', []]);
+});
+
+test('unusual values and restored snapshots survive a full stop', async () => {
+  const site = new Site();
+  const source = await site.open({ durable: false });
+  const deep = JSON.parse(`${'['.repeat(60)}${']'.repeat(60)}`);
+  const values = [deep, null, '', '\uFEFF\0', { constructor: 1, 5: 2 }, Array(5000).fill({}), 1e308, new Date(-1)];
+  for (const [index, value] of values.entries()) await source.set(`\uFEFF${index}`, value);
+  const store = await site.open();
+  store.restore(source.snapshot());
+  await store.flush();
+  expect(new Map((await site.open()).entries())).toEqual(new Map(source.entries()));
+});
+
+test('a store that could use its backend warns once', async () => {
+  const site = new Site();
+  const { member } = await site.open();
+  await createStore(member, { name: 'in a test cluster' });
+  setRecords(member, {} as never);
+  await createStore(member, { name: 'cache', durable: false });
+  await createStore(member, { name: 'notes' });
+  await site.clock.advance(120_000);
+  expect(site.warnings).toEqual([expect.stringMatching(/^warn: .*store "notes": .* durable: true/)]);
+  expect(member.health().reasons).toEqual([]);
 });
