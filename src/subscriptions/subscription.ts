@@ -10,6 +10,7 @@ import { within } from '../base/deadline.js';
 import { GossipError } from '../base/errors.js';
 import { checkKind, checkKnown } from '../base/read-options.js';
 import { Subscribers } from '../base/subscribers.js';
+import type { Tracer } from '../base/tracing.js';
 import { checkType, type MessageType, type Schema, validate } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
 import type { StateRound } from '../wire/client-packets.js';
@@ -99,6 +100,8 @@ export interface Subscription<State = unknown, Snapshot = unknown> extends Async
 /** The hub or connection behind a subscription. */
 export interface SubscriptionOwner {
   readonly clock: Pick<Clock, 'now' | 'schedule'>;
+  /** Absent at a client or leaf. */
+  readonly tracer?: Tracer;
   decode(bytes: Uint8Array): unknown;
   /** A handler has thrown, or received data is invalid. */
   failed(error: unknown, what: string, index?: number): void;
@@ -456,9 +459,12 @@ export class SubscriptionState {
               data,
               from: { id: sender, user },
             };
+            const { tracer } = this.#owner;
+            const { handler } = listener;
+            const traced = () => tracer?.run('channel', type, () => handler(message as never), item);
             if (this.#discarded?.has(item)) this.gap();
             else if (!this.#isMuted && listeners.has(listener))
-              this.#events.run(type, listener.handler, message, index);
+              this.#events.run(type, tracer?.isWrapping ? traced : handler, message, index);
           } catch (error) {
             this.#owner.failed(error, `reading a message of type ${type}`);
           }
