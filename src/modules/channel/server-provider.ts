@@ -1,5 +1,6 @@
 /** The calls of `Channels` at a full member, which go straight to its hub. */
 import { abortError, GossipError } from '../../base/errors.js';
+import { settingsOf } from '../../cluster/module-host.js';
 import { type ChannelMessage, GAP_TYPE, INBOX, type Position, type PresenceChange } from '../../subscriptions/port.js';
 import { type Subscription, SubscriptionState } from '../../subscriptions/subscription.js';
 import type { HubSubscriber } from './hub/hub.js';
@@ -7,6 +8,7 @@ import type { ChannelCount, ChannelProvider, SubscribeOptions } from './provider
 import { HubShell } from './shell.js';
 
 export class ServerProvider extends HubShell implements ChannelProvider {
+  readonly #tracer = settingsOf(this.host.cluster).tracer;
   #hasWarned = false;
 
   declareServerOnly(pattern: string): void {
@@ -14,7 +16,7 @@ export class ServerProvider extends HubShell implements ChannelProvider {
   }
 
   publish(channel: string, type: string | number, data: unknown): Promise<void> {
-    return this.publishDraft({ channel, type, payload: this.host.encode(data) });
+    return this.publishDraft({ channel, type, payload: this.host.encode(data), context: this.#tracer.inject?.() });
   }
 
   sendToUser(user: string, type: string | number, data: unknown): Promise<void> {
@@ -55,10 +57,19 @@ export class ServerProvider extends HubShell implements ChannelProvider {
     let seq = 0;
     const state = new SubscriptionState(channel, {
       clock: host.clock,
+      tracer: this.#tracer,
       decode: (bytes) => host.decode(bytes),
       failed: (error, what, index) => host.handlerFailed(what, error, undefined, index),
       publish: (type, data) =>
-        this.publishDraft({ channel, type, payload: host.encode(data), sender, seq: ++seq, user }),
+        this.publishDraft({
+          channel,
+          type,
+          payload: host.encode(data),
+          sender,
+          seq: ++seq,
+          user,
+          context: this.#tracer.inject?.(),
+        }),
       setPresence: (value) => hub.setPresence(subscriber, encodeState(value)),
       unsubscribe: async () => void hub.detach(subscriber, false),
     });

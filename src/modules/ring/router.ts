@@ -3,6 +3,7 @@ import { sleep } from '../../base/deadline.js';
 import { abortError, GossipError } from '../../base/errors.js';
 import { type Encoded, loginGuard, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import { RequestError } from '../../index.js';
+import { NAMED } from '../../messages/message-types.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
 import type { Owners } from './owners.js';
 import type { RingPeers } from './peers.js';
@@ -29,9 +30,17 @@ export class RingRouter {
   ) {}
 
   /** @returns the encoded response. */
-  async request(slot: number, request: Encoded, timeoutMs: number, signal?: AbortSignal): Promise<Uint8Array> {
+  async request(
+    slot: number,
+    { messageType, payload }: Encoded,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<Uint8Array> {
     if (this.pending >= settingsOf(this.host.cluster).limits.pendingRequestsMax)
       throw new GossipError('ERR_OVERLOADED', 'too many ring requests are in flight (limits.pendingRequestsMax)');
+    const { tracer } = settingsOf(this.host.cluster);
+    const context = messageType === NAMED ? tracer.inject?.() : undefined;
+    const request = (to: string) => ({ messageType, payload: tracer.addContext?.(to, payload, context) ?? payload });
     this.pending++;
     try {
       const { firstJoin } = this.host;
@@ -57,7 +66,12 @@ export class RingRouter {
     this.wake();
   }
 
-  async #route(slot: number, request: Encoded, timeoutMs: number, signal?: AbortSignal): Promise<Uint8Array> {
+  async #route(
+    slot: number,
+    requestFor: (to: string) => Encoded,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<Uint8Array> {
     const { host, peers, wire } = this;
     const { cluster, clock } = host;
     const deadlineMs = clock.now() + timeoutMs;
@@ -77,6 +91,7 @@ export class RingRouter {
       if (!owner && attempt === 0) throw this.#noOwner();
       const mode = owner && modeOf(owner.id);
       if (owner && mode && clock.now() < deadlineMs) {
+        const request = requestFor(owner.id);
         const wrapped = mode === 'open' ? wire.wrap('call', slot, request) : request;
         try {
           return await peers.track(owner.id, wire.send(owner.id, wrapped, Math.ceil(deadlineMs - clock.now()), signal));
