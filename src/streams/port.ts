@@ -1,5 +1,6 @@
 /** What the readers of streamed responses, gateways and the streams module have in common. */
 import type { Clock } from '../base/clock.js';
+import type { Contexts } from '../base/tracing.js';
 import type { Turns } from '../base/turns.js';
 import type { TypeKey } from '../messages/message-types.js';
 import type { Read } from '../wire/stream-reads.js';
@@ -15,7 +16,7 @@ export const STREAM_PORT = 'streams';
  * `open`, `resume` or `cancel`, as the codec encodes it. Its result is the `run` of a read, or nothing for an unknown
  * id.
  */
-export interface StreamCall {
+export interface StreamCall extends Contexts {
   readonly action: 'open' | 'resume' | 'cancel';
   readonly type: TypeKey;
   /** Only a kept stream has one. */

@@ -543,7 +543,7 @@ export class ChannelSession implements SubscriberSession {
     clients.requests++;
     this.#requests++;
     const response = await (isStreamCall(packet)
-      ? this.#ownStreams().call(packet.payload)
+      ? this.#ownStreams().call(packet.payload, packet.context)
       : runRequest(clients, packet, this.from));
     const flushed = !isStreamCall(packet) && clients.followers.flush(this);
     if (flushed) await flushed;

@@ -53,7 +53,7 @@ export class SessionStreams implements BrowserStreams {
   }
 
   /** Runs `open`, `resume` or `cancel`. Never rejects. */
-  async call(payload: Uint8Array): Promise<Result> {
+  async call(payload: Uint8Array, browserContext: string | undefined): Promise<Result> {
     const { clients, from, name } = this.session;
     this.#calls++;
     try {
@@ -63,7 +63,7 @@ export class SessionStreams implements BrowserStreams {
       if (id !== undefined || action !== 'open') checkChannelName(id as string, 'id');
       if (id !== undefined && !from.user)
         throw new GossipError('ERR_REFUSED', 'a stream with an id needs a user, and authorize has returned none');
-      const run = await port.call({ action, type, id, data }, asMember(clients, from), name);
+      const run = await port.call({ action, type, id, data, browserContext }, asMember(clients, from), name);
       if (run && id === undefined) this.#track(run, type);
       else if (run && action !== 'cancel') this.#followKept(run, 'open');
       return clients.shell.encode(run);

@@ -1,5 +1,4 @@
 /** The streams whose handlers run at this member: their limits and their lifetimes. */
-import { isolate } from '../../base/async-context.js';
 import { within } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { fnv1a } from '../../base/hash.js';
@@ -194,7 +193,7 @@ export class Producer {
     this.#entries.set(id, { run, type: call.type, owner, reader: from.id, remove });
     if (key) this.#kept.set(key, id);
     this.#stopTimer ??= host.clock.schedule(TICK_MS, () => this.#tick());
-    const returned = Promise.resolve().then(() => isolate(() => this.#produce(call.type, run, handler)));
+    const returned = Promise.resolve().then(() => this.#produce(call, from, run, handler));
     return id;
   }
 
@@ -219,7 +218,12 @@ export class Producer {
   }
 
   /** Resolves when the handler has returned, also from its `finally`. Never rejects. */
-  async #produce(type: TypeKey, run: Run, start: Start): Promise<void> {
+  async #produce(
+    { type, context, browserContext }: StreamCall,
+    { user }: Member,
+    run: Run,
+    start: Start,
+  ): Promise<void> {
     const { host } = this;
     const { signal } = run.controller;
     const failed = (error: unknown) => {
@@ -228,22 +232,22 @@ export class Producer {
       else if (!isAbort) run.end(this.#handlerFailed(`the handler of stream ${type}`, error));
     };
     let stopped: Promise<unknown> | undefined;
-    try {
+    // Calling a generator runs none of it, so the tracer wraps the whole iteration.
+    const iterate = async () => {
       const chunks = iteratorOf(await start(signal), signal);
-      const stop = () => {
-        stopped = (async () => chunks.return?.())().catch(failed);
-      };
-      if (signal.aborted) stop();
-      else signal.addEventListener('abort', stop);
+      const aborted = new Promise((resolve) =>
+        signal.aborted ? resolve(0) : signal.addEventListener('abort', resolve),
+      );
+      // Not in the listener, where the handler's `finally` would run in the async context of whoever aborts.
+      stopped = aborted.then(() => chunks.return?.()).catch(failed);
       while (!run.isEnded) {
         const { done, value } = await chunks.next();
         if (done) run.end();
         else if (!run.isEnded) await (this.#addChunk(type, run, value) ?? host.turns.yield());
       }
-    } catch (error) {
-      failed(error);
-    }
-    await stopped;
+    };
+    await settingsOf(host.cluster).tracer.run('stream', type, iterate, { user, context, browserContext }).catch(failed);
+    if (signal.aborted) await stopped;
   }
 
   #addChunk(type: TypeKey, run: Run, chunk: unknown): Promise<unknown> | undefined {

@@ -97,7 +97,9 @@ export class StreamRouter implements StreamPort<Member> {
   }
 
   /** The calls of this member's application. */
-  readonly send: SendCall = async (call, { user: owner = '', member = this.cluster.id }) => {
+  readonly send: SendCall = async (given, { user: owner = '', member = this.cluster.id }) => {
+    const context = given.action === 'open' && settingsOf(this.cluster).tracer.inject?.();
+    const call = context ? { ...given, context } : given;
     const host = this.#host;
     const to = typeof member === 'string' ? member : (member as Member).id;
     this.#checkOpen();
