@@ -1,9 +1,10 @@
-/** Jobs on a replica whose shutdown waits for streamed responses. */
+/** Jobs and durable stores on a replica whose shutdown waits for streamed responses. */
 import { expect, test } from 'vitest';
+import { createStore } from '../../src/modules/store/store.js';
 import { createStreams, defineStream } from '../../src/modules/streams/index.js';
 import { Jobs } from '../../src/server/jobs.js';
 import { Reloads } from '../../src/server/reloads.js';
-import { pass, withBackend } from './memory-backend.js';
+import { pass, withBackend } from './world.js';
 
 const world = withBackend();
 
@@ -23,4 +24,30 @@ test('a leader hands over while its streams drain', async () => {
   expect([a.closed.aborted, ...leaders.map(({ reason }) => reason?.code)]).toEqual([false, 'ERR_CLOSED', undefined]);
   await pass(22_000);
   expect(a.status).toBe('closed');
+});
+
+test('aborted handlers save durably while all replicas stop', async () => {
+  // A store loads it on demand, which takes real time.
+  await import('../../src/modules/store/durable.js');
+  const endless = defineStream('endless');
+  const start = async () => {
+    const cluster = await world.start({ latencyMs: 40 });
+    const [store] = await Promise.all([createStore(cluster, { durable: true }), pass(5000)]);
+    return { cluster, store };
+  };
+  const replicas = [await start(), await start()];
+  for (const { cluster, store } of replicas) {
+    createStreams(cluster).handle(endless, async function* () {
+      try {
+        for (;;) yield 'token';
+      } finally {
+        await new Promise((resolve) => setTimeout(resolve, 2000));
+        await store.set(cluster.id, 'partial');
+      }
+    });
+    await createStreams(cluster).open(endless, null);
+  }
+  await Promise.all([...replicas.map(({ cluster }) => cluster.leave()), pass(25_000)]);
+  const { store } = await start();
+  expect(replicas.map(({ cluster }) => store.get(cluster.id))).toEqual(['partial', 'partial']);
 });
