@@ -31,9 +31,9 @@ export interface Block {
   file: string | undefined;
 }
 
-/** Whether code needs a package that only `npm run test:frameworks` installs. That suite checks such code. */
+/** Whether code needs a package that `npm test` does not install. The framework and browser suites check such code. */
 export const usesFramework = (code: string): boolean =>
-  /(from |import\(|require\()'((isogossip\/)?(socket\.io|react)|vue|svelte|jest-|next\/|@\/|@nestjs\/|@jest\/)/.test(
+  /(from |import\(|require\()'((isogossip\/)?(socket\.io|react)|ai'|vue|svelte|jest-|next\/|@\/|@nestjs\/|@jest\/)/.test(
     code,
   );
 
