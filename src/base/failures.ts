@@ -1,5 +1,6 @@
 /** Logs a failure that keeps repeating only once in a while. */
 import { inContextOf } from './async-context.js';
+import { copyError } from './copy-error.js';
 import { errorMessage, errorStack, shorten } from './errors.js';
 import type { Logger } from './logger.js';
 
@@ -64,9 +65,8 @@ export class Failures {
   /** Records a failure, and logs it with its stack if that is due. */
   log(write: Logger['error'], message: string, error: unknown, fields?: object, source = message): void {
     if (!this.record(source, error)) return;
-    // The stack repeats the message, which may quote a large payload.
-    const text = errorMessage(error);
-    const stack = errorStack(error)?.replace(text, () => shorten(text, 200));
-    inContextOf(error, () => write(message, { ...fields, error: shorten(describeFailure(error)), stack }));
+    // pino serializes an `Error` only under this name.
+    const err = copyError(error);
+    inContextOf(error, () => write(message, { ...fields, error: shorten(describeFailure(error)), stack: err.stack, err }));
   }
 }

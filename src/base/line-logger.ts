@@ -8,7 +8,8 @@ export function createLineLogger(write: (line: string) => void): Logger {
   return { debug: () => {}, info: () => {}, warn: line('warn'), error: line('error') };
 }
 
-function fieldsText(fields: Record<string, unknown>): string {
+/** Leaves out `err`, which repeats the fields `error` and `stack`. */
+function fieldsText({ err: _, ...fields }: Record<string, unknown>): string {
   try {
     return JSON.stringify(fields, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value));
   } catch {

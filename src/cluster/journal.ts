@@ -5,10 +5,12 @@
 import type { Clock } from '../base/clock.js';
 import type { Evidence, Observed, Observer } from '../protocol/context.js';
 
+export type ChangeType = 'joined' | 'suspect' | 'alive' | 'dead' | 'left';
+
 /** One change. `atMs` is the member's monotonic time. */
 export type JournalEntry = { readonly atMs: number } & (
   | {
-      readonly type: 'joined' | 'suspect' | 'alive' | 'dead' | 'left' | 'forgotten';
+      readonly type: ChangeType | 'forgotten';
       readonly id: string;
       readonly address: string;
       readonly incarnation: string;
@@ -33,6 +35,17 @@ const JOINERS_MAX = 16;
 /** An unreachable joiner is reported for this long. Source: guess, above the pauses between its attempts. */
 const JOINER_MS = 120_000;
 
+const EVIDENCE = {
+  silence: 'no response to pings',
+  connection: 'its connection closed or failed, and no response to pings',
+  refused: 'its port refuses connections',
+  timeout: 'it did not refute the suspicion in time',
+};
+
+export function evidenceText({ kind, helpers = 0 }: Evidence): string {
+  return `${EVIDENCE[kind]}${helpers > 0 ? `, confirmed by ${helpers} more` : ''}`;
+}
+
 export class Journal implements Observer {
   /** Oldest first. */
   readonly entries: JournalEntry[] = [];
@@ -40,7 +53,8 @@ export class Journal implements Observer {
   readonly #joiners = new Map<string, { id: string; address: string; atMs: number }>();
   #found: { row: Observed; evidence: Evidence } | undefined;
 
-  constructor(private readonly clock: Clock) {}
+  /** @param log - gets each change of a member's state, also of a leaf's. */
+  constructor(private readonly clock: Clock, private readonly log?: { write(type: ChangeType, row: Observed, by?: string, evidence?: Evidence): void }) {}
 
   /** Whether a member that is gone had announced its leave. */
   hasLeft(row: Observed): boolean {
@@ -63,10 +77,13 @@ export class Journal implements Observer {
     this.#found = undefined;
     if (state === 'dead' && previous === 'leaving') this.#left.add(row);
     else if (state !== 'dead') this.#left.delete(row);
-    if (row.via || state === previous || this.#left.has(row)) return;
+    const isNew = previous === 'unknown';
+    if (state === previous || this.#left.has(row) || (isNew && state !== 'alive')) return;
+    const type = isNew ? 'joined' : state === 'leaving' ? 'left' : state;
+    this.log?.write(type, row, by, evidence);
+    if (row.via) return;
     if (state === 'alive') this.#joiners.delete(row.address);
-    if (previous !== 'unknown') this.#addChange(state === 'leaving' ? 'left' : state, row, by, evidence);
-    else if (state === 'alive') this.#addChange('joined', row);
+    this.#addChange(type, row, isNew ? undefined : by, evidence);
   }
 
   forgot(row: Observed): void {

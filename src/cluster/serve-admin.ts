@@ -7,6 +7,7 @@ import type { Core } from '../protocol/member.js';
 import type { Cluster } from './cluster.js';
 import type { Framer } from './framing/framer.js';
 import { Journal } from './journal.js';
+import { MembershipLog } from './membership-log.js';
 
 async function loadAgent(cluster: Cluster) {
   const { agentOf } = await import('../modules/admin/agent.js');
@@ -21,7 +22,7 @@ export async function adminHello(cluster: Cluster, address: string, timeoutMs: n
 export function serveAdmin(cluster: Cluster): void {
   const { shell } = cluster;
   const core = shell.core as Core;
-  core.observer = new Journal(shell.options.clock);
+  core.observer = new Journal(shell.options.clock, new MembershipLog(shell));
   core.observer.changed(core.self, 'unknown');
   (shell.link as Framer).admin = async (frame, source) => {
     try {

@@ -1,4 +1,5 @@
 /** Background failures, and calls that are pending when a member closes, are always reported. */
+import { inspect } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { Failures } from '../../src/base/failures.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
@@ -21,6 +22,22 @@ test('logs an identical failure once a minute, others at once', () => {
   failures.log(logger.warn, 'a clock', 'is gone');
   expect(logger.lines.slice(3)).toEqual(['error: the disk', 'warn: a clock']);
   expect(logger.fields[0]).toMatchObject({ error: 'is full', stack: expect.stringContaining('failures.test') });
+});
+
+test('the logger gets a copy of the error without secrets', async () => {
+  const logger = recorder();
+  const [h, a, b] = await pair({}, { logger });
+  const cause = { message: 'refused', code: 401, headers: { authorization: 'hunter2' }, cause: {} };
+  cause.cause = cause;
+  const thrown = Object.assign(new TypeError('x'.repeat(9000), { cause }), { code: 'E_PAY', password: 'hunter2' });
+  b.on(note, () => Promise.reject(thrown));
+  await h.within(a.send(b.id, note, 'pay'), 1000);
+  await h.until(() => logger.lines.includes('error: isogossip: a handler failed'), 1000);
+  const err = logger.fields.at(-1)?.err as Error;
+  expect(err).toBeInstanceOf(Error);
+  expect(err).toMatchObject({ name: 'TypeError', code: 'E_PAY', cause: { message: 'refused', code: 401 } });
+  expect(err.stack).toContain('failures.test');
+  expect(inspect(logger.fields, { depth: null, showHidden: true })).not.toMatch(/hunter2|x{1201}/);
 });
 
 test('logs the causes of errors, and plain objects', () => {

@@ -2,8 +2,7 @@
  * Merges the journals of all members into one timeline. Each entry is placed by its age, so members'
  * wall clocks do not matter. A change that many members have logged appears once.
  */
-import type { JournalEntry } from '../../cluster/journal.js';
-import type { Evidence } from '../../protocol/context.js';
+import { evidenceText, type JournalEntry } from '../../cluster/journal.js';
 import type { Result } from './calls.js';
 import type { MemberResponse } from './session.js';
 import { type Group, groupBy } from './status.js';
@@ -109,17 +108,6 @@ function toEvent(copies: Group<Logged>, { name, stalledMs }: Context): TimelineE
 }
 
 const VERBS = { joined: 'joined', alive: 'is alive again', left: 'left', forgotten: 'was forgotten' };
-
-const EVIDENCE = {
-  silence: 'no response to pings',
-  connection: 'its connection closed or failed, and no response to pings',
-  refused: 'its port refuses connections',
-  timeout: 'it did not refute the suspicion in time',
-};
-
-function evidenceText({ kind, helpers = 0 }: Evidence): string {
-  return `${EVIDENCE[kind]}${helpers > 0 ? `, confirmed by ${helpers} more` : ''}`;
-}
 
 export function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
