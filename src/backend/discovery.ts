@@ -73,6 +73,7 @@ export class Discovery {
     this.#cluster = cluster;
     const waiting = () => [connection.problem ?? `connecting to the backend ${connection.label}`];
     cluster.shell.extend({
+      stats: () => statsOf(connection),
       notReady: () => (this.#entries ? [] : waiting()),
       drain: () => this.#entries && sleep(connection.clock, LAST_JOIN_MS, { work: this.#lastJoin(cluster) }),
     });
@@ -177,6 +178,18 @@ export class Discovery {
     const missing = [...this.#missing].filter(([id]) => !isMember(cluster, id));
     return missing.flatMap(([, { problem }]) => problem ?? []).slice(0, 10);
   }
+}
+
+function statsOf(connection: BackendConnection): Record<string, number> {
+  const { connected, calls, errors, totalMs, latencyMs } = connection.stats();
+  return {
+    // A full or read-only database is connected, and refuses writes.
+    'backend.down': Number(!connected || connection.problem !== undefined),
+    'backend.calls': calls,
+    'backend.errors': errors,
+    'backend.callMs': totalMs,
+    'backend.latencyMs': latencyMs,
+  };
 }
 
 function entryOf({ id, address }: Cluster): Registration {

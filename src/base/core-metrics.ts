@@ -167,6 +167,11 @@ export const CORE_METRICS = {
   ),
   waitingOverLimit: count('call', 'Calls by or for a leaf member refused because their queue was full'),
 
+  'backend.down': gauge('backend', '1 while this member cannot use its backend; 0 if it has none'),
+  'backend.calls': count('call', 'Successful calls to the backend'),
+  'backend.errors': count('call', 'Calls to the backend that failed, timed out or were refused'),
+  'backend.callMs': count('ms', 'Total milliseconds of the successful calls to the backend'),
+  'backend.latencyMs': gauge('ms', 'Milliseconds of the latest successful call to the backend'),
   'gateway.running': gauge('gateway', '1 while this member is a gateway'),
   'gateway.exposeSet': gauge('gateway', '1 if this gateway sets the expose option'),
   'gateway.connections': gauge('connection', 'Connections to this gateway, including those not admitted yet'),

@@ -67,6 +67,8 @@ export class Failures {
     if (!this.record(source, error)) return;
     // pino serializes an `Error` only under this name.
     const err = copyError(error);
-    inContextOf(error, () => write(message, { ...fields, error: shorten(describeFailure(error)), stack: err.stack, err }));
+    inContextOf(error, () =>
+      write(message, { ...fields, error: shorten(describeFailure(error)), stack: err.stack, err }),
+    );
   }
 }

@@ -4,17 +4,19 @@
 export interface Metric {
   /** A counter starts at 0 and only increases. A gauge is a current value. */
   readonly kind: 'counter' | 'gauge';
-  /** The unit in UCUM notation, as OpenTelemetry uses it: `By` for bytes, or the counted thing in braces. */
+  /** The unit in UCUM notation, as OpenTelemetry uses it: `By` for bytes, `ms`, or the counted thing in braces. */
   readonly unit: string;
   readonly help: string;
 }
 
+const unitOf = (of: string) => (of === 'By' || of === 'ms' ? of : `{${of}}`);
+
 export function count(of: string, help: string): Metric & { readonly kind: 'counter' } {
-  return { kind: 'counter', unit: `{${of}}`, help };
+  return { kind: 'counter', unit: unitOf(of), help };
 }
 
 export function gauge(of: string, help: string): Metric & { readonly kind: 'gauge' } {
-  return { kind: 'gauge', unit: of === 'By' ? of : `{${of}}`, help };
+  return { kind: 'gauge', unit: unitOf(of), help };
 }
 
 /** The names of one kind in a table. */

@@ -54,7 +54,10 @@ export class Journal implements Observer {
   #found: { row: Observed; evidence: Evidence } | undefined;
 
   /** @param log - gets each change of a member's state, also of a leaf's. */
-  constructor(private readonly clock: Clock, private readonly log?: { write(type: ChangeType, row: Observed, by?: string, evidence?: Evidence): void }) {}
+  constructor(
+    private readonly clock: Clock,
+    private readonly log?: { write(type: ChangeType, row: Observed, by?: string, evidence?: Evidence): void },
+  ) {}
 
   /** Whether a member that is gone had announced its leave. */
   hasLeft(row: Observed): boolean {

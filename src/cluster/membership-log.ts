@@ -43,7 +43,10 @@ export class MembershipLog {
       core.emit({ type: 'log', level, message, fields: { id, ...(via ? { via } : { address }), reason, ...accuser } });
     } else if (interval.count === LINES_MAX + 1) {
       void sleep(options.clock, interval.endMs - core.nowMs, { signals: [closed] }).then(() =>
-        logger[level]('more membership changes were not logged', { change: message, count: interval.count - LINES_MAX }),
+        logger[level]('more membership changes were not logged', {
+          change: message,
+          count: interval.count - LINES_MAX,
+        }),
       );
     }
   }

@@ -78,6 +78,7 @@ export function toOverview(members: readonly MemberInfo[], report: ClusterReport
     members: rows,
     states,
     connections: gateways.reduce((sum, { connections }) => sum + connections, 0),
+    ...totalsOf(report),
     leaders: first(quorums, ROWS_MAX, (quorum) => ({
       kind: quorum.kind,
       name: text(quorum.name),
@@ -92,11 +93,36 @@ export function toOverview(members: readonly MemberInfo[], report: ClusterReport
   };
 }
 
+function totalsOf({ members, quorums, stores, gateways }: ClusterReport): Partial<Overview> {
+  const backends = members.flatMap(({ backend }) => backend ?? []);
+  const gauges = members.flatMap((member) => member.gauges ?? []);
+  if (gauges.length === 0) return {};
+  const sum = (values: number[]) => values.reduce((a, b) => a + b, 0);
+  return {
+    ...(backends.length > 0 && {
+      backend: {
+        down: backends.filter(({ down }) => down).length,
+        errors: sum(backends.map(({ errors }) => errors)),
+        latencyMs: Math.max(...backends.map(({ latencyMs }) => latencyMs)),
+      },
+    }),
+    // Replicas have the same schedules.
+    ...(quorums.some(({ kind }) => kind === 'locks') && {
+      overdueSchedules: Math.max(...gauges.map((one) => one.overdueSchedules)),
+    }),
+    ...(stores.length > 0 && { unsavedWrites: sum(gauges.map((one) => one.unsavedWrites)) }),
+    ...(gateways.length > 0 && { stateFollowers: sum(gauges.map((one) => one.stateFollowers)) }),
+  };
+}
+
 function memberRows(members: readonly MemberInfo[], report: ClusterReport | undefined): Rows<MemberRow> {
   const gateways = new Set([...members.map(({ via }) => via), ...(report?.gateways ?? []).map(({ id }) => id)]);
   const leaders = new Set(report?.quorums.map(({ leader }) => leader));
   const notes = new Map(report?.unanswered.map(({ id, reason }) => [id, NOTES[reason]]));
-  for (const { id, health } of report?.members ?? []) if (!health.ready) notes.set(id, 'not ready');
+  for (const { id, health, backend } of report?.members ?? []) {
+    if (!health.ready) notes.set(id, 'not ready');
+    else if (backend?.down) notes.set(id, 'backend down');
+  }
 
   const { compare } = new Intl.Collator('en', { numeric: true });
   const rank = ({ via, state }: MemberInfo) => (via ? STATE_ORDER.length : 0) + STATE_ORDER.indexOf(state);

@@ -59,6 +59,12 @@ export interface Overview {
   readonly connections?: number;
   readonly leaders?: Rows<LeaderRow>;
   readonly locks?: Rows<HeldLock>;
+  /** Absent without a backend. `down` counts the members that cannot use it, and the latency is the highest. */
+  readonly backend?: { readonly down: number; readonly errors: number; readonly latencyMs: number };
+  /** Absent without locks, stores and gateways, respectively. */
+  readonly overdueSchedules?: number;
+  readonly unsavedWrites?: number;
+  readonly stateFollowers?: number;
 }
 
 /** The latest result of one kind of request to the cluster. */

@@ -134,6 +134,7 @@ export const MODULE_METRICS = {
   },
   schedule: {
     running: gauge('run', 'Scheduled runs in progress at this member'),
+    overdue: gauge('schedule', 'Schedules of this member whose due run has started on no member within graceMs'),
     started: count('run', 'Scheduled runs that this member started'),
     retried: count('run', 'Scheduled runs that this member retried after another member abandoned them'),
     failed: count('run', 'Scheduled runs that threw or rejected'),

@@ -33,6 +33,21 @@ function tables({ members, unanswered, quorums, stores, gateways }: ClusterRepor
     ),
     ...unansweredSection(unanswered),
     ...section(
+      ['MEMBER', 'BACKEND', 'LATENCY', 'ERRORS'],
+      members.flatMap(({ address, backend }) =>
+        backend
+          ? [[address, backend.down ? 'down' : 'up', backend.down ? null : `${backend.latencyMs} ms`, backend.errors]]
+          : [],
+      ),
+    ),
+    ...section(
+      ['MEMBER', 'OVERDUE SCHEDULES', 'UNSAVED WRITES', 'STATE FOLLOWERS'],
+      members.flatMap(({ address, gauges }) => {
+        const values = gauges ? [gauges.overdueSchedules, gauges.unsavedWrites, gauges.stateFollowers] : [];
+        return values.some(Boolean) ? [[address, ...values]] : [];
+      }),
+    ),
+    ...section(
       ['QUORUM', 'KIND', 'LEADER', 'TOKEN', 'VOTERS'],
       quorums.map((one) => [
         one.name,

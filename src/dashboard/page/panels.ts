@@ -6,15 +6,17 @@ import { count } from './format.js';
 type Cell = string | (Node | string)[];
 
 /** Shows the row of large numbers. */
-export function showTotals({ states, connections, locks }: Overview, findings: number | undefined): void {
+export function showTotals(overview: Overview, findings: number | undefined): void {
+  const { states, connections, locks, backend } = overview;
   const { alive = 0, suspect = 0, dead = 0 } = states;
-  const total = (name: string, value: number | undefined, look = '') =>
+  const total = (name: string, value: number | string | undefined, look = '') =>
     element(
       'div',
       '',
       element('dt', '', name),
-      element('dd', value ? look : '', value === undefined ? '–' : count(value)),
+      element('dd', value ? look : '', typeof value === 'number' ? count(value) : (value ?? '–')),
     );
+  const ifUsed = (...args: Parameters<typeof total>) => (args[1] === undefined ? [] : [total(...args)]);
   fill(at('totals'), [
     total('Alive', alive, 'alive'),
     total('Suspect', suspect, 'suspect'),
@@ -22,6 +24,13 @@ export function showTotals({ states, connections, locks }: Overview, findings: n
     total('Findings', findings, 'suspect'),
     total('Locks held', locks?.total),
     total('Connections', connections),
+    ...ifUsed('State followers', overview.stateFollowers),
+    ...ifUsed('Overdue jobs', overview.overdueSchedules, 'suspect'),
+    ...ifUsed('Unsaved writes', overview.unsavedWrites),
+    ...(backend?.down
+      ? [total('Backend', 'down', 'dead')]
+      : ifUsed('Backend', backend && `${count(backend.latencyMs)} ms`)),
+    ...ifUsed('Backend errors', backend?.errors),
   ]);
   write(at('cluster-text'), `${alive} alive, ${suspect} suspect and ${dead} dead. The member table has the details.`);
 }

@@ -60,6 +60,8 @@ export async function describeSelf(
   // Advice must not displace a problem.
   withKinds.sort((a, b) => Number(a.kind === 'advice') - Number(b.kind === 'advice'));
   const active = [...core.members.all()].filter((row) => isActive(row) && !row.via);
+  // A backend gives its member the records for locks.
+  const hasBackend = perMember<unknown>(host.cluster, 'records', () => undefined) !== undefined;
   const modules = host.operables();
   const describe = (kinds: readonly string[]) =>
     modules
@@ -85,8 +87,19 @@ export async function describeSelf(
     view: `${active.length}:${active.reduce((sum, { id }) => sum + (fnv1a(id) >>> 0), 0)}`,
     keys,
     allowsChanges: allowsChanges(host),
-    // A backend gives its member the records for locks.
-    hasBackend: perMember<unknown>(host.cluster, 'records', () => undefined) !== undefined,
+    hasBackend,
+    ...(hasBackend && {
+      backend: {
+        down: stat('backend.down') > 0,
+        errors: stat('backend.errors'),
+        latencyMs: Math.ceil(stat('backend.latencyMs')),
+      },
+    }),
+    gauges: {
+      overdueSchedules: stat('schedule.overdue'),
+      unsavedWrites: stat('store.unsaved'),
+      stateFollowers: stat('gateway.stateFollowers'),
+    },
     gateway: stat('gateway.running')
       ? {
           connections: stat('gateway.connections'),

@@ -5,7 +5,15 @@ import type { ClusterReport, QuorumStatus, StoreStatus, Unanswered } from './typ
 export function summarize(reports: readonly Report[], unanswered: readonly Unanswered[]): ClusterReport {
   const stores = reports.flatMap((report) => report.stores);
   return {
-    members: reports.map(({ id, address, version, health, counters }) => ({ id, address, version, health, counters })),
+    members: reports.map(({ id, address, version, health, counters, backend, gauges }) => ({
+      id,
+      address,
+      version,
+      health,
+      counters,
+      backend,
+      gauges,
+    })),
     unanswered,
     quorums: quorumsOf(reports).map(summarizeQuorum),
     stores: groupBy(stores, ({ name }) => name).map(summarizeStore),

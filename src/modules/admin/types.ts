@@ -43,6 +43,14 @@ export interface MemberStatus extends MemberRef {
     readonly framesSent: number;
     readonly framesReceived: number;
   };
+  /** Absent without a backend, and up to version 0.4.0. `errors` is a total, and `latencyMs` of the latest call. */
+  readonly backend?: { readonly down: boolean; readonly errors: number; readonly latencyMs: number };
+  /** Current values. Absent up to version 0.4.0. */
+  readonly gauges?: {
+    readonly overdueSchedules: number;
+    readonly unsavedWrites: number;
+    readonly stateFollowers: number;
+  };
 }
 
 /** A lock that is held. */

@@ -257,10 +257,10 @@ describe('handlers', () => {
     expect(b.stats().handlersFailed).toBe(10);
     const errors = logger.lines.flatMap((line, i) => (line.startsWith('error') ? [logger.fields[i]] : []));
     expect(errors).toHaveLength(10);
-    expect(errors).toContainEqual({ handler: 129, error: 'one', stack: HERE });
-    expect(errors).toContainEqual({ handler: 129, error: 'two' });
-    expect(errors).toContainEqual({ handler: 'message', error: 'by name', stack: HERE });
-    expect(errors).toContainEqual({ handler: 'metadata', error: 'metadata', stack: HERE });
+    expect(errors).toContainEqual({ handler: 129, error: 'one', stack: HERE, err: expect.any(Error) });
+    expect(errors).toContainEqual({ handler: 129, error: 'two', err: expect.any(Error) });
+    expect(errors).toContainEqual({ handler: 'message', error: 'by name', stack: HERE, err: expect.any(Error) });
+    expect(errors).toContainEqual({ handler: 'metadata', error: 'metadata', stack: HERE, err: expect.any(Error) });
     expect(a.member(b.id)?.state).toBe('alive');
   });
 
@@ -325,7 +325,7 @@ describe('requests', () => {
     await expect(a.request(b.id, add, { a: 1, b: 1 })).rejects.toEqual(code('ERR_HANDLER'));
     expect(b.stats().handlersFailed).toBe(1);
     expect(logger.lines.at(-1)).toBe('error: isogossip: a handler failed');
-    expect(logger.fields.at(-1)).toEqual({ handler: 130, error: 'no sums today', stack: HERE });
+    expect(logger.fields.at(-1)).toEqual({ handler: 130, error: 'no sums today', stack: HERE, err: expect.any(Error) });
   });
 
   test.each([
