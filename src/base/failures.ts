@@ -33,7 +33,8 @@ export function describeFailure(error: unknown): string {
   }
 }
 
-export class Failures {
+/** Decides when a failure is logged. Clients write their own lines, and load only this class. */
+export class RecentFailures {
   readonly #logged = new Map<string, { source: string; atMs: number; repeats: number }>();
 
   constructor(
@@ -61,7 +62,9 @@ export class Failures {
     if (this.#logged.size > FAILURES_MAX) this.#logged.delete(this.#logged.keys().next().value as string);
     return 1 + (last?.repeats ?? 0);
   }
+}
 
+export class Failures extends RecentFailures {
   /** Records a failure, and logs it with its stack if that is due. */
   log(write: Logger['error'], message: string, error: unknown, fields?: object, source = message): void {
     if (!this.record(source, error)) return;
