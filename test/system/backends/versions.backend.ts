@@ -67,6 +67,48 @@ function declare(released: Version): void {
         expect(series).toEqual([...new Set(series)].sort((a, b) => a - b));
     },
   );
+
+  test.concurrent.for(KINDS)(
+    'a store becomes durable, and survives a rollback: $name',
+    async (kind, { expect, onTestFinished }) => {
+      const database = await kind.start();
+      onTestFinished(() => database.close());
+      const clusterName = newName();
+
+      async function start(version: Version) {
+        const server = await version['./server'].startServer(optionsFor(database.url, clusterName));
+        onTestFinished(() => server.close());
+        const store = await version['./store'].createStore(server.cluster, version === today ? { durable: true } : {});
+        return { server, store, keys: () => [...store.keys()].sort() };
+      }
+      async function replace(old: Awaited<ReturnType<typeof start>>, version: Version) {
+        await vi.waitUntil(() => old.server.cluster.health().ready, SOON);
+        const next = await start(version);
+        await vi.waitUntil(() => next.server.cluster.health().ready, SOON);
+        await old.server.close();
+        return next;
+      }
+      async function restart(old: Awaited<ReturnType<typeof start>>) {
+        await old.server.close();
+        return start(today);
+      }
+
+      let replica = await start(released);
+      for (const key of ['first', 'second']) await replica.store.set(key, 1);
+      replica = await restart(await replace(replica, today));
+      expect(replica.keys()).toEqual(['first', 'second']);
+
+      await replica.store.set('third', 1);
+      replica = await replace(replica, released);
+      await Promise.all([replica.store.delete('first'), replica.store.set('while old', 1)]);
+      replica = await restart(await replace(replica, today));
+      expect(replica.keys()).toEqual(['second', 'third', 'while old']);
+
+      // Only the log has the data after this.
+      replica = await restart(await replace(replica, released));
+      expect(replica.keys()).toEqual(['second', 'third', 'while old']);
+    },
+  );
 }
 
 await describeReleases('an upgrade and a rollback', declare, ['39f1671c']);
