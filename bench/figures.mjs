@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 
 const FILE = new URL('figures.json', import.meta.url);
 /** The lists in a report that are not rows of the page. */
-const NO_FIGURES = ['kinds', 'skipped', 'leaves', 'compression'];
+const NO_FIGURES = ['kinds', 'skipped', 'leaves', 'compression', 'durable'];
 
 export const readFigures = () => JSON.parse(readFileSync(FILE, 'utf8'));
 export const writeFigures = (figures) => writeFileSync(FILE, `${JSON.stringify(figures, null, 2)}\n`);

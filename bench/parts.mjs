@@ -16,6 +16,7 @@ import {
 import { measureCodecs } from './codec.mjs';
 import { measureCompression } from './compression.mjs';
 import { measureDetection } from './detect.mjs';
+import { measureDurable } from './durable.mjs';
 import { measureIdle } from './idle.mjs';
 import { measureLeaves } from './leaves.mjs';
 import { measureLongLink } from './long-link.mjs';
@@ -181,6 +182,14 @@ export const PARTS = {
     table: tables.compressionTable,
     full: { jsonBytes: 1_000_000 },
     quick: { jsonBytes: 50_000 },
+  },
+  durable: {
+    isOptional: true,
+    measure: measureDurable,
+    table: tables.durableTable,
+    needs: ['namespace'],
+    full: { sizes: [10_000, 100_000], writes: 2000 },
+    quick: { sizes: [1000], writes: 100 },
   },
   leaves: {
     isOptional: true,

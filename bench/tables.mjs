@@ -190,6 +190,16 @@ export function compressionTable(rows) {
   return table(['sent as', 'bytes', 'with deflate', 'ratio'], body);
 }
 
+/** A durable store's median write, and what loading it adds to a new process. */
+export function durableTable(rows) {
+  const body = rows.map(({ entries, writeMs, insertMs, loadMs, heapBytes, rssBytes }) => [
+    whole(entries),
+    ...[writeMs, insertMs, writeMs / insertMs].map((value) => fixed(value, 2)),
+    ...[loadMs, heapBytes / 2 ** 20, rssBytes / 2 ** 20].map((value) => whole(value)),
+  ]);
+  return table(['entries', 'write, ms', 'INSERT, ms', 'ratio', 'load, ms', 'heap, MiB', 'RSS, MiB'], body);
+}
+
 /** CPU time of a ring's operations, beside those of `hashring`. */
 export function ringTable(rows) {
   const body = rows.map(({ members, what, error, oursUs, hashringUs }) => [
