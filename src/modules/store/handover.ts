@@ -170,7 +170,10 @@ export class StoreHandover {
       (state === 'lacks' || state === 'silent') && (late.includes(id) || isLost(id)) ? id : [],
     );
     if (lacking.length === 0) return;
-    const risk = this.#isSafe ? 'another replica has it' : 'what only this replica had in memory is lost';
+    const rest = this.replica.options.durable
+      ? 'the backend has every write that has resolved here'
+      : 'what only this replica had in memory is lost';
+    const risk = this.#isSafe ? 'another replica has it' : rest;
     const fix = "check the network, the store's options there, and the timeout of leave()";
     host.log('error', `could not hand over its data to ${lacking.slice(0, 3).join(', ')}; ${risk}; ${fix}`);
   }

@@ -68,7 +68,7 @@ class Run extends DurableWorld {
       await this.#work(8000);
       if (this.afterAppend) lose();
       await this.#settle();
-      this.#verify(await this.load());
+      await this.#verifyLog();
     },
   };
 
@@ -113,6 +113,11 @@ class Run extends DurableWorld {
 
   async #fullStop(): Promise<void> {
     for (const one of this.#present()) if (one.durable) one.kill();
+    await this.#verifyLog();
+  }
+
+  /** A replica that still runs may confirm more during the load. */
+  async #verifyLog(): Promise<void> {
     const confirmed = [...this.#confirmed.values()];
     this.#verify(await this.load(), confirmed);
   }

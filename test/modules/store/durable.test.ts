@@ -229,11 +229,12 @@ test('unusual values and restored snapshots survive a full stop', async () => {
 test('a store that could use its backend warns once', async () => {
   const site = new Site();
   const { member } = await site.open();
-  await createStore(member, { name: 'in a test cluster' });
+  await (await createStore(member, { name: 'in a test cluster' })).close();
   setRecords(member, {} as never);
   await createStore(member, { name: 'cache', durable: false });
   await createStore(member, { name: 'notes' });
   await site.clock.advance(120_000);
   expect(site.warnings).toEqual([expect.stringMatching(/^warn: .*store "notes": .* durable: true/)]);
   expect(member.health().reasons).toEqual([]);
+  expect(member.shell.status.reasons([]).map(({ kind }) => kind)).toEqual(['advice']);
 });
