@@ -48,5 +48,5 @@ export default {
     'workerd',
     'yjs',
   ],
-  ignoreBinaries: ['go', 'openssl', 'taskset', 'unshare', 'WebKitWebDriver', 'Xvfb'],
+  ignoreBinaries: ['apt-get', 'dpkg-deb', 'go', 'openssl', 'promtool', 'taskset', 'unshare', 'WebKitWebDriver', 'Xvfb'],
 };

@@ -13,18 +13,7 @@ The metrics of modules start with \`channels.\`, \`goElection.\`, \`group.\`, \`
 are totals for the local member: \`store.*\` adds up all of its open stores, and \`quorum.*\` includes elections and locks. A store, group, ring,
 quorum or set of locks has its own numbers in its \`stats()\` method, without the prefix.
 
-\`isogossip/metrics\` exports the kind, unit and description of every metric. This example registers all metrics with \`prom-client\`:
-
-\`\`\`js
-import client from 'prom-client';
-import { metrics } from 'isogossip/metrics';
-
-for (const [name, { kind, help }] of Object.entries(metrics)) {
-  const snake = name.replace('.', '_').replace(/[A-Z]/g, (letter) => \`_\${letter.toLowerCase()}\`);
-  if (kind === 'gauge') new client.Gauge({ name: \`isogossip_\${snake}\`, help, collect() { this.set(cluster.stats()[name]); } });
-  else new client.Counter({ name: \`isogossip_\${snake}_total\`, help, collect() { this.reset(); this.inc(cluster.stats()[name]); } });
-}
-\`\`\`
+\`isogossip/metrics\` exports the kind, unit and description of every metric. [Monitoring](../operate/monitoring.md#metrics-with-prometheus) serves them to Prometheus, and has alerts.
 `;
 
 /** The page, as text. */

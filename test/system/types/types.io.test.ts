@@ -9,6 +9,7 @@ import { expect, test } from 'vitest';
 import { blocksOf, pages, ROOT, usesFramework } from '../../support/io/docs.js';
 import { ts } from '../../support/typescript.js';
 import { documented } from '../docs/doc-examples.js';
+import { MONITORING_PAGE } from '../monitoring/recipes.js';
 
 /** Globals that the code in the docs assumes. */
 const GIVEN = `
@@ -56,6 +57,8 @@ function programs(): Map<string, { code: string; title: string }> {
   const files = new Map<string, { code: string; title: string }>();
   for (const { page, section, language, code, file } of pages.flatMap(blocksOf)) {
     if ((language !== 'ts' && language !== 'js') || usesFramework(code)) continue;
+    // `npm run test:monitoring` installs that page's SDKs, and compiles it.
+    if (page === MONITORING_PAGE) continue;
     const title = `${page}: ${section}`;
     const slug = title.replace(/\W+/g, '-');
     const name = file ? `${dirname(page).replaceAll('/', '-')}/${file}` : `${slug}.${language === 'ts' ? 'ts' : 'mjs'}`;
