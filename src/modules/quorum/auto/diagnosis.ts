@@ -11,7 +11,7 @@ const UNFOUNDED = 7;
 interface DiagnosedPilot extends PilotContext {
   readonly origin: Origin | undefined;
   readonly boot: string;
-  readonly ledAtMs: number;
+  readonly leaderTracker: { readonly ledAtMs: number };
   readonly isStartingReplica: boolean;
   readonly rollCall: { readonly problem: string | undefined };
   latestView(): View | undefined;
@@ -31,7 +31,7 @@ export class Diagnosis {
     const { pilot, problem: before } = this;
     const { nowMs, origin } = pilot;
     const { name, leaseMs, tag, isCandidate, recovers } = pilot.options;
-    const waitedMs = nowMs - pilot.ledAtMs;
+    const waitedMs = nowMs - pilot.leaderTracker.ledAtMs;
     if (!origin) {
       const why = isCandidate ? pilot.rollCall.problem : `no member with the tag "${tag}" reports one`;
       this.problem = `no quorum has been founded yet: ${why}`;

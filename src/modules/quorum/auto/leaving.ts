@@ -7,7 +7,7 @@ const LEAVE_MAX = 5;
 
 interface LeavingPilot extends PilotContext {
   readonly polledAtMs: number;
-  readonly followedAtMs: number;
+  readonly leaderTracker: { readonly followedAtMs: number };
   readonly hasLeft: boolean;
   readonly problem: string | undefined;
   end(): void;
@@ -25,7 +25,7 @@ export function tryToLeave(pilot: LeavingPilot, replica: Replica | undefined, fo
     const candidates = peers.candidates(pilot.nowMs);
     const unknown = tagged().filter((name) => !peers.isLeaving(name));
     if (pilot.nowMs >= pilot.polledAtMs + leaseMs / 16) for (const name of [...candidates, ...unknown]) pilot.ask(name);
-    const knowsAll = unknown.length === 0 && pilot.nowMs >= pilot.followedAtMs + leaseMs;
+    const knowsAll = unknown.length === 0 && pilot.nowMs >= pilot.leaderTracker.followedAtMs + leaseMs;
     if (candidates.length === 0 && (knowsAll || forMs >= SETTLE * leaseMs)) {
       pilot.end();
       pilot.exit(peers.names);

@@ -1,10 +1,28 @@
 /**
  * Automatic voters at one member, as a pure state machine beside its replica. It finds or founds the
- * quorum, and follows its leader. `steering.ts` changes the voters, `rivals.ts` chooses between two quorums,
- * `diagnosis.ts` finds a lost majority, and `leaving.ts` decides when a leaving member may exit.
+ * quorum. `leader-tracker.ts` follows its leader, `steering.ts` changes the voters, `rivals.ts` chooses between two
+ * quorums, `diagnosis.ts` finds a lost majority, `lease-hold.ts` waits out old leases, and `leaving.ts` decides when a
+ * leaving member may exit.
  *
  * A quorum always starts with one voter and a snapshot, both when it is founded and when it is
- * recovered. It then grows by joint consensus.
+ * recovered. It then grows by joint consensus. Every request and response carries its sender's status:
+ *
+ *     A                                            B
+ *     roll call        ── request: founding ──►    promises++
+ *     #begin()         ◄── response: no origin ──
+ *                      ── request: origin ──►      the request may be old, so B checks
+ *                      ◄── request ──
+ *                      ── response: origin ──►     #adopt(), which starts an empty replica
+ *     makes B a voter  ◄── request: origin ──      polls the leader from now on
+ *
+ * Invariants:
+ * - `origin` identifies the quorum. Only `#enter()` changes it, and also replaces the replica and forgets the leader.
+ * - Another member's quorum is adopted only from a response. A member without a quorum does not adopt one from a
+ *   response if it has made a promise to a founder since its request.
+ * - Effects run after `handle()` returns. So after a `replace` effect, `options.replica()` is still the old replica,
+ *   and `#proceed()` waits for the next input.
+ * - Apart from roll calls, at most one request to each member is in flight.
+ * - After `hasLeft`, no input has an effect.
  * @source Consul's bootstrap_expect and autopilot; Akka Cluster Bootstrap
  */
 
@@ -18,6 +36,8 @@ import { LOST, NEVER, SETTLE } from './context.js';
 import { Diagnosis } from './diagnosis.js';
 import type { PilotEffect, PilotInput, PilotOptions, RequestEffect } from './effects.js';
 import { type Found, founding } from './founding.js';
+import { LeaderTracker } from './leader-tracker.js';
+import { LeaseHold } from './lease-hold.js';
 import { tryToLeave } from './leaving.js';
 import { PeerStatuses } from './peers.js';
 import { Proofs } from './proofs.js';
@@ -33,46 +53,43 @@ export const CONFIRMED = 5;
 const TOKENS_PER_ENTRY = 1000;
 
 export class Pilot {
-  origin: Origin | undefined;
-  /** The latest leader that is known, which may not be serving yet. */
-  leader: string | undefined;
   wakeAtMs = NEVER;
-  readonly rollCall: RollCall<Found | Recover>;
-  readonly proofs = new Proofs();
   readonly #startMs: number;
+  #effects: PilotEffect[] = [];
+
+  origin: Origin | undefined;
+  /** The id of the latest quorum that its last voter has ended. It is not adopted again. */
+  ended: string | undefined;
   /** Changes when this member gives up a quorum. If it returns there, it has forgotten its votes. */
   boot: string;
   #switches = 0;
-  /** The longest lease of another member, and when it was last reported. */
-  #longest = { ms: 0, atMs: NEVER };
-  #lookUpAtMs = NEVER;
-  #confirmedUntilMs = NEVER;
-  #drains = false;
-  readonly peers: PeerStatuses;
-  /** The members with a request in flight, except for a roll call. */
-  readonly asking = new Set<string>();
+  /** The latest end of the log that another member has reported. */
   #view: View | undefined;
-  /** The leader, while it is in the member list. When it disappears, the next one is looked for at once. */
-  #listedLeader: string | undefined;
-  #term = 0;
+  /** A leader raises its term to this, so that its tokens exceed those of a quorum that has stopped. */
   #floor = 0;
-  ended: string | undefined;
-  /** How often this member has told a founder that it knows no quorum. */
-  #promises = 0;
-  #holdUntilMs = NEVER;
-  /** When a leader was last seen, or else when this member began to wait for one. */
-  ledAtMs: number;
-  /** When another member last led. Replicas that only it knew need time to find its successor. */
-  followedAtMs = NEVER;
-  polledAtMs = NEVER;
-  #polls: number;
-  #leavingAtMs: number | undefined;
-  hasLeft = false;
   /** The replica is being replaced by an effect of this input. */
   #isReplacing = false;
   /** A replica that has not started yet. The start is repeated if the application's `restore` throws. */
   #starting: { id: string; saved: SavedState | undefined; atMs: number } | undefined;
-  #effects: PilotEffect[] = [];
+
+  /** The members with a request in flight, except for a roll call. */
+  readonly asking = new Set<string>();
+  /** How often this member has told a founder that it knows no quorum. */
+  #promises = 0;
+  polledAtMs = NEVER;
+  #polls: number;
+  #lookUpAtMs = NEVER;
+  #confirmedUntilMs = NEVER;
+
+  #drains = false;
+  #leavingAtMs: number | undefined;
+  hasLeft = false;
+
+  readonly peers: PeerStatuses;
+  readonly rollCall: RollCall<Found | Recover>;
+  readonly proofs = new Proofs();
+  readonly leaderTracker: LeaderTracker;
+  readonly #hold: LeaseHold = new LeaseHold(this);
   readonly #diagnosis: Diagnosis = new Diagnosis(this);
   readonly #rivals: Rivals = new Rivals(this);
   readonly #steering: Steering = new Steering(this);
@@ -85,8 +102,12 @@ export class Pilot {
     this.boot = options.boot;
     this.#startMs = nowMs;
     this.peers = new PeerStatuses(options.leaseMs);
-    this.ledAtMs = nowMs;
+    this.leaderTracker = new LeaderTracker(this);
     this.#polls = Math.floor(options.random() * 2 ** 16);
+  }
+
+  get leader(): string | undefined {
+    return this.leaderTracker.name;
   }
 
   get problem(): string | undefined {
@@ -115,7 +136,7 @@ export class Pilot {
 
   /** Why nothing is granted, including the wait after a recovery. */
   reason(nowMs: number): string | undefined {
-    const waits = this.origin && nowMs < this.#holdUntilMs;
+    const waits = this.origin && nowMs < this.#hold.untilMs;
     return (
       this.problem ?? (waits ? 'nothing is granted until the leases of the previous voters have expired' : undefined)
     );
@@ -153,8 +174,8 @@ export class Pilot {
       origin: this.origin,
       ended: this.ended,
       founding: this.rollCall.excludes && (!request || request.pass !== undefined),
-      holdMs: Math.max(0, this.#holdUntilMs - nowMs),
-      longestMs: Math.max(longestMs(), this.#longest.ms),
+      holdMs: Math.max(0, this.#hold.untilMs - nowMs),
+      longestMs: this.#hold.longestMs,
       floor: this.#floor,
       term: replica?.term ?? 0,
       leader: replica?.leader ? name : replica?.following && nameOf(replica.following.id),
@@ -174,7 +195,7 @@ export class Pilot {
     if (this.hasLeft) return [];
     this.nowMs = nowMs;
     // A paused process received nothing, which does not mean that the others are down.
-    if (nowMs > this.wakeAtMs + this.options.leaseMs && this.problem === undefined) this.ledAtMs = nowMs;
+    if (nowMs > this.wakeAtMs + this.options.leaseMs && this.problem === undefined) this.leaderTracker.ledAtMs = nowMs;
     this.#effects = [];
     this.#isReplacing = false;
     if (input.type === 'request') this.#requested(input.from, input.status);
@@ -223,12 +244,9 @@ export class Pilot {
   #surveyed(pass: number | undefined, survey: Survey): void {
     const { name, tagged, leaseMs } = this.options;
     if (pass === undefined) this.#lookUpAtMs = this.nowMs + leaseMs;
-    if ('members' in survey) this.proofs.lookedUp(survey, this.#isLed ? [name, ...tagged()] : [], this.nowMs);
+    if ('members' in survey)
+      this.proofs.lookedUp(survey, this.leaderTracker.isLed ? [name, ...tagged()] : [], this.nowMs);
     this.#run(this.rollCall.surveyed(pass, survey, this.nowMs));
-  }
-
-  get #isLed(): boolean {
-    return this.leader !== undefined && this.nowMs - this.ledAtMs < LOST * this.options.leaseMs;
   }
 
   #requested(from: string, status: Status): void {
@@ -255,7 +273,7 @@ export class Pilot {
     else this.#run(this.rollCall.answered(pass, to, reply, this.nowMs));
     if (typeof reply === 'string') {
       if (!this.options.tagged().includes(to)) this.peers.forget(to);
-      if (to === this.leader) this.leader = undefined;
+      this.leaderTracker.forget(to);
       return;
     }
     if (reply.origin && this.#rivals.follows(reply, reply.leader === to, pass !== undefined)) {
@@ -264,18 +282,11 @@ export class Pilot {
       // A founder may rely on what this member has told it since the request was sent.
       else if (this.origin || promises === this.#promises) this.#adopt(reply.origin, reply);
     } else if (this.#rivals.follows(reply, true, false)) this.ask(reply.leader);
-    if (!this.origin || reply.origin?.id !== this.origin.id || reply.term < this.#term) {
-      if (to === this.leader) this.leader = undefined;
+    if (!this.origin || reply.origin?.id !== this.origin.id || reply.term < this.leaderTracker.term) {
+      this.leaderTracker.forget(to);
       return;
     }
-    this.#term = reply.term;
-    if (reply.leader === to) {
-      this.leader = to;
-      this.ledAtMs = this.nowMs;
-    } else {
-      if (to === this.leader) this.leader = undefined;
-      if (reply.leader !== this.leader) this.ask(reply.leader);
-    }
+    this.leaderTracker.onResponse(to, reply);
     const replica = this.options.replica();
     if (!leaving || !replica || this.#isReplacing || reply.term < replica.term) return;
     if (reply.needs && !reply.needs.includes(replica.id)) this.exit([]);
@@ -289,11 +300,11 @@ export class Pilot {
     if (origin && status.ended === origin.id) {
       this.end();
       // Locks of that quorum may still be held here.
-      this.#holdUntilMs = this.nowMs + Math.max(this.options.longestMs(), this.#longest.ms);
+      this.#hold.restart();
     } else if (origin && status.origin?.id === origin.id) {
       this.#floor = Math.max(this.#floor, status.floor);
       if (isLater(status.view, this.#view)) this.#view = status.view;
-      this.#noteLongest(status);
+      this.#hold.onStatus(status, this.leaderTracker.isLed);
       if (status.gone) {
         this.#trackVoters(origin);
         this.proofs.reported(status.gone);
@@ -302,17 +313,8 @@ export class Pilot {
       this.#rivals.met(origin, status.origin, from, status);
   }
 
-  /** A recovery must also wait out the leases of voters with other options, which may all be gone by then. */
-  #noteLongest({ longestMs, grantsMs = longestMs }: Status): void {
-    const { nowMs } = this;
-    // While there is a leader, only values at first hand count, so that those of former replicas expire.
-    const ms = this.#isLed ? grantsMs : longestMs;
-    const hasExpired = this.#isLed && nowMs - this.#longest.atMs > 2 * this.#longest.ms + 10 * this.options.leaseMs;
-    if (ms >= this.#longest.ms || hasExpired) this.#longest = { ms, atMs: nowMs };
-  }
-
   #trackVoters(origin: Origin): void {
-    const known = [this.latestView()?.configuration, this.#isLed ? undefined : this.voterSet(origin)];
+    const known = [this.latestView()?.configuration, this.leaderTracker.isLed ? undefined : this.voterSet(origin)];
     this.proofs.track(
       known.flatMap((one) => (one ? votersOf(one) : [])),
       this.nowMs,
@@ -323,11 +325,10 @@ export class Pilot {
   #enter(origin: Origin | undefined, saved?: SavedState): void {
     const { name, isCandidate } = this.options;
     this.origin = origin;
-    this.leader = this.#view = this.#diagnosis.missing = undefined;
+    this.#view = this.#diagnosis.missing = undefined;
     this.#steering.founders = [];
     this.proofs.track([], this.nowMs);
-    this.#term = 0;
-    this.ledAtMs = this.nowMs;
+    this.leaderTracker.reset();
     this.polledAtMs = NEVER;
     this.rollCall.abort('the first attempt is in progress', this.nowMs);
     this.#replace(origin && isCandidate ? replicaId(name, this.boot, origin) : undefined, saved);
@@ -344,20 +345,21 @@ export class Pilot {
     this.#enter(undefined);
   }
 
-  #adopt(origin: Origin, { holdMs, floor, view, longestMs }: Status): void {
+  #adopt(origin: Origin, status: Status): void {
+    const { floor, view } = status;
     const { term = 0, index = 0 } = this.latestView() ?? {};
-    const highest = Math.max(this.#term, term) + TOKENS_PER_ENTRY * index;
+    const highest = Math.max(this.leaderTracker.term, term) + TOKENS_PER_ENTRY * index;
     const isBelow = this.missing !== undefined && highest < origin.since;
-    const hadTokens = this.options.isCandidate && this.origin !== undefined && floor <= this.#term && !isBelow;
+    const hadTokens =
+      this.options.isCandidate && this.origin !== undefined && floor <= this.leaderTracker.term && !isBelow;
     const isRecovery = this.origin?.root === origin.root && this.origin.generation < origin.generation;
     // The tokens of the quorum that stops must not be above those that follow.
-    const above = Math.max(this.#term + 1, termAt(this.options.wallMs() + SKEW_MS));
+    const above = Math.max(this.leaderTracker.term + 1, termAt(this.options.wallMs() + SKEW_MS));
     this.#floor = hadTokens && !isRecovery ? above : floor;
     if (this.origin) this.boot = `${++this.#switches}-${this.options.boot}`;
     this.#enter(origin);
     this.#view = view;
-    if (longestMs > this.#longest.ms) this.#longest = { ms: longestMs, atMs: this.nowMs };
-    this.#holdUntilMs = Math.max(this.#holdUntilMs, this.nowMs + holdMs);
+    this.#hold.adopt(status);
   }
 
   /** Starts a quorum whose only voter is this member, with its log if it has one. */
@@ -387,7 +389,7 @@ export class Pilot {
     if (this.nowMs - this.#startMs >= startUpMs(leaseMs)) this.#steering.threeAtMs = NEVER;
     // A surviving leader may have renewed leases until now. The clock must also reach the new term.
     const holdMs = Math.max(longestMs, SKEW_MS) + 1.25 * leaseMs;
-    this.#holdUntilMs = Math.max(this.#holdUntilMs, this.nowMs + holdMs);
+    this.#hold.extend(holdMs);
     const text = `recovering with the state of this member; nothing is granted for ${Math.ceil(holdMs)} ms`;
     this.log('warn', `${text}. The missing voters are gone: ${because}`);
     this.#effects.push({ type: 'recovering', because });
@@ -416,9 +418,7 @@ export class Pilot {
     const { leaseMs, isCandidate } = this.options;
     const replica = this.options.replica();
     const leaves = this.#leavingAtMs !== undefined;
-    const isListed = this.leader !== undefined && this.options.tagged().includes(this.leader);
-    if (!isListed && this.leader === this.#listedLeader) this.leader = undefined;
-    this.#listedLeader = isListed ? this.leader : undefined;
+    this.leaderTracker.forgetIfUnlisted();
     if (origin && replica) {
       this.#starting = undefined;
       this.#trackVoters(origin);
@@ -426,7 +426,7 @@ export class Pilot {
     } else if (this.#starting) {
       const { id, saved, atMs } = this.#starting;
       if (nowMs >= atMs + leaseMs) this.#replace(id, saved);
-    } else if (isCandidate && !leaves && nowMs >= this.#holdUntilMs) {
+    } else if (isCandidate && !leaves && nowMs >= this.#hold.untilMs) {
       const isConfirmed = () => this.nowMs < this.#confirmedUntilMs;
       this.#run(this.rollCall.tick(founding(this.options, isConfirmed), nowMs));
     }
@@ -439,7 +439,7 @@ export class Pilot {
     const calmMs = isCandidate ? leaseMs : 2 * leaseMs;
     const everyMs = leaves ? leaseMs / 16 : this.leader === undefined || this.#drains ? leaseMs / 4 : calmMs;
     if (nowMs >= this.polledAtMs + everyMs) this.#poll();
-    const deadlines = [this.#holdUntilMs, this.#steering.settleUntilMs].filter((atMs) => atMs > nowMs);
+    const deadlines = [this.#hold.untilMs, this.#steering.settleUntilMs].filter((atMs) => atMs > nowMs);
     this.wakeAtMs = Math.min(this.polledAtMs + everyMs, ...deadlines);
   }
 
@@ -471,7 +471,7 @@ export class Pilot {
     else if (this.origin) {
       const voters = [...new Set([...this.voters, ...votersOf(this.voterSet(this.origin)).map(nameOf)])];
       // All of them are asked before any is reported as missing.
-      const isLastCall = !this.problem && this.nowMs - this.ledAtMs >= (LOST - 1) * this.options.leaseMs;
+      const isLastCall = !this.problem && this.nowMs - this.leaderTracker.ledAtMs >= (LOST - 1) * this.options.leaseMs;
       for (const name of isLastCall ? voters : [next(voters)]) this.ask(name);
     }
     if (this.options.isCandidate || this.leader === undefined) this.ask(next(this.options.tagged()));
@@ -480,24 +480,13 @@ export class Pilot {
   /** Follows the replica, and steers it while it leads. */
   #watch(replica: Replica, origin: Origin): void {
     const { nowMs } = this;
-    const { name, expect } = this.options;
-    const { leader, following, term, log } = replica;
-    const leading = leader ? name : following && nameOf(following.id);
-    if (term > this.#term || (!leader && this.leader === name)) this.leader = undefined;
-    if (leading !== undefined && (leader?.isReady || term > this.#term)) {
-      this.leader = leading;
-      this.ledAtMs = nowMs;
-      // A new leader knows nothing about this member yet.
-      this.ask(leading);
-    }
-    // Heartbeats show a leader even when status requests time out.
-    if (replica.leadershipAt(nowMs)) this.ledAtMs = nowMs;
-    if (leading !== undefined) this.#term = Math.max(this.#term, term);
+    const { expect } = this.options;
+    const { leader, term, log } = replica;
+    this.leaderTracker.observe(replica);
     const hasGrown = leader?.needs && !log.configuration.next && this.voters.length >= Math.min(expect, VOTERS_MAX);
-    if (replica.isPaused && nowMs >= this.#holdUntilMs && (hasGrown || nowMs >= this.#steering.settleUntilMs))
+    if (replica.isPaused && nowMs >= this.#hold.untilMs && (hasGrown || nowMs >= this.#steering.settleUntilMs))
       this.input({ type: 'resume' });
-    if (following) this.followedAtMs = nowMs;
-    this.#steering.countVoters(leader !== undefined, this.ledAtMs);
+    this.#steering.countVoters(leader !== undefined, this.leaderTracker.ledAtMs);
     if (!leader) return;
     if (term < this.#floor) this.input({ type: 'raise', term: this.#floor });
     this.#steering.steer(replica, origin);
