@@ -21,7 +21,7 @@ export class ServerProvider extends HubShell implements ChannelProvider {
 
   sendToUser(user: string, type: string | number, data: unknown): Promise<void> {
     for (const link of this.#hasWarned ? [] : this.hub.mesh.links.values()) {
-      if (link.version.knows('inboxes')) continue;
+      if (link.peer.version.knows('inboxes')) continue;
       const { cluster } = this.host;
       this.#hasWarned = true;
       cluster.logger.warn('sendToUser() does not reach the clients of a server of version 0.2.0; upgrade it', {

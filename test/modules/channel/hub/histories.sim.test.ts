@@ -62,7 +62,7 @@ async function check(world: World): Promise<void> {
   for (const browser of browsers) browser.close();
   world.advance(90_000);
   for (const { hub } of world.serving) {
-    const wants = [...hub.mesh.links.values()].flatMap((link) => [...link.wants]);
+    const wants = [...hub.mesh.links.values()].flatMap((link) => [...link.peer.wants]);
     expect([hub.rooms.all.size, hub.log.bytes, wants]).toEqual([0, 0, []]);
   }
 }

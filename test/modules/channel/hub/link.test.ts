@@ -183,15 +183,15 @@ test('a link’s time and epoch wait for queued messages', () => {
   // The frames so far have filled the window. The next ones are sent while older messages are queued.
   const first = hubs.sent.splice(0);
   for (const { data } of first) hubs.all[1]?.receive('0', data, false);
-  const { time } = link;
-  link.epoch = 0;
+  const { time } = link.peer;
+  link.peer.epoch = 0;
   const seen = new Set<string>();
   hubs.advance(200, 5, {
     passes() {
-      if (hubs.messages[1]?.length !== 150) seen.add(`${link.time} ${link.epoch}`);
+      if (hubs.messages[1]?.length !== 150) seen.add(`${link.peer.time} ${link.peer.epoch}`);
       return true;
     },
   });
   expect([...seen]).toEqual([`${time} 0`]);
-  expect([link.time > time, link.epoch]).toEqual([true, first[0]?.epoch]);
+  expect([link.peer.time > time, link.peer.epoch]).toEqual([true, first[0]?.epoch]);
 });
