@@ -1,11 +1,12 @@
 /**
  * The fast path of the msgpack encoder, for common values: strings, numbers, dates, arrays and plain
- * objects. For anything else it returns `undefined`, and the base codec encodes or rejects the value.
+ * objects. For anything else it returns `undefined`, and `encodeSmall` encodes or rejects the value.
  */
 import { Encoder, ExtData, type ExtensionCodecType } from '@msgpack/msgpack';
-import { type EncoderParts, encodeString as encodeAnyString } from './msgpack-base.js';
+import { isWellFormed } from '../base/normalize.js';
 import { scan } from './msgpack-scan.js';
 import { encodeTime, type FineDate, TIME } from './time.js';
+import { restoreSurrogates } from './utf8.js';
 import { KEPT_BYTES_MAX, kindOf } from './value.js';
 
 /**
@@ -18,10 +19,13 @@ const BYTES = 0xc4;
  * Creates the encoder.
  *
  * It is fast because values are validated in the library's extension hook, which is called for each object, so nothing
- * is copied first. The library runs without bigint support here, so a value with a bigint goes to the base codec.
+ * is copied first. The library runs without bigint support here, so a value with a bigint goes to `encodeSmall`.
  */
 export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Array | undefined {
-  /** Small results share a buffer of this size. Source: the same as in the base codec. */
+  /**
+   * Small results share a buffer of this size, because allocating one for each takes ten times as long as encoding.
+   * Source: Node's Buffer.poolSize.
+   */
   const POOL_BYTES = 8192;
   // One level below the limit, because the library would not count an empty array at the last level.
   const createEncoder = () => {
@@ -36,7 +40,7 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
   let encoder = createEncoder();
   /**
    * A throw costs as much as encoding a message, and unusual values come in runs. So this many after one go straight to
-   * the base codec.
+   * `encodeSmall`.
    */
   const SKIPPED = 31;
   let skip = 0;
@@ -86,6 +90,14 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
   };
 }
 
+/** The inner parts of the library's encoder that `encodeString` uses. */
+interface EncoderParts {
+  bytes: Uint8Array;
+  pos: number;
+  ensureBufferSizeToWrite(bytes: number): void;
+  encodeString(text: string): void;
+}
+
 const UTF8 = new TextEncoder();
 
 /**
@@ -112,10 +124,12 @@ function encodeString(this: EncoderParts, text: string): void {
     this.pos = pos + 2 + length;
     return;
   }
-  encodeAnyString.call(this, text);
+  (Encoder.prototype as unknown as EncoderParts).encodeString.call(this, text);
+  // The library replaces unpaired surrogates in long strings.
+  if (!isWellFormed(text)) restoreSurrogates(text, this.bytes, this.pos);
 }
 
-/** Thrown to fall back to the base codec. Created once, because capturing a stack trace takes microseconds. */
+/** Thrown to fall back to `encodeSmall`. Created once, because capturing a stack trace takes microseconds. */
 const UNUSUAL = new Error('unusual');
 
 /** The library calls this for every value that is not a string, number, boolean or nil. */

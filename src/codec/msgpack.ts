@@ -1,7 +1,9 @@
 /** The default codec: MessagePack, compatible with the Go library's shamaton and vmihailenco codecs. */
+import { attempt } from '../base/errors.js';
 import type { Codec } from './codec.js';
-import { uncheckedMsgpack } from './msgpack-base.js';
+import { createMsgpackDecode } from './msgpack-decode.js';
 import { createQuickEncode, quickDecode } from './msgpack-quick.js';
+import { encodeSmall } from './msgpack-small.js';
 import { type CodecOptions, readLimits, withFormat, withSenderCheck } from './value.js';
 
 export type { CodecOptions } from './value.js';
@@ -26,12 +28,13 @@ export type { CodecOptions } from './value.js';
  */
 export function msgpack(options: CodecOptions = {}): Codec {
   const limits = readLimits(options);
-  const base = uncheckedMsgpack(limits);
+  const name = 'msgpack';
+  const decode = createMsgpackDecode(name, limits);
   const quickEncode = createQuickEncode(limits.depthMax);
   const codec: Codec = {
-    name: base.name,
-    encode: (value) => quickEncode(value) ?? base.encode(value),
-    decode: (bytes) => quickDecode(bytes) ?? base.decode(bytes),
+    name,
+    encode: (value) => quickEncode(value) ?? attempt(name, 'ERR_CODEC', () => encodeSmall(value, limits.depthMax)),
+    decode: (bytes) => quickDecode(bytes) ?? decode(bytes),
   };
   return withSenderCheck(withFormat(codec, 'msgpack'), limits);
 }
