@@ -13,7 +13,6 @@ const OPTIONS = {
   v1: { type: 'string', value: 'K', help: 'also K peers that behave as the Go library (default 0; mixed: N / 4)' },
   preset: { type: 'string', value: 'NAME', help: 'timing: local, lan (default) or wan' },
   json: { type: 'boolean', help: 'one JSON object on standard output instead of tables' },
-  svg: { type: 'string', value: 'FILE', help: 'also a picture of the run over time' },
   replay: { type: 'boolean', help: 'print what happened around the first violation' },
   soak: {
     type: 'string',
@@ -55,7 +54,6 @@ export type Wish =
 interface Output {
   json: boolean;
   replay: boolean;
-  svg: string | undefined;
 }
 
 /**
@@ -67,7 +65,7 @@ export function readArgs(argv: readonly string[]): Wish {
   const { values } = parseArgs({ args: [...argv], options, strict: true });
   if (values.help || argv.length === 0) return { kind: 'help' };
   const seed = whole('seed', values.seed) ?? 1;
-  const { json = false, replay = false, svg } = values;
+  const { json = false, replay = false } = values;
   if (values.soak !== undefined || values.plans !== undefined) {
     const minutes = Number(values.soak ?? Infinity);
     if (!(minutes > 0)) throw new Error(`--soak takes minutes, not "${values.soak}"`);
@@ -80,7 +78,7 @@ export function readArgs(argv: readonly string[]): Wish {
     const members = whole('members', values.members, 30);
     return { kind: 'experiment', name: values.experiment, quick: values.quick ?? false, json, members };
   }
-  const output = { json, replay, svg };
+  const output = { json, replay };
   if (values.plan !== undefined) return { kind: 'plan', plan: values.plan, ...output };
   const preset = values.preset ?? 'lan';
   if (preset !== 'local' && preset !== 'lan' && preset !== 'wan') {

@@ -1,5 +1,5 @@
 /** `npm run sim`: runs what the command line asks for, and prints it. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { machine } from '../../bench/machine.mjs';
 import { helpText, readArgs, type Wish } from './args.js';
@@ -9,7 +9,6 @@ import { replayLine, replayText, smaller, violationText } from './failure.js';
 import { figuresOf } from './figures.js';
 import { heapBytes } from './heap.js';
 import { RULES } from './invariants.js';
-import { picture } from './picture.js';
 import type { Plan } from './plan.js';
 import { type Run, runPlan } from './run.js';
 import { planOf } from './scenarios.js';
@@ -54,7 +53,6 @@ export async function main(argv: readonly string[], streams: Streams = STREAMS):
       : Array.from({ length: wish.seeds }, (_, i) => planOf(wish.scenario, { ...wish, seed: wish.seed + i }));
   const runs = plans.map((plan) => runPlan(plan, { heapBytes, keepHappenings: wish.replay }));
   const broken = runs.find((run) => run.violations.length > 0);
-  if (wish.svg !== undefined) writeFileSync(wish.svg, picture(broken ?? (runs[0] as Run)));
   streams.out(wish.json ? JSON.stringify(report(runs), null, 2) : text(runs));
   if (!broken) return 0;
   if (wish.replay) streams.progress(replayText(broken));

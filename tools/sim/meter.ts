@@ -7,13 +7,9 @@ import type { Bounds } from './bounds.js';
 import type { Health } from './health.js';
 import type { Sent, World } from './world.js';
 
-/** One second of a run, for the picture. */
+/** One second of a run. */
 export interface Moment {
   atS: number;
-  /** The fraction of all table rows in each state, excluding each member's own row. */
-  alive: number;
-  suspect: number;
-  dead: number;
   /** The mean sent per member. */
   bytesPerMember: number;
   packetsPerMember: number;
@@ -206,7 +202,7 @@ export class Meter {
   /** Once a second. */
   second(): void {
     const { sim } = this.world;
-    let [rows, alive, suspect, dead, bytes, packets] = [0, 0, 0, 0, 0, 0];
+    let [bytes, packets] = [0, 0];
     const up = this.health.up();
     for (const member of up) {
       const sent = this.#countTraffic(member);
@@ -220,20 +216,12 @@ export class Meter {
       this.#lookAtVerdicts(member);
       if ((i + this.moments.length) % step !== 0) continue;
       const sizes = sim.at(member).core.sizes();
-      rows += (sizes.members ?? 1) - 1;
-      alive += (sizes.membersAlive ?? 1) - 1;
-      suspect += sizes.membersSuspect ?? 0;
-      dead += sizes.membersDead ?? 0;
       for (const name of QUEUES) this.#queueMax = Math.max(this.#queueMax, sizes[name] ?? 0);
     }
     if (this.#traffic.bytesOut.length === 0) return;
-    const share = (n: number) => (rows > 0 ? n / rows : 0);
     const { user, system } = process.cpuUsage();
     this.moments.push({
       atS: Math.round(sim.nowMs / 1000),
-      alive: share(alive),
-      suspect: share(suspect),
-      dead: share(dead),
       bytesPerMember: bytes / Math.max(1, up.length),
       packetsPerMember: packets / Math.max(1, up.length),
       cpuMs: (user + system) / 1000,

@@ -3,7 +3,6 @@
  * links lead somewhere. That code compiles is told by test/system/types/types.io.test.ts.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { dirname, join, normalize } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { some } from '../../support/effort.js';
@@ -92,8 +91,7 @@ describe('commands', () => {
     const words = command
       .replace(/^npm run sim( -- )?/, '')
       .replace(/(--members|--seeds) \d+/g, (_, name) => `${name} ${name === '--seeds' ? 1 : 4}`)
-      .replace(/(--v1) \d+/, '$1 1')
-      .replace(/(--svg) (\S+)/, (_, name, file) => `${name} ${join(tmpdir(), `isogossip-${process.pid}-${file}`)}`);
+      .replace(/(--v1) \d+/, '$1 1');
     const program = new Program(process.execPath, ['tools/sim/start.mjs', ...words.split(' ').filter(Boolean)]);
     expect(await program.ended, program.printed).toBe(0);
     expect(program.printed).toMatch(words ? /all \d+ rules held/ : /--scenario/);

@@ -1,7 +1,4 @@
 /** The command `npm run sim`: what it prints, for each scenario with a few members. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { renew } from '../../../bench/figures.mjs';
 import { Pings } from '../../../src/protocol/failure/pings.js';
@@ -93,19 +90,12 @@ test.each(some(NAMES, 6))('%s: all figures are there, and all rules hold', async
   expect(code).toBe(0);
 });
 
-test('several seeds give figures of all together; people get tables and a picture', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'isogossip-sim-'));
-  try {
-    const svg = join(folder, 'run.svg');
-    const { code, out } = await sim('--scenario', 'bootstrap', '--members', '4', '--seeds', '2', '--svg', svg);
-    expect(code).toBe(0);
-    expect(out).toMatch(/^bootstrap: 4 members, preset lan, seeds 1 to 2$/m);
-    expect(out).toMatch(/^views equal +2 +/m);
-    expect(out).toMatch(/^all \d+ rules held$/m);
-    expect(readFileSync(svg, 'utf8')).toMatch(/^<svg [\s\S]*<path d="M[\s\S]*<\/svg>$/);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+test('several seeds give figures of all together; people get tables', async () => {
+  const { code, out } = await sim('--scenario', 'bootstrap', '--members', '4', '--seeds', '2');
+  expect(code).toBe(0);
+  expect(out).toMatch(/^bootstrap: 4 members, preset lan, seeds 1 to 2$/m);
+  expect(out).toMatch(/^views equal +2 +/m);
+  expect(out).toMatch(/^all \d+ rules held$/m);
 });
 
 test('v1 peers and a preset can be added to any scenario', async () => {
@@ -162,7 +152,7 @@ test('prints usage without arguments, and names invalid ones', async () => {
   for (const name of Object.keys(SCENARIOS)) expect(help.out).toContain(`\n  ${name} `);
   for (const [argv, message] of [
     [['--scenario', 'no'], /^--scenario can be steady, .*; not "no"$/m],
-    [['--experiment', 'paxos'], /^--experiment can be lifeguard, growth; /],
+    [['--experiment', 'paxos'], /^--experiment can be growth; /],
     [['--members', '5'], /^no scenario: /],
     [['--scenario', 'steady', '--members', '1'], /^--members must be a whole number from 2 on, not "1"$/m],
     [['--scenario', 'steady', '--preset', 'moon'], /^--preset can be local, lan or wan/],

@@ -1,5 +1,4 @@
-/** Helpers for experiments: converged clusters and table formatting. */
-import { createSimulation, type Simulation, type SimulationOptions } from '../../../src/testing/index.js';
+/** Helpers for experiments: table formatting. */
 
 /** Tables under one heading, as Markdown. */
 interface Report {
@@ -11,20 +10,6 @@ interface Report {
 
 /** An experiment. `quick` runs a smaller version, and `members` selects one cluster size. */
 export type Experiment = (quick: boolean, progress: (line: string) => void, members?: number) => Report;
-
-/** Creates a converged cluster, and runs it until it is idle. */
-export function wholeCluster(options: SimulationOptions): Simulation {
-  const sim = createSimulation(options);
-  sim.connectAll();
-  sim.run(3000);
-  return sim;
-}
-
-/** Returns the value below which `share` of all values lie. */
-export function quantile(values: readonly number[], share: number): number {
-  const sorted = [...values].sort((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
-}
 
 /** Seconds with two digits. */
 export function seconds(ms: number): string {

@@ -1,5 +1,5 @@
 /**
- * The baseline for comparisons: SWIM without Lifeguard, made by patching out those rules during an experiment. What
+ * The baseline for comparisons: SWIM without Lifeguard, made by patching out those rules during a test. What
  * remains is SWIM §4: ping, ping-req, a fixed suspicion timeout, refutation and piggybacking. The product has no such
  * option.
  */
