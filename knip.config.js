@@ -4,8 +4,8 @@ import { sources } from './tools/entries.mjs';
 export default {
   entry: [
     ...sources,
-    'bench/{main,member,memory-member,contract,page}.mjs',
-    'bench/{leaves-clients,leaves-gateway,memory-answers,memory-town}.ts',
+    'bench/{main,member,contract,page}.mjs',
+    'bench/{leaves-clients,leaves-gateway}.ts',
     '{demo,src/dashboard}/page/main.ts',
     'test/system/types/*.test-d.ts',
     'test/system/bundles/page.js',

@@ -31,8 +31,7 @@ export function renew(figures, report) {
     const failed = rows.filter((row) => row.error);
     if (failed.length > 0)
       throw new Error(`not measured: ${failed.map((row) => `${row.kind ?? part}: ${row.error}`).join('; ')}`);
-    // Frames a second are a comparison with the Go library: without it there is none.
-    if (rows.length === 0 || (part === 'codec' && !rows.some(({ peer }) => peer))) continue;
+    if (rows.length === 0) continue;
     const kept = (figures[part] ?? []).filter(({ kind }) => kind && !rows.some((row) => row.kind === kind));
     renewed[part] = [
       ...rows.filter(({ isBeside }) => !isBeside).map((row) => ({ ...row, taken, source })),

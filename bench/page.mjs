@@ -6,7 +6,6 @@ import { older, readFigures, renew, writeFigures } from './figures.mjs';
 import { capacity } from './page-capacity.mjs';
 import { distinct, number, paragraphs, section, significant, table } from './page-format.mjs';
 import { root } from './processes.mjs';
-import { perMember } from './tables.mjs';
 
 const read = (path) => JSON.parse(readFileSync(path, 'utf8'));
 const figures = process.argv.slice(2).map(read).reduce(renew, readFigures());
@@ -175,24 +174,6 @@ function largeTables(rows) {
   return paragraphs('Large data structures take this much heap and CPU time:', body.join('\n'));
 }
 
-function smallCosts() {
-  const { memory, ring, codec, start } = figures;
-  const known = perMember(memory).at(-1);
-  const largestRing = ofSize(ring, sizes(ring).at(-1));
-  const [lookup, change] = [largestRing[1], largestRing.at(-1)];
-  const native = codec.find(({ dialect }) => dialect === 'native');
-  const lines = [
-    `A member that knows ${number(known.others)} others has a heap of ${significant(known.heap / 2 ** 20)} MB, and each further one adds ${number(known.each.heap)} bytes.`,
-    `In a [ring](guide/ring.md) of ${number(lookup.members)}, a ${lookup.what} takes ${significant(lookup.oursUs)} µs (\`hashring\`: ${significant(lookup.hashringUs)}), and a ${change.what} ${significant(change.oursUs / 1000)} ms (${significant(change.hashringUs / 1000)}).`,
-    `One core encodes ${number(native.iso.encode)} chat frames per second (Go: ${bold(number(native.peer.encode), native.ratio.encode < 1)}), and decodes ${number(native.iso.decode)} (${bold(number(native.peer.decode), native.ratio.decode < 1)}).`,
-    `A new process listens ${number(start.find(({ kind }) => kind === OWN).ms)} ms after its first import.`,
-  ];
-  return paragraphs(
-    lines.map((line) => `- ${line}`).join('\n'),
-    older([...memory, ...ring, ...codec, ...start], figures),
-  );
-}
-
 /** Only our own rows can be outdated by a change of our code. */
 const ours = (rows) => rows.filter(({ kind = OWN }) => kind.startsWith(OWN));
 const dated = (write) => (rows) => paragraphs(write(rows), older(ours(rows), figures));
@@ -216,7 +197,6 @@ const page = paragraphs(
       older([...figures.growth, ...figures.scale], figures),
     ),
   ),
-  `## Memory, ring, encoding and startup\n\n${smallCosts()}`,
   '## How the figures are taken',
   `\`npm run bench -- --save\` generates this page. [bench/README.md](../bench/README.md) describes each method, and \`bench/figures.json\` has further figures. The latest run was on ${figures.taken}. On a virtual machine, times can differ by half between runs.`,
   `All libraries use their default options. "gossip" is the Go library github.com/paularlott/gossip. Versions: ${versions.join(', ')}.`,

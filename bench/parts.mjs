@@ -13,20 +13,16 @@ import {
   measurePresence,
   measureRuntimes,
 } from './capacity/rooms.mjs';
-import { measureCodecs } from './codec.mjs';
 import { measureCompression } from './compression.mjs';
 import { measureDetection } from './detect.mjs';
 import { measureDurable } from './durable.mjs';
 import { measureIdle } from './idle.mjs';
 import { measureLeaves } from './leaves.mjs';
 import { measureLongLink } from './long-link.mjs';
-import { measureMemory } from './memory.mjs';
 import { measureOneUser } from './one-user.mjs';
 import { measureRequests } from './requests.mjs';
-import { measureRing } from './ring.mjs';
 import { measureScale } from './scale.mjs';
 import { measureServers } from './servers.mjs';
-import { measureStart } from './start.mjs';
 import { measureStreams } from './streams.mjs';
 import * as tables from './tables.mjs';
 
@@ -160,22 +156,7 @@ export const PARTS = {
     full: { sizes: sizes(3, 10, 30), settleMs: 30_000, windowMs: 30_000 },
     quick: { sizes: sizes(3), settleMs: 3000, windowMs: 5000 },
   },
-  memory: {
-    measure: measureMemory,
-    table: tables.memoryTable,
-    needs: ['namespace'],
-    full: { sizes: [1, 1000, 10_000], rounds: 3, settleMs: 5000 },
-    quick: { sizes: [1000], rounds: 1, settleMs: 3000 },
-  },
   scale: { measure: measureScale, table: tables.scaleTable, full: { rounds: 1 }, quick: { rounds: 1 } },
-  ring: { measure: measureRing, table: tables.ringTable, needs: ['npm'], full: { rounds: 3 }, quick: { rounds: 1 } },
-  codec: {
-    measure: measureCodecs,
-    table: tables.codecTable,
-    full: { turns: 2, rounds: 3, roundMs: 150 },
-    quick: { turns: 1, rounds: 1, roundMs: 50 },
-  },
-  start: { measure: measureStart, table: tables.startTable, full: { rounds: 15 }, quick: { rounds: 3 } },
   compression: {
     isOptional: true,
     measure: measureCompression,

@@ -14,7 +14,7 @@ import { createStore, type Store, type StoreOptions } from '../src/modules/store
 import type { Core } from '../src/protocol/member.js';
 import { createMemoryNetwork } from '../src/transport/memory.js';
 import type { Transport } from '../src/transport/transport.js';
-import { idOf, recordOf } from './memory-others.js';
+import { idOf, recordOf } from './scale-members.js';
 
 /** Operations of which the mean is taken. */
 const TIMES = 500;

@@ -11,24 +11,6 @@ const fixed = (value, digits) => (value === undefined ? '–' : value.toFixed(di
 const ratio = (value, interval) =>
   `${fixed(value, 2)}×${interval ? ` (${interval.map((end) => fixed(end, 2)).join('–')})` : ''}`;
 
-/** Frames a second, ours beside the Go library's. */
-export function codecTable(rows) {
-  const body = rows.map(({ codec, dialect, go, iso, peer, ratio }) => [
-    `${dialect} ${codec}`,
-    peer ? go : '–',
-    String(iso.frameBytes),
-    peer ? String(peer.frameBytes) : '–',
-    whole(iso.encode),
-    peer ? whole(peer.encode) : '–',
-    ratio ? `${fixed(ratio.encode, 2)}×` : '–',
-    whole(iso.decode),
-    peer ? whole(peer.decode) : '–',
-    ratio ? `${fixed(ratio.decode, 2)}×` : '–',
-  ]);
-  const head = ['ours', 'Go codec', 'bytes', 'Go', 'encode/s', 'Go', 'ratio', 'decode/s', 'Go', 'ratio'];
-  return `Frames a second, one core; ratio = ours ÷ Go, above 1 is faster\n${table(head, body)}`;
-}
-
 const seconds = (value) => (value === undefined ? '–' : `${fixed(value, value < 1 ? 3 : 1)} s`);
 const share = (value) => `${fixed(value * 100, value < 0.9995 ? 1 : 0)} %`;
 
@@ -124,45 +106,6 @@ export function idleTable(rows) {
   return `${title}\n${table(head, body)}`;
 }
 
-/**
- * What one known member costs a real one.
- * @returns for each row that has one before it of the same kind, with fewer others, what each other more has added.
- */
-export function perMember(rows) {
-  return rows.map((row, i) => {
-    const before = rows[i - 1];
-    if (!(before?.others < row.others)) return row;
-    const each = (name) => (row[name] - before[name]) / (row.others - before.others);
-    return { ...row, each: { heap: each('heap'), looked: each('looked'), rss: each('rss') } };
-  });
-}
-
-/** Memory of one that knows so many others, and what each more than in the line before has added. */
-export function memoryTable(rows) {
-  if (rows[0].error) return `Memory: ${rows[0].error}`;
-  const mega = (value) => `${fixed(value / 2 ** 20, 2)} MB`;
-  const bytes = (value) => (value === undefined ? '' : `${whole(value)} B`);
-  const body = perMember(rows).map(({ others, metadataBytes, heap, looked, rss, each }) => [
-    whole(others),
-    `${metadataBytes} B`,
-    mega(heap),
-    bytes(each?.heap),
-    mega(rss),
-    bytes(each?.rss),
-    mega(looked),
-    bytes(each?.looked),
-  ]);
-  const head = ['others', 'metadata', 'heap', 'each', 'process', 'each', 'heap after members()', 'each'];
-  return `Memory of a member that knows others, all well; each = what each more than in the line before adds\n${table(head, body)}`;
-}
-
-export function startTable(rows) {
-  const body = rows.map(({ kind, error, cpuMs, ms }) =>
-    error ? [kind, error, ''] : [kind, `${fixed(cpuMs, 1)} ms`, `${fixed(ms, 1)} ms`],
-  );
-  return table(['import to listening', 'CPU', 'time'], body);
-}
-
 /** What the tables that grow with a cluster cost at two sizes. */
 export function scaleTable(rows) {
   const body = rows.map(({ of, what, error, usual, large, ratio }) =>
@@ -198,17 +141,6 @@ export function durableTable(rows) {
     ...[loadMs, heapBytes / 2 ** 20, rssBytes / 2 ** 20].map((value) => whole(value)),
   ]);
   return table(['entries', 'write, ms', 'INSERT, ms', 'ratio', 'load, ms', 'heap, MiB', 'RSS, MiB'], body);
-}
-
-/** CPU time of a ring's operations, beside those of `hashring`. */
-export function ringTable(rows) {
-  const body = rows.map(({ members, what, error, oursUs, hashringUs }) => [
-    whole(members),
-    error ?? what,
-    fixed(oursUs, 3),
-    fixed(hashringUs, 3),
-  ]);
-  return table(['members', 'ring', 'isogossip, µs', 'hashring, µs'], body);
 }
 
 /** One cost in each row, beside that of another system. */

@@ -15,7 +15,6 @@ const before = renew(
       { name: 'memberlist', version: '1' },
     ],
     idle: [row('isogossip', 3, 10), row('gossip', 3, 20), row('memberlist', 3, 30), row('gossip', 30, 40)],
-    codec: [{ codec: 'json', iso: { encode: 1 }, peer: { encode: 2 } }],
   },
 );
 
@@ -28,7 +27,6 @@ test('rows of an unmeasured library stay, with their date', () => {
       { name: 'memberlist', version: '1' },
     ],
     idle: [row('isogossip', 3, 11), row('memberlist', 3, 31)],
-    codec: [{ codec: 'json', iso: { encode: 3 } }],
   });
   expect(after.idle.map(({ kind, members, bytes }: ReturnType<typeof row>) => [kind, members, bytes])).toEqual([
     ['isogossip', 3, 11],
@@ -37,7 +35,6 @@ test('rows of an unmeasured library stay, with their date', () => {
     ['gossip', 30, 40],
   ]);
   expect(after.kinds.map(({ version }: { version: string }) => version)).toEqual(['2', '1', '1']);
-  expect(after.codec).toEqual(before.codec);
   expect(older(after.idle, after)).toBe('"gossip": measured on 2026-01-01.');
   expect(older(before.idle, before)).toBe('');
 });
@@ -52,7 +49,7 @@ test('marks rows of other code, even from the same day', () => {
   const report = { date: '2026-01-01', machine: { ...machine, source: 'changed' }, kinds: [] };
   const after = renew(before, { ...report, idle: [row('isogossip', 3, 11), row('memberlist', 3, 31)] });
   expect(older(after.idle, after)).toBe('"gossip": measured on 2026-01-01 with earlier code.');
-  expect(older([{ ...after.codec[0], release: '0.3.0' }], after)).toBe('Measured on 2026-01-01 with 0.3.0.');
+  expect(older([{ ...before.idle[0], release: '0.3.0' }], after)).toBe('Measured on 2026-01-01 with 0.3.0.');
 });
 
 test('replaces a retaken part and keeps the others', () => {

@@ -1,13 +1,13 @@
-/** The members that a measured one knows: made from their numbers, so that two processes mean the same ones. */
+/** The members that a measured one knows: made from their numbers. */
 import type { MemberRecord } from '../src/wire/packet.js';
 
 /** Where all of them listen, each at an address of its own. */
-export const OTHERS_PORT = 8000;
+const OTHERS_PORT = 8000;
 /** When the first began; each next one a millisecond later. */
 const STARTED_MS = Date.UTC(2026, 0, 1);
 const HLC_EPOCH_MS = Date.UTC(2025, 0, 1);
 
-export const hostOf = (n: number) => `127.${1 + (n >> 16)}.${(n >> 8) & 255}.${n & 255}`;
+const hostOf = (n: number) => `127.${1 + (n >> 16)}.${(n >> 8) & 255}.${n & 255}`;
 
 /** A UUIDv7; what is by chance in others is made from the number. */
 export function idOf(n: number): string {
