@@ -43,8 +43,8 @@ export interface OtherServers {
 
 /** The streams of one connection, as a gateway that shuts down sees them. */
 export interface BrowserStreams {
-  /** Set while a shutdown holds the connection. @returns whether it stays, in spite of a renewal or a new call. */
-  staysFor: ((cause: 'renewal' | 'call') => boolean) | undefined;
+  /** Set while a shutdown holds the connection. @returns whether it stays, in spite of that cause. */
+  staysFor: ((cause: 'renewal' | 'call' | 'request') => boolean) | undefined;
   readonly isCalling: boolean;
   /** Whether the browser opens or reads a stream that it may be unable to finish at another gateway. */
   needsGateway(others: OtherServers): boolean;

@@ -70,7 +70,7 @@ test('a reader can open and cancel while all stop', async () => {
   await w.h.clock.advance(3000);
   expect(await w.wait(collect(streams.open(numbers, tokens(5), { id: 'b' })).done)).toEqual(whole(5));
   expect(await w.wait(streams.cancel(numbers, 'a'))).toBe(true);
-  await w.wait(stopped, 2000);
+  await w.wait(stopped, 3500);
   expect(first.seen.at(-1)).toBe('ERR_ABORTED');
 });
 
@@ -162,4 +162,30 @@ test('the reason of the signal is an AbortError', async () => {
     ['AbortError', GossipError, 'ERR_ABORTED'],
     ['AbortError', GossipError, 'ERR_CLOSED'],
   ]);
+});
+
+test('slow requests of a reader survive a rolling update', async () => {
+  const w = await streamWorld(2);
+  for (const { cluster } of w.servers) cluster.handle(ask, ({ data }) => w.sleep(8000).then(() => data));
+  const client = w.client('ada');
+  const { seen } = collect(clientStreams(client).open(numbers, tokens(190)));
+  await w.h.clock.advance(500);
+  void w.stop(w.servers[0]);
+  const responses = range(22).map((at) => w.sleep(at * 1000).then(() => client.request(ask, at).catch(String)));
+  expect(await w.wait(Promise.all(responses), 40_000)).toEqual(range(22));
+  expect(seen).toEqual(whole(190));
+});
+
+test('a listener saves after Stop during a shutdown', async () => {
+  let isSaved = false;
+  const w = await streamWorld(1, ({ signal }) => {
+    signal.addEventListener('abort', () => w.sleep(2000).then(() => (isSaved = true)));
+    return new ReadableStream();
+  });
+  const streams = clientStreams(w.client('ada'));
+  collect(streams.open(custom, null, { id: 'a' }));
+  await w.h.clock.advance(500);
+  void w.sleep(3000).then(() => streams.cancel(custom, 'a'));
+  const stopped = w.stop(w.servers[0]).then(() => isSaved);
+  expect(await w.wait(stopped, 7000)).toBe(true);
 });

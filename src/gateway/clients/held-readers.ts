@@ -3,7 +3,7 @@
  * no more reads, and if all replicas stop together, no other gateway admits it.
  *
  * A connection is released when its streams have ended, when their producers are known to stay, or at the deadline.
- * One that needs a new ticket or makes a new call is released if another server can take it.
+ * One that needs a new ticket, or makes a new call or a late request, is released if another server can take it.
  */
 import { sleep } from '../../base/deadline.js';
 import { type BrowserStreams, drainTimes, type OtherServers } from '../../streams/port.js';
@@ -36,21 +36,25 @@ export class HeldReaders {
 
   /** Holds those of the connections that read a stream. @param timeoutMs - that of `leave()`. */
   hold(connections: Iterable<Reader>, timeoutMs: number): void {
+    const { clock, shell } = this.clients;
+    const { runMs, saveMs } = drainTimes(timeoutMs);
+    // A request that starts later may not finish here.
+    const lastRequestMs = clock.now() + runMs - shell.options.requestTimeoutMs;
     for (const reader of connections) {
       const streams = reader.channels?.streams;
       if (!streams?.needsGateway(this.#others)) continue;
       this.#held.set(reader, streams);
       streams.staysFor = (cause) => {
+        if (cause === 'request' && !(this.#others.canOpen && clock.now() > lastRequestMs)) return true;
         if (cause === 'renewal') this.#renewing.add(reader);
         if (this.#others.canOpen || !streams.needsGateway(this.#others)) this.#release(reader, streams);
         return this.has(reader);
       };
     }
     if (this.size === 0) return;
-    const { runMs, saveMs } = drainTimes(timeoutMs);
     this.durationMs = runMs + saveMs;
     // Half of the time after the abort is for the last pages, and half for the move.
-    void this.#watchReaders(this.clients.clock.now() + runMs + saveMs / 2);
+    void this.#watchReaders(clock.now() + runMs + saveMs / 2);
     void this.#watchServers();
   }
 

@@ -372,6 +372,7 @@ export class ChannelSession implements SubscriberSession {
   #start(packet: ToGateway, release: () => void): boolean {
     // A new stream would be cut short here.
     if (this.clients.isHandingOver && isStreamCall(packet) && !this.#streams?.staysFor?.('call')) this.#move();
+    else if (packet.kind === 'request') this.#streams?.staysFor?.('request');
     if (!('call' in packet)) {
       this.#open--;
       if (packet.kind === 'unsubscribe') {

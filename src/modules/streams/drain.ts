@@ -12,10 +12,9 @@ const LAST_READ_MS = 500;
 
 export class StreamDrain {
   #opening = 0;
+  #startMs = 0;
   #saveMs = 0;
   #untilMs = 0;
-  /** A listener of the signal or an SDK's callback may save, and nothing shows when that is done. */
-  #hasAborted = false;
 
   constructor(
     private readonly host: StreamsHost,
@@ -33,18 +32,19 @@ export class StreamDrain {
   get #isBusy(): boolean {
     const { clock, closed } = this.host;
     if (closed.aborted || clock.now() >= this.#untilMs) return false;
-    return this.#hasAborted || this.#opening > 0 || this.producer.isBusy(this.#saveMs);
+    // A listener of the signal or an SDK's callback may save, and nothing shows when that is done.
+    const { lastAbortMs } = this.producer;
+    const maySave = lastAbortMs > this.#startMs && clock.now() < lastAbortMs + this.#saveMs;
+    return maySave || this.#opening > 0 || this.producer.isBusy(this.#saveMs);
   }
 
   #begin(timeoutMs: number): Promise<void> | undefined {
     const { clock, closed } = this.host;
     const { runMs, saveMs } = drainTimes(timeoutMs);
+    this.#startMs = clock.now();
     this.#saveMs = saveMs;
     this.#untilMs = clock.now() + runMs + saveMs;
-    void sleep(clock, runMs, { signals: [closed] }).then(() => {
-      this.#hasAborted = this.producer.isRunning;
-      this.producer.close();
-    });
+    void sleep(clock, runMs, { signals: [closed] }).then(() => this.producer.close());
     return this.#drain();
   }
 

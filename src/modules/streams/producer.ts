@@ -64,6 +64,7 @@ export const aliasOf = (id: string): string => (fnv1a(id) >>> 0).toString(36);
 
 export class Producer {
   readonly alias: string;
+  lastAbortMs = Number.NEGATIVE_INFINITY;
   readonly #handlers = new Map<TypeKey, [StreamType<unknown, unknown>, StreamHandler<never, unknown>]>();
   readonly #entries = new Map<string, Entry>();
   /** The runs of kept streams, by owner, type and id. */
@@ -138,13 +139,9 @@ export class Producer {
     for (const entry of this.#entries.values()) if (!entry.run.isKept && entry.reader === reader) this.#abandon(entry);
   }
 
-  get isRunning(): boolean {
-    return this.#total.running > 0;
-  }
-
   /** Whether a handler runs, a reader lacks chunks, or a handler that was aborted within `saveMs` has not returned. */
   isBusy(saveMs: number): boolean {
-    if (this.isRunning || this.#entries.size > this.#kept.size) return true;
+    if (this.#total.running > 0 || this.#entries.size > this.#kept.size) return true;
     const nowMs = this.host.clock.now();
     for (const { run } of this.#entries.values()) if (nowMs - run.unreadSinceMs < NEXT_READ_MS) return true;
     return [...this.#stopping.values()].some((sinceMs) => nowMs - sinceMs < saveMs);
@@ -177,7 +174,10 @@ export class Producer {
         bytes += more;
       },
       ended: (failure) => {
-        if (failure) host.count('cutShort');
+        if (failure) {
+          host.count('cutShort');
+          this.lastAbortMs = host.clock.now();
+        }
         this.#charge(owner, -1, 0);
         // A handler that ignores its signal still holds the request.
         const release = () => {
