@@ -91,8 +91,10 @@ export interface Tracer {
   run<T>(kind: TracedCall['kind'], name: string | number, run: () => T, from?: Omit<TracedCall, 'kind' | 'name'>): T;
 }
 
-/** The tracer of a member. That of a leaf has neither of these functions. */
+/** The tracer of a member. That of a leaf has none of these functions. */
 export interface MemberTracer extends Tracer {
+  /** Whether a context fits beside a payload. Tracing must not make a call fail. */
+  hasRoom?(payload: Uint8Array, context: string): boolean;
   /** Puts a context before a payload by name, if there is room and the receiver can read it. */
   addContext?(to: string, payload: Uint8Array, context: string | undefined): Uint8Array;
   /** Splits a received payload that has a context. */

@@ -413,3 +413,19 @@ describe('a new replica with stores', () => {
     expect([lead.mock.calls.length, run.mock.calls.length > 0, shared.stats().missed]).toEqual([1, true, 0]);
   });
 });
+
+test('tracing sees no error when a leader honors its signal', async () => {
+  const outcomes: unknown[] = [];
+  const cluster = await world.start({
+    tracing: {
+      around: async ({ kind }, run) => (kind === 'leader' ? outcomes.push(await Promise.allSettled([run()])) : run()),
+    },
+  });
+  jobsOf(cluster).whileLeader('main', async ({ signal }) => {
+    await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    signal.throwIfAborted();
+  });
+  await pass(30_000);
+  await Promise.all([cluster.leave(), pass(10_000)]);
+  expect(outcomes).toEqual([[{ status: 'fulfilled' }]]);
+});

@@ -205,6 +205,35 @@ test('the largest payloads travel without their context', async () => {
   ]);
 });
 
+test("a stream's largest request travels without its context", async () => {
+  const { a, b, streams } = await start({ limits: { frameBytesMax: 65_536 } });
+  const upload = defineStream('upload');
+  for (const one of streams) one.handle(upload, async function* () {});
+  const data = new Uint8Array(65_536 - 2048 - 100);
+  for (const member of [a.id, b.id])
+    await finish(span.run('x'.repeat(255), () => readAll(streams[0].open(upload, data, { member }))));
+  expect(calls.map(({ context }) => context)).toEqual([undefined, undefined]);
+});
+
+test.each([
+  ['a failed cleanup', fail, [error]],
+  ['no error', (signal: AbortSignal) => signal.throwIfAborted(), []],
+])('the hook of a cancelled stream sees %s', async (_, cleanUp, expected) => {
+  const caught: unknown[] = [];
+  const around: Tracing['around'] = (_call, run) => Promise.resolve(run()).catch((one) => caught.push(one));
+  const { a, streams } = await start({ tracing: { around } });
+  streams[0].handle(tokens, async function* ({ signal }) {
+    try {
+      for (;;) yield [new Uint8Array(100_000)];
+    } finally {
+      cleanUp(signal);
+    }
+  });
+  await finish((await finish(streams[0].open(tokens, 1))).cancel());
+  expect(caught).toEqual(expected);
+  expect(a.stats().handlersFailed).toBe(expected.length);
+});
+
 test('calls that wait for the first join keep their contexts', async () => {
   const network = createMemoryNetwork();
   const a = await createCluster({ transport: network.transport(), tracing });

@@ -13,12 +13,14 @@ const OVERHEAD_BYTES = 4096;
 export function memberTracer(shell: Shell): MemberTracer {
   const { tracing, limits } = shell.options;
   const bytesMax = Math.min(limits.frameBytesMax, limits.decompressedBytesMax) - OVERHEAD_BYTES;
+  const hasRoom = (payload: Uint8Array, context: string) =>
+    MARK.length + 1 + context.length + payload.length <= bytesMax;
   return {
     ...createTracer(tracing, (error, hook) => shell.failed(error, hook)),
+    hasRoom,
     addContext(to, payload, context) {
       if (!context || shell.member(to)?.via || !supports(shell.core.members.get(to), 'contexts')) return payload;
-      // Tracing must not make a call fail.
-      if (MARK.length + 1 + context.length + payload.length > bytesMax) return payload;
+      if (!hasRoom(payload, context)) return payload;
       const writer = shell.payloads;
       for (const byte of MARK) writer.u8(byte);
       writer.string(context, 'u8');

@@ -226,12 +226,14 @@ export class Producer {
   ): Promise<void> {
     const { host } = this;
     const { signal } = run.controller;
+    const isAbort = (error: unknown) =>
+      signal.aborted && (error === signal.reason || (error as Error)?.name === 'AbortError');
     const failed = (error: unknown) => {
-      const isAbort = signal.aborted && (error === signal.reason || (error as Error)?.name === 'AbortError');
       if (error instanceof RequestError) run.end(error);
-      else if (!isAbort) run.end(this.#handlerFailed(`the handler of stream ${type}`, error));
+      else if (!isAbort(error)) run.end(this.#handlerFailed(`the handler of stream ${type}`, error));
     };
     let stopped: Promise<unknown> | undefined;
+    let hasIterated = false;
     // Calling a generator runs none of it, so the tracer wraps the whole iteration.
     const iterate = async () => {
       const chunks = iteratorOf(await start(signal), signal);
@@ -239,14 +241,21 @@ export class Producer {
         signal.aborted ? resolve(0) : signal.addEventListener('abort', resolve),
       );
       // Not in the listener, where the handler's `finally` would run in the async context of whoever aborts.
-      stopped = aborted.then(() => chunks.return?.()).catch(failed);
+      const cleanup = aborted.then<unknown>(() => chunks.return?.());
+      stopped = cleanup.catch(failed);
       while (!run.isEnded) {
         const { done, value } = await chunks.next();
         if (done) run.end();
         else if (!run.isEnded) await (this.#addChunk(type, run, value) ?? host.turns.yield());
       }
+      hasIterated = true;
+      // Only so that the tracer sees an exception of the cleanup. `stopped` reports it.
+      if (signal.aborted) await cleanup;
     };
-    await settingsOf(host.cluster).tracer.run('stream', type, iterate, { user, context, browserContext }).catch(failed);
+    const traced = () => iterate().catch((error) => (isAbort(error) ? undefined : Promise.reject(error)));
+    await settingsOf(host.cluster)
+      .tracer.run('stream', type, traced, { user, context, browserContext })
+      .catch((error) => hasIterated || failed(error));
     if (signal.aborted) await stopped;
   }
 

@@ -98,9 +98,10 @@ export class StreamRouter implements StreamPort<Member> {
 
   /** The calls of this member's application. */
   readonly send: SendCall = async (given, { user: owner = '', member = this.cluster.id }) => {
-    const context = given.action === 'open' && settingsOf(this.cluster).tracer.inject?.();
-    const call = context ? { ...given, context } : given;
     const host = this.#host;
+    const { tracer } = settingsOf(this.cluster);
+    const context = given.action === 'open' && tracer.inject?.();
+    const call = context && tracer.hasRoom?.(host.encode(given), context) ? { ...given, context } : given;
     const to = typeof member === 'string' ? member : (member as Member).id;
     this.#checkOpen();
     // The handler gets what it would get from another member.
