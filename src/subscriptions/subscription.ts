@@ -8,10 +8,11 @@ import { isolate } from '../base/async-context.js';
 import type { Clock } from '../base/clock.js';
 import { within } from '../base/deadline.js';
 import { GossipError } from '../base/errors.js';
+import { isThenable } from '../base/now-or-later.js';
 import { checkKind, checkKnown } from '../base/read-options.js';
 import { Subscribers } from '../base/subscribers.js';
 import type { Tracer } from '../base/tracing.js';
-import { checkType, type MessageType, type Schema, validate } from '../messages/message.js';
+import { applySchema, checkType, type MessageType, type Schema } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
 import type { StateRound } from '../wire/client-packets.js';
 import { type ChannelMessage, isSamePresence, LINGER_MS, type Position, type PresenceChange } from './port.js';
@@ -452,7 +453,9 @@ export class SubscriptionState {
         for (const [index, listener] of [...listeners].entries()) {
           try {
             const decoded = this.#owner.decode(payload);
-            const data = listener.schema ? await this.#validate(listener.schema, decoded) : decoded;
+            let data = listener.schema ? applySchema(listener.schema, decoded) : decoded;
+            // Any other `await` would let a response overtake the shared state that follows.
+            if (isThenable(data)) data = await this.#inTime(data);
             const message = {
               channel: this.subscription.name,
               id: `${sender}:${seq}`,
@@ -486,8 +489,8 @@ export class SubscriptionState {
     if (keys) this.#events.call('state', keys);
   }
 
-  #validate(schema: Schema, data: unknown): Promise<unknown> {
+  #inTime(work: PromiseLike<unknown>): Promise<unknown> {
     const late = `its schema took longer than ${SCHEMA_MS} ms`;
-    return within(this.#owner.clock, SCHEMA_MS, { work: validate(schema, data) }, late);
+    return within(this.#owner.clock, SCHEMA_MS, { work }, late);
   }
 }

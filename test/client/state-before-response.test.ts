@@ -2,8 +2,9 @@
 import { expect, test, vi } from 'vitest';
 import type { SharedStateSource } from '../../src/gateway/clients/options.js';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
+import { defineMessage } from '../../src/index.js';
 import { createStore, type StoreMap } from '../../src/modules/store/store.js';
-import { ask, clientWorld, range } from './world.js';
+import { ask, chat, clientWorld, range } from './world.js';
 
 async function board(kind = 'client', options: GatewayInput = {}) {
   const w = await clientWorld(1, { sharedState: () => cards, ...options });
@@ -21,7 +22,7 @@ async function board(kind = 'client', options: GatewayInput = {}) {
     await ('leaf' in browser ? browser.leaf.request(cluster.id, ask, title) : browser.request(ask, title));
     return [shown, w.h.clock.now() - startMs];
   }
-  return { w, cluster, cards, route: browser.route, rename, stop };
+  return { w, cluster, cards, room, route: browser.route, rename, stop };
 }
 
 test.each(['client', 'leaf'])('a %s sees its write without a pause', async (kind) => {
@@ -36,6 +37,18 @@ test.each(['client', 'leaf'])('a %s sees its write without a pause', async (kind
 test.each(['client', 'leaf'])('a %s waits one second for a stalled state', async (kind) => {
   const { w, rename } = await board(kind, { sharedState: () => new Promise(() => {}) });
   expect(await w.wait(rename('a'))).toEqual([undefined, 1000]);
+});
+
+test('messages with a synchronous schema delay no state', async () => {
+  const { w, room, route, rename } = await board();
+  const validate = vi.fn((value: unknown) => ({ value }));
+  room.on(defineMessage('chat', { '~standard': { version: 1, vendor: 'test', validate } }), () => {});
+  route.socket.hold();
+  for (const at of range(20)) void w.servers[0].channels.publish('board', chat, `${at}`);
+  await w.h.clock.advance(50);
+  w.h.clock.schedule(50, () => route.socket.release());
+  expect((await w.wait(rename('a')))[0]).toBe('a');
+  expect(validate).toHaveBeenCalledTimes(20);
 });
 
 test('a response stops waiting when nobody follows the state', async () => {
