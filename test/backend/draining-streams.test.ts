@@ -26,6 +26,22 @@ test('a leader hands over while its streams drain', async () => {
   expect(a.status).toBe('closed');
 });
 
+test('the only replica leads until its streams have ended', async () => {
+  const cluster = await world.start({});
+  const leaders: AbortSignal[] = [];
+  const jobs = new Jobs(cluster, new Reloads(), { replicas: 1, autoRecover: false });
+  jobs.whileLeader('work', ({ signal }) => leaders.push(signal));
+  await pass(17_000);
+  const endless = defineStream('endless');
+  createStreams(cluster).handle(endless, () => new ReadableStream());
+  await createStreams(cluster).open(endless, null);
+  void cluster.leave();
+  await pass(10_000);
+  const during = leaders[0]?.aborted;
+  await pass(15_000);
+  expect([during, leaders[0]?.aborted]).toEqual([false, true]);
+});
+
 test('aborted handlers save durably while all replicas stop', async () => {
   // A store loads it on demand, which takes real time.
   await import('../../src/modules/store/durable.js');
