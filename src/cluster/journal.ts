@@ -78,12 +78,13 @@ export class Journal implements Observer {
     const { state } = row;
     const evidence = this.#found?.row === row ? this.#found.evidence : undefined;
     this.#found = undefined;
+    const isBack = state === 'alive' && (previous === 'leaving' || this.#left.has(row));
     if (state === 'dead' && previous === 'leaving') this.#left.add(row);
     else if (state !== 'dead') this.#left.delete(row);
     const isNew = previous === 'unknown';
     if (state === previous || this.#left.has(row) || (isNew && state !== 'alive')) return;
     const type = isNew ? 'joined' : state === 'leaving' ? 'left' : state;
-    this.log?.write(type, row, by, evidence);
+    this.log?.write(isBack ? 'joined' : type, row, by, evidence);
     if (row.via) return;
     if (state === 'alive') this.#joiners.delete(row.address);
     this.#addChange(type, row, isNew ? undefined : by, evidence);

@@ -13,7 +13,7 @@ const INTERVAL_MS = 60_000;
 
 /** The verb of each message, and its reason unless this member has found the evidence. */
 const TEXTS: Record<ChangeType, readonly [verb: string, reason: string]> = {
-  joined: ['joined', 'it is new to this member'],
+  joined: ['joined', 'it is new to this member, or back after a leave'],
   suspect: ['suspected', 'it was reported as suspect'],
   alive: ['recovered', 'it has announced that it is alive'],
   dead: ['died', 'it was reported as dead'],

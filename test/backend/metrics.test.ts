@@ -1,5 +1,6 @@
 /** An outage of the backend in the metrics, in the admin status and in the dashboard's totals. */
 import { expect, test } from 'vitest';
+import { status } from '../../src/cli/commands/status.js';
 import { Journal } from '../../src/cluster/journal.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { toOverview } from '../../src/dashboard/rows.js';
@@ -7,6 +8,7 @@ import { describeSelf } from '../../src/modules/admin/describe.js';
 import { summarize } from '../../src/modules/admin/status.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { once } from '../../src/modules/schedule/index.js';
+import { createStore } from '../../src/modules/store/store.js';
 import { pass, withBackend } from './world.js';
 
 const world = withBackend();
@@ -35,4 +37,27 @@ test.each(['down', 'silent'] as const)('shows a backend that is %s, until it rec
   world.backend.fault = undefined;
   await pass(90_000);
   expect(await overview()).toMatchObject({ backend: { down: 0 }, overdueSchedules: 0 });
+});
+
+test('shows a full backend and the writes that it refuses', async () => {
+  // Stores load it on demand, which takes real time.
+  await import('../../src/modules/store/durable.js');
+  const member = await world.start();
+  const host = new ModuleHost(member, { kind: 'admin' });
+  const [store] = await Promise.all([createStore(member, { durable: true }), pass(10_000)]);
+  world.backend.fault = 'full';
+  store.set('a', 1).catch(() => {});
+  await pass(20_000);
+  expect(member.stats()['store.savesFailed']).toBeGreaterThan(0);
+
+  const report = summarize([{ ...(await describeSelf(host, new Journal(host.clock), false)), heard: null }], []);
+  expect(toOverview([], report)).toMatchObject({ backend: { down: 1 }, unsavedWrites: 1 });
+  const lines: string[] = [];
+  const show = (_: unknown, tables: () => string[]) => lines.push(...tables());
+  await status.run({ connect: async () => ({ status: async () => report }), show } as never);
+  expect(lines.join('\n')).toMatch(/BACKEND.*\n\S+ +down .*\n+.*UNSAVED WRITES.*\n\S+ +0 +1 +0/);
+
+  world.backend.fault = undefined;
+  await pass(60_000);
+  expect(member.stats()).toMatchObject({ 'backend.down': 0, 'store.unsaved': 0 });
 });

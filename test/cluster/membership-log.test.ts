@@ -52,3 +52,13 @@ test.each(['a minute', 'close'])('counts the changes above the limit after %s', 
   await visit();
   expect(joins()).toBe(21);
 });
+
+test.each([0, 20_000])('logs a return %i ms after a leave as a join', async (ms) => {
+  const logger = recorder();
+  const [h, a, b] = await pair({ logger }, {});
+  await h.within(b.leave(), 5000);
+  await h.clock.advance(ms);
+  await h.within((await h.member({ id: b.id })).join(a.address), 5000);
+  await h.until(() => a.member(b.id)?.state === 'alive', 5000);
+  expect(logged(logger, b.id).map(({ line }) => line.split(' ').at(-1))).toEqual(['joined', 'left', 'joined']);
+});

@@ -308,6 +308,11 @@ describe('what members already know', () => {
     expect([brief(faults), harmlessNotes(facts(faults), []).length]).toEqual([expected, 1 - expected.length]);
   });
 
+  test('keeps the advice about two stores apart', () => {
+    const reasons = ['cart1', 'cart2'].map((name) => ({ kind: 'advice', text: `store "${name}": save it` }) as const);
+    expect(harmlessNotes(facts({ reports: { a: { reasons } } }), [])).toHaveLength(2);
+  });
+
   test('a store named clock is no symptom of skew', () => {
     const reasons = [{ kind: 'module', name: 'clock', text: 'store "clock": it is full' }] as const;
     const reports = { a: { aheadMs: 90_000 }, b: { reasons } };
