@@ -14,10 +14,15 @@ const POSITION = "lpad($3, 16, '0')";
 const hasPosition = (table: string) =>
   `exists (select from ${table} where ${IN_LOG} and name = ${POSITION} and version = $4)`;
 
-/** The lock on the counter's row makes items commit in the order of their numbers. A sequence would not. */
+/**
+ * The lock on the counter's row makes items commit in the order of their numbers. A sequence would not. Deleting a log
+ * during an append removes the counter and leaves that item, so the count continues after the last item.
+ */
 const APPEND: Statement = (table, outdated) => `with counter as (
-    insert into ${table} as counted (cluster, kind, name, value) select $1::text, $2::text, '', '1' where not ${outdated}
-    on conflict (cluster, kind, name) do update set value = (counted.value::bigint + 1)::text returning value),
+    insert into ${table} as counted (cluster, kind, name, value) select $1::text, $2::text, '', (coalesce((
+      select name from ${table} where ${IN_LOG} and name > '' order by name desc limit 1), '0')::bigint + 1)::text
+    where not ${outdated} on conflict (cluster, kind, name)
+    do update set value = greatest(counted.value::bigint + 1, excluded.value::bigint)::text returning value),
   item as (insert into ${table} (cluster, kind, name, value, version)
     select $1, $2, lpad(value, 16, '0'), $3, $4 from counter)
   select (count(*) = 0)::text as outdated from counter`;

@@ -52,3 +52,15 @@ test.concurrent.for(Object.entries({ postgres, redis, files }))(
     expect(connection.stats().connected).toBe(true);
   },
 );
+
+test.concurrent('a Postgres log continues after losing its counter', async ({ expect, onTestFinished }) => {
+  const { url, close, sql } = await postgres();
+  onTestFinished(() => close());
+  const connection = new BackendConnection(await readBackend(url, 'option backend'), 'shop', systemClock());
+  onTestFinished(() => connection.close());
+  for (const damage of ['delete from isogossip', "update isogossip set value = '8'"]) {
+    await sql(`${damage} where name = ''`);
+    await connection.appendLog('store', Buffer.from('new'));
+  }
+  expect((await connection.readLog('store', undefined)).items.map(({ number }) => number)).toEqual([9, 10, 11]);
+});
