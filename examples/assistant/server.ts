@@ -17,7 +17,8 @@ export async function startAssistant(origins: string[]): Promise<Server> {
     authorizeChannel: (_from, name) => ({ read: name === 'questions' }),
     sharedState: (from) => questionsOf(from),
   });
-  const store = await createStore(server.cluster, { serverOnly: true });
+  // The answers are only in memory, so their questions need not outlive the replicas either.
+  const store = await createStore(server.cluster, { serverOnly: true, durable: false });
   const questionsOf = ({ user }: { user?: string | undefined }) => store.map<Question>(`questions/${user}`);
 
   server.streams.handle(answer, async function* ({ data, from, signal }) {
