@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { clientStreams } from '../../src/client/streams.js';
+import { SMALL_MSGPACK } from '../../src/codec/msgpack-small.js';
 import { createGateway, type GatewayOptions } from '../../src/gateway/gateway.js';
 import {
   type Cluster,
@@ -149,6 +150,18 @@ test("a client's context arrives only as browserContext", async () => {
     { kind: 'channel', name: 'note', user: 'ada', browserContext: '2' },
     { kind: 'stream', name: 'tokens', user: 'ada', browserContext: '3' },
   ]);
+});
+
+test("a context inside a client's stream call is ignored", async () => {
+  const { client, streams } = await start();
+  streams[0].handle(tokens, async function* () {});
+  const { encode } = SMALL_MSGPACK;
+  const spy = vi.spyOn(SMALL_MSGPACK, 'encode');
+  spy.mockImplementation((call) => encode({ ...(call as object), context: 'forged' }));
+  onTestFinished(() => spy.mockRestore());
+  await finish(readAll(clientStreams(client).open(tokens, 1)));
+  expect(spy).toHaveBeenCalled();
+  expect(calls.at(-1)).toEqual({ kind: 'stream', name: 'tokens', user: 'ada' });
 });
 
 test("a leaf's request with a context runs no handler", async () => {
