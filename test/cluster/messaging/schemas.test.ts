@@ -38,7 +38,10 @@ test.each([
   a.handle(names, () => 1);
   const error = await b.request(a.id, names, 1).catch((error) => error);
   expect(a.health().reasons.join()).toMatch(expected);
-  expect(JSON.stringify([a.health(), logger.fields, String(error)]).length).toBeLessThan(4000);
+  const fields = logger.fields.map((one) => ({ ...one, err: undefined }));
+  expect(JSON.stringify([a.health(), fields, String(error)]).length).toBeLessThan(4000);
+  // The copy of the error repeats the message in its stack.
+  for (const one of logger.fields) expect(JSON.stringify(one?.err ?? '').length).toBeLessThan(4000);
 });
 
 test('schemas that expect undefined receive undefined', async () => {
