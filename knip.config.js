@@ -17,7 +17,7 @@ export default {
     'tools/{lint,release}.mjs',
     'tools/complete-file.ts',
     'tools/sim/main.ts',
-    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},server-program}.ts',
+    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},{context,server}-program}.ts',
   ],
   project: [
     'src/**/*.ts',

@@ -13,7 +13,7 @@ const INDEX = 'docs/README.md';
 const textOf = (page) => readFileSync(ROOT + page, 'utf8');
 
 /** @param {string} page */
-const titleOf = (page) => /^# (.*)/m.exec(textOf(page))?.[1].replaceAll('`', '') ?? page;
+const titleOf = (page) => /^# (.*)/m.exec(textOf(page))?.[1]?.replaceAll('`', '') ?? page;
 
 /**
  * The file of a page or a module, relative to the repository.
@@ -38,9 +38,11 @@ function rename({ project }) {
   }
 }
 
+/** @typedef {{ type: string, children: Token[] | null }} Token */
+
 /**
  * Turns code in headings into text. TypeDoc would omit it from their anchors, which must be the same as on GitHub.
- * @param {import('markdown-it').default} parser
+ * @param {{ core: { ruler: { push(name: string, rule: (state: { tokens: Token[] }) => void): void } } }} parser
  */
 export function plainHeadings(parser) {
   parser.core.ruler.push('plain headings', ({ tokens }) => {
@@ -55,6 +57,7 @@ class ManualTheme extends DefaultTheme {
   /**
    * Has a group for each section of the index. A page that the index omits goes below the nearest README.md.
    * @param {import('typedoc').ProjectReflection} project
+   * @override
    */
   buildNavigation(project) {
     /** @type {Map<string, import('typedoc').NavigationElement>} */
@@ -67,7 +70,7 @@ class ManualTheme extends DefaultTheme {
     const [, ...sections] = textOf(INDEX).split(/^## /m);
     const groups = sections.map((section) => ({
       text: section.slice(0, section.indexOf('\n')),
-      children: [...section.matchAll(/\]\(([^)#]+)\)/g)].flatMap(([, link]) => {
+      children: [...section.matchAll(/\]\(([^)#]+)\)/g)].flatMap(([, link = '']) => {
         const path = posix.join('docs', link);
         return unlisted.delete(path) ? (items.get(path) ?? []) : [];
       }),
