@@ -1,5 +1,7 @@
 /** The main entry for Node, Deno and Bun. It adds files for the `rememberPeers` option. */
 
+import { AsyncResource } from 'node:async_hooks';
+import { provideAsyncResource } from './base/async-context.js';
 import type { WithPartialLogger } from './base/logger.js';
 import { checkPath } from './base/read-options.js';
 import type { Cluster } from './cluster/cluster.js';
@@ -7,6 +9,8 @@ import { createMember } from './cluster/create-cluster.js';
 import type { ClusterOptions } from './cluster/options.js';
 
 export * from './public-api.js';
+
+provideAsyncResource(AsyncResource);
 
 /** Starts a member. `rememberPeers` names a file. */
 export function createCluster(options: WithPartialLogger<ClusterOptions>): Promise<Cluster>;

@@ -8,21 +8,25 @@ interface Resource {
   runInAsyncScope<A, T>(run: (argument: A) => T, self?: undefined, argument?: A): T;
 }
 
+type ResourceClass = new (type: string) => Resource;
+
 interface Platform {
   navigator?: { userAgent?: string };
   process?: {
-    getBuiltinModule?(name: 'async_hooks'): { AsyncResource?: new (type: string) => Resource } | undefined;
+    getBuiltinModule?(name: 'async_hooks'): { AsyncResource?: ResourceClass } | undefined;
   };
 }
 
 /** Calls `run` in the async context in which this library was loaded. */
 export type Isolate = <T, A = void>(run: (argument: A) => T, argument?: A) => T;
 
-function findAsyncResource(): (new (type: string) => Resource) | undefined {
+let provided: ResourceClass | undefined;
+
+function findAsyncResource(): ResourceClass | undefined {
   const platform = globalThis as Platform;
   // Cloudflare Workers refuse a context outside of the request that created it.
   const isWorker = platform.navigator?.userAgent === 'Cloudflare-Workers';
-  return isWorker ? undefined : platform.process?.getBuiltinModule?.('async_hooks')?.AsyncResource;
+  return isWorker ? undefined : (provided ?? platform.process?.getBuiltinModule?.('async_hooks')?.AsyncResource);
 }
 
 function createIsolate(): Isolate {
@@ -34,7 +38,14 @@ function createIsolate(): Isolate {
   return (run, argument) => root.runInAsyncScope(createChild).runInAsyncScope(run, undefined, argument);
 }
 
-export const isolate: Isolate = /* @__PURE__ */ createIsolate();
+export let isolate: Isolate = /* @__PURE__ */ createIsolate();
+
+/** For Node before 20.16 and 22.3, which lacks `process.getBuiltinModule`. Call it while the library loads. */
+export function provideAsyncResource(AsyncResource: ResourceClass): void {
+  if (findAsyncResource()) return;
+  provided = AsyncResource;
+  isolate = createIsolate();
+}
 
 const errorContexts = /* @__PURE__ */ new WeakMap<object, Resource>();
 

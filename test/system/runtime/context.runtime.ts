@@ -11,6 +11,10 @@ const [program, nodes] = [await bundleForProcess('context-program'), await insta
 
 test.each<[string, readonly string[]]>([
   ['this Node', [process.execPath]],
+  [
+    'Node without getBuiltinModule',
+    [process.execPath, '--import=data:text/javascript,delete process.getBuiltinModule'],
+  ],
   ...[22, 24, 26].map((one): [string, string[]] => [`Node ${one}`, [join(nodes, `node${one}/bin/node`)]]),
   ['Bun', BUN],
   ['Deno', DENO],
