@@ -17,12 +17,12 @@ async function board(kind = 'client', options: GatewayInput = {}) {
   const stop = room.on('state', (entries) => (shown = entries.get('title')));
   await w.h.clock.advance(100);
   /** @returns the title that is shown when the request resolves, and how long that took. */
-  async function rename(title: unknown) {
+  async function rename(title: unknown, options = {}) {
     const startMs = w.h.clock.now();
-    await ('leaf' in browser ? browser.leaf.request(cluster.id, ask, title) : browser.request(ask, title));
+    await ('leaf' in browser ? browser.leaf.request(cluster.id, ask, title) : browser.request(ask, title, options));
     return [shown, w.h.clock.now() - startMs];
   }
-  return { w, cluster, cards, room, route: browser.route, rename, stop };
+  return { w, browser, cluster, cards, room, route: browser.route, rename, stop };
 }
 
 test.each(['client', 'leaf'])('a %s sees its write without a pause', async (kind) => {
@@ -84,6 +84,28 @@ test.each([
   expect((await w.wait(rename('a')))[0]).toBe(title);
   await w.h.clock.advance(5000);
   expect(await w.wait(rename('b'))).toEqual(['b', 0]);
+});
+
+test('the wait for a resume ends at the timeout', async () => {
+  const authorizeChannel = vi.fn(async () => true);
+  const { w, route, rename } = await board('client', { authorizeChannel });
+  authorizeChannel.mockImplementation(() => new Promise(() => {}));
+  route.socket.terminate();
+  await w.h.until(() => authorizeChannel.mock.calls.length > 1, 5000);
+  expect(await w.wait(rename('a', { timeoutMs: 200 }))).toEqual([undefined, 200]);
+});
+
+test('a waiting response does not reach the next user', async () => {
+  const authorizeChannel = vi.fn(async () => true);
+  const { w, browser, cards, route, rename } = await board('client', { authorizeChannel });
+  authorizeChannel.mockImplementation(() => new Promise(() => {}));
+  route.socket.terminate();
+  await w.h.until(() => authorizeChannel.mock.calls.length > 1, 5000);
+  const result = rename('a').catch(String);
+  await w.h.clock.advance(200);
+  expect(cards.get('title')).toBe('a');
+  if (!('leaf' in browser)) void browser.reconnect();
+  expect(await w.wait(result)).toContain('reconnect() was called');
 });
 
 test('new tabs list a store by key, and a ranking as given', async () => {

@@ -189,3 +189,57 @@ test('a listener saves after Stop during a shutdown', async () => {
   const stopped = w.stop(w.servers[0]).then(() => isSaved);
   expect(await w.wait(stopped, 7000)).toBe(true);
 });
+
+test("a held reader's handler can call its own member", async () => {
+  const w = await streamWorld(2);
+  for (const { cluster } of w.servers)
+    cluster.handle(ask, ({ data }) => (data === 'outer' ? cluster.request(cluster.id, ask, 'inner') : data));
+  const client = w.client('ada');
+  collect(clientStreams(client).open(numbers, tokens(50)));
+  await w.h.clock.advance(500);
+  void w.stop(w.servers[0]);
+  await w.h.clock.advance(2000);
+  expect(await w.wait(client.request(ask, 'outer').catch(String))).toBe('inner');
+});
+
+test('a held leaf moves when its gateway refuses a request', async () => {
+  const w = await streamWorld(2);
+  for (const { cluster } of w.servers) cluster.handle(ask, () => 'ok');
+  const { leaf } = await w.leaf('ada');
+  const { done } = collect(createStreams(leaf).open(numbers, tokens(100), { id: 'a' }));
+  await w.h.clock.advance(500);
+  void w.stop(w.servers[0]);
+  const request = () => leaf.request(leaf.self.via ?? '', ask, null).catch(({ code }) => code);
+  const responses = [2000, 3000].map((ms) => w.sleep(ms).then(request));
+  expect(await w.wait(Promise.all(responses))).toEqual(['ERR_UNREACHABLE', 'ok']);
+  expect(await w.wait(done, 10_000)).toEqual(whole(100));
+});
+
+test('a shutdown waits for a slow open on the server', async () => {
+  const w = await streamWorld(2);
+  const { cluster } = w.servers[0];
+  const request = cluster.request.bind(cluster);
+  vi.spyOn(cluster, 'request').mockImplementation((...given) => w.sleep(2000).then(() => request(...given)));
+  const { done } = collect(w.at(0).open(numbers, tokens(3), { id: 'a' }));
+  await w.h.clock.advance(100);
+  await w.wait(w.stop(w.servers[0]));
+  expect(await w.wait(done)).toEqual(whole(3));
+});
+
+test('no handler starts after the others were aborted', async () => {
+  const w = await streamWorld(1);
+  collect(w.at(0).open(numbers, tokens(1000)));
+  await w.h.clock.advance(100);
+  void w.stop(w.servers[0]);
+  await w.h.clock.advance(20_000);
+  await w.wait(collect(w.at(0).open(numbers, tokens(1))).done);
+  expect(w.runs.length).toBe(1);
+});
+
+test('a reader that has stopped does not delay a shutdown', async () => {
+  const w = await streamWorld(1);
+  await w.wait(clientStreams(w.client('ada')).open(numbers, tokens(3), { id: 'a' }));
+  await w.h.clock.advance(6000);
+  await w.wait(w.stop(w.servers[0]), 5000);
+  expect(w.servers[0].cluster.status).toBe('closed');
+});

@@ -29,6 +29,7 @@ export type RequestHandler<Q, A> = (request: { data: Q; from: Member; signal: Ab
 
 interface ResponderOwner {
   readonly logger: Logger;
+  readonly self: Member;
   input(input: Input): void;
   encode(data: unknown): Uint8Array;
   failed(error: unknown, type: TypeKey): void;
@@ -148,7 +149,9 @@ export class Responder {
     const { key: type, data } = readNamed(messageType, payload) ?? { key: messageType, data: EMPTY };
     const entry = this.#handlers.get(type);
     // A draining gateway serves its clients, which have negative exchanges, until it asks them to move.
-    const isDrained = this.#onIdle && (exchange >= 0 || this.#closed);
+    // Their handlers may send requests to this member.
+    const isForClient = exchange < 0 || (this.#callers.size > 0 && effect.from === this.owner.self.id);
+    const isDrained = this.#onIdle && (!isForClient || this.#closed);
     if (isDrained && !isModuleType(messageType)) this.#reply(exchange, 'unreachable');
     // Go peers use the numbers of our modules for requests of their own.
     else if (from?.protocol === 'v1' && isNativeOnly(messageType)) this.#reply(exchange, 'no-handler');
