@@ -83,7 +83,8 @@ export class LogReader {
     const { position } = this.state;
     if (!continues && position) {
       this.state = new LogState();
-      this.state.wasLost = (items[0]?.number ?? 0) <= position.number;
+      // A page is also empty if a trim has overtaken the read, but then more follows.
+      this.state.wasLost = items[0] ? items[0].number <= position.number : !hasMore;
       this.track(this.replica.table.all());
     }
     for (const item of items) this.#takeItem(item, nowMs);

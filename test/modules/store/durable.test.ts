@@ -134,6 +134,36 @@ test('a running replica reports damage and refills a deleted log', async () => {
   expect(site.warnings.at(-1)).toContain('the backend has lost saved data');
 });
 
+test('a trim that overtakes a read is no loss', async () => {
+  const site = new Site();
+  await (await site.open()).set('key', 1);
+  await site.clock.advance(3000);
+  const { nowMs } = await site.logs.readLog('default', undefined);
+  vi.spyOn(site.logs, 'readLog').mockResolvedValueOnce({ nowMs, continues: false, items: [], hasMore: true });
+  await site.clock.advance(10_000);
+  expect([site.logs.appends, site.warnings]).toEqual([1, []]);
+});
+
+test('a running replica reports and repairs a rolled-back log', async () => {
+  const site = new Site();
+  const store = await site.open();
+  for (const key of 'ab') await store.set(key, 1);
+  await site.clock.advance(3000);
+  site.log.pop();
+  await site.clock.advance(5000);
+  expect([(await site.open()).get('b'), site.warnings]).toEqual([1, [expect.stringContaining('has lost saved data')]]);
+});
+
+test.each(['flush', 'close'] as const)('%s() saves the writes of other members', async (call) => {
+  const site = new Site();
+  const old = await site.open({ durable: false });
+  await old.set('key', 1);
+  const updated = await site.open({}, 'm0');
+  await site.within(updated.whenReady(), 1000);
+  await site.within<unknown>(updated[call](), 100);
+  expect((await site.open()).get('key')).toBe(1);
+});
+
 test("a clock ahead of the backend's saves nothing", async () => {
   const site = new Site();
   site.skewMs = -61_000;
