@@ -19,7 +19,7 @@ const server = await startServer({
   authorizeChannel: () => ({ read: true }),
   sharedState: () => ({ entries, watch: (handler) => map.watch(handler) }),
 });
-const map = (await createStore(server.cluster, { serverOnly: true })).map('board');
+const map = (await createStore(server.cluster, { serverOnly: true, durable: false })).map('board');
 const http = createServer((_request, response) => response.end());
 server.attach(http);
 http.listen(Number(port), host);

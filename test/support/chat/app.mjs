@@ -10,7 +10,7 @@ const { cluster } = server;
 const log = (event, fields) =>
   console.log(JSON.stringify({ event, member: cluster.id, loggedMs: Date.now(), ...fields }));
 
-const store = await createStore(cluster, { serverOnly: true });
+const store = await createStore(cluster, { serverOnly: true, durable: false });
 cluster.handle(save, ({ data: { key, acks } }) => store.set(key, true, acks && { acks, timeoutMs: 2000 }));
 cluster.handle(look, () => ({
   id: cluster.id,

@@ -16,7 +16,7 @@ const server = await startServer({
   expose: [tokens, file],
   sharedState: (_from, room) => store.map(room),
 });
-const store = await createStore(server.cluster, { serverOnly: true });
+const store = await createStore(server.cluster, { serverOnly: true, durable: false });
 let isEnding = false;
 let produced = 0;
 server.streams.handle(tokens, async function* () {
