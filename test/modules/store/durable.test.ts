@@ -175,6 +175,17 @@ test("a clock ahead of the backend's saves nothing", async () => {
   expect((await site.open()).get('key')).toBe(1);
 });
 
+test('a future write stays unsaved after the clock is corrected', async () => {
+  const site = new Site();
+  site.skewMs = -3_600_000;
+  const store = await site.open();
+  await expect(site.within(store.set('key', 1), 11_000)).rejects.toThrow('synchronize the clocks');
+  Object.assign(site.clock, { epochMs: site.clock.epochMs + site.skewMs });
+  site.skewMs = 0;
+  await site.clock.advance(10_000);
+  expect(site.log).toEqual([]);
+});
+
 test('a log loads whole above lowered limits', async () => {
   const site = new Site();
   const store = await site.open();
