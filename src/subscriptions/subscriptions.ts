@@ -13,6 +13,7 @@ import { backoffMs, REFUSED_RETRY_MS, USER_CHANGED_TEXT } from '../base/reconnec
 import type { Codec } from '../codec/codec.js';
 import type { TypeKey } from '../messages/message-types.js';
 import type { ToClient } from '../wire/client-packets.js';
+import { STATE_PENDING, STATE_SENT } from '../wire/envelope.js';
 import { Calls, type Line, reasonOf, toError } from './calls.js';
 import type { Entry } from './entry.js';
 import { checkChannelName, isSameBytes, PRESENCE_BYTES_MAX } from './port.js';
@@ -68,6 +69,9 @@ export class Subscriptions {
   readonly #changed = new Set<Entry>();
   #stopPresenceTimer: (() => void) | undefined;
   #stopMoveTimer: (() => void) | undefined;
+  /** Resolves when the state that the latest response overtook has arrived. */
+  #stateSent: Promise<void> | undefined;
+  readonly #pendingStates: (() => void)[] = [];
   /** The latest admission. */
   admitted: Pick<Line, 'user'> | undefined;
   /** Calls from this number on were made after `reconnect()`, for the user of the next connection. */
@@ -163,6 +167,7 @@ export class Subscriptions {
   begin(line: Line): void {
     this.admit(line.user);
     this.#selected = 0;
+    for (const resolve of this.#pendingStates.splice(0)) resolve();
     this.interrupt();
     for (const entry of this.#entries.values()) {
       entry.isPresenceHeld = false;
@@ -211,6 +216,9 @@ export class Subscriptions {
       entry.failures = 0;
       if (packet.isLast) entry.isStateStale = false;
       entry.state.sharedState(packet);
+    } else if (packet.kind === 'envelope') {
+      if (packet.subtype === STATE_SENT) this.#pendingStates.shift()?.();
+      if (packet.subtype === STATE_PENDING) this.#stateSent = new Promise((sent) => this.#pendingStates.push(sent));
     } else if (packet.kind === 'done') this.calls.result(packet.call, undefined, packet.payload);
     else if (packet.kind === 'failed') this.calls.result(packet.call, packet.failure);
     else if (packet.kind === 'ended' && entry) this.#failed(entry, toError(packet.failure), reasonOf(packet.failure));
@@ -223,16 +231,18 @@ export class Subscriptions {
     }
   }
 
-  /** Whether shared state is being loaded again. A gateway that has not been asked for it yet delays no response. */
-  get isReloadingState(): boolean {
+  /** Whether shared state is being loaded again. A gateway that has not been asked for it yet announces nothing. */
+  #isReloadingState(): boolean {
     return [...this.#entries.values()].some((one) => one.isStateStale && one.hasState && one.state.wantsState);
   }
 
-  /** Delays a response while shared state is being loaded again, but not beyond the request's deadline. */
-  async waitForState(deadlineMs: number, signal: AbortSignal | undefined): Promise<void> {
+  /** Delays a response until shared state has caught up. The deadline and the signals end the wait without an error. */
+  async waitForState(deadlineMs: number, signals: (AbortSignal | undefined)[]): Promise<void> {
     const { clock } = this.host;
     const untilMs = Math.min(deadlineMs, clock.now() + STATE_WAIT_MS);
-    while (this.isReloadingState && clock.now() < untilMs && !signal?.aborted) await sleep(clock, STATE_CHECK_MS, {});
+    const leftMs = () => (signals.some((one) => one?.aborted) ? 0 : untilMs - clock.now());
+    if (this.#stateSent && leftMs() > 0) await sleep(clock, leftMs(), { work: this.#stateSent, signals });
+    while (this.#isReloadingState() && leftMs() > 0) await sleep(clock, Math.min(STATE_CHECK_MS, leftMs()), {});
   }
 
   /** Empties the shared state if a refusal by all gateways may mean a logout, in this tab or in another. */

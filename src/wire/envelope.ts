@@ -13,9 +13,13 @@ export const ENVELOPE = 63;
 export const COMPRESSION_ACCEPTED = 0;
 /** One frame: `[size u32][block]`, its original size and the compressor's output. */
 export const COMPRESSED_FRAME = 1;
+/** From a gateway, empty: the next response overtakes shared state. */
+export const STATE_PENDING = 2;
+/** From a gateway, empty: ends the oldest {@link STATE_PENDING}. */
+export const STATE_SENT = 3;
 const SIZE_BYTES = 4;
 
-/** Encodes an envelope of either subtype. */
+/** Encodes an envelope of compression. */
 export function encodeEnvelope(subtype: number, size: number, block: Uint8Array): Uint8Array<ArrayBuffer> {
   const w = new Writer();
   w.u8(ENVELOPE);
@@ -26,7 +30,7 @@ export function encodeEnvelope(subtype: number, size: number, block: Uint8Array)
   return w.finish() as Uint8Array<ArrayBuffer>;
 }
 
-/** Decodes an envelope of either subtype. The block is a copy. @throws GossipError `ERR_PACKET` */
+/** Decodes an envelope of compression. The block is a copy. @throws GossipError `ERR_PACKET` */
 export function decodeEnvelope(frame: Uint8Array): [size: number, block: Uint8Array] {
   const body = new Reader(new Reader(frame, undefined, 2).bytes(Infinity));
   return [body.u32(), body.rest()];

@@ -19,7 +19,9 @@ async function board(kind = 'client', options: GatewayInput = {}) {
   /** @returns the title that is shown when the request resolves, and how long that took. */
   async function rename(title: unknown, options = {}) {
     const startMs = w.h.clock.now();
-    await ('leaf' in browser ? browser.leaf.request(cluster.id, ask, title) : browser.request(ask, title, options));
+    await ('leaf' in browser
+      ? browser.leaf.request(cluster.id, ask, title, options)
+      : browser.request(ask, title, options));
     return [shown, w.h.clock.now() - startMs];
   }
   return { w, browser, cluster, cards, room, route: browser.route, rename, stop };
@@ -37,6 +39,23 @@ test.each(['client', 'leaf'])('a %s sees its write without a pause', async (kind
 test.each(['client', 'leaf'])('a %s waits one second for a stalled state', async (kind) => {
   const { w, rename } = await board(kind, { sharedState: () => new Promise(() => {}) });
   expect(await w.wait(rename('a'))).toEqual([undefined, 1000]);
+});
+
+test.each(['client', 'leaf'])('a stalled state fails no request of a %s', async (kind) => {
+  const { w, route, rename } = await board(kind, { sharedState: () => new Promise(() => {}) });
+  route.socket.hold();
+  w.h.clock.schedule(490, () => route.socket.release());
+  expect(await w.wait(rename('a', { timeoutMs: 500 }))).toEqual([undefined, 500]);
+  const stop = new AbortController();
+  w.h.clock.schedule(300, () => stop.abort());
+  expect(await w.wait(rename('b', { signal: stop.signal }))).toEqual([undefined, 300]);
+});
+
+test.each(['client', 'leaf'])('a %s waits until a slow state has loaded', async (kind) => {
+  let load = (_: SharedStateSource) => {};
+  const { w, cards, rename } = await board(kind, { sharedState: () => new Promise((resolve) => (load = resolve)) });
+  w.h.clock.schedule(300, () => load(cards));
+  expect(await w.wait(Promise.all([rename('a'), rename('b')]))).toEqual(Array(2).fill(['b', 300]));
 });
 
 test('messages with a synchronous schema delay no state', async () => {
@@ -60,13 +79,18 @@ test('a response stops waiting when nobody follows the state', async () => {
 });
 
 test.each([
-  [300, 'a'],
-  [1100, undefined],
-])('on a link that stalls %i ms, the title is %s', async (stallMs, title) => {
+  [50_000, 'a'],
+  [900_000, undefined],
+])('behind %i bytes on a slow link, the title is %s', async (bytes, title) => {
   const { w, cards, route, rename } = await board();
   route.socket.hold();
-  void cards.set('picture', 'x'.repeat(50_000));
-  w.h.clock.schedule(stallMs, () => route.socket.release());
+  for (const at of range(bytes / 50_000)) void cards.set(`picture${at}`, 'x'.repeat(50_000));
+  for (const at of range(10)) {
+    w.h.clock.schedule(200 * (at + 1), () => {
+      route.socket.release();
+      route.socket.hold();
+    });
+  }
   expect((await w.wait(rename('a')))[0]).toBe(title);
 });
 

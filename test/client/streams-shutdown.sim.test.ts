@@ -202,17 +202,24 @@ test("a held reader's handler can call its own member", async () => {
   expect(await w.wait(client.request(ask, 'outer').catch(String))).toBe('inner');
 });
 
-test('a held leaf moves when its gateway refuses a request', async () => {
+test.each([
+  { stops: 1, handlerMs: 0, requests: 50, options: { id: 'a' } },
+  { stops: 1, handlerMs: 8000, requests: 50, options: { id: 'a' } },
+  { stops: 1, handlerMs: 0, requests: 10, options: {} },
+  { stops: 2, handlerMs: 2000, requests: 32, options: {} },
+])('a closing gateway serves its held leaf (%#)', async ({ stops, handlerMs, requests, options }) => {
   const w = await streamWorld(2);
-  for (const { cluster } of w.servers) cluster.handle(ask, () => 'ok');
+  const handler = vi.fn(({ data }: { data: unknown }) => w.sleep(handlerMs).then(() => data));
+  for (const { cluster } of w.servers) cluster.handle(ask, handler);
   const { leaf } = await w.leaf('ada');
-  const { done } = collect(createStreams(leaf).open(numbers, tokens(100), { id: 'a' }));
+  const { done } = collect(createStreams(leaf).open(numbers, tokens(190), options));
   await w.h.clock.advance(500);
-  void w.stop(w.servers[0]);
-  const request = () => leaf.request(leaf.self.via ?? '', ask, null).catch(({ code }) => code);
-  const responses = [2000, 3000].map((ms) => w.sleep(ms).then(request));
-  expect(await w.wait(Promise.all(responses))).toEqual(['ERR_UNREACHABLE', 'ok']);
-  expect(await w.wait(done, 10_000)).toEqual(whole(100));
+  for (const server of w.servers.slice(0, stops)) void w.stop(server);
+  const request = (at: number) => leaf.request(leaf.self.via ?? '', ask, at).catch(String);
+  const responses = range(requests).map((at) => w.sleep(10 + at * 500).then(() => request(at)));
+  expect(await w.wait(Promise.all(responses), 40_000)).toEqual(range(requests));
+  expect(handler).toHaveBeenCalledTimes(requests);
+  expect(await w.wait(done, 20_000)).toEqual(whole(190));
 });
 
 test('a shutdown waits for a slow open on the server', async () => {

@@ -58,8 +58,6 @@ export class Responder {
   readonly #handlers = new Map<TypeKey, Entry>();
   /** Modules that receive the requests of a type still encoded, and send the reply themselves. */
   readonly interceptors = new Map<number, (effect: Incoming, from: Member) => void>();
-  /** Delays the application's response to a member. A gateway sends a leaf's shared state first. */
-  beforeResponse?: (memberId: string) => Promise<unknown> | undefined;
   /** The deadlines of running handlers, by the exchange that waits for the response. */
   #working = new Map<number, Deadline>();
   /** How many of those belong to the application and not to modules. */
@@ -203,9 +201,6 @@ export class Responder {
       // The handler may have closed this member.
       if (deadline.reason) throw deadline.reason;
       payload = owner.encode(response);
-      const delay = ofApplication && exchange >= 0 && this.beforeResponse?.(from.id);
-      if (delay) await delay;
-      if (this.#closed) return;
     } catch (error) {
       if (this.#closed && error === this.#closed) return;
       status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';

@@ -17,7 +17,6 @@ import { CallbackQueue } from '../limits/callback-queue.js';
 import type { Frame } from '../limits/shared-frames.js';
 import { Bans } from './bans.js';
 import { ChannelChecks } from './checks.js';
-import { Followers } from './followers.js';
 import type { Caller, ClientsOptions, Identity } from './options.js';
 import { Saves } from './saves.js';
 
@@ -51,7 +50,8 @@ export class Clients {
   readonly checkQueue: CallbackQueue;
   readonly snapshotQueue: CallbackQueue;
   readonly stateQueue: CallbackQueue;
-  readonly followers = new Followers();
+  /** The feeds of shared state, for a metric. */
+  readonly followers = new Set<object>();
   /** For the jitter of retries. */
   readonly random: Random;
   readonly events: Events;

@@ -5,7 +5,7 @@
 
 import type { CounterName } from '../../base/core-metrics.js';
 import { errorMessage, GossipError, type GossipErrorCode } from '../../base/errors.js';
-import { CLIENT_REVISION } from '../../base/features.js';
+import { CLIENT_REVISION, supports } from '../../base/features.js';
 import { CHANNELS_FULL, type Reason } from '../../base/reasons.js';
 import { channelsFullText } from '../../base/released-texts.js';
 import { TokenBucket } from '../../base/token-bucket.js';
@@ -21,6 +21,7 @@ import {
   type ToGateway,
 } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
+import { STATE_PENDING, STATE_SENT } from '../../wire/envelope.js';
 import { type LeafPolicy, tooLarge } from '../admission.js';
 import type { GatewayConnection } from '../connection.js';
 import { type Account, EXCESS_BYTES_MAX, Intake, type Job } from '../limits/accounts.js';
@@ -245,6 +246,21 @@ export class ChannelSession implements SubscriberSession {
     // It may have a long presence list, which is encoded for this client alone.
     this.account.spend(frame.length / ENCODE_BYTES);
     this.send(subscription, frame);
+  }
+
+  /** Call it before a response. The browser does the waiting, because only it knows how much time its request has. */
+  flushState(): void {
+    if (this.clients.followers.size === 0 || !supports(this, 'pendingState')) return;
+    const flushes: Promise<void>[] = [];
+    for (const { feed } of this.#subscribers.values()) if (feed?.isBehind) flushes.push(feed.flush());
+    if (flushes.length === 0) return;
+    const send = (subtype: number) => {
+      const frame = this.clients.encode({ kind: 'envelope', subtype, body: new Uint8Array() });
+      // As urgent as the response.
+      this.connection.queue.send(frame, 'plain', !this.isOfLeaf);
+    };
+    send(STATE_PENDING);
+    void Promise.all(flushes).then(() => send(STATE_SENT));
   }
 
   mayReceive(type: TypeKey): boolean {
@@ -546,8 +562,7 @@ export class ChannelSession implements SubscriberSession {
     const response = await (isStreamCall(packet)
       ? this.#ownStreams().call(packet.payload, packet.context)
       : runRequest(clients, packet, this.from));
-    const flushed = !isStreamCall(packet) && clients.followers.flush(this);
-    if (flushed) await flushed;
+    if (!isStreamCall(packet)) this.flushState();
     clients.requests--;
     this.#requests--;
     this.#result(packet, response);

@@ -1,7 +1,7 @@
 /**
  * Sends the option `sharedState` to one subscription, in rounds. The first has all entries, and each later one the
  * latest values of the keys that changed during the round before. The browser shows a round when it is complete.
- * A response waits for the round that has its handler's writes.
+ * It holds a response until the round that has its handler's writes.
  */
 
 import { isolate } from '../../base/async-context.js';
@@ -75,7 +75,7 @@ export class StateFeed {
     const call = clients.stateQueue.add(account, () => load(from, subscriber.channel));
     this.#intake = new Intake(account);
     signal.addEventListener('abort', call.abort);
-    signal.addEventListener('abort', clients.followers.add(session, this));
+    clients.followers.add(this);
     isolate(() => call.result.then((source) => this.#follow(source))).catch((error) => {
       const isLogged = !(error instanceof RequestError || (signal.aborted && isAbort(error)));
       if (isLogged) clients.shell.failed(error instanceof Unsendable ? error.cause : error, 'sharedState');
@@ -92,13 +92,19 @@ export class StateFeed {
 
   stop(): void {
     this.#stop.abort();
+    this.session.clients.followers.delete(this);
     this.#intake.clear();
     for (const wake of this.#responses) wake();
     this.restart();
     for (const release of this.#heldRound.splice(0)) release();
   }
 
-  /** Sends the changes so far without a pause. Resolves when no response can overtake them, or at the time limit. */
+  /** Whether a response that is sent now would overtake changes. */
+  get isBehind(): boolean {
+    return this.#changes?.size !== 0 || this.#queued < this.#begun || this.#isWaitingForLink?.() === true;
+  }
+
+  /** Sends the changes so far without a pause. Resolves when no packet can overtake them, or at the time limit. */
   async flush(): Promise<void> {
     const { clock } = this.session.clients;
     const untilMs = clock.now() + STATE_WAIT_MS;

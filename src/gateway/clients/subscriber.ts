@@ -33,7 +33,6 @@ export type Publish = Extract<CallPacket, { kind: 'publish' }>;
 export interface SubscriberSession extends Caller {
   readonly clients: Clients;
   readonly revision: number | undefined;
-  readonly isOfLeaf: boolean;
   readonly resume: Resume;
   /** Sends a frame that is about a subscription. */
   send(subscription: number, frame: Frame): void;
@@ -78,7 +77,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
   /** Resolves when it is ready or has ended; absent after that. */
   starting: Promise<void> | undefined;
   /** Present while the browser follows the shared state. */
-  feed: { restart(): void; stop(): void } | undefined;
+  feed: { readonly isBehind: boolean; flush(): Promise<void>; restart(): void; stop(): void } | undefined;
   readonly #number: number;
   #writes = false;
   #isEnded = false;

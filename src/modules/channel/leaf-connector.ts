@@ -46,6 +46,7 @@ export class LeafConnector {
     });
     this.#inbox = inbox;
     if (host.cluster.self.via) subscriptions.admit(host.cluster.self.user);
+    host.delayResponses((deadlineMs, signal) => subscriptions.waitForState(deadlineMs, [signal, host.closed]));
     host.duringLogin({
       reconnecting: () => {
         this.#lost('reconnect() was called');
