@@ -3,11 +3,12 @@ import { expect, test, vi } from 'vitest';
 import type { SharedStateSource } from '../../src/gateway/clients/options.js';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
 import { defineMessage } from '../../src/index.js';
+import { createRing } from '../../src/modules/ring/index.js';
 import { createStore, type StoreMap } from '../../src/modules/store/store.js';
 import { ask, chat, clientWorld, range } from './world.js';
 
 async function board(kind = 'client', options: GatewayInput = {}) {
-  const w = await clientWorld(1, { sharedState: () => cards, ...options });
+  const w = await clientWorld(1, { sharedState: () => cards, ...options }, { tags: ['api'] });
   const { cluster } = w.servers[0];
   const cards: StoreMap<unknown> = (await createStore(cluster, { serverOnly: true })).map('board');
   cluster.handle(ask, ({ data }) => cards.set('title', data));
@@ -130,6 +131,29 @@ test('a waiting response does not reach the next user', async () => {
   expect(cards.get('title')).toBe('a');
   if (!('leaf' in browser)) void browser.reconnect();
   expect(await w.wait(result)).toContain('reconnect() was called');
+});
+
+test('a waiting response fails when the login changes elsewhere', async () => {
+  let user = 'ada';
+  const options = { authorize: () => ({ user }), sharedState: () => new Promise<never>(() => {}) };
+  const { w, route, rename } = await board('client', options);
+  const result = rename('a').catch(String);
+  await w.h.clock.advance(10);
+  user = 'bob';
+  route.socket.terminate();
+  expect(await w.wait(result)).toContain('user');
+});
+
+test.each([
+  ['stays', 1000],
+  ['reconnects', 'ERR_UNREACHABLE'],
+])('a ring request waits for state while its leaf %s', async (action, expected) => {
+  const { w, browser } = await board('leaf', { sharedState: () => new Promise(() => {}) });
+  if (!('leaf' in browser)) throw new Error('expected a leaf');
+  const startMs = w.h.clock.now();
+  const response = createRing(browser.leaf, { tag: 'api' }).request('key', ask, 'a');
+  if (action === 'reconnects') w.h.clock.schedule(100, () => void browser.leaf.reconnect());
+  expect(await w.wait(response.then(() => w.h.clock.now() - startMs).catch(({ code }) => code))).toBe(expected);
 });
 
 test('new tabs list a store by key, and a ranking as given', async () => {

@@ -2,6 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { clientStreams, GossipError } from '../../src/client/index.js';
 import { RequestError } from '../../src/index.js';
+import { createRing } from '../../src/modules/ring/index.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { createStreams } from '../../src/modules/streams/index.js';
 import { collect, custom, numbers, portOf, streamWorld } from './streams-world.js';
@@ -220,6 +221,25 @@ test.each([
   expect(await w.wait(Promise.all(responses), 40_000)).toEqual(range(requests));
   expect(handler).toHaveBeenCalledTimes(requests);
   expect(await w.wait(done, 20_000)).toEqual(whole(190));
+});
+
+test("a reader's ring requests never run at a former owner", async () => {
+  const w = await streamWorld(2, undefined, {}, { tags: ['api'] });
+  for (const { cluster } of w.servers) {
+    const ring = createRing(cluster, { tag: 'api' });
+    cluster.handle(ask, ({ data }) => data === null || ring.owner(`${data}`)?.id === cluster.id);
+  }
+  const { leaf } = await w.leaf('ada');
+  const ring = createRing(leaf, { tag: 'api' });
+  const key = `${range(100).find((at) => ring.owner(`${at}`)?.id === leaf.self.via)}`;
+  const { done } = collect(createStreams(leaf).open(numbers, tokens(50), { id: 'a' }));
+  await w.h.clock.advance(500);
+  const request = () => ring.request(key, ask, key).catch(String);
+  const atOwner = [request(), ...range(8).map((at) => w.sleep(500 + at * 1000).then(request))];
+  void w.stop(w.servers[0]);
+  const plain = w.sleep(500).then(() => leaf.request(leaf.self.via ?? '', ask, null));
+  expect(await w.wait(Promise.all(atOwner), 20_000)).not.toContain(false);
+  expect([await atOwner.at(-1), await plain, await done]).toEqual([true, true, whole(50)]);
 });
 
 test('a shutdown waits for a slow open on the server', async () => {

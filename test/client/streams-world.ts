@@ -7,8 +7,8 @@ import { ask, chat, clientWorld, type Server } from './world.js';
 export const numbers = defineStream<{ count: number; everyMs?: number }, number>('numbers');
 export const custom = defineStream('custom');
 
-export async function streamWorld(count = 2, handler?: StreamHandler<unknown, unknown>, options = {}) {
-  const w = await clientWorld(0, { expose: [numbers, custom, chat, ask], ...options });
+export async function streamWorld(count = 2, handler?: StreamHandler<unknown, unknown>, options = {}, member = {}) {
+  const w = await clientWorld(0, { expose: [numbers, custom, chat, ask], ...options }, member);
   const runs: { signal: AbortSignal; user: string | undefined; sent: number }[] = [];
   const sleep = (ms: number) => new Promise<void>((resolve) => w.h.clock.schedule(ms, resolve));
   const streamsOf = ({ cluster }: Server) => createStreams(cluster);

@@ -94,7 +94,10 @@ export class RingRouter {
         const request = requestFor(owner.id);
         const wrapped = mode === 'open' ? wire.wrap('call', slot, request) : request;
         try {
-          return await peers.track(owner.id, wire.send(owner.id, wrapped, Math.ceil(deadlineMs - clock.now()), signal));
+          const sent = wire.send(owner.id, wrapped, Math.ceil(deadlineMs - clock.now()), signal);
+          const response = await peers.track(owner.id, sent);
+          if (mode === 'plain') await host.waitForState(owner.id, deadlineMs, signal);
+          return response;
         } catch (error) {
           if (!(error instanceof GossipError) || error instanceof RequestError) throw error;
           const { code } = error;
