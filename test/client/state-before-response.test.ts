@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import type { SharedStateSource } from '../../src/gateway/clients/options.js';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
-import { defineMessage } from '../../src/index.js';
+import { defineMessage, defineRequest } from '../../src/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
 import { createStore, type StoreMap } from '../../src/modules/store/store.js';
 import { ask, chat, clientWorld, range } from './world.js';
@@ -166,4 +166,17 @@ test('new tabs list a store by key, and a ranking as given', async () => {
     return new Promise((resolve) => room.on('state', (entries) => resolve([...entries.keys()].join(''))));
   };
   expect(await w.wait(Promise.all(['board', 'ranking'].map(keysOf)))).toEqual(['abc', 'bca']);
+});
+
+test('a login during validation fails a ring response', async () => {
+  const { w, browser } = await board('leaf');
+  if (!('leaf' in browser)) throw new Error('expected a leaf');
+  const validate = (value: unknown) =>
+    new Promise<{ value: unknown }>((done) => w.h.clock.schedule(500, () => done({ value })));
+  const slow = defineRequest('ask', { response: { '~standard': { version: 1, vendor: 'test', validate } } });
+  const result = createRing(browser.leaf, { tag: 'api' })
+    .request('key', slow, 'a')
+    .catch(({ code }) => code);
+  w.h.clock.schedule(200, () => void browser.leaf.reconnect());
+  expect(await w.wait(result)).toBe('ERR_UNREACHABLE');
 });
