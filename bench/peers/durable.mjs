@@ -25,7 +25,8 @@ function memory() {
 
 serve({
   async write() {
-    const store = await createStore(cluster, { durable: true });
+    // The default rate would refuse the writes that fill the store.
+    const store = await createStore(cluster, { durable: true, limits: { writesPerS: 1_000_000 } });
     for (let first = 0; first < entries; first += BATCH)
       await Promise.all(Array.from({ length: BATCH }, (_, i) => store.set(`key-${first + i}`, TEXT)));
     const client = new pg.Client(url);
