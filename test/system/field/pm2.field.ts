@@ -104,6 +104,7 @@ test.skipIf(process.platform === 'win32')('a reload by PM2 keeps the site up', {
   expect(times).toEqual(times.map((_, at) => (times[0] as number) + at * 1000));
   expect(lines.filter((line) => !line.startsWith('{"event"'))).toEqual([]);
 
-  const doctor = await node([join(ROOT, 'dist/cli/main.js'), 'doctor'], { ISOGOSSIP_BACKEND: `file:${cwd}/cluster` });
-  expect(doctor.stdout).toContain('Checked 3 members and found no problems');
+  const doctor = node([join(ROOT, 'dist/cli/main.js'), 'doctor'], { ISOGOSSIP_BACKEND: `file:${cwd}/cluster` });
+  const { stdout } = await doctor.catch((error) => expect.unreachable(error.stdout + error.stderr));
+  expect(stdout).toContain('Checked 3 members and found no problems');
 });
