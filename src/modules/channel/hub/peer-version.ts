@@ -6,19 +6,13 @@
 import { isInbox } from '../../../subscriptions/port.js';
 import type { Op } from './frames.js';
 
-/** Source: the stream's ack delay; 0.3.0 confirms frames with those acks. */
-const ACK_DELAY_MS_MAX = 100;
-
 export class PeerVersion {
   /** Whether it accepts direct packets. */
   readonly takesDirect: boolean;
-  /** The longest wait before requesting an ack. Up to 0.3.0, an unrequested ack waits for a heartbeat. */
-  readonly ackDelayMsMax: number;
 
   /** @param ops - the operations that both hubs know. */
   constructor(private readonly ops: readonly string[]) {
     this.takesDirect = this.knows('direct');
-    this.ackDelayMsMax = this.takesDirect ? Number.POSITIVE_INFINITY : ACK_DELAY_MS_MAX;
   }
 
   knows(op: Op['op']): boolean {

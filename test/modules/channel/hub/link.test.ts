@@ -37,6 +37,18 @@ describe.each([
     expect(hubs.advance(900, 50)).toEqual([]);
   });
 
+  test.each([
+    ['are immediate among eight quiet hubs', 48, { frames: 14, isImmediate: true }],
+    ['cost no frame among eight busy hubs', 8, { frames: 7, isImmediate: false }],
+  ])('%s', (_, gapMs, expected) => {
+    const hubs = new Hubs(8, oldCount);
+    const results = Array.from({ length: 400 }, (_, i) => {
+      const isConfirmed = hubs.publish(i % 8, `user${i}`);
+      return { frames: hubs.advance(gapMs / 8).length, isImmediate: isConfirmed() };
+    });
+    expect(results.slice(-8)).toEqual(Array(8).fill(expected));
+  });
+
   test('wait for a busy peer, unless the user has just published', () => {
     const hubs = busyPeer(10, 60);
     const isUrgent = (user: string) => {
