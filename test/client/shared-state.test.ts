@@ -382,3 +382,17 @@ test('a gateway without the option is reported', async () => {
   const own = await w.wait(w.servers[0].channels.subscribe('room'));
   expect(() => follow(own)).toThrow('has no state');
 });
+
+test.each(['client', 'leaf'])('a ticket renewal sends a %s its state once', async (kind) => {
+  const source = new Source(range(1000).map((at) => [`${at}`.padStart(10), 'x'.repeat(90)]));
+  const authorize = (): { expiresAt: number } => ({ expiresAt: w.h.clock.epochMs + w.h.clock.now() + 60_000 });
+  const w = await clientWorld(1, { sharedState: () => source, authorize });
+  const browser = kind === 'client' ? w.client('ada') : await w.leaf('ada');
+  const { seen } = await w.wait(('leaf' in browser ? browser.channels : browser).subscribe('room').then(follow));
+  await w.h.clock.advance(39_000);
+  browser.route.received.length = 0;
+  await w.h.clock.advance(5000);
+  const bytes = browser.route.received.reduce((sum, frame) => sum + frame.length, 0);
+  // docs/reference/limits.md states this size.
+  expect([browser.route.connections, Math.floor(bytes / 1000), seen.length]).toEqual([2, 105, 1]);
+});
