@@ -180,3 +180,12 @@ test('a login during validation fails a ring response', async () => {
   w.h.clock.schedule(200, () => void browser.leaf.reconnect());
   expect(await w.wait(result)).toBe('ERR_UNREACHABLE');
 });
+
+test('a write during a round follows it without a pause', async () => {
+  const { w, cards, route, rename } = await board();
+  route.socket.hold();
+  for (const at of range(18)) void cards.set(`picture${at}`, 'x'.repeat(50_000));
+  await w.h.clock.advance(100);
+  w.h.clock.schedule(200, () => route.socket.release());
+  expect(await w.wait(rename('a'))).toEqual(['a', 200]);
+});

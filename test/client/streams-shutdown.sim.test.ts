@@ -270,3 +270,35 @@ test('a reader that has stopped does not delay a shutdown', async () => {
   await w.wait(w.stop(w.servers[0]), 5000);
   expect(w.servers[0].cluster.status).toBe('closed');
 });
+
+test('a postponed renewal happens once another server can open', async () => {
+  const authorize = (): object => ({ user: 'ada', expiresAt: w.h.clock.epochMs + w.h.clock.now() + 30_000 });
+  const w = await streamWorld(2, undefined, { authorize });
+  const client = w.client('ada');
+  const { done } = collect(clientStreams(client).open(numbers, tokens(350)));
+  // The renewal is due at 20 s, before the gateway has checked which servers stay.
+  await w.h.clock.advance(19_500);
+  void w.stop(w.servers[0]);
+  await w.h.clock.advance(900);
+  expect(client.route.connections).toBe(1);
+  await w.h.clock.advance(2000);
+  expect(client.route.connections).toBe(2);
+  expect(await w.wait(done, 20_000)).toEqual(whole(350));
+});
+
+test('a closing producer waits between the pages of a reader', async () => {
+  // Each chunk fills a page.
+  const chunks = range(8).map((at) => `${at}`.repeat(256 * 1024));
+  const w = await streamWorld(2, async function* () {
+    yield* chunks;
+  });
+  await w.wait(w.at(0).open(custom, null, { id: 'a' }));
+  const stream = await w.wait(w.at(1).resume(custom, 'a'));
+  async function* slowly() {
+    for await (const chunk of stream ?? []) yield await w.sleep(1500).then(() => chunks.indexOf(`${chunk}`));
+  }
+  const { done } = collect(slowly());
+  await w.h.clock.advance(100);
+  await w.wait(w.stop(w.servers[0]), 15_000);
+  expect(await w.wait(done, 30_000)).toEqual(whole(8));
+});
