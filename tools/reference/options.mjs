@@ -66,12 +66,11 @@ function* callsOf({ checker, entries }) {
         .flatMap(({ parameters }) => parameters)
         .filter(({ valueDeclaration }) => /options|criteria|^\{/i.test(valueDeclaration.getText()))
         .sort((a, b) => size(b) - size(a));
-      const fields = options ? fieldsOf(checker, checker.getTypeOfSymbol(options).getNonNullableType()) : [];
+      const fieldsIn = (parameter) => fieldsOf(checker, checker.getTypeOfSymbol(parameter).getNonNullableType());
+      const fields = options ? fieldsIn(options) : [];
       // An option is required only if every overload has it.
       for (const field of fields) {
-        field.isRequired &&= others.every((other) =>
-          checker.getTypeOfSymbol(other).getNonNullableType().getProperty(field.name),
-        );
+        field.isRequired &&= others.every((other) => fieldsIn(other).some(({ name }) => name === field.name));
       }
       // A method may describe its few options in one tag.
       const tag = options && ts.getJSDocParameterTags(options.valueDeclaration)[0];
