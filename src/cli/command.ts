@@ -26,7 +26,7 @@ interface Run {
   /** Prints a result: as JSON with `--json`, and otherwise as lines. */
   show(result: unknown, lines: () => readonly string[]): void;
   /** Asks on standard error. @returns the next line of standard input; empty at its end. */
-  ask(question: string): Promise<string>;
+  prompt(question: string): Promise<string>;
   /** Resolves on SIGINT or SIGTERM, or when standard output is closed. */
   stopped(): Promise<void>;
 }
@@ -98,7 +98,7 @@ export async function runCommand(name: string, command: Command, argv: readonly 
       print: (...lines) => write(output, lines),
       note: (...lines) => write(errors, lines),
       show: (result, lines) => write(output, values.json ? [jsonText(result)] : lines()),
-      async ask(question) {
+      async prompt(question) {
         errors.write(() => printable(question));
         for await (const line of createInterface({ input: process.stdin })) return line;
         write(errors, ['']);

@@ -24,7 +24,7 @@ export function serveAdmin(cluster: Cluster): void {
   const core = shell.core as Core;
   core.observer = new Journal(shell.options.clock, new MembershipLog(shell));
   core.observer.changed(core.self, 'unknown');
-  (shell.link as Framer).admin = async (frame, source) => {
+  (shell.framer as Framer).admin = async (frame, source) => {
     try {
       return await (await loadAgent(cluster)).receive(frame, source);
     } catch (error) {

@@ -73,7 +73,7 @@ export class Status {
   constructor(
     private readonly core: Machine,
     private seeking: boolean,
-    private readonly tell: (status: ClusterStatus, previous: ClusterStatus) => void,
+    private readonly notify: (status: ClusterStatus, previous: ClusterStatus) => void,
   ) {
     this.#last = this.now;
     this.joinedMs = seeking ? Number.POSITIVE_INFINITY : core.nowMs;
@@ -187,6 +187,6 @@ export class Status {
     this.#last = this.now;
     if (this.#last !== 'connecting') this.joinedMs = Math.min(this.joinedMs, this.core.nowMs);
     else if (!this.#hasMet) this.joinedMs = Number.POSITIVE_INFINITY;
-    if (this.#last !== previous) this.tell(this.#last, previous);
+    if (this.#last !== previous) this.notify(this.#last, previous);
   }
 }

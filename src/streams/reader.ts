@@ -37,7 +37,7 @@ class Pages {
 
   /** @param next - the number of the next chunk. */
   constructor(
-    private readonly link: StreamConnection,
+    private readonly connection: StreamConnection,
     private readonly stream: Pick<Read, 'run' | 'type'>,
     private readonly isKept: boolean,
     private next: number,
@@ -69,7 +69,7 @@ class Pages {
 
   /** Resolves when the user of a browser is known again after `reconnect()`. @throws if it has changed. */
   async checkUser(): Promise<void> {
-    while (this.link.checkUser?.()) await this.#request('touch');
+    while (this.connection.checkUser?.()) await this.#request('touch');
   }
 
   close(): void {
@@ -78,7 +78,7 @@ class Pages {
   }
 
   async #read(): Promise<Page> {
-    const { clock, pageBytes, windowBytes } = this.link;
+    const { clock, pageBytes, windowBytes } = this.connection;
     const sinceMs = clock.now();
     const inFlight = this.#reads.length + 1;
     const page = PAGE.decode(await this.#request('read'));
@@ -91,27 +91,27 @@ class Pages {
   }
 
   async #request(action: Read['action']): Promise<Uint8Array> {
-    const { link, isKept } = this;
-    const { clock, owner, pageBytes: bytesMax } = link;
+    const { connection, isKept } = this;
+    const { clock, owner, pageBytes: bytesMax } = connection;
     const { run, type } = this.stream;
     const read = { run, type, action, owner, after: isKept ? this.next : undefined, bytesMax };
     const untilMs = clock.now() + (isKept ? KEPT_READ_MS : READ_MS);
     for (;;) {
       try {
-        return await link.read(read, untilMs - clock.now());
+        return await connection.read(read, untilMs - clock.now());
       } catch (error) {
         const mayRepeat = (isKept || action !== 'read') && (error as GossipError).temporary;
         if (!mayRepeat || clock.now() + RETRY_MS >= untilMs || this.#stop.signal.aborted) throw error;
-        await sleep(clock, RETRY_MS, { signals: [link.closed] });
+        await sleep(clock, RETRY_MS, { signals: [connection.closed] });
       }
     }
   }
 
   /** A failure shows at the next read. */
   async #keepTouching(): Promise<void> {
-    const signals = [this.link.closed, this.#stop.signal];
+    const signals = [this.connection.closed, this.#stop.signal];
     for (;;) {
-      await sleep(this.link.clock, TOUCH_MS, { signals });
+      await sleep(this.connection.clock, TOUCH_MS, { signals });
       if (signals.some(({ aborted }) => aborted)) return;
       this.#request('touch').catch(() => {});
     }

@@ -31,7 +31,7 @@ export interface Entry {
   /** The last failure of `snapshot`. */
   snapshotError?: GossipError | undefined;
   /** The number of its latest call to subscribe. */
-  asked: number;
+  subscribeCall: number;
   /** It exists only for `publish`. */
   isPublisher?: true;
   stopIdleTimer?: () => void;

@@ -44,11 +44,14 @@ export class Publishers {
   }
 
   /** Whether publishers may be why a gateway was too overloaded for a subscription. They count against its limits. */
-  mayHaveCrowded({ asked }: Entry, isFull: boolean): boolean {
+  mayHaveCrowded({ subscribeCall }: Entry, isFull: boolean): boolean {
     const publishers = [...this.#byChannel.values()];
     if (!isFull) return publishers.length > 0;
     // An earlier one may hold its place while it is being authorized.
-    return asked < this.#freed || publishers.some((one) => one.isReady || (one.call && one.asked < asked));
+    return (
+      subscribeCall < this.#freed ||
+      publishers.some((one) => one.isReady || (one.call && one.subscribeCall < subscribeCall))
+    );
   }
 
   #dropIfIdle(entry: Entry): void {

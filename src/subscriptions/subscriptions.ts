@@ -297,7 +297,7 @@ export class Subscriptions {
       isReady: false,
       call: undefined,
       onRetry,
-      asked: 0,
+      subscribeCall: 0,
       failures: 0,
       seq: 0,
       publishing: new Set(),
@@ -309,12 +309,12 @@ export class Subscriptions {
   #subscribe(entry: Entry, timeoutMs?: number): void {
     const { number: subscription, channel, state, isPublisher } = entry;
     const presence = entry.isPresenceHeld ? undefined : entry.presence;
-    entry.asked = this.calls.nextNumber;
+    entry.subscribeCall = this.calls.nextNumber;
     entry.isStateStale = state.wantsState;
     const call = this.calls.add(
       {
         kind: 'subscribe',
-        call: entry.asked,
+        call: entry.subscribeCall,
         subscription,
         channel,
         position: state.position,

@@ -92,7 +92,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     private readonly owner: MemberOwner,
     readonly index: number,
     public config: CoreConfig,
-    private readonly answer: Answer,
+    private readonly requestHandler: Answer,
     private readonly clockDrift: number,
     /** Makes the state machine of a leaf. Default: that of a full member. */
     private readonly create: (config: CoreConfig, nowMs: number) => Machine = (config, nowMs) =>
@@ -241,7 +241,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   }
 
   /** Passes an application call to the core. The returned outcome is updated when it settles. */
-  ask(input: (ref: number) => Input): Outcome {
+  call(input: (ref: number) => Input): Outcome {
     const ref = ++this.#ref;
     const outcome: Outcome = {
       id: ref,
@@ -461,7 +461,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
       owner.delivered({ atMs: this.carrier.nowMs, to: this.index, from, messageType, data, tag, direct, hops });
       return;
     }
-    const response = this.answer(data, from);
+    const response = this.requestHandler(data, from);
     if (response === undefined) return;
     const reply = { type: 'reply', exchange: effect.exchange, status: 'ok', payload: codec.encode(response) } as const;
     // The application responds later, not within the core's call.

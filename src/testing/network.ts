@@ -141,7 +141,7 @@ export class Deadlines {
 export class Network {
   #options: Required<NetworkOptions>;
   /** Per-link overrides, and the result of merging them with the general options. */
-  readonly #links = new Map<number, { own: NetworkOptions; whole: Required<NetworkOptions> }>();
+  readonly #links = new Map<number, { own: NetworkOptions; merged: Required<NetworkOptions> }>();
   readonly #cuts = new Set<number>();
   #group = new Map<number, number>();
   readonly #flipFlops = new Map<number, FlipFlop & { fromMs: number }>();
@@ -165,13 +165,13 @@ export class Network {
   /** Changes the network conditions from now on. */
   change(options: NetworkOptions): void {
     this.#options = { ...this.#options, ...readOptions(options, KINDS) };
-    for (const link of this.#links.values()) link.whole = { ...this.#options, ...link.own };
+    for (const link of this.#links.values()) link.merged = { ...this.#options, ...link.own };
   }
 
   /** Sets the conditions for one direction of one link. `undefined` restores the general ones. */
   link(from: number, to: number, options: NetworkOptions | undefined): void {
     const own = readOptions(options, KINDS);
-    if (options) this.#links.set(pairOf(from, to), { own, whole: { ...this.#options, ...own } });
+    if (options) this.#links.set(pairOf(from, to), { own, merged: { ...this.#options, ...own } });
     else this.#links.delete(pairOf(from, to));
   }
 
@@ -353,7 +353,7 @@ export class Network {
   }
 
   #of(from: number, to: number): Required<NetworkOptions> {
-    return (this.#links.size > 0 && this.#links.get(pairOf(from, to))?.whole) || this.#options;
+    return (this.#links.size > 0 && this.#links.get(pairOf(from, to))?.merged) || this.#options;
   }
 
   /** A copy of a frame with one to three flipped bits. */

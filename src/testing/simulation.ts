@@ -322,7 +322,7 @@ export class Simulation {
   /** Makes a member join the cluster through seeds, given by member number or address. */
   join(member: number, ...through: (number | string)[]): Outcome {
     const addresses = through.map((to) => (typeof to === 'number' ? this.address(to) : to));
-    return this.at(member).ask((ref) => ({ type: 'join', addresses, ref }));
+    return this.at(member).call((ref) => ({ type: 'join', addresses, ref }));
   }
 
   /**
@@ -358,7 +358,7 @@ export class Simulation {
     const input = { type: 'broadcast', messageType, payload: this.wire.env.codec.encode(data), tag, reliable } as const;
     const one = this.at(member);
     // Only a leaf waits for a confirmation.
-    if (!(one.core instanceof Core)) return one.ask((ref) => ({ ...input, ref }));
+    if (!(one.core instanceof Core)) return one.call((ref) => ({ ...input, ref }));
     one.input(input);
     return { id: 0, settled: true, cancel() {} };
   }
@@ -373,7 +373,7 @@ export class Simulation {
     const kinds = { reliable: 'flag', messageType: 'number' } as const;
     const { reliable = true, messageType = MESSAGE_TYPE } = readOptions(options, kinds);
     const payload = this.wire.env.codec.encode(data);
-    return this.at(member).ask((ref) => ({ type: 'send', to: this.id(to), messageType, payload, reliable, ref }));
+    return this.at(member).call((ref) => ({ type: 'send', to: this.id(to), messageType, payload, reliable, ref }));
   }
 
   request(
@@ -385,7 +385,7 @@ export class Simulation {
     const kinds = { timeoutMs: 'positive', messageType: 'number' } as const;
     const { timeoutMs = 10_000, messageType = MESSAGE_TYPE } = readOptions(options, kinds);
     const payload = this.wire.env.codec.encode(data);
-    return this.at(member).ask((ref) => ({ type: 'request', to: this.id(to), messageType, payload, timeoutMs, ref }));
+    return this.at(member).call((ref) => ({ type: 'request', to: this.id(to), messageType, payload, timeoutMs, ref }));
   }
 
   /**

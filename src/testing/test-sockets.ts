@@ -18,7 +18,7 @@ class MemorySocket extends PushedSocket {
   send(data: string | Uint8Array<ArrayBuffer>): void {
     const { peer } = this;
     const copy = typeof data === 'string' ? data : new Uint8Array(data).buffer;
-    soon(() => peer?.readyState === OPEN && peer.tell({ type: 'message', data: copy }));
+    soon(() => peer?.readyState === OPEN && peer.emit({ type: 'message', data: copy }));
   }
 
   close(code = 1000, reason = ''): void {
@@ -26,7 +26,7 @@ class MemorySocket extends PushedSocket {
       for (const end of [this.peer, this]) {
         if (!end || end.readyState === CLOSED) continue;
         end.readyState = CLOSED;
-        end.tell({ type: 'close', code, reason });
+        end.emit({ type: 'close', code, reason });
       }
     });
   }
@@ -57,7 +57,7 @@ export class TestSockets {
       this.#open.add(socket);
       socket.addEventListener('close', () => this.#open.delete(socket));
       gateway.accept(accepted, { url, headers: new Headers(headers) });
-      socket.tell({ type: 'open' });
+      socket.emit({ type: 'open' });
     };
     this.WebSocket = class extends MemorySocket {
       constructor(url: string) {

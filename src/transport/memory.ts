@@ -93,7 +93,7 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
     to: Station,
     frame: Uint8Array,
     source: FrameSource,
-  ): Promise<{ answer?: Promise<Uint8Array | undefined> }> => {
+  ): Promise<{ response?: Promise<Uint8Array | undefined> }> => {
     const copy = new Uint8Array(frame);
     await undefined;
     if (to.closed) return {};
@@ -108,7 +108,7 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
     to.open++;
     const done = () => to.open--;
     response.then(done, done);
-    return { answer: response };
+    return { response };
   };
 
   return {
@@ -134,7 +134,7 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
       waiting.add(deadline.cancel);
       try {
         const delivered = deliver(target(address, frame), frame, { reliable: true });
-        const response = await deadline.race(delivered.then((one) => one.answer));
+        const response = await deadline.race(delivered.then((one) => one.response));
         if (response) return new Uint8Array(response);
         throw new GossipError('ERR_TIMEOUT', `${address} sent no response`);
       } finally {

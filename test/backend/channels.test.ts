@@ -13,7 +13,7 @@ test('short channel messages skip the stream over the relay', async () => {
   await pass(3000);
   const seen: unknown[] = [];
   (await subscribed).on(count, ({ data }) => seen.push(data));
-  const send = vi.spyOn(a.shell.link, 'send');
+  const send = vi.spyOn(a.shell.framer, 'send');
   for (const number of [1, 2, 3]) {
     await sender.publish('room', count, number);
     // Too short for a repeat in the stream.

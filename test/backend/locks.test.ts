@@ -222,8 +222,8 @@ test('sessions that scripts left behind never fill the table', async () => {
   const term = Date.now() * 1000;
   for (let n = 0; n < LOCK_LIMITS.sessionsMax; n++) {
     const member = `script-${n}`;
-    const { answer } = table.apply({ type: 'open', key: 'k', member, ttlMs: 15_000, previous: 0 }, term);
-    const { session } = answer as { session: number };
+    const { response } = table.apply({ type: 'open', key: 'k', member, ttlMs: 15_000, previous: 0 }, term);
+    const { session } = response as { session: number };
     const operations = [{ type: 'try', claim: 1, name: 'held' }];
     table.apply({ type: 'turn', session, member, turn: 1, seen: 0, operations }, term);
   }

@@ -50,8 +50,8 @@ const fail = failing('broken');
 test('reports a failed effect and performs the rest', () => {
   const { driver, done, failed } = machine(Driver);
   const effects = [{ type: 'a', run: fail }, { type: 'b' }, { type: 'c', run: fail }, { type: 'd' }];
-  driver.tell({ type: 'all', effects });
-  driver.tell(say('e'));
+  driver.dispatch({ type: 'all', effects });
+  driver.dispatch(say('e'));
   expect(done).toEqual(['a', 'b', 'c', 'd', 'e']);
   expect(failed).toEqual(['a: broken', 'c: broken']);
 });
@@ -59,22 +59,22 @@ test('reports a failed effect and performs the rest', () => {
 test('handles a nested input at once, and queues its effects', () => {
   const { driver, heard, done } = machine(Driver);
   const run = () => {
-    driver.ask(say('c'));
+    driver.dispatchOrThrow(say('c'));
     expect(heard).toEqual(['first', 'say']);
   };
-  driver.ask({ type: 'first', effects: [{ type: 'a', run }, { type: 'b' }] });
+  driver.dispatchOrThrow({ type: 'first', effects: [{ type: 'a', run }, { type: 'b' }] });
   expect(done).toEqual(['a', 'b', 'c']);
 });
 
 test("ask throws the machine's error, and tell reports it", () => {
   const { driver, done, failed } = machine(Driver);
-  expect(() => driver.ask({ type: 'bad' })).toThrow('no');
+  expect(() => driver.dispatchOrThrow({ type: 'bad' })).toThrow('no');
   expect(failed).toEqual([]);
-  expect(driver.tell({ type: 'bad' })).toBe(true);
+  expect(driver.dispatch({ type: 'bad' })).toBe(true);
   expect(failed).toEqual(['bad: no']);
   // Within an effect it is that effect's failure, unless it is caught there.
-  const effects = [{ type: 'a', run: () => void driver.ask({ type: 'bad' }) }, { type: 'b' }];
-  driver.ask({ type: 'all', effects });
+  const effects = [{ type: 'a', run: () => void driver.dispatchOrThrow({ type: 'bad' }) }, { type: 'b' }];
+  driver.dispatchOrThrow({ type: 'all', effects });
   expect(failed).toEqual(['bad: no', 'a: no']);
   expect(done).toEqual(['a', 'b']);
 });
@@ -84,14 +84,14 @@ describe('a machine with asynchronous effects', () => {
     const { driver, heard, done } = machine(TurnDriver);
     let saved = () => {};
     const run = () => {
-      driver.tell(say('b'));
+      driver.dispatch(say('b'));
       return new Promise<void>((resolve) => {
         saved = resolve;
       });
     };
-    driver.tell({ type: 'first', effects: [{ type: 'save', run }, { type: 'a' }] });
+    driver.dispatch({ type: 'first', effects: [{ type: 'save', run }, { type: 'a' }] });
     let taken = 1;
-    while (driver.tell(say('c'))) taken++;
+    while (driver.dispatch(say('c'))) taken++;
     expect(taken).toBe(1024);
     expect((driver as TurnDriver<Input, Effect>).waiting).toBe(1024);
     await settled();
@@ -106,9 +106,9 @@ describe('a machine with asynchronous effects', () => {
   test('reports synchronous and asynchronous failures, and continues', async () => {
     const { driver, done, failed } = machine(TurnDriver);
     const effects = [{ type: 'a', run: async () => fail() }, { type: 'b', run: fail }, { type: 'c' }];
-    driver.tell({ type: 'all', effects });
-    driver.tell({ type: 'bad' });
-    driver.tell(say('d'));
+    driver.dispatch({ type: 'all', effects });
+    driver.dispatch({ type: 'bad' });
+    driver.dispatch(say('d'));
     await settled();
     expect(done).toEqual(['a', 'b', 'c', '.', '.', 'd', '.']);
     expect(failed).toEqual(['a: broken', 'b: broken', 'bad: no']);
@@ -118,11 +118,11 @@ describe('a machine with asynchronous effects', () => {
     const log: string[] = [];
     const { driver, heard, done } = machine(TurnDriver, {
       within(type) {
-        if (type === 'outer') driver.tell(say('inner'));
+        if (type === 'outer') driver.dispatch(say('inner'));
         log.push(`${type} is handled`);
       },
     });
-    driver.tell({ type: 'outer', effects: [{ type: 'outer' }] });
+    driver.dispatch({ type: 'outer', effects: [{ type: 'outer' }] });
     expect(log).toEqual(['outer is handled', 'say is handled']);
     expect([heard, done]).toEqual([
       ['outer', 'say'],
@@ -142,7 +142,7 @@ test('one timer wakes a machine, however long the delay', async () => {
     delays.push(delayMs);
     return schedule.call(clock, delayMs, run);
   };
-  for (let i = 0; i < 3; i++) driver.tell(say());
+  for (let i = 0; i < 3; i++) driver.dispatch(say());
   expect(clock.pending).toBe(1);
   atMs = farMs;
   await clock.advance(50);
@@ -174,8 +174,8 @@ test.each([Driver, TurnDriver])(
 test.each([Driver, TurnDriver])('%o: once stopped, it rejects inputs but finishes accepted ones', async (Kind) => {
   const { driver, clock, heard, done } = machine(Kind, { wakeAtMs: () => 100 });
   const run = () => driver.stop();
-  driver.tell({ type: 'all', effects: [{ type: 'a', run }, { type: 'b' }] });
-  expect(driver.tell(say('c'))).toBe(false);
+  driver.dispatch({ type: 'all', effects: [{ type: 'a', run }, { type: 'b' }] });
+  expect(driver.dispatch(say('c'))).toBe(false);
   await clock.advance(1000);
   expect([heard, done.slice(0, 2), clock.pending]).toEqual([['all'], ['a', 'b'], 0]);
 });

@@ -206,7 +206,7 @@ describe('a member', () => {
 
   test('rejects waiting broadcasts when it closes under backpressure', async () => {
     const [h, a] = await pair({ limits: { broadcastQueueBytesMax: 10_000 } }, {});
-    a.shell.link.transport.send = () => new Promise(() => {});
+    a.shell.framer.transport.send = () => new Promise(() => {});
     a.broadcast(note, 'x'.repeat(5000));
     await h.clock.advance(1);
     const waiting = a.broadcast(note, 'x');

@@ -265,7 +265,7 @@ describe('leaving', () => {
 
   test('waits at most a second for the leave message', async () => {
     const [h, a] = await pair();
-    a.shell.link.transport.send = () => new Promise(() => {});
+    a.shell.framer.transport.send = () => new Promise(() => {});
     let left = false;
     const leaving = a.leave().then(() => {
       left = true;

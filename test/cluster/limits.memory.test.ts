@@ -43,7 +43,7 @@ test('open requests do not keep their encoded payloads', async () => {
   const upload = defineRequest(130);
   const data = new Uint8Array(MIB);
   const before = retainedBytes();
-  b.shell.answers.answer = () => {};
+  b.shell.responder.respond = () => {};
   for (let n = 0; n < 100; n++) {
     a.request(b.id, upload, data).catch(() => {});
     await settled();

@@ -14,9 +14,9 @@ function open(cluster: Cluster) {
   const host = new ModuleHost(cluster, { kind: 'demo', name: 'one' });
   const send = host.exchangeBytes(FRAME, (bytes) => void received.push([...bytes]));
   const packets = { batches: 0, bareAcks: 0, payloadBytes: 0 };
-  const { link } = cluster.shell;
-  const original = link.send.bind(link);
-  link.send = (to, packet, ...rest) => {
+  const { framer } = cluster.shell;
+  const original = framer.send.bind(framer);
+  framer.send = (to, packet, ...rest) => {
     if (packet.type === 'stream') {
       packets[packet.batch ? 'batches' : 'bareAcks']++;
       for (const { payload } of packet.batch?.segments ?? []) packets.payloadBytes += payload.length;
@@ -64,9 +64,9 @@ test('one lazy ack covers many, and travels with a batch', async () => {
 
 test('bytes that version 0.3.0 marks are acknowledged at once', async () => {
   const { h, a, b } = await established();
-  const { link } = a.host.cluster.shell;
-  const send = link.send.bind(link);
-  link.send = (to, packet, ...rest) => {
+  const { framer } = a.host.cluster.shell;
+  const send = framer.send.bind(framer);
+  framer.send = (to, packet, ...rest) => {
     if (packet.type === 'stream')
       for (const one of packet.batch?.segments ?? []) Object.assign(one, { wantsAck: true });
     send(to, packet, ...rest);

@@ -168,8 +168,10 @@ test("a leaf's request with a context runs no handler", async () => {
   const { a, b } = await start();
   a.handle(save, () => 1);
   const payload = b.shell.options.tracer.addContext?.(a.id, b.shell.encode(1, 'save'), '1') as Uint8Array;
-  expect(await a.shell.answers.call(NAMED, payload, b.self)).toMatchObject({ status: 'ok' });
-  expect(await a.shell.answers.call(NAMED, payload, { ...b.self, via: a.id })).toMatchObject({ status: 'no-handler' });
+  expect(await a.shell.responder.call(NAMED, payload, b.self)).toMatchObject({ status: 'ok' });
+  expect(await a.shell.responder.call(NAMED, payload, { ...b.self, via: a.id })).toMatchObject({
+    status: 'no-handler',
+  });
 });
 
 test('hooks get original errors, which are logged in context', async () => {

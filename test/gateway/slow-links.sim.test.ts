@@ -70,7 +70,7 @@ describe('a leaf at 128 kbit/s', () => {
 
   test('lets lock requests pass transfers in both directions', async () => {
     const { h, server, leaf, link, atLeaf, atServer } = await world(KBIT_128);
-    server.shell.answers.handle(renew, ({ data }) => data);
+    server.shell.responder.handle(renew, ({ data }) => data);
     void server.broadcast(file, bytes(400_000));
     const confirmedAfter: number[] = [];
     const uploads = [400_000, 5].map((size) =>

@@ -12,7 +12,7 @@ export const recover: Command = {
     kind: { type: 'string', value: 'KIND', help: 'election, locks or quorum, if several have this name' },
     yes: { type: 'boolean', help: 'do not ask: the missing voters are stopped for good' },
   },
-  async run({ connect, args: [wanted], values, show, note, ask }) {
+  async run({ connect, args: [wanted], values, show, note, prompt }) {
     const wantedKind = oneOf('kind', values.kind as string | undefined, ['election', 'locks', 'quorum']);
     const { kind, name, missing, waitsFor, run } = await planRecovery((await connect()).session, wanted, wantedKind);
     const label = quorumLabel(kind, name);
@@ -23,7 +23,7 @@ export const recover: Command = {
       'Recovery continues without them. If any of them still runs, for example behind a partition,',
       'there can be two leaders, or two holders of a lock. Changes that only they had are lost.',
     );
-    if (!values.yes && !/^y(es)?$/i.test((await ask('Are they all stopped for good? [y/N] ')).trim())) {
+    if (!values.yes && !/^y(es)?$/i.test((await prompt('Are they all stopped for good? [y/N] ')).trim())) {
       throw new GossipError('ERR_ABORTED', 'nothing was changed; answer yes, or pass --yes');
     }
     note('Recovering. This waits until the old leases have ended.');

@@ -31,7 +31,7 @@ export class DirectPackets {
     const { shell } = cluster;
     this.#shell = shell;
     this.#core = shell.core as Core;
-    this.#framer = shell.link as Framer;
+    this.#framer = shell.framer as Framer;
     this.#framer.direct = this;
   }
 

@@ -15,7 +15,7 @@ export class GoExchanges implements Exchanges {
   readonly #waiting = new Map<number, (response: Packet | undefined) => void>();
   #last = 0;
 
-  constructor(private readonly link: Framer) {}
+  constructor(private readonly framer: Framer) {}
 
   perform(effect: Extract<Effect, { type: 'exchange' | 'respond' }>): void {
     const { exchange, packet } = effect;
@@ -23,10 +23,10 @@ export class GoExchanges implements Exchanges {
       this.#waiting.get(exchange)?.(packet);
       return;
     }
-    const { link } = this;
-    this.ask(effect.to, effect.packet, effect.timeoutMs).then(
-      (response) => link.guard(() => link.owner?.input({ type: 'exchange-done', exchange, packet: response })),
-      (error: GossipError) => link.guard(() => link.owner?.input({ type: 'exchange-done', exchange, error })),
+    const { framer } = this;
+    this.sendRequest(effect.to, effect.packet, effect.timeoutMs).then(
+      (response) => framer.guard(() => framer.owner?.input({ type: 'exchange-done', exchange, packet: response })),
+      (error: GossipError) => framer.guard(() => framer.owner?.input({ type: 'exchange-done', exchange, error })),
     );
   }
 
@@ -34,19 +34,19 @@ export class GoExchanges implements Exchanges {
    * Sends a v1 request and decodes the response. Nothing is sent over a transport without v1, whose peers are all
    * native. Rejects only with a GossipError.
    */
-  async ask(to: string, packet: Packet, timeoutMs: number): Promise<Packet> {
-    const { wire, transport } = this.link;
+  async sendRequest(to: string, packet: Packet, timeoutMs: number): Promise<Packet> {
+    const { wire, transport } = this.framer;
     let response: Uint8Array | undefined;
     try {
-      const part = this.link.part(to);
+      const part = this.framer.part(to);
       const carriage = transport.carriage(part);
       if (carriage === 'native') return { type: 'native-only', from: NOBODY };
       const plain = carriage === 'v1-plain';
       const frame = await wire.encode(packet, plain);
       response = await transport.request(part, frame, { timeoutMs });
-      return await this.link.decode(response, plain, packet.dialect === 'v1' ? packet.type : undefined);
+      return await this.framer.decode(response, plain, packet.dialect === 'v1' ? packet.type : undefined);
     } catch (error) {
-      if (response) this.link.dropFrame(error, to);
+      if (response) this.framer.dropFrame(error, to);
       throw toGossipError(error, 'ERR_UNREACHABLE');
     }
   }
@@ -62,7 +62,7 @@ export class GoExchanges implements Exchanges {
     let hasOtherCodec = false;
     const packet = await new Promise<Packet | undefined>((resolve) => {
       this.#waiting.set(exchange, resolve);
-      this.link.open(frame, { ...source, exchange }, plain, (error) => {
+      this.framer.open(frame, { ...source, exchange }, plain, (error) => {
         hasOtherCodec = error instanceof OtherCodecError;
         if (!hasOtherCodec) refused();
         resolve(undefined);
@@ -70,7 +70,9 @@ export class GoExchanges implements Exchanges {
     });
     this.#waiting.delete(exchange);
     // A native peer then sends a native join, and learns from the reply which codecs differ.
-    const response = await (hasOtherCodec ? this.link.nativeOnly(plain) : packet && this.link.encode(packet, plain));
+    const response = await (hasOtherCodec
+      ? this.framer.nativeOnly(plain)
+      : packet && this.framer.encode(packet, plain));
     if (!response) source.unanswered?.();
     return response;
   }

@@ -15,7 +15,7 @@ const TURNS_APART_MS = 1;
 /** Performs these effects for one member. */
 export function networkOf(shell: Shell): Extension {
   const { options, subscribers } = shell;
-  const framer = shell.link as Framer;
+  const framer = shell.framer as Framer;
 
   const lookUp = async (address: string): Promise<void> => {
     let found: readonly string[] = [address];

@@ -130,7 +130,7 @@ export class Responder {
   call(messageType: number, payload: Uint8Array, from: Member, browserContext?: string): Promise<Response> {
     return new Promise((resolve) => {
       this.#callers.set(--this.#lastCall, resolve);
-      this.answer(
+      this.respond(
         { type: 'incoming-request', exchange: this.#lastCall, messageType, payload, from: from.id },
         from,
         browserContext,
@@ -139,7 +139,7 @@ export class Responder {
   }
 
   /** Runs the handler of a request and sends its response. */
-  answer(effect: Incoming, from: Member | undefined, browserContext?: string): void {
+  respond(effect: Incoming, from: Member | undefined, browserContext?: string): void {
     const { exchange, messageType } = effect;
     const intercept = this.interceptors.get(messageType);
     const { context, payload = effect.payload } = this.options.tracer.takeContext?.(effect, from) ?? {};

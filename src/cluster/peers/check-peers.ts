@@ -21,7 +21,7 @@ interface Query {
 /** Makes a member verify the address that each incoming connection claims. */
 export function checkPeers(cluster: Cluster): void {
   const { core, options } = cluster.shell;
-  const framer = cluster.shell.link as Framer;
+  const framer = cluster.shell.framer as Framer;
   const { cipher, transport, v1 } = options;
   if (v1 && cipher && transport.carriage('http://peer/') === 'native')
     cluster.logger.info('Go peers that connect over HTTP need a bearerToken: the cipher does not encrypt v1 over HTTP');

@@ -17,7 +17,7 @@ export class Moves {
 
   constructor(clients: Iterable<GatewaySession>) {
     this.#waiting = new Set(clients);
-    this.ask();
+    this.requestMoves();
   }
 
   /** A connection has ended. */
@@ -26,18 +26,18 @@ export class Moves {
     if (!this.#moving.delete(client)) return;
     this.#left++;
     this.#window = Math.max(this.#window, WINDOW_MIN + this.#left);
-    this.ask();
+    this.requestMoves();
   }
 
   /** Call it once a second. If nobody has left, the window may be full of frozen tabs, so it grows. */
   tick(): void {
     this.#window = this.#left > 0 ? WINDOW_MIN + this.#left : 2 * this.#window;
     this.#left = 0;
-    this.ask();
+    this.requestMoves();
   }
 
   /** Asks clients until this many are moving. */
-  ask(window = this.#window): void {
+  requestMoves(window = this.#window): void {
     for (const client of this.#waiting) {
       if (this.#moving.size >= window) return;
       this.#waiting.delete(client);

@@ -57,8 +57,8 @@ export async function runRequest(
   const { shell } = clients;
   const from = asMember(clients, user);
   const response = await (typeof type === 'number'
-    ? shell.answers.call(type, payload, from, context)
-    : shell.answers.call(NAMED, withName(type, payload, shell.payloads), from, context));
+    ? shell.responder.call(type, payload, from, context)
+    : shell.responder.call(NAMED, withName(type, payload, shell.payloads), from, context));
   if (response.status === 'ok') return response.payload;
   const [code, why] = FAILURES[response.status];
   return readFailure(response.payload, shell.options) ?? new GossipError(code, `the gateway ${why}`);

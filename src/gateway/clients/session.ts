@@ -240,7 +240,7 @@ export class ChannelSession implements SubscriberSession {
     return this.connection.queue.send(frame, 'response');
   }
 
-  answer(packet: ToClient, subscription = this.#selected): void {
+  sendResult(packet: ToClient, subscription = this.#selected): void {
     const frame = this.clients.encode(packet);
     this.#open--;
     // It may have a long presence list, which is encoded for this client alone.

@@ -41,7 +41,7 @@ export interface SubscriberSession extends Caller {
   /** The same for responses. @returns a promise that resolves when the send queue is short. */
   respond(subscription: number, frame: Frame): Promise<void> | undefined;
   /** Sends the result of a call. */
-  answer(packet: ToClient, subscription?: number): void;
+  sendResult(packet: ToClient, subscription?: number): void;
   mayReceive(type: TypeKey): boolean;
   forget(subscription: number): void;
   /** Absent until the browser asks for a snapshot. */
@@ -272,7 +272,10 @@ export class ClientSubscriber implements Subscriber, Applicant {
     const { snapshot, sharedState } = session.clients.options;
     const [hasSnapshot, hasState] = [!!snapshot && this.mayLoad, !!sharedState && this.mayLoad];
     const call = this.#call as number;
-    session.answer({ kind: 'ready', call, position, hasPresence, changes, reads, hasSnapshot, hasState }, this.#number);
+    session.sendResult(
+      { kind: 'ready', call, position, hasPresence, changes, reads, hasSnapshot, hasState },
+      this.#number,
+    );
     // It may have had the right to read before, and a 0.2.0 client ignores `reads`.
     if (this.isResuming && !this.reads && session.revision === undefined) this.gap();
     this.#endStart();
@@ -313,7 +316,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
     session.forget(this.#number);
     // The member is closing, and the client will resume at another gateway.
     if (error.code === 'ERR_CLOSED' && failure.cause !== 'custom') session.end(true);
-    else if (call !== undefined) session.answer({ kind: 'failed', call, failure });
+    else if (call !== undefined) session.sendResult({ kind: 'failed', call, failure });
     else session.send(this.#number, session.clients.encode({ kind: 'ended', failure }));
   }
 }

@@ -38,13 +38,13 @@ interface Timing {
    * Callers give up after about this time. In a long queue, the oldest call would always start too late. So calls
    * that can still finish in time go first, and then the newest.
    */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 const TIMINGS = {
   // A browser that has lost its connection gives the next attempt 5 s, of which connecting takes a part.
   // Many devices may share their credentials, and then count as one user.
-  authorize: { windowMs: WINDOW_MS, userWindowMs: 2000, patienceMs: 4500 },
+  authorize: { windowMs: WINDOW_MS, userWindowMs: 2000, timeoutMs: 4500 },
   // In a storm, `authorize` waits behind these calls in the same database.
   authorizeChannel: { windowMs: WINDOW_MS, userWindowMs: 200 },
   snapshot: { windowMs: WINDOW_MS, userWindowMs: 200 },
@@ -103,11 +103,11 @@ export class CallbackQueue {
     private readonly name: keyof typeof TIMINGS,
     max: number | undefined,
   ) {
-    const { windowMs, userWindowMs, patienceMs = Number.POSITIVE_INFINITY }: Timing = TIMINGS[name];
+    const { windowMs, userWindowMs, timeoutMs = Number.POSITIVE_INFINITY }: Timing = TIMINGS[name];
     const rules = { base: max ?? BASE, max: max ?? MAX, windowMs };
     this.#limit = new CallbackLimit({ ...rules, isElastic: true });
     this.#laneRules = { base: rules.base / 2, max: rules.max / 2, windowMs: userWindowMs };
-    this.#timeoutMs = patienceMs;
+    this.#timeoutMs = timeoutMs;
     this.#slice = new TimeSlice(clock, () => this.#startCalls());
     this.#service = name === 'authorize' && max === undefined ? new SlowService() : undefined;
   }

@@ -130,15 +130,15 @@ function operate(session: AdminSession, close: () => Promise<void>): Operator {
     members: () => session.members(false),
     async status() {
       const members = await session.members(true);
-      const { answers, unanswered } = await session.requestAll(members, 'report', () => ({ held: true }));
-      const reports = answers.map(({ result }) => result);
+      const { responses, unanswered } = await session.requestAll(members, 'report', () => ({ held: true }));
+      const reports = responses.map(({ result }) => result);
       return summarize(reports, withoutRestarted(unanswered, reports));
     },
     async events(): Promise<Timeline> {
       const members = await session.members(true);
-      const { answers, unanswered } = await session.requestAll(members, 'events', () => ({}));
-      const responders = answers.map(({ member }) => member);
-      return { events: mergeJournals(answers, members), unanswered: withoutRestarted(unanswered, responders) };
+      const { responses, unanswered } = await session.requestAll(members, 'events', () => ({}));
+      const responders = responses.map(({ member }) => member);
+      return { events: mergeJournals(responses, members), unanswered: withoutRestarted(unanswered, responders) };
     },
     async doctor() {
       let facts = await examine(session);

@@ -41,9 +41,9 @@ export async function examine(session: AdminSession): Promise<Examination> {
   // The other side of a partition may know members that this side does not.
   while (fresh.length > 0) {
     const round = await session.requestAll(fresh, 'report', () => ({ token }), { triesDead: true });
-    first.push(...round.answers);
+    first.push(...round.responses);
     unanswered.push(...round.unanswered);
-    const unread = groupBy(round.answers, ({ result }) => result.view).filter(([one]) => !views[one.result.view]);
+    const unread = groupBy(round.responses, ({ result }) => result.view).filter(([one]) => !views[one.result.view]);
     const tables = unread.slice(0, VIEWS_MAX - Object.keys(views).length).map(async ([{ member, result }]) => {
       const table = await session.membersAt(member).catch(() => undefined);
       if (table) views[result.view] = table.filter(isLive).map(({ id }) => id);
@@ -64,13 +64,13 @@ export async function examine(session: AdminSession): Promise<Examination> {
   const { timeoutMs } = session;
   const probeOf = ({ id }: MemberInfo) => ({ token, targets: targets.get(id) ?? [], timeoutMs });
   const probes = await session.requestAll(responders, 'probe', probeOf, { timeoutMs: 2 * timeoutMs, triesDead: true });
-  const large = await probeLarge(session, token, probes.answers, found);
+  const large = await probeLarge(session, token, probes.responses, found);
   const last = await session.requestAll(responders, 'report', () => ({ token }), { triesDead: true });
-  const running = last.answers.map(({ member }) => member);
+  const running = last.responses.map(({ member }) => member);
   const journals = await session.requestAll(running, 'events', () => ({ ageMsMax: RECENT_MS }), { triesDead: true });
   // A member that has stalled during the tests has made them time out, in both directions.
   const stalled = new Set(
-    journals.answers
+    journals.responses
       .filter(({ result: { nowMs, entries }, receivedMs }) =>
         entries.some(
           (one) => one.type === 'stalled' && one.ms > timeoutMs / 3 && nowMs - one.atMs < receivedMs - startedMs,
@@ -78,14 +78,14 @@ export async function examine(session: AdminSession): Promise<Examination> {
       )
       .map(({ member }) => member.id),
   );
-  const received = new Map(last.answers.map(({ result }) => [result.id, result.heard]));
-  const paths = toPaths(probes.answers, large, received).filter(
+  const received = new Map(last.responses.map(({ result }) => [result.id, result.heard]));
+  const paths = toPaths(probes.responses, large, received).filter(
     ({ from, to, tcp }) => tcp !== 'failed' || !(stalled.has(from) || stalled.has(to)),
   );
   return {
     startedMs,
     members: [...members.values()],
-    reports: last.answers.map(({ result, sentMs, receivedMs }) => ({
+    reports: last.responses.map(({ result, sentMs, receivedMs }) => ({
       ...result,
       aheadMs: result.nowMs - (sentMs + receivedMs) / 2,
       uncertaintyMs: (receivedMs - sentMs) / 2,
@@ -93,7 +93,7 @@ export async function examine(session: AdminSession): Promise<Examination> {
     unanswered: [...unanswered, ...last.unanswered].filter(({ id }) => members.get(id)?.state !== 'left'),
     views,
     paths,
-    journals: journals.answers,
+    journals: journals.responses,
   };
 }
 
@@ -111,13 +111,13 @@ async function probeLarge(
       result.flatMap(({ to, tcp }) => (tcp === 'ok' && to !== id ? to : [])),
     ]),
   );
-  const { answers, unanswered } = await session.requestAll(
+  const { responses, unanswered } = await session.requestAll(
     probes.map(({ member }) => member),
     'probeLarge',
     ({ id }) => ({ token, targets: reached.get(id) ?? [], timeoutMs }),
     { timeoutMs: (TOTAL_TIMEOUTS + 1) * timeoutMs, triesDead: true },
   );
-  const tests = new Map(answers.map(({ member, result }) => [member.id, result]));
+  const tests = new Map(responses.map(({ member, result }) => [member.id, result]));
 
   // Version 0.2.0 lacks that call, but relays large requests if they reach it.
   const routes = new Map(entries.map(({ id, route }) => [id, route]));

@@ -27,7 +27,7 @@ export async function forgetMember(session: AdminSession, id: string): Promise<F
     new GossipError('ERR_REFUSED', `${id} ${why}; only a member whose process is stopped can be forgotten`);
   if (target?.state === 'alive' || target?.state === 'suspect') throw isAlive(`is ${target.state}`);
   const others = members.filter((member) => member !== target);
-  const [{ answers }, responds] = await Promise.all([
+  const [{ responses }, responds] = await Promise.all([
     session.requestAll(others, 'report', () => ({})),
     // It may run behind a partition, or with another key.
     target?.library === 'current' &&
@@ -37,7 +37,7 @@ export async function forgetMember(session: AdminSession, id: string): Promise<F
       ),
   ]);
   if (responds) throw isAlive(`still responds at ${target?.address}`);
-  const reports = answers.map(({ result }) => result);
+  const reports = responses.map(({ result }) => result);
   checkAllowed(reports);
   let isKnown = target !== undefined || reports.some(({ stores }) => stores.some((one) => one.missing.includes(id)));
   for (const report of new Map(reports.map((one) => [one.view, one])).values()) {
@@ -51,7 +51,7 @@ export async function forgetMember(session: AdminSession, id: string): Promise<F
   const done = await session.requestAll(others, 'forget', () => ({ id }));
   return {
     id,
-    forgottenBy: done.answers.map(({ member }) => ({ id: member.id, address: member.address })),
+    forgottenBy: done.responses.map(({ member }) => ({ id: member.id, address: member.address })),
     unanswered: done.unanswered.filter(({ reason }) => reason !== 'dead' && reason !== 'go'),
   };
 }
@@ -74,8 +74,8 @@ export interface Recovery {
  */
 export async function planRecovery(session: AdminSession, name: string, wantedKind?: string): Promise<Recovery> {
   const members = await session.members(true);
-  const { answers } = await session.requestAll(members, 'report', () => ({}));
-  const all = quorumsOf(answers.map(({ result }) => result));
+  const { responses } = await session.requestAll(members, 'report', () => ({}));
+  const all = quorumsOf(responses.map(({ result }) => result));
   const [views, other] = all.filter(([one]) => one.name === name && (wantedKind ?? one.kind) === one.kind);
   if (!views) {
     const open = all.map(([one]) => `${one.kind} "${one.name}"`).join(', ') || 'none';
@@ -112,8 +112,8 @@ export async function listKeys(
   session: AdminSession,
 ): Promise<{ keys: KeyUse[]; members: MemberRef[]; unanswered: Unanswered[] }> {
   const members = await session.members(true);
-  const { answers, unanswered } = await session.requestAll(members, 'report', () => ({}), { triesDead: true });
-  const reports = answers.map(({ result }) => result);
+  const { responses, unanswered } = await session.requestAll(members, 'report', () => ({}), { triesDead: true });
+  const reports = responses.map(({ result }) => result);
   const keys = [...new Set(reports.flatMap((report) => report.keys))].map((fingerprint) => ({
     fingerprint,
     heldBy: reports.filter((report) => report.keys.includes(fingerprint)).map(({ id }) => id),

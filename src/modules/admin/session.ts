@@ -24,7 +24,7 @@ export interface MemberResponse<T> {
 }
 
 export interface MemberResponses<T> {
-  readonly answers: MemberResponse<T>[];
+  readonly responses: MemberResponse<T>[];
   readonly unanswered: Unanswered[];
 }
 
@@ -87,11 +87,11 @@ export class AdminSession {
 
   /** The full members in the table of another member. */
   membersAt(member: MemberRef): Promise<MemberInfo[]> {
-    return readTable((args) => this.ask(member, 'members', args), true);
+    return readTable((args) => this.sendRequest(member, 'members', args), true);
   }
 
   /** Sends a call that is safe to repeat. */
-  async ask<Name extends Op>(
+  async sendRequest<Name extends Op>(
     member: MemberRef,
     op: Name,
     args: Arguments<Name>,
@@ -147,7 +147,7 @@ export class AdminSession {
           else {
             // Trying the routes in turn would take two timeouts for a member that is paused or gone.
             if (member.state !== 'alive' && !this.#routes.has(id)) await this.findRoute(member);
-            const result = await this.ask(member, op, argsOf(member), timeoutMs);
+            const result = await this.sendRequest(member, op, argsOf(member), timeoutMs);
             responses.push({ member, result, sentMs, receivedMs: Date.now() });
           }
         } catch (error) {
@@ -157,7 +157,7 @@ export class AdminSession {
     };
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
     responses.sort((a, b) => byAddress(a.member, b.member));
-    return { answers: responses, unanswered: unanswered.sort(byAddress) };
+    return { responses, unanswered: unanswered.sort(byAddress) };
   }
 
   #byEntry(member: MemberRef): Route {

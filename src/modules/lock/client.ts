@@ -36,11 +36,11 @@ export type ClientInput =
   | { readonly type: 'release'; readonly claim: number }
   | { readonly type: 'extend'; readonly claim: number }
   /** `call`: the number from the effect that sent it. */
-  | { readonly type: 'answer'; readonly call: number; readonly answer: LockResponse }
+  | { readonly type: 'answer'; readonly call: number; readonly response: LockResponse }
   /** The attempt got no response. The voters may still apply the call. */
   | { readonly type: 'failed'; readonly call: number }
   /** A grant notification pushed by a voter. */
-  | { readonly type: 'told'; readonly answer: LockResponse }
+  | { readonly type: 'told'; readonly response: LockResponse }
   | { readonly type: 'close' }
   | { readonly type: 'tick' };
 
@@ -208,13 +208,13 @@ export class LockClient {
         if (this.#claims.get(input.claim)?.state === 'held') this.#extending.push(input.claim);
         return;
       case 'answer':
-        if (this.#flight?.call === input.call) this.#responded(this.#flight, input.answer, nowMs);
+        if (this.#flight?.call === input.call) this.#responded(this.#flight, input.response, nowMs);
         return;
       case 'failed':
         if (this.#flight?.call === input.call) this.#failed(this.#flight, nowMs);
         return;
       case 'told':
-        if (input.answer.type === 'view' && input.answer.session === this.#session) this.#grants(input.answer);
+        if (input.response.type === 'view' && input.response.session === this.#session) this.#grants(input.response);
         return;
       case 'close':
         this.#close();

@@ -38,7 +38,7 @@ const YIELD_MS = 5000;
 
 interface Call {
   readonly command?: Command;
-  readonly question?: Query;
+  readonly query?: Query;
   /** Of a claim: the schedule's latest firing when the call was made, and until when it yields to a newer one. */
   readonly yields?: { readonly seenMs: number; readonly untilMs: number };
   resolve(result: { readonly value: unknown }): void;
@@ -49,7 +49,7 @@ interface KeeperOptions {
   readonly sessionTtlMs: number;
   readonly random: () => number;
   /** Notifies a member that its session was granted a lock. */
-  tell(member: MemberId, response: LockResponse): void;
+  notify(member: MemberId, response: LockResponse): void;
   requestPause(member: MemberId, pauseMs: number): void;
 }
 
@@ -112,7 +112,7 @@ export class RecordKeeper implements LockKeeper {
   }
 
   query(query: Query, options?: ProposeOptions): Promise<unknown> {
-    return this.#submit({ question: query }, options);
+    return this.#submit({ query }, options);
   }
 
   /** Delays the next round for another member, unless this one is starved too. */
@@ -222,12 +222,12 @@ export class RecordKeeper implements LockKeeper {
     this.#judge();
     // Queries do not wait for a write that keeps conflicting.
     if (this.#conflictMs !== undefined && !skipsRead)
-      for (const call of calls) if (call.question) this.#respond(call, term);
+      for (const call of calls) if (call.query) this.#respond(call, term);
     const hasCommands = this.#verdicts.size > 0 || calls.some(({ command }) => command);
     if (hasCommands && !(await this.#commit(calls, !skipsRead))) return this.#conflicted(readMs) + retry();
     this.#conflictMs = undefined;
     if (!skipsRead) this.#previousMs = clock.now();
-    for (const call of calls) if (call.question) this.#respond(call, term);
+    for (const call of calls) if (call.query) this.#respond(call, term);
     return undefined;
   }
 
@@ -294,14 +294,14 @@ export class RecordKeeper implements LockKeeper {
   /** Responds for a closed record, which has no session and skips each firing. New sessions go on waiting. */
   #refuse(call: Call, nowMs: number): void {
     const type = call.command?.type;
-    if (call.question) this.#respond(call, termAt(nowMs + this.#longestMs));
+    if (call.query) this.#respond(call, termAt(nowMs + this.#longestMs));
     else if (type === 'fire') this.#resolve(call, { type: 'fired', outcome: 'skipped' });
     else if (type === 'run') this.#resolve(call, { type: 'ran', wasOpen: false });
     else if (type === 'turn') this.#resolve(call, { type: 'gone' });
   }
 
   #respond(call: Call, term: number): void {
-    this.#resolve(call, runQuery(this.#table, call.question, term, this.host.clock.now() - this.#failedMs));
+    this.#resolve(call, runQuery(this.#table, call.query, term, this.host.clock.now() - this.#failedMs));
   }
 
   #resolve(call: Call, value: unknown): void {
@@ -337,13 +337,13 @@ export class RecordKeeper implements LockKeeper {
     this.#stored = { version, value };
     this.#latest = record;
     this.#verdicts.clear();
-    for (const { call, answer } of commands) this.#resolve(call, answer);
+    for (const { call, response } of commands) this.#resolve(call, response);
     for (const session of new Set([...verdicts, ...commands].flatMap(({ granted }) => granted))) this.#notify(session);
     return true;
   }
 
   #notify(session: number): void {
     const view = this.#table.view(session);
-    if (view) this.options.tell(view.member as MemberId, view.view);
+    if (view) this.options.notify(view.member as MemberId, view.view);
   }
 }

@@ -34,7 +34,7 @@ export class SessionExpiry {
   }
 
   /** A command of this session was applied. */
-  heard(session: number, nowMs: number): void {
+  markReceived(session: number, nowMs: number): void {
     const beats = this.#table.beats(session);
     if (beats === undefined) this.#activity.delete(session);
     else if (this.#activity.get(session)?.beats !== beats) {
@@ -54,7 +54,7 @@ export class SessionExpiry {
     for (const number of this.#activity.keys())
       if (this.#table.beats(number) === undefined) this.#activity.delete(number);
     for (const { number, member, ttlMs, ended } of this.#table.sessions()) {
-      this.heard(number, nowMs);
+      this.markReceived(number, nowMs);
       const activity = this.#activity.get(number) as Activity;
       const { beats, atMs } = activity;
       const endMs = !ended && isDead(member) ? atMs + ttlMs * DEAD : Number.POSITIVE_INFINITY;

@@ -16,7 +16,7 @@ interface Owner {
   readonly voter: Voter | undefined;
   readonly voters: readonly string[];
   readonly leadership: Leadership | undefined;
-  ask(target: Member, request: VoterRequest, timeoutMs: number): Promise<VoterResponse | undefined>;
+  sendRequest(target: Member, request: VoterRequest, timeoutMs: number): Promise<VoterResponse | undefined>;
   /** Resolves when the leader has changed, or after a time. */
   changed(ms: number, signal: AbortSignal): Promise<void>;
   /** The leader may have changed. */
@@ -55,7 +55,7 @@ export class LeaderWatch {
       let pauseMs = leaseMs / 4;
       if (target && target.id !== cluster.id) {
         const { token = 0 } = owner.leadership ?? {};
-        response = await owner.ask(target, { do: 'watch', token }, 4 * leaseMs).catch((error) => {
+        response = await owner.sendRequest(target, { do: 'watch', token }, 4 * leaseMs).catch((error) => {
           // A gateway expels a leaf that repeats requests which it may not send.
           if ((error as GossipError).code === 'ERR_REFUSED') pauseMs = 10 * leaseMs;
           return undefined;

@@ -46,7 +46,7 @@ interface Progress {
   /** The send times of unacknowledged messages, oldest first. */
   readonly sentAtMs: number[];
   /** The latest message is still unacknowledged. */
-  asked: boolean;
+  awaitsAck: boolean;
   eligible: boolean;
 }
 
@@ -148,7 +148,7 @@ export class Leader {
   }
 
   /** Whether a replica has responded within a time. A leader assumes so during its first lease. */
-  hears(id: string, ms: number): boolean {
+  isResponsive(id: string, ms: number): boolean {
     return this.replica.nowMs - this.#sinceMs < this.replica.options.leaseMs || this.receivedWithin(id, ms);
   }
 
@@ -304,7 +304,7 @@ export class Leader {
     if (!progress) {
       const never = Number.NEGATIVE_INFINITY;
       const next = this.replica.log.lastIndex + 1;
-      progress = { match: 0, next, ackedAtMs: never, sentAtMs: [], asked: false, eligible: false };
+      progress = { match: 0, next, ackedAtMs: never, sentAtMs: [], awaitsAck: false, eligible: false };
       this.#progress.set(id, progress);
     }
     return progress;
@@ -313,7 +313,7 @@ export class Leader {
   #append(to: string): void {
     const { log, term, nowMs, committed } = this.replica;
     const progress = this.#of(to);
-    progress.asked = true;
+    progress.awaitsAck = true;
     if (progress.sentAtMs.at(-1) !== nowMs) progress.sentAtMs.push(nowMs);
     if (progress.sentAtMs.length > WORDS_MAX) progress.sentAtMs.shift();
     let snapshot: Snapshot | undefined;
@@ -357,13 +357,13 @@ export class Leader {
     progress.ackedAtMs = progress.sentAtMs[0] as number;
     const responded = progress.sentAtMs.length === 1;
     if (match >= 0) {
-      if (responded) progress.asked = false;
+      if (responded) progress.awaitsAck = false;
       progress.match = Math.max(progress.match, match);
       progress.next = progress.match + 1;
     } else {
       const next = Math.max(progress.match + 1, Math.min(progress.next - 1, lastIndex + 1));
       // If a follower rejects entries that it must have, retry with the next heartbeat to avoid a busy loop.
-      if (responded) progress.asked = next === progress.next;
+      if (responded) progress.awaitsAck = next === progress.next;
       progress.next = next;
     }
     this.#renew();
@@ -407,7 +407,7 @@ export class Leader {
     }
     for (const other of this.#others()) {
       const progress = this.#of(other);
-      if (!progress.asked && progress.next <= log.lastIndex) this.#append(other);
+      if (!progress.awaitsAck && progress.next <= log.lastIndex) this.#append(other);
     }
   }
 

@@ -36,7 +36,7 @@ interface Candidacy {
   pre: boolean;
   /** It wants to start a new quorum, for which all must vote. */
   anew: boolean;
-  asked: ReadonlySet<string>;
+  requested: ReadonlySet<string>;
   /** By name: the ids of the replicas that voted for it. */
   votes: Map<string, string>;
   /** By name: the wall clocks of those that answered. */
@@ -331,7 +331,7 @@ export class Replica {
     const others = this.#mayBegin ? names.filter((name) => !known.some((id) => nameOf(id) === name)) : [];
     const all = [...known, ...others.map((name) => `${name}#`)];
     const requested = new Set([this.name, ...all.map(nameOf)]);
-    this.#candidacy = { pre, anew, asked: requested, votes: new Map(), wallsMs: new Map() };
+    this.#candidacy = { pre, anew, requested, votes: new Map(), wallsMs: new Map() };
     for (const to of all) {
       if (nameOf(to) !== this.name) {
         this.send({ type: 'vote', to, term, lastIndex, lastTerm, pre, forced, anew, names, wallMs });
@@ -395,7 +395,7 @@ export class Replica {
   #onVoteReply({ from, term, pre, granted, wallMs }: QuorumMessage & { type: 'vote-reply' }): void {
     const candidacy = this.#candidacy;
     // Only voters that were asked may raise the term.
-    if (!candidacy?.asked.has(nameOf(from))) return;
+    if (!candidacy?.requested.has(nameOf(from))) return;
     if (!granted && term > this.term) this.follow(term);
     if (!granted || candidacy.pre !== pre || term !== this.term + (pre ? 1 : 0)) return;
     const { votes, anew } = candidacy;

@@ -24,7 +24,7 @@ import { readCommand } from './size.js';
 /** A query to the state machine. It runs only after the machine's current state has been saved. */
 interface PendingQuery {
   readonly type: 'query';
-  readonly question: unknown;
+  readonly query: unknown;
   readonly ref: number;
 }
 
@@ -49,7 +49,7 @@ interface VoterOwner {
   readonly isClosed?: boolean;
   /** Inputs were handled, so the leader may have changed. */
   handled(): void;
-  tell(event: 'applied' | 'restored', value: object): void;
+  notify(event: 'applied' | 'restored', value: object): void;
   /** These voters have lost their saved state, and no leader can be elected without them. */
   forgotten(names: readonly string[]): void;
   /** The storage has failed, and this voter has stopped. */
@@ -192,11 +192,11 @@ export class Voter {
   }
 
   #query(query: unknown): Promise<Outcome> {
-    return this.#request((ref) => this.#input({ type: 'query', question: query, ref }));
+    return this.#request((ref) => this.#input({ type: 'query', query, ref }));
   }
 
   /** @returns false when too many inputs wait. */
-  tell(input: ReplicaInput): boolean {
+  dispatch(input: ReplicaInput): boolean {
     return this.#input(input);
   }
 
@@ -221,7 +221,7 @@ export class Voter {
       this.owner.host.count('queueOverLimit');
       return false;
     }
-    if (this.#inputs.push(input) === 1) this.#driver.tell({ type: 'turn' });
+    if (this.#inputs.push(input) === 1) this.#driver.dispatch({ type: 'turn' });
     return true;
   }
 
@@ -316,17 +316,17 @@ export class Voter {
         this.owner.host.failed('machineFailed', `machine.${effect.what} failed`, effect.error);
         return;
       default:
-        this.owner.tell(effect.type, effect);
+        this.owner.notify(effect.type, effect);
     }
   }
 
-  #respond({ question, ref }: PendingQuery): void {
+  #respond({ query, ref }: PendingQuery): void {
     if (!this.leads()) {
       this.#settle(ref, { refused: 'not-leader' });
       return;
     }
     try {
-      this.#settle(ref, { result: this.#replica.options.machine.query?.(question) });
+      this.#settle(ref, { result: this.#replica.options.machine.query?.(query) });
     } catch (error) {
       this.owner.host.failed('machineFailed', 'machine.query failed', error);
       this.#settle(ref, FAILED);

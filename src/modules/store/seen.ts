@@ -87,7 +87,7 @@ export class Seen {
     return this.#through.entries();
   }
 
-  tell(): [writers: string[], times: number[]] {
+  encode(): [writers: string[], times: number[]] {
     return [[...this.#through.keys()], [...this.#through.values()]];
   }
 

@@ -51,13 +51,13 @@ export class VersionVectors {
   }
 
   /** This replica's vector for a message. Its own writer comes first. */
-  tell(now: number): [writers: string[], times: number[]] {
+  encode(now: number): [writers: string[], times: number[]] {
     const writers = this.#peers.size < REPLICAS_MAX ? [this.writer, ...this.#peers.keys()] : [this.writer];
     return [writers, writers.map((one) => (one === this.writer ? now : (this.#has.get(one) ?? 0)))];
   }
 
   /** Records a replica's reported state. A restarted member is a new replica and replaces its former one. */
-  heard(member: string, theirs: Has): void {
+  onVersions(member: string, theirs: Has): void {
     const { writer, has } = theirs;
     for (const [other, peer] of this.#peers) if (peer.member === member && other !== writer) this.#peers.delete(other);
     this.#peers.set(writer, { member, ...theirs });
@@ -113,11 +113,11 @@ export class VersionVectors {
 
   /** Whether each of these members has sent its vector or reported that it does not keep the store. */
   allReported(members: readonly string[]): boolean {
-    return this.unheard(members).length === 0;
+    return this.unreported(members).length === 0;
   }
 
   /** The members that have not sent their state yet. */
-  unheard(members: readonly string[]): string[] {
+  unreported(members: readonly string[]): string[] {
     const received = new Set(Array.from(this.#peers.values(), ({ member }) => member));
     return members.filter((one) => !received.has(one) && !this.#without.has(one));
   }

@@ -86,7 +86,7 @@ export class Watchers {
     return Object.assign(stop, { onStoreClosed: (listener: () => void) => (watcher.onClosed = listener) });
   }
 
-  tell(given: Change): void {
+  notify(given: Change): void {
     if (this.#watchers.size === 0) return;
     const { kind, key, field, value, local, bytes } = given;
     const change: StoreChange = Object.freeze({

@@ -50,12 +50,12 @@ interface PendingGraft extends MessageName {
   /** The peers that have the message and that we have not asked yet. */
   readonly sources: MemberId[];
   /** The peers that we have asked and that have not refused. */
-  asked: MemberId[];
+  requested: MemberId[];
   /** A peer no longer has it. */
   isRefused: boolean;
   readonly sinceMs: number;
   /** When we last asked, and when we last saw that the message may still come. */
-  askedMs: number;
+  requestedMs: number;
   hopeMs: number;
   dueMs: number;
 }
@@ -109,12 +109,12 @@ export class PendingGrafts {
     if (pending) {
       const { sources } = pending;
       if (sources.length < SOURCES_MAX && !sources.includes(source)) sources.push(source);
-      if (isBlocking && pending.asked.length === 0) pending.dueMs = Math.min(pending.dueMs, dueMs);
+      if (isBlocking && pending.requested.length === 0) pending.dueMs = Math.min(pending.dueMs, dueMs);
       this.#arm(pending.dueMs);
     } else if (this.#pending.size >= PENDING_MAX && !isBlocking) this.context.drop('missingOverLimit', source);
     else {
-      const times = { sinceMs: nowMs, askedMs: nowMs, hopeMs: nowMs, dueMs };
-      this.#pending.set(key, { origin, messageId, sources: [source], asked: [], isRefused: false, ...times });
+      const times = { sinceMs: nowMs, requestedMs: nowMs, hopeMs: nowMs, dueMs };
+      this.#pending.set(key, { origin, messageId, sources: [source], requested: [], isRefused: false, ...times });
       this.#arm(dueMs);
     }
   }
@@ -134,14 +134,14 @@ export class PendingGrafts {
     if (this.context.members.get(origin)) this.#flows.set(origin, { messageId, from, atMs });
     this.#sendingMs.set(from, atMs);
     if (this.#pending.size === 0) this.#rest();
-    return pending ? [...pending.asked, ...pending.sources] : NOBODY;
+    return pending ? [...pending.requested, ...pending.sources] : NOBODY;
   }
 
   /** A peer no longer has a message that we asked for. */
   refused({ origin, messageId }: MessageName, by: MemberId): void {
     const pending = this.#pending.get(`${origin}${messageId}`);
-    if (!pending?.asked.includes(by)) return;
-    pending.asked = pending.asked.filter((id) => id !== by);
+    if (!pending?.requested.includes(by)) return;
+    pending.requested = pending.requested.filter((id) => id !== by);
     pending.isRefused = true;
   }
 
@@ -178,13 +178,13 @@ export class PendingGrafts {
   /** Asks the next peer for a message, or waits. @returns false if the message is lost. */
   #pursue(pending: PendingGraft): boolean {
     const { members, nowMs, pausedUntilMs, timing } = this.context;
-    const { origin, messageId, sources, asked } = pending;
+    const { origin, messageId, sources, requested } = pending;
     pending.dueMs = nowMs + timing.gossipIntervalMs;
     // A link preserves order, so while older messages of this origin arrive, this one is probably queued behind them.
     // Source: measured; ten busy processes transmit a flood 1.06 to 1.3 times, or 1.16 to 1.7 times without this rule.
     const flow = this.#flows.get(origin);
     const isFlowing = flow !== undefined && messageId >= flow.messageId && nowMs - flow.atMs < FLOWING_MS;
-    const isComing = isFlowing || asked.some((id) => nowMs - (this.#sendingMs.get(id) ?? -FLOWING_MS) < FLOWING_MS);
+    const isComing = isFlowing || requested.some((id) => nowMs - (this.#sendingMs.get(id) ?? -FLOWING_MS) < FLOWING_MS);
     if (isComing || nowMs < pausedUntilMs) pending.hopeMs = nowMs;
     // If messages arrive too slowly, their sender is the wrong peer to ask.
     const isBetter = (id: MemberId) => (isFlowing ? id !== flow.from : this.tree.isEager(id));
@@ -202,18 +202,20 @@ export class PendingGrafts {
     }
     const isBlocking = this.tree.blocks(origin);
     // An unknown origin's record may still be in flight, and we need it to report a loss.
-    const isHopeless = pending.isRefused && (asked.length === 0 || isBlocking) && members.get(origin) !== undefined;
+    const isHopeless = pending.isRefused && (requested.length === 0 || isBlocking) && members.get(origin) !== undefined;
     const timeoutMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
     // A live peer sends the message or refuses it, however congested its link is. Members before 0.2.0 never refuse.
-    const isAwaited = asked.some((id) => {
+    const isAwaited = requested.some((id) => {
       const row = members.get(id);
       return row && supports(row, 'relay') && isActive(row);
     });
     if (nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : timeoutMs)) return false;
     // Our graft may have been lost, so repeat it. Skip members before 0.2.0, which would resend a message that is in
     // flight.
-    if (nowMs - pending.askedMs >= (isFlowing ? BLOCKING_MS : RETRY_MS)) {
-      sources.push(...asked.filter((id) => supports(members.get(id), 'relay') && members.get(id)?.state !== 'dead'));
+    if (nowMs - pending.requestedMs >= (isFlowing ? BLOCKING_MS : RETRY_MS)) {
+      sources.push(
+        ...requested.filter((id) => supports(members.get(id), 'relay') && members.get(id)?.state !== 'dead'),
+      );
     }
     return true;
   }
@@ -229,11 +231,11 @@ export class PendingGrafts {
       const at = pending.sources.indexOf(source);
       if (at < 0) continue;
       pending.sources.splice(at, 1);
-      if (!pending.asked.includes(source) && pending.asked.length < SOURCES_MAX) {
-        pending.asked.push(source);
+      if (!pending.requested.includes(source) && pending.requested.length < SOURCES_MAX) {
+        pending.requested.push(source);
         pending.hopeMs = nowMs;
       }
-      pending.askedMs = nowMs;
+      pending.requestedMs = nowMs;
       // The peer gets this long to respond before we ask the next one.
       pending.dueMs = nowMs + timing.probeTimeoutMs;
       taken.push(pending);

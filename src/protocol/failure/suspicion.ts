@@ -47,7 +47,7 @@ interface Suspicion {
    * Our own probe started it, and no helper has sent a nack about the suspect, so our packets may not be reaching
    * anyone.
    */
-  isUnheard?: boolean;
+  isSilent?: boolean;
 }
 
 export class SuspicionTable {
@@ -89,7 +89,7 @@ export class SuspicionTable {
       members.mergeState(row, row.incarnation, 'suspect', self.id);
     } else this.confirm(row, self.id);
     const suspicion = this.#running.get(row.id);
-    if (suspicion && (isNew || helpers.length > 0)) suspicion.isUnheard = helpers.length === 0;
+    if (suspicion && (isNew || helpers.length > 0)) suspicion.isSilent = helpers.length === 0;
     for (const helper of helpers) this.confirm(row, helper, true);
     /**
      * A failed connection counts as one more witness. Source: simulation, 2 of 3 members go silent; both are dead after
@@ -233,7 +233,7 @@ export class SuspicionTable {
     // If our packets were lost, the suspect has had no time to refute, and confirmations may be echoes of our own
     // table. So we do not gossip this death. Members that did receive the suspicion time it themselves, and those that
     // compare tables with us start one.
-    const isSilent = row.dialect === 'native' && this.#running.get(row.id)?.isUnheard === true;
+    const isSilent = row.dialect === 'native' && this.#running.get(row.id)?.isSilent === true;
     members.mergeState(row, row.incarnation, 'dead', self.id, isOthersLeaf || isSilent);
   }
 

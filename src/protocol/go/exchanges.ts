@@ -15,7 +15,7 @@ export class Exchanges {
 
   constructor(private readonly context: GoContext) {}
 
-  ask(to: string, query: V1Packet, done: Done, timeoutMs = EXCHANGE_TIMEOUT_MS): void {
+  sendRequest(to: string, query: V1Packet, done: Done, timeoutMs = EXCHANGE_TIMEOUT_MS): void {
     const exchange = ++this.#latest;
     this.#open.set(exchange, done);
     const packet = { ...query, ttl: 1, replyExpected: true, ...this.#compression(query.targetId) };
@@ -34,7 +34,7 @@ export class Exchanges {
    * id and target: Go peers require that since v0.31, and older ones ignore both.
    * @param senderId - the member that responds: this one by default, or a leaf.
    */
-  answer({ exchange }: PacketSource, query: V1Packet, message: V1Message | undefined, senderId?: MemberId): void {
+  respond({ exchange }: PacketSource, query: V1Packet, message: V1Message | undefined, senderId?: MemberId): void {
     if (exchange === undefined) return;
     if (!message) this.context.emit({ type: 'respond', exchange });
     else {
@@ -55,6 +55,6 @@ export class Exchanges {
    */
   refuse(source: PacketSource, query: V1Packet, senderId?: MemberId): void {
     const response = REFUSALS[query.type];
-    this.answer(source, query, response && { kind: 'refusal', answer: response }, senderId);
+    this.respond(source, query, response && { kind: 'refusal', answer: response }, senderId);
   }
 }

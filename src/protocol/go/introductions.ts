@@ -63,7 +63,7 @@ export class Introductions {
 
   #exchangeMembers(peer: MemberRow, entries: readonly V1StateEntry[]): void {
     const query = v1Packet(this.context, V1_TYPE.pushPull, { kind: 'push-pull', entries }, peer.id);
-    this.rules.exchanges.ask(peer.address, query, (reply) => {
+    this.rules.exchanges.sendRequest(peer.address, query, (reply) => {
       if (reply?.message.kind === 'push-pull') this.onPushPull(peer, reply.message.entries);
     });
   }
@@ -71,7 +71,7 @@ export class Introductions {
   /** Sends a v1 join to an address, where a Go peer or a native member may be listening. */
   contact(address: string, done: (contact: Contact) => void): void {
     const join = joinPacket(this.context, this.context.self, address);
-    this.rules.exchanges.ask(address, join, (reply, error) => {
+    this.rules.exchanges.sendRequest(address, join, (reply, error) => {
       if (reply) done(this.#met(address, reply));
       else done(error ? joinFailure(`${address}: ${error.message}${hintFor(error)}`) : 'native');
     });
@@ -162,7 +162,7 @@ export class Introductions {
     }
     const { metadataTime: version, metadata, tags, applicationVersion } = message;
     peers.get(row).introduced = true;
-    peers.heard(row, packet.messageId);
+    peers.markReceived(row, packet.messageId);
     peers.mergeInfo(row, { version, metadata, tags, applicationVersion });
   }
 

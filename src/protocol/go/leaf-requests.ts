@@ -24,7 +24,7 @@ export class LeafRequests {
    * Forwards a peer's request to a leaf. The response must use the peer's connection to us, so a leaf of another
    * gateway is refused.
    */
-  ask(leaf: MemberRow, packet: V1Packet, payload: Uint8Array, source: PacketSource): void {
+  forwardRequest(leaf: MemberRow, packet: V1Packet, payload: Uint8Array, source: PacketSource): void {
     const { context, exchanges } = this;
     const { senderId, messageId } = packet;
     const key = requestKey(leaf.id, senderId, messageId);
@@ -32,7 +32,7 @@ export class LeafRequests {
     const query: V1Packet = { ...packet, message: { kind: 'data', payload: new Uint8Array() } };
     const respond = (reply?: Uint8Array) => {
       if (!this.#open.delete(key)) return;
-      if (reply) exchanges.answer(source, query, { kind: 'data', payload: reply }, leaf.id);
+      if (reply) exchanges.respond(source, query, { kind: 'data', payload: reply }, leaf.id);
       else exchanges.refuse(source, query, leaf.id);
     };
     const full = this.#open.size >= context.limits.incomingRequestsMax;
@@ -48,7 +48,7 @@ export class LeafRequests {
   }
 
   /** Returns a leaf's response to the peer. @param payload - `undefined` if the leaf could not handle the request. */
-  answered(leaf: MemberId, peer: MemberId, messageId: bigint, payload?: Uint8Array): void {
+  onResponse(leaf: MemberId, peer: MemberId, messageId: bigint, payload?: Uint8Array): void {
     this.#open.get(requestKey(leaf, peer, messageId))?.(payload);
   }
 }

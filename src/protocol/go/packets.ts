@@ -53,7 +53,7 @@ export interface Rules {
     active(): readonly MemberRow[];
     get(row: MemberRow): { introduced: boolean; latestId: bigint; readonly leafJoins: Map<MemberId, LeafJoin> };
     forwardsTo(id: MemberId): boolean;
-    heard(row: MemberRow, messageId: bigint): void;
+    markReceived(row: MemberRow, messageId: bigint): void;
     mergeInfo(row: MemberRow, info: PeerInfo): void;
     record(id: MemberId, address: string, info: PeerInfo): MemberRecord;
   };
@@ -62,8 +62,8 @@ export interface Rules {
     keepAlive(to: readonly MemberRow[], packet: V1Packet): void;
   };
   readonly exchanges: {
-    ask(to: string, query: V1Packet, done: Done): void;
-    answer(source: PacketSource, query: V1Packet, message: V1Message, senderId: MemberId): void;
+    sendRequest(to: string, query: V1Packet, done: Done): void;
+    respond(source: PacketSource, query: V1Packet, message: V1Message, senderId: MemberId): void;
     refuse(source: PacketSource, query: V1Packet, senderId: MemberId): void;
   };
   readonly presence: { whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void };
@@ -77,7 +77,7 @@ export type Done = (reply?: V1Packet, error?: GossipError) => void;
 
 /** A join that we sent to a peer on behalf of a leaf. */
 export interface LeafJoin {
-  answeredMs?: number;
+  respondedMs?: number;
   /** The leaf's sends to this peer, deferred until the peer responds. */
   readonly waiting: (() => void)[];
 }

@@ -107,8 +107,8 @@ export class Presence {
     const { peers } = this.rules;
     if (row === context.self) return peers.active();
     return peers.active().filter((peer) => {
-      const { answeredMs = Number.POSITIVE_INFINITY } = peers.get(peer).leafJoins.get(row.id) ?? {};
-      return context.nowMs - answeredMs >= forMs;
+      const { respondedMs = Number.POSITIVE_INFINITY } = peers.get(peer).leafJoins.get(row.id) ?? {};
+      return context.nowMs - respondedMs >= forMs;
     });
   }
 
@@ -116,7 +116,7 @@ export class Presence {
   whenKnown(leaf: MemberRow, peer: MemberRow, bytes: number, run: () => void): void {
     const join = this.#joinAt(leaf, peer);
     const held = bytes + WAITING_OVERHEAD_BYTES;
-    if (join.answeredMs !== undefined) run();
+    if (join.respondedMs !== undefined) run();
     else if (join.waiting.length < WAITING_MAX && this.#waitingBytes + held <= this.context.limits.sendQueueBytesMax) {
       this.#waitingBytes += held;
       join.waiting.push(() => {
@@ -140,11 +140,11 @@ export class Presence {
     leafJoins.set(leaf.id, join);
     this.#joining++;
     context.count('v1LeafJoinsSent');
-    this.rules.exchanges.ask(peer.address, joinPacket(context, leaf, peer.address), (reply) => {
+    this.rules.exchanges.sendRequest(peer.address, joinPacket(context, leaf, peer.address), (reply) => {
       this.#joining--;
       if (reply?.senderId === peer.id && reply.message.kind === 'join-reply') {
         const { accepted, reason } = reply.message;
-        join.answeredMs = context.nowMs;
+        join.respondedMs = context.nowMs;
         if (!accepted) context.drop('v1LeafJoinsRejected', `${leaf.id} by ${peer.id}: ${reason}`);
       } else if (leafJoins.get(leaf.id) === join) leafJoins.delete(leaf.id);
       // Send the waiting packets even if the join failed, because waiting longer would not help.

@@ -70,10 +70,10 @@ class V1Rules implements GoRules, Rules {
   receive(packet: V1Packet, source: PacketSource): void {
     const { exchanges } = this;
     const leaf = packet.message.kind === 'join' ? undefined : this.#leafOf(packet);
-    if (!this.#isWelcome(packet, source, leaf)) exchanges.answer(source, packet, undefined);
+    if (!this.#isWelcome(packet, source, leaf)) exchanges.respond(source, packet, undefined);
     else if (packet.message.kind === 'data' && packet.replyExpected) {
       this.#onRequest(packet, packet.message.payload, source, leaf);
-    } else exchanges.answer(source, packet, this.#respond(packet, source, leaf), leaf?.id);
+    } else exchanges.respond(source, packet, this.#respond(packet, source, leaf), leaf?.id);
   }
 
   exchanged(result: ExchangeDone): void {
@@ -135,7 +135,7 @@ class V1Rules implements GoRules, Rules {
       // Ids are clock times. A newer one shows that the sender is alive, unless it is leaving.
       const state = message.kind === 'metadata' ? message.state : undefined;
       if (message.kind === 'leave' || state === 'leaving') peers.leaving(row, packet.messageId);
-      else peers.heard(row, packet.messageId, state === 'alive');
+      else peers.markReceived(row, packet.messageId, state === 'alive');
       const bytes = message.kind === 'metadata' ? estimateBytes(message.metadata) : undefined;
       peers.arrived(row, source, bytes);
     }
@@ -163,14 +163,14 @@ class V1Rules implements GoRules, Rules {
     const { context, exchanges } = this;
     context.count('v1PacketsReceived');
     const row = context.members.get(packet.senderId);
-    if (row) this.peers.heard(row, packet.messageId);
+    if (row) this.peers.markReceived(row, packet.messageId);
     if (leaf) {
-      this.#leafRequests.ask(leaf, packet, payload, source);
+      this.#leafRequests.forwardRequest(leaf, packet, payload, source);
       return;
     }
     const { senderId, messageId, type: messageType } = packet;
     const taken = context.requests.hear(senderId, messageId, { messageType, payload }, (status, response) => {
-      if (status === 'ok') exchanges.answer(source, packet, { kind: 'data', payload: response });
+      if (status === 'ok') exchanges.respond(source, packet, { kind: 'data', payload: response });
       else exchanges.refuse(source, packet);
     });
     if (!taken) exchanges.refuse(source, packet);
@@ -201,13 +201,13 @@ class V1Rules implements GoRules, Rules {
         return;
       }
       if (members.get(row.id) === row) {
-        if (pong.state === 'alive') this.peers.answered(row);
+        if (pong.state === 'alive') this.peers.onResponse(row);
         members.setAddress(row, pong.address);
         this.peers.mergeInfo(row, { version: pong.metadataTime, metadata: pong.metadata });
       }
       done(true);
     };
-    this.exchanges.ask(row.address, v1Packet(context, V1_TYPE.ping, message, row.id), onReply, timeoutMs);
+    this.exchanges.sendRequest(row.address, v1Packet(context, V1_TYPE.ping, message, row.id), onReply, timeoutMs);
   }
 
   broadcast(message: BroadcastMessage, source: PacketSource | undefined): boolean {
@@ -237,7 +237,7 @@ class V1Rules implements GoRules, Rules {
       const text = 'the response is not from the member that was called';
       done({ error: error ?? new GossipError('ERR_PACKET', text) });
     };
-    this.exchanges.ask(row.address, packet, onReply, timeoutMs);
+    this.exchanges.sendRequest(row.address, packet, onReply, timeoutMs);
   }
 
   leafChanged(row: MemberRow, gone: boolean): void {
@@ -248,7 +248,7 @@ class V1Rules implements GoRules, Rules {
     const { type, from } = passed;
     if (type === 'reply') {
       const { messageId, payload, status } = passed;
-      this.#leafRequests.answered(from, row.id, messageId, status === 'ok' ? payload : undefined);
+      this.#leafRequests.onResponse(from, row.id, messageId, status === 'ok' ? payload : undefined);
       return;
     }
     const leaf = this.context.members.get(from);

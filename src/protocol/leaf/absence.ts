@@ -32,7 +32,7 @@ export class Absence {
 
   constructor(private readonly hlc: Pick<Hlc, 'epochMs' | 'set'>) {}
 
-  heard(nowMs: number): void {
+  markReceived(nowMs: number): void {
     this.#lastReceivedMs = nowMs;
   }
 
@@ -79,7 +79,7 @@ export class Absence {
   }
 
   /** The fields of the `resumed` event. */
-  told(nowMs: number): { awayMs: number; missedMs: number } {
+  report(nowMs: number): { awayMs: number; missedMs: number } {
     const awayMs = nowMs - this.#completeMs;
     return { awayMs, missedMs: Math.min(awayMs, this.gapMs && this.gapMs + this.#tookMs) };
   }

@@ -80,7 +80,7 @@ export class LeafTable {
   }
 
   /** Applies a membership update. Gateways send no partial changes. */
-  hear(update: MemberUpdate): void {
+  applyUpdate(update: MemberUpdate): void {
     if (update.kind === 'record') this.take(update.record);
     if (update.kind !== 'state') return;
     const { id, state, incarnation } = update;

@@ -32,7 +32,7 @@ interface UpdateContext extends Context {
 interface Waiting {
   /** The kind of update and the member's id. A newer update replaces an older one with the same key. */
   readonly key: string;
-  readonly news: MemberUpdate;
+  readonly update: MemberUpdate;
   readonly bytes: number;
   /** The position in insertion order: higher is newer. */
   readonly age: number;
@@ -68,7 +68,7 @@ export class UpdateQueue {
    * members 0.1 KB, not 31.
    */
   addChange(row: MemberRow, change: MetadataChange): void {
-    const waits = this.#waiting.get(`c${row.id}`)?.news;
+    const waits = this.#waiting.get(`c${row.id}`)?.update;
     let { from, set, deleted } = change;
     if (waits?.kind === 'change' && waits.version === from) {
       // Combine the two deltas. A member that already has the first can still apply the result.
@@ -98,9 +98,10 @@ export class UpdateQueue {
    */
   retract(): void {
     const { members, self } = this.context;
-    for (const [key, { news }] of this.#waiting) {
-      if (news.kind !== 'state' || news.state === 'alive' || news.by !== self.id || news.id === self.id) continue;
-      const row = members.get(news.id);
+    for (const [key, { update }] of this.#waiting) {
+      if (update.kind !== 'state' || update.state === 'alive' || update.by !== self.id || update.id === self.id)
+        continue;
+      const row = members.get(update.id);
       if (row?.dialect === 'native' && !row.via) this.#waiting.delete(key);
     }
   }
@@ -114,7 +115,7 @@ export class UpdateQueue {
   #add(kind: 'r' | 's' | 'c', id: MemberId, update: MemberUpdate): void {
     const key = kind + id;
     this.#waiting.delete(key);
-    this.#put({ key, news: update, sent: 0, bytes: updateBytes(update), age: this.#added++ });
+    this.#put({ key, update, sent: 0, bytes: updateBytes(update), age: this.#added++ });
     if (this.#added >= this.#compactAt) this.#compact();
     this.#arm();
   }
@@ -171,8 +172,8 @@ export class UpdateQueue {
         const item = pieces.pop() as Waiting;
         // A newer update has replaced it.
         if (this.#waiting.get(item.key) !== item) continue;
-        const { news } = item;
-        const itself = (news.kind === 'record' ? news.record.id : news.id) === receiver?.id;
+        const { update } = item;
+        const itself = (update.kind === 'record' ? update.record.id : update.id) === receiver?.id;
         // Skip updates about the receiver: with few members alive, they would use up transmits that the others need. If
         // the receiver is the only peer, count the update as sent, or it would stay queued forever.
         if (itself ? !onlyReceiver : item.bytes > room && !(large && out.length === 0)) {
@@ -183,7 +184,7 @@ export class UpdateQueue {
         taken.push(item);
         if (itself) continue;
         room -= item.bytes;
-        out.push(news);
+        out.push(update);
       }
       pieces.push(...kept.reverse());
     }

@@ -64,8 +64,8 @@ export function hibernatingWebSockets(context: HibernationContext, acceptor: Web
       const init = { status: 101, headers, webSocket: theirs };
       return new Response(null, init);
     },
-    webSocketMessage: (socket, data) => known.get(socket)?.tell({ type: 'message', data }),
-    webSocketClose: (socket, code, reason) => known.get(socket)?.tell({ type: 'close', code, reason }),
-    webSocketError: (socket, error) => known.get(socket)?.tell({ type: 'error', error, message: String(error) }),
+    webSocketMessage: (socket, data) => known.get(socket)?.emit({ type: 'message', data }),
+    webSocketClose: (socket, code, reason) => known.get(socket)?.emit({ type: 'close', code, reason }),
+    webSocketError: (socket, error) => known.get(socket)?.emit({ type: 'error', error, message: String(error) }),
   };
 }

@@ -33,7 +33,7 @@ export abstract class PushedSocket implements WebSocketLike {
     this.#listeners.push({ type, listener });
   }
 
-  tell(event: WebSocketLikeEvent): void {
+  emit(event: WebSocketLikeEvent): void {
     for (const { type, listener } of this.#listeners) if (type === event.type) listener(event);
   }
 }

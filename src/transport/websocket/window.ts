@@ -31,7 +31,7 @@ export class Window {
   }
 
   /** Applies the peer's report. @returns `false` if it is malformed, shows no progress, or exceeds what was sent. */
-  told(text: string): boolean {
+  onReport(text: string): boolean {
     const bytes = Number(TEXT.exec(text)?.[1]);
     if (!(bytes > this.#takenBytes && bytes <= this.sentBytes)) return false;
     this.#takenBytes = bytes;

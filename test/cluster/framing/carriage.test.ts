@@ -55,9 +55,9 @@ test('sends to the first dialable address of a list', async () => {
 test('sends no v1 request over a native-only transport', async () => {
   const { exchanges } = linked();
   const native = { type: 'native-only', from: NOBODY };
-  expect(await exchanges.ask('ws:a', V1_PING, 100)).toEqual(native);
-  expect(await exchanges.ask('ws:a socket:b', V1_PING, 100)).toEqual(native);
-  await expect(exchanges.ask('socket:b ws:a', V1_PING, 100)).rejects.toThrow('socket:b was asked');
+  expect(await exchanges.sendRequest('ws:a', V1_PING, 100)).toEqual(native);
+  expect(await exchanges.sendRequest('ws:a socket:b', V1_PING, 100)).toEqual(native);
+  await expect(exchanges.sendRequest('socket:b ws:a', V1_PING, 100)).rejects.toThrow('socket:b was asked');
 });
 
 test('decrypts or rejects a v1 frame by its source', async () => {

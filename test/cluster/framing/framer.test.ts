@@ -386,11 +386,11 @@ describe('v1 frames', () => {
   test('a failed exchange always rejects with a code', async () => {
     const join = { type: 'join', seq: 1, from: ME } as unknown as Packet;
     const lost = linkWith({}, { v1: true, transport: { request: () => Promise.reject(new Error('reset')) } });
-    await expect(lost.exchanges.ask('a', nack(1), 100)).rejects.toEqual(code('ERR_UNREACHABLE', 'reset'));
+    await expect(lost.exchanges.sendRequest('a', nack(1), 100)).rejects.toEqual(code('ERR_UNREACHABLE', 'reset'));
     const garbled = linkWith({}, { v1: true, transport: { request: async () => Uint8Array.of(9, 0, 1) } });
-    await expect(garbled.exchanges.ask('a', nack(1), 100)).rejects.toEqual(code('ERR_FRAME'));
+    await expect(garbled.exchanges.sendRequest('a', nack(1), 100)).rejects.toEqual(code('ERR_FRAME'));
     expect(garbled.counted.get('framesMalformed')).toBe(1);
-    await expect(lost.exchanges.ask('a', join, 100)).rejects.toBeInstanceOf(GossipError);
+    await expect(lost.exchanges.sendRequest('a', join, 100)).rejects.toBeInstanceOf(GossipError);
   });
 });
 

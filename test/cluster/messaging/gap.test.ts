@@ -23,7 +23,7 @@ test('a member and its leaf emit gap between the broadcasts around it', async ()
   };
   await say('before', 6000);
   // Connections discard their frames for longer than the sender keeps its queue.
-  const { transport } = a.shell.link;
+  const { transport } = a.shell.framer;
   const { send } = transport;
   transport.send = async (to, frame, options) => (options.reliable ? undefined : send(to, frame, options));
   await say('lost', 45_000);

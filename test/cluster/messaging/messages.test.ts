@@ -51,7 +51,7 @@ describe('broadcast', () => {
     await send();
     expect(waiting).toBe(0);
     await h.clock.advance(100);
-    const { transport } = a.shell.link;
+    const { transport } = a.shell.framer;
     const { send: forward } = transport;
     const held: (() => void)[] = [];
     transport.send = async (...frame) => {
@@ -154,7 +154,7 @@ describe('send', () => {
     ['throws', failing('no route')],
   ])('rejects when the transport %s, and recovers', async (_, fail) => {
     const [h, a, b] = await pair();
-    const { transport } = a.shell.link;
+    const { transport } = a.shell.framer;
     const { send } = transport;
     transport.send = fail;
     const unreliable = a.send(b.id, chat, { text: '' }, { reliable: false });

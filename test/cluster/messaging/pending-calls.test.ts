@@ -5,7 +5,7 @@ import { PendingCalls } from '../../../src/cluster/messaging/pending-calls.js';
 /** Starts calls that the core does not settle. Their numbers begin at 1. */
 function start(count: number) {
   const calls = new PendingCalls({ input() {} });
-  return { calls, results: Array.from({ length: count }, () => calls.ask(() => ({ type: 'tick' }))) };
+  return { calls, results: Array.from({ length: count }, () => calls.call(() => ({ type: 'tick' }))) };
 }
 
 test('each call gets its own result in any order', async () => {

@@ -21,7 +21,7 @@ function losses(member: Cluster): unknown[] {
 
 /** Makes a member's connections swallow or refuse frames, while datagrams pass. @returns ends that. */
 function block(member: Cluster, error?: Error): () => void {
-  const { transport } = member.shell.link;
+  const { transport } = member.shell.framer;
   const { send } = transport;
   transport.send = async (address, frame, options) => {
     if (!options.reliable) return send(address, frame, options);
@@ -137,7 +137,7 @@ describe('send', () => {
   test('does not take slow connections for a blocked path', async () => {
     const logger = recorder();
     const [h, a, b] = await pair({ logger }, {});
-    const { transport } = a.shell.link;
+    const { transport } = a.shell.framer;
     const { send } = transport;
     transport.send = async (address, frame, options) => {
       if (!options.reliable) return send(address, frame, options);

@@ -137,8 +137,10 @@ describe('access', () => {
     const [member] = await start(1);
     const { session } = await connect(member);
     await session.members(true);
-    await expect(session.ask(member, 'constructor' as never, {} as never)).rejects.toThrow(/does not support/);
-    await expect(session.ask(member, 'probe', { targets: 7 } as never)).rejects.toMatchObject({ code: 'ERR_HANDLER' });
+    await expect(session.sendRequest(member, 'constructor' as never, {} as never)).rejects.toThrow(/does not support/);
+    await expect(session.sendRequest(member, 'probe', { targets: 7 } as never)).rejects.toMatchObject({
+      code: 'ERR_HANDLER',
+    });
   });
 
   test('without a key, changes need the members to opt in', async () => {
@@ -146,10 +148,12 @@ describe('access', () => {
     await crash(dead, strict, lenient);
     const { session } = await connect(lenient, { ciphers: [] });
     await expect(forgetMember(session, dead.id)).rejects.toThrow(/allowAdminWithoutKey/);
-    await expect(session.ask(strict, 'forget', { id: dead.id })).rejects.toThrow(/refuses changes/);
-    await expect(session.ask(strict, 'recover', { kind: 'locks', name: 'locks' })).rejects.toThrow(/refuses changes/);
+    await expect(session.sendRequest(strict, 'forget', { id: dead.id })).rejects.toThrow(/refuses changes/);
+    await expect(session.sendRequest(strict, 'recover', { kind: 'locks', name: 'locks' })).rejects.toThrow(
+      /refuses changes/,
+    );
     expect([strict, lenient].map((one) => one.member(dead.id)?.state)).toEqual(['dead', 'dead']);
-    await session.ask(lenient, 'forget', { id: dead.id });
+    await session.sendRequest(lenient, 'forget', { id: dead.id });
     expect(lenient.member(dead.id)).toBeUndefined();
   });
 });
@@ -161,7 +165,7 @@ test('forget refuses a live member, and restores a store majority', async () => 
   await write(10_000);
   const admin = await connect(survivor);
   await expect(forgetMember(admin.session, other.id)).rejects.toThrow(/is alive/);
-  await expect(admin.session.ask(survivor, 'forget', { id: other.id })).rejects.toThrow(/as alive/);
+  await expect(admin.session.sendRequest(survivor, 'forget', { id: other.id })).rejects.toThrow(/as alive/);
   await expect(forgetMember(admin.session, 'nobody')).rejects.toMatchObject({ code: 'ERR_UNKNOWN_MEMBER' });
   await crash(other, survivor);
   await expect(write(300)).rejects.toThrow(/isogossip forget/);
@@ -196,7 +200,7 @@ test('only status transfers the list of held locks', async () => {
   await locks.acquire('nightly', { timeoutMs: 15_000 });
   const admin = await connect(member);
   expect((await admin.status()).quorums).toMatchObject([{ held: [{ name: 'nightly' }] }]);
-  expect((await admin.session.ask(member, 'report', {})).quorums).toMatchObject([{ held: null, heldCount: 1 }]);
+  expect((await admin.session.sendRequest(member, 'report', {})).quorums).toMatchObject([{ held: null, heldCount: 1 }]);
 });
 
 test('reports that a join address is a web server', async () => {

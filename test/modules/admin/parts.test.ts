@@ -131,6 +131,6 @@ test('asks 1,000 members with 64 calls in flight', async () => {
     async () => new Map([['m0:1', Promise.resolve({ ...member('m0'), route })]]),
     1000,
   );
-  const { answers } = await session.requestAll(await session.members(true), 'hello', () => ({}));
-  expect([answers.length, most]).toEqual([1000, 64]);
+  const { responses } = await session.requestAll(await session.members(true), 'hello', () => ({}));
+  expect([responses.length, most]).toEqual([1000, 64]);
 });

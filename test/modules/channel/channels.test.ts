@@ -187,7 +187,7 @@ describe('delivery', () => {
     const { h, all } = await hubs(2);
     const [[near], [far]] = [await listen(h, all[0]), await listen(h, all[1])];
     await h.clock.advance(100);
-    const { transport } = all[0].cluster.shell.link;
+    const { transport } = all[0].cluster.shell.framer;
     const { send } = transport;
     let [freeMs, bytesPerMs] = [0, 375];
     transport.send = async (...frame) => {

@@ -33,7 +33,7 @@ test.each([
   const room = await receiver.subscribe('room');
   room.on(count, ({ data }) => seen.push(data));
   room.on('gap', () => seen.push('gap'));
-  const receive = vi.spyOn((b.shell.link as Framer).direct as NonNullable<Framer['direct']>, 'receive');
+  const receive = vi.spyOn((b.shell.framer as Framer).direct as NonNullable<Framer['direct']>, 'receive');
   const direct = () => receive.mock.calls.filter(([{ isBare }]) => !isBare);
   const sent: number[] = [];
   // Messages take the stream until a pause lets its last ack return.

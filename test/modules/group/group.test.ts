@@ -130,7 +130,7 @@ describe('messages and requests', () => {
     const harness = new Harness();
     const { first, heard } = await four(harness);
     const group = createGroup(first, { where: { zone: 'eu' } });
-    const { transport } = first.shell.link;
+    const { transport } = first.shell.framer;
     const { send } = transport;
     transport.send = async (to, frame, how) => (to === 'm1' && how.reliable ? undefined : send(to, frame, how));
     const sendAll = async () => {

@@ -33,7 +33,8 @@ function setup() {
     view,
     acquire: (claim: number, nowMs: number, more: { isTry?: boolean; timeoutMs?: number } = {}) =>
       input({ type: 'acquire', claim, name: 'a', isTry: false, timeoutMs: NEVER, ...more }, nowMs),
-    answer: (answer: LockResponse, nowMs: number) => input({ type: 'answer', call: last().call, answer }, nowMs),
+    answer: (answer: LockResponse, nowMs: number) =>
+      input({ type: 'answer', call: last().call, response: answer }, nowMs),
     fail: (nowMs: number) => input({ type: 'failed', call: last().call }, nowMs),
     /** Grants the client lock `a` as claim 1 at time 0. */
     hold() {
@@ -51,10 +52,10 @@ test('opens a session for its first claim', () => {
   it.acquire(1, 0);
   it.answer({ type: 'opened', session: 7 }, 5);
   it.answer(it.view(1, ['waiting']), 10);
-  it.input({ type: 'told', answer: it.view(1, ['waiting'], [[1, 99]]) }, 20);
+  it.input({ type: 'told', response: it.view(1, ['waiting'], [[1, 99]]) }, 20);
   expect(it.heard()).toEqual([{ type: 'granted', claim: 1, token: 99 }]);
   // A duplicate notification changes nothing. The next turn acknowledges the grant.
-  it.input({ type: 'told', answer: it.view(1, ['waiting'], [[1, 99]]) }, 30);
+  it.input({ type: 'told', response: it.view(1, ['waiting'], [[1, 99]]) }, 30);
   it.input({ type: 'tick' }, 400);
   expect(it.heard()).toEqual([]);
   expect(it.calls.map(({ what }) => what)).toEqual([
@@ -82,7 +83,7 @@ test('expires before the voters do, ignoring late responses', () => {
   expect(it.machine.holds(1, 799)).toBe(true);
   expect(it.machine.holds(1, 800)).toBe(false);
   // The process was paused, so the queued grant and keep-alive response are stale.
-  it.input({ type: 'told', answer: it.view(2, ['waiting'], [[2, 60]]) }, 5000);
+  it.input({ type: 'told', response: it.view(2, ['waiting'], [[2, 60]]) }, 5000);
   expect(it.heard()).toEqual([{ type: 'lost', claim: 1 }]);
   // Waiting claims are requested again in a new session that replaces the old one.
   expect(it.last().what).toEqual({ type: 'open', key: 'key1', ttlMs: TTL_MS, previous: 7 });

@@ -7,7 +7,7 @@ import { stage } from './members.js';
 
 const T = 1_800_000_000_000;
 const fire = (table: LockTable, atMs: number, key = 'a', { schedule = 'job', term = termAt(T) } = {}) =>
-  (table.apply({ type: 'fire', schedule, atMs, key }, term).answer as { outcome: string }).outcome;
+  (table.apply({ type: 'fire', schedule, atMs, key }, term).response as { outcome: string }).outcome;
 
 describe('the table', () => {
   test('gives a firing to one client, which may repeat it', () => {

@@ -54,8 +54,8 @@ export class PlainVoters implements Voters {
   }
 
   #commit(command: Command): LockResponse {
-    const { answer, granted } = this.#owner.committed(command, 1);
-    this.#log.push({ command, answer });
+    const { response, granted } = this.#owner.committed(command, 1);
+    this.#log.push({ command, answer: response });
     for (const voter of this.#voters) {
       if (voter.leads && this.#stage.nowMs >= voter.pausedUntilMs) this.#catchUp(voter, granted);
       else if (!voter.isBehind) {
@@ -63,7 +63,7 @@ export class PlainVoters implements Voters {
         this.#stage.in(this.#stage.random.unit() * 100, () => this.#catchUp(voter, []));
       }
     }
-    return answer;
+    return response;
   }
 
   #catchUp(voter: Voter, granted: readonly number[]): void {
@@ -74,17 +74,17 @@ export class PlainVoters implements Voters {
     voter.isBehind = false;
     for (; voter.applied < this.#log.length; voter.applied++) {
       const { command, answer: expected } = this.#log[voter.applied] as { command: Command; answer: LockResponse };
-      const { answer } = voter.table.apply(command, 1);
-      if (voter.isRestored && !isSame(answer, expected)) this.#stage.broken('a voter answers otherwise');
+      const { response } = voter.table.apply(command, 1);
+      if (voter.isRestored && !isSame(response, expected)) this.#stage.broken('a voter answers otherwise');
       const session =
         command.type === 'open'
-          ? answer.type === 'opened'
-            ? answer.session
+          ? response.type === 'opened'
+            ? response.session
             : 0
           : 'session' in command
             ? command.session
             : 0;
-      voter.keeper.heard(session, voter.clock.at(this.#stage.nowMs));
+      voter.keeper.markReceived(session, voter.clock.at(this.#stage.nowMs));
     }
     for (const session of granted) {
       const told = voter.table.view(session);

@@ -202,7 +202,7 @@ export class RaftVoters implements Voters {
     const voter = new LockVoter({
       clock: time,
       cluster: { member, on } as never,
-      tell: (id, answer) => this.#owner.tell(id, answer),
+      notify: (id, answer) => this.#owner.tell(id, answer),
       count: () => {},
     });
     process.voter = voter;
@@ -303,8 +303,8 @@ export class RaftVoters implements Voters {
     this.#answers.set(index, text);
     if (index <= this.#applied) return;
     this.#applied = index;
-    const { answer } = this.#owner.committed(command as Command, term);
-    if (JSON.stringify(answer) !== JSON.stringify(result)) this.#stage.broken(`a voter answers otherwise: ${text}`);
+    const { response } = this.#owner.committed(command as Command, term);
+    if (JSON.stringify(response) !== JSON.stringify(result)) this.#stage.broken(`a voter answers otherwise: ${text}`);
   }
 
   #send(from: string, to: string, message: unknown): void {

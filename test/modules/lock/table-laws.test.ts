@@ -133,13 +133,13 @@ function play(script: readonly Step[], check: (table: LockTable, plain: PlainTab
         const key = `k${one.key}`;
         const previous = numberAt(one.previous);
         const open: Command = { type: 'open', key, member, ttlMs: 1000, previous };
-        const { answer } = apply(open);
+        const { response } = apply(open);
         const [known] = [...plain.sessions].find(([, other]) => other.member === member && other.key === key) ?? [];
         if (known === undefined) {
           if (plain.sessions.get(previous)?.member === member) plain.remove(previous);
           const fresh = { member, key, turn: 0, beats: 0, claimed: 0, ended: false, granted: 0 };
-          plain.sessions.set((answer as { session: number }).session, fresh);
-        } else expect(answer).toEqual({ type: 'opened', session: known });
+          plain.sessions.set((response as { session: number }).session, fresh);
+        } else expect(response).toEqual({ type: 'opened', session: known });
         break;
       }
       case 'turn': {
@@ -156,7 +156,7 @@ function play(script: readonly Step[], check: (table: LockTable, plain: PlainTab
         // Now and then by somebody else.
         const member = MEMBERS[one.member] ?? session?.member ?? 'ada';
         const seen = one.seen ? (session?.granted ?? 0) : 0;
-        const { answer, granted } = apply({ type: 'turn', session: number, member, turn, seen, operations });
+        const { response, granted } = apply({ type: 'turn', session: number, member, turn, seen, operations });
         for (const heir of granted) {
           const view = table.view(heir)?.view;
           if (view?.type !== 'view') throw new Error('an heir without a view');
@@ -165,10 +165,10 @@ function play(script: readonly Step[], check: (table: LockTable, plain: PlainTab
           const session = plain.sessions.get(heir) as PlainSession;
           session.granted = Math.max(session.granted, ...tokens);
         }
-        if (!session || session.ended || session.member !== member) expect(answer).toEqual({ type: 'gone' });
+        if (!session || session.ended || session.member !== member) expect(response).toEqual({ type: 'gone' });
         else if (turn > session.turn) {
           const said = plain.turn(number, operations);
-          const answers = answer.type === 'view' ? answer.answers : [];
+          const answers = response.type === 'view' ? response.answers : [];
           expect(answers.map((had) => (typeof had === 'number' ? 'has' : had === 'waiting' ? 'waits' : 'no'))).toEqual(
             said,
           );
@@ -186,7 +186,7 @@ function play(script: readonly Step[], check: (table: LockTable, plain: PlainTab
         break;
       }
       default:
-        expect(apply(one.value).answer).toEqual({ type: 'refused', why: 'malformed' });
+        expect(apply(one.value).response).toEqual({ type: 'refused', why: 'malformed' });
     }
     check(table, plain);
   }
@@ -260,13 +260,13 @@ test('commands are idempotent and responses are immutable', () => {
       const table = new LockTable();
       const answers: [unknown, string][] = [];
       for (const command of play(script, () => {})) {
-        const { answer } = table.apply(command, 1);
-        answers.push([answer, JSON.stringify(answer)]);
+        const { response } = table.apply(command, 1);
+        answers.push([response, JSON.stringify(response)]);
         const before = JSON.stringify(table.snapshot());
         const again = table.apply(command, 1);
         // A session that was opened and closed may be opened again.
-        if (answer.type !== 'gone' && JSON.stringify(table.snapshot()) !== before) throw new Error('counted twice');
-        if (answer.type === 'view') expect(['view', 'gone']).toContain(again.answer.type);
+        if (response.type !== 'gone' && JSON.stringify(table.snapshot()) !== before) throw new Error('counted twice');
+        if (response.type === 'view') expect(['view', 'gone']).toContain(again.response.type);
       }
       for (const [answer, written] of answers) expect(JSON.stringify(answer)).toBe(written);
     }),

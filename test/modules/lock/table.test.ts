@@ -8,9 +8,9 @@ import { SessionExpiry } from '../../../src/modules/lock/session-expiry.js';
 import { LockTable } from '../../../src/modules/lock/table.js';
 
 const open = (table: LockTable, member: string, more: object = {}): number => {
-  const { answer } = table.apply({ type: 'open', key: member, member, ttlMs: 1000, previous: 0, ...more }, 1);
-  if (answer.type !== 'opened') throw new Error(JSON.stringify(answer));
-  return answer.session;
+  const { response } = table.apply({ type: 'open', key: member, member, ttlMs: 1000, previous: 0, ...more }, 1);
+  if (response.type !== 'opened') throw new Error(JSON.stringify(response));
+  return response.session;
 };
 const turns = new WeakMap<LockTable, Map<number, number>>();
 const turn = (table: LockTable, session: number, ...operations: Operation[]): LockResponse & { answers?: unknown } => {
@@ -19,7 +19,7 @@ const turn = (table: LockTable, session: number, ...operations: Operation[]): Lo
   counts.set(session, (counts.get(session) ?? 0) + 1);
   const member = table.view(session)?.member ?? 'nobody';
   const command = { type: 'turn', session, member, turn: counts.get(session), seen: 0, operations };
-  return table.apply(command, 1).answer;
+  return table.apply(command, 1).response;
 };
 const acquire = (claim: number, name = 'a'): Operation => ({ type: 'acquire', claim, name });
 const release = (claim: number): Operation => ({ type: 'release', claim });
@@ -28,9 +28,9 @@ const gone = { type: 'gone' };
 test('session numbers and tokens are above the term', () => {
   const table = new LockTable();
   const command = { type: 'open', key: 'k', member: 'ada', ttlMs: 1000, previous: 0 };
-  expect(table.apply(command, 5000).answer).toEqual({ type: 'opened', session: 5001 });
+  expect(table.apply(command, 5000).response).toEqual({ type: 'opened', session: 5001 });
   expect(turn(table, 5001, acquire(1))).toMatchObject({ answers: [5002] });
-  expect(table.apply({ ...command, key: 'l' }, 9000).answer).toEqual({ type: 'opened', session: 9001 });
+  expect(table.apply({ ...command, key: 'l' }, 9000).response).toEqual({ type: 'opened', session: 9001 });
 });
 
 test('a repeated release does not affect a later claim', () => {
@@ -92,7 +92,7 @@ test('a member cannot use or end another’s session', () => {
   const ada = open(table, 'ada');
   turn(table, ada, acquire(1));
   const forged = { type: 'turn', session: ada, member: 'eve', turn: 2, seen: 0, operations: [release(1)] };
-  expect(table.apply(forged, 1).answer).toEqual(gone);
+  expect(table.apply(forged, 1).response).toEqual(gone);
   open(table, 'eve', { previous: ada });
   expect(table.holder('a')).toMatchObject({ session: ada });
 });
@@ -140,10 +140,10 @@ test('refuses commands with missing, extra or inherited fields', () => {
     refused.push(...near(operation).map((one) => turnOf(one)));
   const before = table.snapshot();
   for (const command of refused) {
-    expect(table.apply(command, 1).answer, JSON.stringify(command)).toEqual({ type: 'refused', why: 'malformed' });
+    expect(table.apply(command, 1).response, JSON.stringify(command)).toEqual({ type: 'refused', why: 'malformed' });
     expect(table.snapshot()).toEqual(before);
   }
-  for (const command of commands) expect(table.apply(command, 1).answer.type).not.toBe('refused');
+  for (const command of commands) expect(table.apply(command, 1).response.type).not.toBe('refused');
 });
 
 test('opening a session ends the client’s previous one', () => {
@@ -161,7 +161,7 @@ test('enforces every limit with a specific refusal', () => {
   const table = new LockTable();
   for (let i = 0; i < sessionsMax; i++) open(table, `m${i}`);
   const command = { type: 'open', key: 'k', member: 'late', ttlMs: 1000, previous: 0 };
-  expect(table.apply(command, 1).answer).toEqual({ type: 'refused', why: 'limit' });
+  expect(table.apply(command, 1).response).toEqual({ type: 'refused', why: 'limit' });
 
   const ada = open(table, 'm0');
   let claim = 0;
@@ -200,11 +200,11 @@ test('enforces every limit with a specific refusal', () => {
   const long = { type: 'turn', session: other, member: 'm20', turn: 99, seen: 0 };
   const tooLong = acquire(++claim, 'x'.repeat(nameLengthMax + 1));
   const malformed = { type: 'refused', why: 'malformed' };
-  expect(table.apply({ ...long, operations: [tooLong] }, 1).answer).toEqual(malformed);
+  expect(table.apply({ ...long, operations: [tooLong] }, 1).response).toEqual(malformed);
   const escaped = acquire(++claim, '\u0007');
-  expect(table.apply({ ...long, operations: [escaped] }, 1).answer).toEqual(malformed);
+  expect(table.apply({ ...long, operations: [escaped] }, 1).response).toEqual(malformed);
   const tooMany = Array.from({ length: operationsMax + 1 }, () => release(1));
-  expect(table.apply({ ...long, operations: tooMany }, 1).answer).toEqual(malformed);
+  expect(table.apply({ ...long, operations: tooMany }, 1).response).toEqual(malformed);
 });
 
 test('a full table’s snapshot fits in one frame', () => {
@@ -213,7 +213,10 @@ test('a full table’s snapshot fits in one frame', () => {
   const table = new LockTable();
   for (let i = 0; i < sessionsMax; i++) {
     const member = `00000000-0000-4000-8000-${`${i}`.padStart(12, '0')}`;
-    const opened = table.apply({ type: 'open', key: 'k'.repeat(28), member, ttlMs: 15_000, previous: 0 }, term).answer;
+    const opened = table.apply(
+      { type: 'open', key: 'k'.repeat(28), member, ttlMs: 15_000, previous: 0 },
+      term,
+    ).response;
     const { session } = opened as { session: number };
     const count = claimsMax / sessionsMax;
     const names = Array.from({ length: count }, (_, k) => `${i * count + k}`.padEnd(nameLengthMax, '界'));
@@ -237,7 +240,7 @@ test('sessions end after the TTL, or half if dead', () => {
   // Not proposed again while it is in flight.
   expect(keeper.judge(600, isDead).verdicts).toEqual([]);
   turn(table, ada);
-  keeper.heard(ada, 900);
+  keeper.markReceived(ada, 900);
   table.apply(end, 1);
   expect(keeper.judge(1000, isDead)).toEqual({
     verdicts: [{ type: 'expire', session: ben, beats: 0 }],
@@ -253,7 +256,7 @@ test('a member wrongly declared dead keeps its session', () => {
   const ada = open(table, 'ada');
   for (let nowMs = 0; nowMs < 5000; nowMs += 333) {
     turn(table, ada);
-    keeper.heard(ada, nowMs);
+    keeper.markReceived(ada, nowMs);
     expect(keeper.judge(nowMs + 332, () => true).verdicts).toEqual([]);
   }
 });
@@ -262,7 +265,7 @@ test('a new leader restarts the TTL of renewed sessions', () => {
   const table = new LockTable();
   const keeper = new SessionExpiry(table);
   const [ada, ben] = [open(table, 'ada'), open(table, 'ben')];
-  keeper.heard(ada, 0);
+  keeper.markReceived(ada, 0);
   turn(table, ada);
   expect(keeper.judge(900, () => false)).toEqual({ verdicts: [], wakeAtMs: 1900 });
   expect(keeper.judge(1899, () => false)).toEqual({ verdicts: [], wakeAtMs: 1900 });
@@ -276,11 +279,11 @@ test('expiry forgets sessions however they ended', () => {
   let previous = 0;
   for (let i = 0; i < 100; i++) {
     previous = open(table, 'ada', { key: `k${i}`, previous });
-    keeper.heard(previous, i);
+    keeper.markReceived(previous, i);
     keeper.judge(i, () => false);
     expect(keeper.size).toBe(1);
   }
   turn(table, previous, { type: 'close' });
-  keeper.heard(previous, 100);
+  keeper.markReceived(previous, 100);
   expect(keeper.size).toBe(0);
 });

@@ -155,7 +155,7 @@ export class LockHistory implements VotersOwner {
 
   tell(member: string, answer: LockResponse): void {
     const client = this.#clients.find(({ id }) => id === member);
-    if (client) this.#carry(client, () => this.#input(client, { type: 'told', answer }));
+    if (client) this.#carry(client, () => this.#input(client, { type: 'told', response: answer }));
   }
 
   forgotten(): void {
@@ -222,8 +222,8 @@ export class LockHistory implements VotersOwner {
   committed(command: Command, term: number): Applied {
     const index = this.figures.commands++;
     const applied = this.#truth.apply(command, term);
-    if (command.type === 'turn' && command.member.startsWith('busy')) this.#hurried(command, applied.answer);
-    this.#stage.tell(() => `log ${index}: ${JSON.stringify(command)} => ${JSON.stringify(applied.answer)}`);
+    if (command.type === 'turn' && command.member.startsWith('busy')) this.#hurried(command, applied.response);
+    this.#stage.tell(() => `log ${index}: ${JSON.stringify(command)} => ${JSON.stringify(applied.response)}`);
     if (command.type === 'expire' && this.#truth.beats(command.session) === undefined) this.figures.expired++;
     this.#arrived(command);
     const passed = [];
@@ -289,7 +289,7 @@ export class LockHistory implements VotersOwner {
         // In this order it takes a sixth of the time.
         const command: Command = { member: client.id, ...what };
         const answered = (answer: LockResponse) =>
-          this.#carry(client, () => this.#input(client, { type: 'answer', call, answer }));
+          this.#carry(client, () => this.#input(client, { type: 'answer', call, response: answer }));
         this.#carry(client, () => this.#voters.arrive(command, answered));
         this.#stage.in(timeoutMs, () => this.#input(client, { type: 'failed', call }));
         return;

@@ -257,8 +257,8 @@ export class ReplicasWorld {
     else if (effect.type === 'replace') this.#replace(pod, effect.id, effect.saved);
     else if (effect.type === 'input') this.#replica(pod, effect.input, false);
     else if (effect.type === 'left') {
-      for (const name of effect.tell) this.#ask(pod, name);
-      stage.in(effect.tell.length > 0 ? 50 : 0, () => this.quit(pod));
+      for (const name of effect.recipients) this.#ask(pod, name);
+      stage.in(effect.recipients.length > 0 ? 50 : 0, () => this.quit(pod));
     } else if (effect.type === 'log') {
       this.logs.push(`${effect.level}: ${effect.text}`);
       stage.tell(() => `${pod.name} logs ${effect.text.slice(0, 90)}`);
@@ -288,7 +288,7 @@ export class ReplicasWorld {
     const end = (reply: Reply) => {
       if (!isOpen || !ask) return;
       isOpen = false;
-      this.#pilot(pod, { type: 'reply', ask, reply });
+      this.#pilot(pod, { type: 'reply', request: ask, reply });
     };
     stage.in(to && stage.nowMs < to.listedMs[1] ? LEASE_MS : 0, () => isOpen && this.#when(pod, () => end('silent')));
     this.#carry(pod, to, () => {
@@ -323,7 +323,7 @@ export class ReplicasWorld {
         saved,
         leaseMs: pod.leaseMs,
         machine: {
-          apply: (command, { term }) => table.apply(command, term).answer,
+          apply: (command, { term }) => table.apply(command, term).response,
           snapshot: () => table.snapshot(),
           restore: (state) => table.restore(state),
         },

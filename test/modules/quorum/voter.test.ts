@@ -22,7 +22,7 @@ test('a voter remembers a bounded number of names', () => {
     eligible: () => true,
     host: { count: () => {}, failed: () => {} } as never,
     handled: () => {},
-    tell: () => {},
+    notify: () => {},
     ended: () => {},
     forgotten: () => {},
   };

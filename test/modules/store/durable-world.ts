@@ -142,7 +142,8 @@ export class Process {
       closed: new AbortController().signal,
       failed: (...args: unknown[]) => failed(args[2]),
     };
-    if (durable) this.#log = new DurableLog(host, this.#logs(), this.replica, (one) => this.#driver.ask(one), SIZES);
+    if (durable)
+      this.#log = new DurableLog(host, this.#logs(), this.replica, (one) => this.#driver.dispatchOrThrow(one), SIZES);
     this.#writeBehind = this.#log && new WriteBehind(this.#log, clock.schedule);
     this.opened = Promise.resolve(this.#log?.open()).then(() => this.#watchMembers(), failed);
   }
@@ -155,7 +156,7 @@ export class Process {
   /** @returns the new versions, and in a durable process the promise of the write. */
   write(write: Write): { entries: Entry[]; saved: Promise<unknown> | undefined } {
     this.#changed = [];
-    this.#driver.ask({ type: 'write', write, wanted: { acks: 0, timeoutMs: 10_000, ref: 0 } });
+    this.#driver.dispatchOrThrow({ type: 'write', write, wanted: { acks: 0, timeoutMs: 10_000, ref: 0 } });
     return { entries: this.#changed.splice(0), saved: this.#writeBehind?.saved() };
   }
 
@@ -178,7 +179,7 @@ export class Process {
   #watchMembers(): void {
     this.isOpen = true;
     const alive = this.#peers().map(({ id }) => id);
-    if (this.#members !== alive.join()) this.#driver.tell({ type: 'members', alive, all: alive, full: [] });
+    if (this.#members !== alive.join()) this.#driver.dispatch({ type: 'members', alive, all: alive, full: [] });
     this.#members = alive.join();
     this.#after(1500, () => this.#watchMembers());
   }
@@ -191,13 +192,14 @@ export class Process {
   #perform(effect: Effect): void {
     const from = this.id;
     if (effect.type === 'tell') {
-      for (const id of this.replica.alive) this.#send(id, (to) => to.#driver.tell({ ...effect, type: 'told', from }));
+      for (const id of this.replica.alive)
+        this.#send(id, (to) => to.#driver.dispatch({ ...effect, type: 'told', from }));
     } else if (effect.type === 'ask') {
       this.#send(effect.to, (to) => {
         to.#response = undefined;
-        to.#driver.tell({ ...effect, type: 'asked', from });
+        to.#driver.dispatch({ ...effect, type: 'asked', from });
         const message = to.#response;
-        to.#send(from, () => this.#driver.tell({ type: 'answered', from: to.id, message, ref: effect.ref }));
+        to.#send(from, () => this.#driver.dispatch({ type: 'answered', from: to.id, message, ref: effect.ref }));
       });
     } else if (effect.type === 'answer') this.#response = effect.message;
     else if (effect.type === 'save') this.#changed.push(...(effect.put as Entry[]).filter(({ id }) => id));

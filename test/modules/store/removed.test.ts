@@ -313,7 +313,13 @@ describe('saved data', () => {
       if (effect.type !== 'save') continue;
       const put = effect.put.filter((cell) => !isReleased || !isMark(cell)).map(storedEntry);
       const drop = effect.drop.map((cell) => `r\0${cell.key}`);
-      const input = { type: 'restore', cells: encodeStored(put), drop, floor: effect.floor, told: false } as const;
+      const input = {
+        type: 'restore',
+        entries: encodeStored(put),
+        drop,
+        floor: effect.floor,
+        broadcasts: false,
+      } as const;
       one.handle(input, 0, START_MS + 10 * DAY_MS);
     }
     return one;
@@ -482,7 +488,7 @@ describe('with one clock ahead and another behind', () => {
     group.wrongMs[CORRECT] = 59_900;
     group.set(CORRECT, 'k');
     const cells = encodeStored([...(group.all[CORRECT] as Replica).table.all()].map(storedEntry));
-    group.handle(SLOW, { type: 'restore', cells, drop: [], floor: 0, told: false });
+    group.handle(SLOW, { type: 'restore', entries: cells, drop: [], floor: 0, broadcasts: false });
     group.delete(SLOW, 'k');
     expect(group.get('k')[SLOW]).toBeUndefined();
   });

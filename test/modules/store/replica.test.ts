@@ -167,7 +167,7 @@ test('refused entries prevent adopting the vector and watermark', () => {
     // Nothing waits for entries that cannot fit.
     expect(synced(compare(one, other, START_MS + 2000))).toBe(atMs === START_MS);
     expect(one.table.floor).toBe(0);
-    expect(one.vectors.tell(0)[1]).toEqual([0, 0]);
+    expect(one.vectors.encode(0)[1]).toEqual([0, 0]);
   }
 });
 
@@ -205,7 +205,7 @@ test('an invalid digest does not complete a sync', () => {
   expect(synced(one.handle({ type: 'answered', from: 'other', message: answer, ref: ask.ref }, START_MS + 2000))).toBe(
     false,
   );
-  expect([one.vectors.tell(0)[1], one.table.floor]).toEqual([[0, 0], 0]);
+  expect([one.vectors.encode(0)[1], one.table.floor]).toEqual([[0, 0], 0]);
   expect(one.counters).toMatchObject({ messagesMalformed: 1, comparisonsFailed: 1 });
 });
 
@@ -281,7 +281,7 @@ test('writers known only to peers hold back the watermark', () => {
       const has = new Has([['a'.repeat(16), 5]]);
       for (let n = 0; n < all.length; n++) has.set(hex(n), 5);
       for (let n = 0; n < named; n++) has.set(hex(1000 + i * 100 + n), 5);
-      one.vectors.heard(member, { writer: hex(i), has, sees: true, floor: 0, believed: 0 });
+      one.vectors.onVersions(member, { writer: hex(i), has, sees: true, floor: 0, believed: 0 });
     }
     one.vectors.synced(new Map(all.map((_, n) => [hex(n), 5])));
     looks = 0;

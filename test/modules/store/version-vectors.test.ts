@@ -15,7 +15,7 @@ test('collects nothing until every member has reported', () => {
     floor: 0,
   });
   expect(vectors.stable(100, ['b'])).toBe(0);
-  vectors.heard('b', theirs('b1'));
+  vectors.onVersions('b', theirs('b1'));
   vectors.synced(theirs('b1').has);
   expect(vectors.stable(100, ['b'])).toBe(40);
   expect(vectors.stable(100, ['b', 'c'])).toBe(0);

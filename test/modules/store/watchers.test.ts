@@ -10,7 +10,7 @@ test('watchers of keys and prefixes run in their order', () => {
   const calls: number[] = [];
   const all = ['ab', { prefix: 'a' }, 'a', { prefix: 'b' }, 'ab', { prefix: '' }];
   for (const [at, what] of all.entries()) watchers.add(what, undefined, () => calls.push(at));
-  watchers.tell(change);
+  watchers.notify(change);
   expect(calls).toEqual([0, 1, 4, 5]);
 });
 
@@ -21,6 +21,6 @@ test('stopping twice leaves a later watcher of the key', () => {
   stop();
   watchers.add('ab', undefined, () => calls++);
   stop();
-  watchers.tell(change);
+  watchers.notify(change);
   expect(calls).toBe(1);
 });

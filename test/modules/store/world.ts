@@ -201,10 +201,10 @@ export class World {
     if (place.hasDisk) {
       const input: Input = {
         type: 'restore',
-        cells: encodeStored(place.disk.values()),
+        entries: encodeStored(place.disk.values()),
         drop: [],
         floor: place.diskFloor,
-        told: false,
+        broadcasts: false,
       };
       place.replica.handle(input, this.nowMs, this.clock(place));
       for (const cell of place.replica.table.all()) place.seen.set(cell.id, cell);

@@ -133,7 +133,7 @@ test('resume waits until a crashed server is declared dead', async () => {
 
 test('resume rejects if a live server does not respond', async () => {
   const w = await streamWorld(2);
-  w.servers[1].cluster.shell.answers.interceptors.set(125, () => {});
+  w.servers[1].cluster.shell.responder.interceptors.set(125, () => {});
   expect(await w.wait(collect(w.at(0).resume(numbers, 'a')).done, 15_000)).toEqual(['ERR_UNREACHABLE']);
 });
 

@@ -74,7 +74,7 @@ test('a first message arrives although it outlasts the history', 1, (seed) => {
   sim.network.throttle(1, 16_000);
   const payload = sim.wire.env.codec.encode(numbered(0, 2_500_000));
   // Without `reliable`, as `cluster.send()` by default.
-  sim.at(0).ask((ref) => ({ type: 'send', to: sim.id(1), messageType: 128, payload, reliable: undefined, ref }));
+  sim.at(0).call((ref) => ({ type: 'send', to: sim.id(1), messageType: 128, payload, reliable: undefined, ref }));
   sim.run(220_000);
   expect(arrived(sim)).toEqual([0]);
 });

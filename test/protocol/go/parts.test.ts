@@ -51,7 +51,7 @@ function beside(others: readonly number[] = []) {
     peers: {
       active: goPeers,
       forwardsTo: () => true,
-      heard() {},
+      markReceived() {},
       get: (row: MemberRow) => memory.get(row.id) as Memory,
     },
     sender: {
@@ -59,8 +59,8 @@ function beside(others: readonly number[] = []) {
       keepAlive() {},
     },
     exchanges: {
-      ask: (to: string, question: V1Packet, reply: Reply) => void questions.push({ to, question, reply }),
-      answer: (_: unknown, __: V1Packet, message?: V1Message) => void log.push(`answer ${message?.kind}`),
+      sendRequest: (to: string, question: V1Packet, reply: Reply) => void questions.push({ to, question, reply }),
+      respond: (_: unknown, __: V1Packet, message?: V1Message) => void log.push(`answer ${message?.kind}`),
       refuse: () => void log.push('refuse'),
     },
     presence: { whenKnown() {} },
@@ -136,19 +136,19 @@ describe('peers', () => {
   test('new packets revive a suspect; only `alive` revives a leaver', () => {
     const { context, merged, peers } = peersOf(0);
     const row = context.row(1);
-    peers.heard(row, hlcAt(5));
+    peers.markReceived(row, hlcAt(5));
     row.state = 'suspect';
-    peers.heard(row, hlcAt(5));
+    peers.markReceived(row, hlcAt(5));
     expect(merged).toEqual([]);
-    peers.heard(row, hlcAt(6));
+    peers.markReceived(row, hlcAt(6));
     peers.leaving(row, hlcAt(7));
-    peers.heard(row, hlcAt(8));
+    peers.markReceived(row, hlcAt(8));
     expect(merged).toEqual(['alive', 'leaving']);
-    peers.heard(row, hlcAt(9), true);
+    peers.markReceived(row, hlcAt(9), true);
     expect(merged).toEqual(['alive', 'leaving', 'alive']);
     // Other members report its leave before an older packet from it arrives.
     Object.assign(row, { state: 'leaving', incarnation: hlcAt(20) });
-    peers.heard(row, hlcAt(10), true);
+    peers.markReceived(row, hlcAt(10), true);
     expect(merged).toHaveLength(3);
   });
 });
@@ -176,7 +176,7 @@ test("responses repeat the request's id, and refusals match the module", () => {
   const emit = (effect: (typeof effects)[number]) => void effects.push(effect);
   const exchanges = new Exchanges(Object.assign(context, { emit }));
   const question = from(1, { kind: 'data', payload: new Uint8Array(1) }, { type: 94, targetId: idOf(0) });
-  exchanges.answer({ reliable: true, exchange: 3 }, question, { kind: 'leave' });
+  exchanges.respond({ reliable: true, exchange: 3 }, question, { kind: 'leave' });
   exchanges.refuse({ reliable: true, exchange: 4 }, question);
   exchanges.refuse({ reliable: true, exchange: 5 }, { ...question, type: 200 });
   expect(effects).toMatchObject([
@@ -283,11 +283,16 @@ describe('leaves', () => {
     const { context, log, rules } = withLeaves();
     const requests = new LeafRequests(context, rules.exchanges);
     const ask = (leaf: number, atMs: number) =>
-      requests.ask(context.row(leaf), from(1, { kind: 'leave' }, { messageId: hlcAt(atMs) }), new Uint8Array(1), {
-        reliable: true,
-      });
+      requests.forwardRequest(
+        context.row(leaf),
+        from(1, { kind: 'leave' }, { messageId: hlcAt(atMs) }),
+        new Uint8Array(1),
+        {
+          reliable: true,
+        },
+      );
     ask(11, 1);
-    requests.answered(idOf(11), idOf(1), hlcAt(1), new Uint8Array(2));
+    requests.onResponse(idOf(11), idOf(1), hlcAt(1), new Uint8Array(2));
     expect(log.splice(0)).toEqual(['answer data']);
     ask(11, 2);
     context.pass(1999);

@@ -348,7 +348,7 @@ function dialled(world: World): PairSocket {
 async function member(world: World, words: Words): Promise<Speaker> {
   const cluster: Cluster = await world.member('eve');
   await world.within(cluster.join('m1'), 5000);
-  const { transport } = cluster.shell.link;
+  const { transport } = cluster.shell.framer;
   return {
     say: () =>
       words.send(

@@ -14,6 +14,6 @@ export interface PilotContext {
   readonly peers: PeerStatuses;
   readonly leader: string | undefined;
   readonly voters: readonly string[];
-  ask(to: string | undefined): void;
+  requestStatus(to: string | undefined): void;
   log(level: 'info' | 'warn' | 'error', text: string): void;
 }

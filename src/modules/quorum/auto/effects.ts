@@ -42,7 +42,7 @@ export type PilotInput =
   | { readonly type: 'tick' }
   /** A full member has sent its status. The response is `status()` after this input. */
   | { readonly type: 'request'; readonly from: string; readonly status: Status }
-  | { readonly type: 'reply'; readonly ask: RequestEffect; readonly reply: Reply }
+  | { readonly type: 'reply'; readonly request: RequestEffect; readonly reply: Reply }
   | { readonly type: 'surveyed'; readonly pass?: number | undefined; readonly survey: Survey }
   | { readonly type: 'recover'; readonly recovery: Recovery }
   /** An operator has confirmed that nothing runs at the addresses of `join` that do not respond. */
@@ -62,4 +62,4 @@ export type PilotEffect =
   | { readonly type: 'input'; readonly input: ReplicaInput }
   | { readonly type: 'log'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
   /** This member may exit, after it has sent its status to `tell`. */
-  | { readonly type: 'left'; readonly tell: readonly string[] };
+  | { readonly type: 'left'; readonly recipients: readonly string[] };

@@ -50,7 +50,7 @@ export class LeaderTracker {
       this.ledAtMs = this.pilot.nowMs;
     } else {
       this.forget(from);
-      if (leader !== this.name) this.pilot.ask(leader);
+      if (leader !== this.name) this.pilot.requestStatus(leader);
     }
   }
 
@@ -63,7 +63,7 @@ export class LeaderTracker {
       this.name = leading;
       this.ledAtMs = nowMs;
       // A new leader knows nothing about this member yet.
-      this.pilot.ask(leading);
+      this.pilot.requestStatus(leading);
     }
     // Heartbeats show a leader even when status requests time out.
     if (replica.leadershipAt(nowMs)) this.ledAtMs = nowMs;

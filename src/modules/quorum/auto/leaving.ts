@@ -24,7 +24,8 @@ export function tryToLeave(pilot: LeavingPilot, replica: Replica | undefined, fo
     // The last voter ends the quorum only if nobody can succeed it.
     const candidates = peers.candidates(pilot.nowMs);
     const unknown = tagged().filter((name) => !peers.isLeaving(name));
-    if (pilot.nowMs >= pilot.polledAtMs + leaseMs / 16) for (const name of [...candidates, ...unknown]) pilot.ask(name);
+    if (pilot.nowMs >= pilot.polledAtMs + leaseMs / 16)
+      for (const name of [...candidates, ...unknown]) pilot.requestStatus(name);
     const knowsAll = unknown.length === 0 && pilot.nowMs >= pilot.leaderTracker.followedAtMs + leaseMs;
     if (candidates.length === 0 && (knowsAll || forMs >= SETTLE * leaseMs)) {
       pilot.end();

@@ -36,7 +36,7 @@ export class PeerStatuses {
 
   constructor(private readonly leaseMs: number) {}
 
-  heard(name: string, status: Status, nowMs: number): void {
+  onStatus(name: string, status: Status, nowMs: number): void {
     const known = this.#peers.get(name);
     const before = known?.status.boot === status.boot ? known : undefined;
     // A delayed status must not undo a leave.
@@ -116,7 +116,7 @@ export class PeerStatuses {
       // Another process may have the member id of a voter that has crashed.
       const isReplaced = peer && replicaId(nameOf(id), peer.status.boot, origin) !== id;
       if (id === replica.id || isReplaced || peer?.status.role === 'leaving') continue;
-      if (!situation.isGone(id) && replica.leader?.hears(id, silenceMs)) {
+      if (!situation.isGone(id) && replica.leader?.isResponsive(id, silenceMs)) {
         this.#seatEndsMs.delete(id);
         const ageMs = peer ? nowMs - peer.startMs : startUpMs(leaseMs);
         staying.push({ id, eligible: peer?.status.eligible ?? true, ageMs });

@@ -73,7 +73,7 @@ export class Pilot {
   #starting: { id: string; saved: SavedState | undefined; atMs: number } | undefined;
 
   /** The members with a request in flight, except for a roll call. */
-  readonly asking = new Set<string>();
+  readonly pendingRequests = new Set<string>();
   /** How often this member has told a founder that it knows no quorum. */
   #promises = 0;
   polledAtMs = NEVER;
@@ -199,7 +199,7 @@ export class Pilot {
     this.#effects = [];
     this.#isReplacing = false;
     if (input.type === 'request') this.#requested(input.from, input.status);
-    else if (input.type === 'reply') this.#replied(input.ask, input.reply);
+    else if (input.type === 'reply') this.#replied(input.request, input.reply);
     else if (input.type === 'surveyed') this.#surveyed(input.pass, input.survey);
     else if (input.type === 'recover') this.#recover(input.recovery, 'an operator has confirmed that they are stopped');
     else if (input.type === 'confirm') this.#confirmedUntilMs = nowMs + CONFIRMED * this.options.leaseMs;
@@ -220,16 +220,16 @@ export class Pilot {
     this.#effects.push({ type: 'input', input });
   }
 
-  ask(to: string | undefined, pass?: number): void {
-    if (to === undefined || to === this.options.name || (pass === undefined && this.asking.has(to))) return;
-    if (pass === undefined) this.asking.add(to);
+  requestStatus(to: string | undefined, pass?: number): void {
+    if (to === undefined || to === this.options.name || (pass === undefined && this.pendingRequests.has(to))) return;
+    if (pass === undefined) this.pendingRequests.add(to);
     const leaving = this.#leavingAtMs !== undefined;
     this.#effects.push({ type: 'ask', to, atMs: this.nowMs, pass, promises: this.#promises, leaving });
   }
 
   #run(effects: readonly RollCallEffect<Found | Recover>[]): void {
     for (const effect of effects) {
-      if (effect.type === 'ask') this.ask(effect.to, effect.pass);
+      if (effect.type === 'ask') this.requestStatus(effect.to, effect.pass);
       else if (effect.type === 'survey') this.#effects.push(effect);
       else if (effect.type === 'recover') this.#recover(effect.recovery, effect.because);
       else {
@@ -260,8 +260,8 @@ export class Pilot {
       this.#rivals.follows(status, status.leader === from, false) ||
       this.proofs.sharingSocket(status.boot).length > 0
     )
-      this.ask(from);
-    else if (this.#rivals.follows(status, true, false)) this.ask(status.leader);
+      this.requestStatus(from);
+    else if (this.#rivals.follows(status, true, false)) this.requestStatus(status.leader);
   }
 
   #replied({ to, atMs, pass, promises, leaving }: RequestEffect, reply: Reply): void {
@@ -269,8 +269,8 @@ export class Pilot {
       this.#onStatus(to, reply);
       this.proofs.ran(reply.boot, atMs);
     }
-    if (pass === undefined) this.asking.delete(to);
-    else this.#run(this.rollCall.answered(pass, to, reply, this.nowMs));
+    if (pass === undefined) this.pendingRequests.delete(to);
+    else this.#run(this.rollCall.onResponse(pass, to, reply, this.nowMs));
     if (typeof reply === 'string') {
       if (!this.options.tagged().includes(to)) this.peers.forget(to);
       this.leaderTracker.forget(to);
@@ -278,10 +278,10 @@ export class Pilot {
     }
     if (reply.origin && this.#rivals.follows(reply, reply.leader === to, pass !== undefined)) {
       // The quorum of a leaving member may end. Only its leader would wait for this member.
-      if (!this.origin && reply.role === 'leaving' && reply.leader !== to) this.ask(reply.leader);
+      if (!this.origin && reply.role === 'leaving' && reply.leader !== to) this.requestStatus(reply.leader);
       // A founder may rely on what this member has told it since the request was sent.
       else if (this.origin || promises === this.#promises) this.#adopt(reply.origin, reply);
-    } else if (this.#rivals.follows(reply, true, false)) this.ask(reply.leader);
+    } else if (this.#rivals.follows(reply, true, false)) this.requestStatus(reply.leader);
     if (!this.origin || reply.origin?.id !== this.origin.id || reply.term < this.leaderTracker.term) {
       this.leaderTracker.forget(to);
       return;
@@ -296,7 +296,7 @@ export class Pilot {
   #onStatus(from: string, status: Status): void {
     const { origin } = this;
     const isReplica = this.options.isCandidate && status.role !== 'client';
-    this.peers.heard(from, status, this.nowMs);
+    this.peers.onStatus(from, status, this.nowMs);
     if (origin && status.ended === origin.id) {
       this.end();
       // Locks of that quorum may still be held here.
@@ -378,7 +378,7 @@ export class Pilot {
       : { snapshot: { index: 1, term, configuration, state: state() }, entries: [] };
     this.#enter(origin, { id, term, ...start });
     // Each of them responds, and then asks for this member's status.
-    for (const other of this.options.tagged()) this.ask(other);
+    for (const other of this.options.tagged()) this.requestStatus(other);
   }
 
   #recover({ origin, term, longestMs }: Recovery, because: string): void {
@@ -410,7 +410,7 @@ export class Pilot {
     this.hasLeft = true;
     this.proofs.reported([this.options.replica()?.id ?? '']);
     // A replica that kept responding could still be made a voter.
-    this.#effects.push({ type: 'replace' }, { type: 'left', tell: recipients });
+    this.#effects.push({ type: 'replace' }, { type: 'left', recipients });
   }
 
   #proceed(): void {
@@ -467,14 +467,14 @@ export class Pilot {
     const turn = this.#polls++;
     const next = (names: readonly string[]) => names[turn % names.length];
     this.polledAtMs = this.nowMs;
-    if (this.leader !== undefined) this.ask(this.leader);
+    if (this.leader !== undefined) this.requestStatus(this.leader);
     else if (this.origin) {
       const voters = [...new Set([...this.voters, ...votersOf(this.voterSet(this.origin)).map(nameOf)])];
       // All of them are asked before any is reported as missing.
       const isLastCall = !this.problem && this.nowMs - this.leaderTracker.ledAtMs >= (LOST - 1) * this.options.leaseMs;
-      for (const name of isLastCall ? voters : [next(voters)]) this.ask(name);
+      for (const name of isLastCall ? voters : [next(voters)]) this.requestStatus(name);
     }
-    if (this.options.isCandidate || this.leader === undefined) this.ask(next(this.options.tagged()));
+    if (this.options.isCandidate || this.leader === undefined) this.requestStatus(next(this.options.tagged()));
   }
 
   /** Follows the replica, and steers it while it leads. */

@@ -104,7 +104,7 @@ export class RollCall<Decision extends object> {
     return Array.from(pass.waiting, (to) => ({ type: 'ask', to, pass: number }));
   }
 
-  answered(number: number, from: string, reply: Reply, nowMs: number): RollCallEffect<Decision>[] {
+  onResponse(number: number, from: string, reply: Reply, nowMs: number): RollCallEffect<Decision>[] {
     const pass = this.#pass;
     if (pass?.number !== number || !pass.waiting.delete(from)) return [];
     if (reply === 'silent') return this.abort(`member ${from} did not respond`, nowMs);

@@ -8,7 +8,7 @@ import type { Origin, Status } from './status.js';
 
 interface SteeringPilot extends PilotContext {
   readonly proofs: Proofs;
-  readonly asking: ReadonlySet<string>;
+  readonly pendingRequests: ReadonlySet<string>;
   status(nowMs: number): Status;
   input(input: ReplicaInput): void;
 }
@@ -69,8 +69,10 @@ export class Steering {
     const unknown = tagged().filter((name) => !pilot.peers.belongs(name, origin, pilot.nowMs));
     if (pilot.nowMs >= this.#requestedAllAtMs + leaseMs) {
       this.#requestedAllAtMs = pilot.nowMs;
-      for (const name of unknown) pilot.ask(name);
+      for (const name of unknown) pilot.requestStatus(name);
     }
-    return pilot.nowMs < this.#requestedAllAtMs + leaseMs / 4 && unknown.some((name) => pilot.asking.has(name));
+    return (
+      pilot.nowMs < this.#requestedAllAtMs + leaseMs / 4 && unknown.some((name) => pilot.pendingRequests.has(name))
+    );
   }
 }

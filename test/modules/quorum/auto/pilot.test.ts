@@ -29,7 +29,10 @@ function joiner() {
   const ask: RequestEffect = { type: 'ask', to: 'leader', atMs: 0, promises: 0, leaving: false };
   const origin = { id: 'o', root: 'o', generation: 0, since: 1 };
   const view = { term: 2, index: 9, configuration: { voters: ['leader#b.0'] } };
-  pilot.handle({ type: 'reply', ask, reply: { ...pilot.status(0), origin, view, term: 2, leader: 'leader' } }, 0);
+  pilot.handle(
+    { type: 'reply', request: ask, reply: { ...pilot.status(0), origin, view, term: 2, leader: 'leader' } },
+    0,
+  );
   const snapshot = { index: 1, term: 1, configuration: { voters: ['founder#b.0'] }, state: null };
   const heartbeat = (nowMs: number) => {
     const log = { previousIndex: 1, previousTerm: 1, entries: [], commit: 1, snapshot };
@@ -47,7 +50,9 @@ function joiner() {
   /** The id of the replica that it starts when the leader of a quorum responds. */
   const meet = (id: string, since: number) => {
     const reply = { ...pilot.status(0), origin: { id, root: id, generation: 0, since }, view, leader: 'leader' };
-    return pilot.handle({ type: 'reply', ask, reply }, 8 * LEASE_MS).find((effect) => effect.type === 'replace')?.id;
+    return pilot
+      .handle({ type: 'reply', request: ask, reply }, 8 * LEASE_MS)
+      .find((effect) => effect.type === 'replace')?.id;
   };
   return { run, heartbeat, meet, id: replica.id };
 }

@@ -53,14 +53,14 @@ class SimulatedWebSocket extends PushedSocket {
     else if (whole && 'code' in whole) {
       this.close(whole.code, whole.reason);
       this.#end(whole);
-    } else if (whole && this.readyState === OPEN) this.tell({ type: 'message', ...whole });
+    } else if (whole && this.readyState === OPEN) this.emit({ type: 'message', ...whole });
   }
 
   #end(why: { code: number; reason: string }): void {
     if (this.readyState === CLOSED) return;
     this.readyState = CLOSED;
     this.host.write(() => this.#socket?.close());
-    this.tell({ type: 'close', ...why });
+    this.emit({ type: 'close', ...why });
   }
 }
 
@@ -79,7 +79,7 @@ export function webSocketOf(host: Host, route: () => Host | undefined) {
       super(host);
       const isWanted = () => this.readyState === CONNECTING;
       const done = (socket?: Socket) => {
-        if (socket && isWanted()) return this.attach(socket).tell({ type: 'open' });
+        if (socket && isWanted()) return this.attach(socket).emit({ type: 'open' });
         host.write(() => socket?.close());
         this.terminate();
       };
