@@ -9,6 +9,7 @@ import { connectClient, type PostgresDriver } from './postgres-client.node.js';
 import { postgresLogs } from './postgres-log.node.js';
 import { channelOf, fromPayloads, toPayloads } from './postgres-notify.node.js';
 import { type Choice, hidesRows, NOW_MS, type Row, type Statement, Tables, tableIn } from './postgres-table.node.js';
+import { reuseTails } from './record-tails.node.js';
 import type { ServerUrl } from './url.node.js';
 
 /** What a statement needs. With `nothing`, a missing table counts as empty. */
@@ -31,6 +32,10 @@ const FIXES: readonly Fix[] = [
   [/^42703/, 'Another table has the name isogossip. Rename it, or add schema=NAME to the URL'],
 ];
 
+/** Whether a row ends with a tail. The arguments are placeholders. */
+const hasTail = (length: string, hash: string) =>
+  `encode(sha256(convert_to(right(value, ${length}), 'UTF8')), 'hex') = ${hash}`;
+
 /** @internal */
 export function createPostgresBackend(url: ServerUrl, driver: PostgresDriver): Backend {
   return { label: url.label, hasRelay: true, connect: (options) => connect(url, driver, options) };
@@ -52,6 +57,7 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
   // connections. A pooler reports another process id, and would pass the setting on to the application's sessions.
   const rows = await query(
     `select quote_ident(current_user) as role, current_setting('transaction_read_only') as readonly,
+    to_regprocedure('pg_catalog.sha256(bytea)')::text as sha256,
     case when pg_backend_pid()::text = $1 then set_config('lock_timeout', '3s', false) end`,
     [(client as { processID?: number }).processID],
   ).catch(fail);
@@ -104,6 +110,40 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     );
   }
 
+  // Postgres has SHA-256 since version 11.
+  const records = reuseTails(rows[0]?.sha256 ? 'sha256' : undefined, {
+    async read(name, known, tail) {
+      // The first character tells whether the tail is omitted. A second column would compute the hash again.
+      const [row] = await select(
+        `${NOW_MS} as now, version, case when version = $3 then null
+        ${tail ? `when ${hasTail('$4', '$5')} then '1' || left(value, -$4)` : ''} else '0' || value end as value`,
+        "kind = 'record' and name = $2",
+        [storedName(name), known, ...(tail ? [tail.length, tail.hash] : [])],
+        'records',
+      );
+      const omitsTail = row?.value?.[0] === '1';
+      return { nowMs: Number(row?.now), version: row?.version ?? undefined, value: row?.value?.slice(1), omitsTail };
+    },
+    async write(name, expected, value, tail) {
+      const values = [storedName(name), value, randomUUID()];
+      const [row] = await (expected === undefined
+        ? run(
+            (table, outdated) => `insert into ${table} (cluster, kind, name, value, version)
+            select $1::text, 'record', $2, $3, $4 where not ${outdated} on conflict do nothing returning version`,
+            values,
+            'records',
+          )
+        : run(
+            (table, outdated) => `update ${table} set value = $3 ${tail ? '|| right(value, $6)' : ''}, version = $4
+            where cluster = $1 and kind = 'record' and name = $2 and version = $5 and not ${outdated}
+            ${tail ? `and ${hasTail('$6', '$7')}` : ''} returning version`,
+            [...values, expected, ...(tail ? [tail.length, tail.hash] : [])],
+            'records',
+          ));
+      return row?.version ?? undefined;
+    },
+  });
+
   return {
     async register({ id, address }, ttlMs) {
       if (ttlMs === 0) {
@@ -132,33 +172,7 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
       const found = await select('name, value', live, [], 'nothing');
       return found.flatMap(({ name, value }) => (name ? [{ id: name, address: String(value) }] : []));
     },
-    async read(name, known) {
-      const [row] = await select(
-        `${NOW_MS} as now, version,
-        case when version is distinct from $3 then value end as value`,
-        "kind = 'record' and name = $2",
-        [storedName(name), known],
-        'records',
-      );
-      return { nowMs: Number(row?.now), version: row?.version ?? undefined, value: row?.value ?? undefined };
-    },
-    async write(name, expected, value) {
-      const values = [storedName(name), value, randomUUID()];
-      const [row] = await (expected === undefined
-        ? run(
-            (table, outdated) => `insert into ${table} (cluster, kind, name, value, version)
-            select $1::text, 'record', $2, $3, $4 where not ${outdated} on conflict do nothing returning version`,
-            values,
-            'records',
-          )
-        : run(
-            (table, outdated) => `update ${table} set value = $3, version = $4
-            where cluster = $1 and kind = 'record' and name = $2 and version = $5 and not ${outdated} returning version`,
-            [...values, expected],
-            'records',
-          ));
-      return row?.version ?? undefined;
-    },
+    ...records,
     ...postgresLogs((statement, values) => run(statement, values, 'logs')),
     async listen(name, bytesMax, receive) {
       const listener = await open();

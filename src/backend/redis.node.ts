@@ -17,6 +17,7 @@ import {
   RefusedError,
   TRIM_ITEMS,
 } from './backend.js';
+import { reuseTails, type Tail } from './record-tails.node.js';
 import type { ServerUrl } from './url.node.js';
 
 /** @internal The default export of `ioredis`. */
@@ -51,11 +52,17 @@ return live`;
 
 const READ = `${NOW}
 local version = redis.call('hget', KEYS[1], 'version')
-return {now, version, version and version ~= ARGV[1] and redis.call('hget', KEYS[1], 'value')}`;
+local value = version and version ~= ARGV[1] and redis.call('hget', KEYS[1], 'value')
+local omits = value and #ARGV > 1 and redis.sha1hex(string.sub(value, -ARGV[2])) == ARGV[3]
+return {now, version, omits and string.sub(value, 1, -ARGV[2] - 1) or value, omits}`;
 
 const WRITE = `if (redis.call('hget', KEYS[1], 'version') or '') ~= ARGV[1] then return false end
-redis.call('hset', KEYS[1], 'version', ARGV[2], 'value', ARGV[3])
+local tail = #ARGV > 3 and string.sub(redis.call('hget', KEYS[1], 'value') or '', -ARGV[4])
+if tail and redis.sha1hex(tail) ~= ARGV[5] then return false end
+redis.call('hset', KEYS[1], 'version', ARGV[2], 'value', ARGV[3] .. (tail or ''))
 return ARGV[2]`;
+
+const tailValues = (tail?: Tail) => (tail ? [tail.length, tail.hash] : []);
 
 const UUID_LENGTH = 36;
 
@@ -188,15 +195,19 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
     async registered() {
       return (await run<[string, string][]>(REGISTERED, 'members')).map(([id, address]) => ({ id, address }));
     },
-    async read(name, known) {
-      type Reply = [nowMs: number, version: string | null, value: string | null];
-      const [nowMs, version, value] = await run<Reply>(READ, `record:${storedName(name)}`, known ?? '');
-      return { nowMs, version: version ?? undefined, value: value ?? undefined };
-    },
-    async write(name, expected, value) {
-      const key = `record:${storedName(name)}`;
-      return (await run<string | null>(WRITE, key, expected ?? '', randomUUID(), value)) ?? undefined;
-    },
+    // Scripts have no other hash.
+    ...reuseTails('sha1', {
+      async read(name, known, tail) {
+        type Reply = [nowMs: number, version: string | null, value: string | null, omits: 1 | null];
+        const key = `record:${storedName(name)}`;
+        const [nowMs, version, value, omits] = await run<Reply>(READ, key, known ?? '', ...tailValues(tail));
+        return { nowMs, version: version ?? undefined, value: value ?? undefined, omitsTail: omits === 1 };
+      },
+      async write(name, expected, value, tail) {
+        const values = [expected ?? '', randomUUID(), value, ...tailValues(tail)];
+        return (await run<string | null>(WRITE, `record:${storedName(name)}`, ...values)) ?? undefined;
+      },
+    }),
     async appendLog(name, bytes) {
       await run(APPEND_LOG, logKey(name), randomUUID() + Buffer.from(bytes).toString('base64'));
     },
