@@ -3,7 +3,7 @@ import { abortError, GossipError } from '../../base/errors.js';
 import { settingsOf } from '../../cluster/module-host.js';
 import { type ChannelMessage, GAP_TYPE, INBOX, type Position, type PresenceChange } from '../../subscriptions/port.js';
 import { type Subscription, SubscriptionState } from '../../subscriptions/subscription.js';
-import type { HubSubscriber } from './hub/hub.js';
+import type { HubSubscriber } from './hub/rooms.js';
 import type { ChannelCount, ChannelProvider, SubscribeOptions } from './provider.js';
 import { HubShell } from './shell.js';
 

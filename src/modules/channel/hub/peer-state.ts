@@ -24,6 +24,8 @@ export class PeerState {
   readonly wants = new Set<string>();
   /** The peer's messages have arrived up to this timestamp. */
   time = Number.POSITIVE_INFINITY;
+  /** When this hub last requested a frame, to advance `time`. */
+  pingedTime = 0;
   /** When it was synced. Before that, this hub's clock may be behind the peer's. */
   syncedTime = Number.POSITIVE_INFINITY;
   /** Operations that may make the peer replace its epoch, and that it has not processed. */

@@ -1,0 +1,84 @@
+/** What it costs to enter a channel that a hub already serves. */
+import { expect, test, vi } from 'vitest';
+import type { Hub } from '../../../../src/modules/channel/hub/hub.js';
+import type { HubSubscriber } from '../../../../src/modules/channel/hub/rooms.js';
+import type { AttachOptions } from '../../../../src/subscriptions/port.js';
+import { chat, clientWorld, record } from '../../../client/world.js';
+import { Hubs, type Sent } from './hubs.js';
+
+/** Attaches a subscriber to the first hub, and delivers no frame. */
+function enter(hubs: Hubs, fields: Partial<HubSubscriber> = {}, options: AttachOptions = {}) {
+  const hub = hubs.all[0] as Hub;
+  const subscriber = { ...(hubs.subscribers[0] as HubSubscriber), sender: 'new', ...fields, ready: vi.fn() };
+  hub.attach(subscriber, options);
+  hub.run();
+  return { ready: subscriber.ready, leave: () => hub.detach(subscriber, false) };
+}
+
+test.each([8, 32])('entering and leaving costs no frame on %i hubs', (count) => {
+  const hubs = new Hubs(count);
+  hubs.publish(0, 'ada');
+  hubs.advance(200, 50);
+  const { ready, leave } = enter(hubs);
+  expect(ready).toHaveBeenCalled();
+  leave();
+  expect(hubs.advance(200, 50)).toEqual([]);
+});
+
+test('only hubs silent since the latest message are pinged', () => {
+  const hubs = new Hubs(8);
+  hubs.all[7]?.detach(hubs.subscribers[7] as HubSubscriber, false);
+  hubs.advance(200, 50);
+  hubs.publish(0, 'ada');
+  hubs.advance(200, 50);
+  expect(enter(hubs, { isServer: true }).ready).toHaveBeenCalled();
+  expect(hubs.sent).toEqual([]);
+  const { ready } = enter(hubs);
+  expect(hubs.deliver().map(({ to }) => to)).toEqual([7, 0]);
+  expect(ready).toHaveBeenCalled();
+});
+
+test('a join does not wait behind a resume', () => {
+  const hubs = new Hubs(3);
+  const resumed = enter(hubs, {}, { position: hubs.all[0]?.position() });
+  expect(enter(hubs).ready).toHaveBeenCalled();
+  expect(resumed.ready).not.toHaveBeenCalled();
+});
+
+test('a channel is served only once every hub has responded', () => {
+  const hubs = new Hubs(3);
+  const fields = { channel: 'other', isServer: true } as const;
+  const first = enter(hubs, fields);
+  hubs.advance(3000, 50, { passes: ({ to }: Sent) => to !== 2 });
+  expect(first.ready).toHaveBeenCalled();
+  expect(enter(hubs, fields).ready).not.toHaveBeenCalled();
+  hubs.advance(3000, 50);
+  expect(enter(hubs, fields).ready).toHaveBeenCalled();
+});
+
+test.each(['client', 'leaf'])('a %s that joins and moves gets what follows its snapshot', async (kind) => {
+  let publish = () => {};
+  const snapshot = () => {
+    publish();
+    return 'snapshot';
+  };
+  const w = await clientWorld(3, { snapshot });
+  const { channels } = w.servers[1];
+  await w.wait(w.servers[0].channels.subscribe('room'));
+  const browser = kind === 'client' ? w.client('ada') : await w.leaf('ada');
+  await w.wait(channels.publish('room', chat, 'before'));
+  await w.h.clock.advance(20);
+  publish = () => void channels.publish('room', chat, 'during');
+  const subscribed = ('leaf' in browser ? browser.channels : browser).subscribe('room').then((room) => {
+    const events = record(room);
+    room.on('snapshot', (value) => events.push(value));
+    return events;
+  });
+  const seen = await w.wait(subscribed);
+  await w.h.clock.advance(20);
+  browser.route.to = 2;
+  browser.route.socket.terminate();
+  await w.wait(channels.publish('room', chat, 'after'));
+  await w.h.clock.advance(10_000);
+  expect(seen).toEqual(['snapshot', 'during', 'after']);
+});
