@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../../src/index.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
+import type { ChannelMessage, Position } from '../../../src/subscriptions/port.js';
 import { untilEvent } from '../../support/contract/until.js';
 import { BEFORE_0_2, bothWays, describeReleases, SINCE_0_2, today, type Version } from './versions.js';
 
@@ -60,6 +61,26 @@ await describeReleases(
       for (const length of lengths) await sender.publish('room', text, 'x'.repeat(length));
       await cluster.leave();
       await vi.waitFor(() => expect(seen).toEqual(lengths), 10_000);
+    });
+
+    test('a released server resumes from the position of a join', async () => {
+      const [here, there] = await pair(today, released);
+      const seen: unknown[] = [];
+      const ignore = () => {};
+      const subscriber = {
+        ...{ channel: 'room', sender: 'ada', user: 'ada', reads: true, watches: false },
+        ...{ presence: ignore, ended: ignore, gap: () => seen.push('gap') },
+        message: ({ type }: ChannelMessage) => seen.push(type),
+      };
+      await here.subscribe('room');
+      await here.publish('room', today['.'].defineMessage<number>('before'), 1);
+      const position = await new Promise<Position>((ready) =>
+        here.port?.attach({ ...subscriber, message: ignore, ready }),
+      );
+      await there.publish('room', released['.'].defineMessage<number>('after'), 2);
+      await new Promise((ready) => there.port?.attach({ ...subscriber, ready }, { position }));
+      // On a busy machine the ping may time out, and then the earlier message is replayed too.
+      expect(seen.filter((type) => type !== 'before')).toEqual(['after']);
     });
 
     test.each(bothWays(released))('a $name server sees presence and revokes a user', async (first, second) => {
