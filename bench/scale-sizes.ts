@@ -45,9 +45,9 @@ async function pair(): Promise<[Cluster, Cluster]> {
 /** A member that has known so many others for long. */
 async function informed(others: number, tags: (n: number) => string[] = () => []): Promise<Cluster> {
   const cluster = await member();
-  const { members, news } = cluster.shell.core as Core;
+  const { members, updates } = cluster.shell.core as Core;
   for (let n = 0; n < others; n++) members.merge({ ...recordOf(n, {}, 0), tags: tags(n) }, cluster.id);
-  news.clear();
+  updates.clear();
   return cluster;
 }
 

@@ -69,7 +69,7 @@ export interface MemberLookup {
   /** The number of other active members, including Go peers but not leaves. */
   readonly peerCount: number;
   /** Records that a fresh packet, which cannot be a replay, arrived from the member itself. */
-  heard(id: MemberId): void;
+  markReceived(id: MemberId): void;
 }
 
 /** Effects that any part may emit. */

@@ -40,7 +40,7 @@ const EVERYDAY: readonly string[] = [
 ];
 
 /** The part of the wall clock that a machine uses. */
-export type Wall = Pick<WallClock, 'epochMs' | 'agrees' | 'heard'>;
+export type Wall = Pick<WallClock, 'epochMs' | 'agrees' | 'observe'>;
 
 export abstract class Machine {
   /** The members that the machine knows, itself included. */
@@ -49,7 +49,7 @@ export abstract class Machine {
     get(id: MemberId): KnownMember | undefined;
     all(): IterableIterator<KnownMember>;
     /** Records that a fresh packet, which cannot be a replay, arrived from a member. */
-    heard(id: MemberId): void;
+    markReceived(id: MemberId): void;
   };
   /** `unit`: a real number in [0, 1). */
   abstract readonly random: { unit(): number };

@@ -46,7 +46,7 @@ export class UnknownSenders {
   }
 
   /** Whether this unknown sender has sent a message within the last `WAIT_MS`. */
-  hasHeard(id: MemberId): boolean {
+  hasReceived(id: MemberId): boolean {
     return this.context.nowMs - (this.#lastReceivedMs.get(id) ?? Number.NEGATIVE_INFINITY) < WAIT_MS;
   }
 

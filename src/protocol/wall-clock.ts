@@ -37,7 +37,7 @@ export class WallClock {
   }
 
   /** Records a timestamp that another member has just generated. */
-  heard(time: HlcTime, nowMs: number): void {
+  observe(time: HlcTime, nowMs: number): void {
     this.#receivedEpochMs = this.hlc.epochMs + this.hlc.aheadMs(time, nowMs);
     this.#apartMaxMs = APART_MS;
   }

@@ -61,7 +61,7 @@ export class Audit {
   /** Passes an input to a member's core, and notes what is sent, delivered and reported. */
   handle(member: Party, input: Input, nowMs: number, epochMs: number): Effect[] {
     const { core } = member;
-    const streams = input.type === 'send' && core instanceof Core ? core.streams : undefined;
+    const streams = input.type === 'send' && core instanceof Core ? core.delivery : undefined;
     const items = streams?.items ?? 0;
     const effects = core.handle(input, nowMs, epochMs);
     if (input.type === 'send') this.#sent(member, input, (streams?.items ?? 0) > items);
@@ -152,7 +152,7 @@ export class Audit {
   /** @throws Error if the invariant is broken. */
   check(): void {
     for (const [from, open] of this.#open) {
-      if ((from.core as Core).streams.items > 0) continue;
+      if ((from.core as Core).delivery.items > 0) continue;
       for (const { to, sent, delivered, excused } of open.values()) {
         if (delivered + excused < sent)
           this.#failure ??= `a message of ${from.index} to ${to} was lost without a report`;

@@ -131,10 +131,10 @@ test('pending grafts stay below 20 MiB', () => {
 
 test('replaced membership updates are released before they are sent', () => {
   const used = retainedBy(() => {
-    const context = fakeContext([1], { neighbours: { all: () => [] }, sync: { afterNews() {} } });
-    const news = new UpdateQueue(context);
-    for (let n = 0; n < 100_000; n++) news.addRecord(context.self);
-    return news;
+    const context = fakeContext([1], { neighbours: { all: () => [] }, sync: { afterUpdates() {} } });
+    const updates = new UpdateQueue(context);
+    for (let n = 0; n < 100_000; n++) updates.addRecord(context.self);
+    return updates;
   });
   expect(used).toBeLessThan(MIB);
 });

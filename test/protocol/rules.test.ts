@@ -11,7 +11,7 @@ function coreWith(...members: number[]): Core {
   const core = oneCore();
   for (const member of members) core.members.merge(record(member), idOf(member));
   core.handle({ type: 'tick' }, 1);
-  while (core.news.size > 0) core.news.take();
+  while (core.updates.size > 0) core.updates.take();
   return core;
 }
 
@@ -110,9 +110,9 @@ test('sends an oversized record alone, and stops gossiping it', () => {
   // A ping stays small.
   expect(give(core, { type: 'ping', seq: 1, from: idOf(1), news: [] })).toMatchObject([{ type: 'ack', news: [] }]);
   const told: NativePacket[] = [];
-  for (let i = 0; i < 100 && core.news.size > 0; i++)
+  for (let i = 0; i < 100 && core.updates.size > 0; i++)
     told.push(...sent(core.handle({ type: 'tick' }, core.nowMs + 100)));
-  expect(core.news.size).toBe(0);
+  expect(core.updates.size).toBe(0);
   expect(
     told.filter(
       (packet) =>
@@ -126,7 +126,7 @@ test('gossip also ends in a cluster of two', () => {
   core.members.merge(record(1, { version: hlcAt(5) }), idOf(1));
   // Stay within a second. Later the unanswered pings cause new updates.
   for (let i = 0; i < 10; i++) core.handle({ type: 'tick' }, core.nowMs + 100);
-  expect(core.news.size).toBe(0);
+  expect(core.updates.size).toBe(0);
 });
 
 test('a probe interrupted by a pause causes no suspicion', () => {

@@ -39,8 +39,8 @@ export function fakeContext<T extends object>(others: readonly number[], parts: 
       get: (id: string) => rows.get(id),
       natives,
       peerCount: others.length,
-      heard(id: string): void {
-        Object.assign(rows.get(id) ?? {}, { heardMs: context.nowMs });
+      markReceived(id: string): void {
+        Object.assign(rows.get(id) ?? {}, { lastReceivedMs: context.nowMs });
       },
     },
     limits: DEFAULT_LIMITS,

@@ -67,7 +67,7 @@ export class DirectPackets {
 
   receive({ from, isBare, frames }: DirectPacket): void {
     this.#core.count('packetsReceived');
-    this.#core.health.heard();
+    this.#core.health.markReceived();
     const arrivedMs = this.#shell.options.clock.now();
     if (isBare) this.#deliver(from, frames, arrivedMs);
     else this.#shell.backlog.add(frames.length, () => this.#deliver(from, frames, arrivedMs));
@@ -81,7 +81,7 @@ export class DirectPackets {
     if (arrival === 'stale') this.#shell.drop('replays', from);
     if (arrival !== 'next') return;
     core.count('messagesDelivered');
-    core.members.heard(from, arrivedMs);
+    core.members.markReceived(from, arrivedMs);
   }
 
   disconnected(address: string): void {

@@ -74,8 +74,8 @@ export function networkOf(shell: Shell): Extension {
   };
   const core = shell.core as Core;
   const flush = () => {
-    const streams = core.streams.hasWork() ? shell.call((ref) => ({ type: 'drain', ref })) : undefined;
-    return needsHandOff(core) ? Promise.all([streams, shell.call((ref) => ({ type: 'hand-off', ref }))]) : streams;
+    const drained = core.delivery.hasWork() ? shell.call((ref) => ({ type: 'drain', ref })) : undefined;
+    return needsHandOff(core) ? Promise.all([drained, shell.call((ref) => ({ type: 'hand-off', ref }))]) : drained;
   };
   framer.isAlive = (address) => core.members.atAddress(address).some(({ state }) => state === 'alive');
   const stats = () => {

@@ -63,7 +63,7 @@ export class Pieces {
     assembly.buffer.set(payload, offset);
     assembly.bytes = end;
     assembly.latestMs = nowMs;
-    this.context.members.heard(from);
+    this.context.members.markReceived(from);
     if (left > 0) return undefined;
     this.drop(from);
     return assembly.buffer;

@@ -150,7 +150,7 @@ export class Receipts<T> {
       return;
     }
     const { nowMs } = this.context;
-    this.context.members.heard(this.id);
+    this.context.members.markReceived(this.id);
     this.#closed.shift();
     this.#progressMs = nowMs;
     this.unconfirmedBytes -= batch.bytes;

@@ -60,7 +60,7 @@ export class Acks {
   }
 
   /** Records any packet from the peer. Acks queued behind its data are late too, but the peer is not silent. */
-  heard(nowMs: number): void {
+  markReceived(nowMs: number): void {
     if (nowMs - this.#lastReceivedMs > SILENCE_MS) {
       this.#silentFromMs = this.#lastReceivedMs;
       this.#silentToMs = nowMs;
@@ -73,7 +73,7 @@ export class Acks {
   }
 
   add(nowMs: number, { bytes, batches, first, last }: Acknowledged): void {
-    this.heard(nowMs);
+    this.markReceived(nowMs);
     this.isFirst = this.#burstBytes === 0;
     this.#burstBytes += bytes;
     this.batches += batches;

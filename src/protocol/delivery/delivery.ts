@@ -234,7 +234,7 @@ export class Delivery {
       this.context.drop('packetsForOthers', receiver);
       return;
     }
-    this.#peers.get(sender.id)?.outgoing?.heard();
+    this.#peers.get(sender.id)?.outgoing?.markReceived();
     if (ack) this.#onAck(ack, sender);
     if (batch) this.#onBatch(batch, sender);
   }
@@ -255,7 +255,7 @@ export class Delivery {
       context.drop('streamsRefused', `${sender.id} exceeded its credit or limits.frameBytesMax, or sent bad pieces`);
       peer.incoming = undefined;
       this.#respond(sender, batch, 'refused');
-    } else if (result === 'new') context.members.heard(sender.id);
+    } else if (result === 'new') context.members.markReceived(sender.id);
     else if (result === 'duplicate' && batch.round > 0) context.count('streamDuplicates');
     else if (result === 'duplicate') context.drop('replays', sender.id);
     this.#ackSoon(peer, result !== 'new' || batch.urgent || batch.opening !== undefined);
@@ -359,7 +359,7 @@ export class Delivery {
       const sinceMs = outgoing.queuedSinceMs(ack);
       if (this.context.nowMs - sinceMs > POLL_MS) this.context.paths.congestion.late(sender.id, sinceMs);
       const isProgress = outgoing.acknowledge(ack);
-      if (isProgress) this.context.members.heard(sender.id);
+      if (isProgress) this.context.members.markReceived(sender.id);
       if (isProgress || outgoing.unacknowledgedSinceMs === NEVER) {
         peer.polls = 0;
         this.#pollIn(peer, POLL_MS, true);

@@ -310,8 +310,8 @@ export class Outgoing {
   }
 
   /** Records any packet from the receiver. */
-  heard(): void {
-    this.#window.acks.heard(this.owner.nowMs);
+  markReceived(): void {
+    this.#window.acks.markReceived(this.owner.nowMs);
   }
 
   /** A connection has closed, so a retransmission that is missing will not arrive later. */

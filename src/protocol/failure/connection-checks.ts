@@ -33,7 +33,7 @@ const UNCHECKED: ReadonlySet<NativePacket['type']> = new Set(['ping', 'ack', 'ne
 
 interface CheckContext extends Context {
   readonly pings: Pings;
-  readonly prober: { ask(row: MemberRow, evidence: 'failed'): void };
+  readonly prober: { probeNow(row: MemberRow, evidence: 'failed'): void };
   readonly paths: {
     readonly congestion: Congestion;
     doubt(row: MemberRow, carrier: 'reliable' | 'large'): void;
@@ -86,7 +86,7 @@ export class ConnectionChecks {
       // suspicion, because an isolated member would soon suspect everyone.
       const sinceMs = context.nowMs;
       context.pings.verify(row, (alive) => {
-        if (!alive && row.state === 'suspect' && row.heardMs < sinceMs) context.prober.ask(row, 'failed');
+        if (!alive && row.state === 'suspect' && row.lastReceivedMs < sinceMs) context.prober.probeNow(row, 'failed');
       });
     });
     this.#pingedMs.set(row, sentMs);

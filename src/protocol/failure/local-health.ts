@@ -55,7 +55,7 @@ export class LocalHealth {
   }
 
   /** Records a packet, even from an unknown sender. */
-  heard(): void {
+  markReceived(): void {
     this.#lastReceivedMs = this.context.nowMs;
     this.isAlone = false;
   }

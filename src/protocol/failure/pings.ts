@@ -45,7 +45,7 @@ export type PingDone = (alive: boolean, refused: boolean, unsent?: boolean) => v
 
 export interface PingContext extends Context {
   readonly health: { readonly score: number };
-  readonly news: { take(to: MemberRow): readonly MemberUpdate[] };
+  readonly updates: { take(to: MemberRow): readonly MemberUpdate[] };
   readonly connections: { pinged(row: MemberRow, seq: number): void; ended(seq: number, isAcked?: boolean): void };
   readonly goRules: { ping(row: MemberRow, timeoutMs: number, done: (alive: boolean) => void): void } | undefined;
 }
@@ -93,7 +93,7 @@ export class Pings {
     const ping: PendingAck = {
       acked(from) {
         if (from !== target) return false;
-        context.members.heard(from);
+        context.members.markReceived(from);
         end(true);
         return true;
       },
@@ -127,8 +127,8 @@ export class Pings {
   }
 
   send(row: MemberRow, seq: number, reliable: boolean, type: 'ping' | 'ack' = 'ping'): void {
-    const { connections, news, self } = this.context;
-    this.context.send(row, { type, seq, from: self.id, news: news.take(row) }, reliable);
+    const { connections, updates, self } = this.context;
+    this.context.send(row, { type, seq, from: self.id, news: updates.take(row) }, reliable);
     if (type === 'ping' && reliable) connections.pinged(row, seq);
   }
 

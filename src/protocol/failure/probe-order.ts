@@ -17,7 +17,7 @@ interface OrderContext extends Context {
   readonly config: { readonly epochMs: number };
   readonly health: { readonly score: number };
   readonly pings: { canPing(row: MemberRow): boolean };
-  readonly prober: { ask(row: MemberRow): void };
+  readonly prober: { probeNow(row: MemberRow): void };
   catchUp(): void;
 }
 
@@ -46,8 +46,8 @@ export class ProbeOrder {
     // Probing a Go peer costs a connection. Go peers send often, so a recent packet from one replaces the probe.
     const { nowMs, prober, self, timing } = this.context;
     const received =
-      target?.dialect === 'v1' && target.heardMs > nowMs - timing.probeIntervalMs && self.state === 'alive';
-    if (target && !received) prober.ask(target);
+      target?.dialect === 'v1' && target.lastReceivedMs > nowMs - timing.probeIntervalMs && self.state === 'alive';
+    if (target && !received) prober.probeNow(target);
   }
 
   /** The target for this interval. Each member gets a different one, and visits every target once in N intervals. */

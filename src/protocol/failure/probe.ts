@@ -45,7 +45,7 @@ export class Prober {
    * Probes a member now. If a probe of it is already running, adds the evidence to that one.
    * @param evidence - the connection failure that prompted the probe. Absent for a periodic probe.
    */
-  ask(row: MemberRow, evidence?: Evidence): void {
+  probeNow(row: MemberRow, evidence?: Evidence): void {
     const { context } = this;
     if (!isActive(row) || !context.pings.canPing(row)) return;
     let responded = false;
@@ -126,7 +126,7 @@ class ProbeRound implements PendingAck {
     const { context, row } = this;
     const isTarget = from === row.id;
     if (!isTarget && !this.#isHelper(from)) return false;
-    if (isTarget || this.state !== 'open') context.members.heard(row.id);
+    if (isTarget || this.state !== 'open') context.members.markReceived(row.id);
     if (this.state === 'open') {
       if (this.#late) context.paths.doubt(row, isTarget ? 'datagram' : 'any');
       this.#end(true);
@@ -210,7 +210,7 @@ class ProbeRound implements PendingAck {
     context.timers.cancel(this.#indirectProbeTimer);
     // Any packet from the target that cannot be a replay counts as an ack. Source: simulation, 30 % loss; Go peers are
     // suspected 41 times, or 78 without this.
-    this.state = alive || row.heardMs > this.#startMs ? 'answered' : 'failed';
+    this.state = alive || row.lastReceivedMs > this.#startMs ? 'answered' : 'failed';
     this.keptUntilMs = nowMs + context.timing.probeIntervalMs * 2;
     if (this.state === 'answered') {
       // Only periodic probes improve local health: when a link comes back, all probes started by evidence succeed at

@@ -20,7 +20,7 @@ interface RefutationContext extends Context {
   readonly hlc: { readonly last: bigint; observe(time: bigint): void };
   readonly health: LocalHealth;
   readonly members: MemberLookup & Pick<Members, 'renewSelf' | 'updateSelf'>;
-  readonly news: { addState(row: MemberRow, by: MemberId): void; retract(): void };
+  readonly updates: { addState(row: MemberRow, by: MemberId): void; retract(): void };
   readonly suspicion: { restart(): void };
   readonly goRules: { metadataChanged(): void } | undefined;
   readonly leaves: { readonly host: { receive(event: { kind: 'close' }): void } | undefined };
@@ -82,13 +82,13 @@ export class Refutation {
    */
   #wasDead(): void {
     this.context.suspicion.restart();
-    this.context.news.retract();
+    this.context.updates.retract();
   }
 
   #renew(state: MemberState): void {
-    const { members, news, self } = this.context;
+    const { members, updates, self } = this.context;
     members.renewSelf(state);
-    news.addState(self, self.id);
+    updates.addState(self, self.id);
   }
 
   #stayDead(): void {
@@ -102,8 +102,8 @@ export class Refutation {
   }
 
   /** Handles a membership update about ourselves, and refutes it if needed. @param by - the member that sent it. */
-  answer({ incarnation, state, address, version = 0n }: Omit<Opinion, 'id'>, by: MemberId): void {
-    const { health, hlc, members, news, nowMs, pausedUntilMs, self, suspicion, timing } = this.context;
+  onOpinion({ incarnation, state, address, version = 0n }: Omit<Opinion, 'id'>, by: MemberId): void {
+    const { health, hlc, members, updates, nowMs, pausedUntilMs, self, suspicion, timing } = this.context;
     if (self.state === 'leaving') return;
     if (version > self.version) {
       // An earlier process with our id had a clock ahead of ours. Publish our record again with a newer version.
@@ -132,12 +132,12 @@ export class Refutation {
       }
     }
     if (self.state === 'dead') {
-      if (state !== 'dead') news.addState(self, self.id);
+      if (state !== 'dead') updates.addState(self, self.id);
       this.recover();
     } else if (incarnation < self.incarnation && !isNewDeath) {
       // We refuted this earlier, but the sender missed it, so gossip our state again. Source: simulation; when leaves
       // move away from a gateway with a flapping link, 4 of 5 members consider one of them dead without this.
-      if (state !== 'alive') news.addState(self, self.id);
+      if (state !== 'alive') updates.addState(self, self.id);
     } else if (incarnation > self.incarnation || state !== 'alive') {
       if (state !== 'alive') {
         this.context.count('refutations');

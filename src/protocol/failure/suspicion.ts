@@ -29,8 +29,8 @@ interface SuspicionContext extends Context {
   readonly health: LocalHealth;
   readonly pings: Pings;
   readonly paths: { readonly congestion: { stretch(id: MemberId): number } };
-  readonly prober: { ask(row: MemberRow, evidence: 'closed'): void };
-  readonly news: { addState(row: MemberRow, by: MemberId): void };
+  readonly prober: { probeNow(row: MemberRow, evidence: 'closed'): void };
+  readonly updates: { addState(row: MemberRow, by: MemberId): void };
   readonly members: MemberLookup & Pick<Members, 'hasAlivePeer' | 'mergeState'>;
 }
 
@@ -112,14 +112,14 @@ export class SuspicionTable {
     const PAUSE = 0.6;
     const pauseMs = context.timing.probeIntervalMs * PAUSE;
     if (hard) {
-      if (suspicion.hardMs === undefined || row.heardMs > suspicion.hardMs) suspicion.hardMs = context.nowMs;
+      if (suspicion.hardMs === undefined || row.lastReceivedMs > suspicion.hardMs) suspicion.hardMs = context.nowMs;
       if (context.nowMs - suspicion.hardMs >= pauseMs) {
         this.#declare(row, 'refused');
         return;
       }
     }
     context.schedule(pauseMs, () => {
-      if (this.#running.get(row.id) === suspicion) context.prober.ask(row, 'closed');
+      if (this.#running.get(row.id) === suspicion) context.prober.probeNow(row, 'closed');
     });
   }
 
@@ -129,7 +129,7 @@ export class SuspicionTable {
    */
   progressed(row: MemberRow): void {
     const { nowMs } = this.context;
-    if (row.state !== 'suspect' || nowMs - Math.max(row.stateMs, row.heardMs) > UNPROVEN_MS_MAX) return;
+    if (row.state !== 'suspect' || nowMs - Math.max(row.stateMs, row.lastReceivedMs) > UNPROVEN_MS_MAX) return;
     this.#slowUntilMs.set(row, nowMs + SLOW_MS);
   }
 
@@ -172,7 +172,7 @@ export class SuspicionTable {
     const suspicion = this.#running.get(row.id);
     if (!suspicion || suspicion.witnesses.has(by) || suspicion.witnesses.size > suspicion.k) return;
     suspicion.witnesses.add(by);
-    if (!quiet) this.context.news.addState(row, by);
+    if (!quiet) this.context.updates.addState(row, by);
     this.#arm(row.id, suspicion);
   }
 
@@ -201,7 +201,7 @@ export class SuspicionTable {
       (nowMs < health.offlineUntilMs && row.via !== self.id) ||
       // It has since sent a packet that cannot be a replay. Source: simulation, one of 16 is briefly muted; 68 false
       // deaths, or 73 without.
-      row.heardMs > suspicion.startMs ||
+      row.lastReceivedMs > suspicion.startMs ||
       // Its refutation waits in the queue of a slow or congested link.
       nowMs < (this.#slowUntilMs.get(row) ?? 0) ||
       (stretch > 1 && nowMs < row.stateMs + suspicion.minMs * stretch) ||

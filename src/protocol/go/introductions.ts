@@ -105,7 +105,7 @@ export class Introductions {
     // Since v0.31 a reply repeats the request's id, which says nothing about the peer's clock. Use the time of its
     // metadata instead.
     Object.assign(peers.get(row), { latestId: version, introduced: true });
-    members.heard(row.id);
+    members.markReceived(row.id);
     members.setAddress(row, at);
     return 'go';
   }

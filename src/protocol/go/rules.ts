@@ -31,10 +31,10 @@ import { Sender } from './sender.js';
 const PASSED_TIMEOUT_MS = 10_000;
 
 interface RulesContext extends GoContext {
-  readonly prober: { ask(row: MemberRow, evidence?: 'failed'): void };
+  readonly prober: { probeNow(row: MemberRow, evidence?: 'failed'): void };
   readonly unknownSenders: { hold(from: MemberId, messageId: bigint, bytes: number, retry: () => void): void };
   readonly broadcasts: { enter(message: BroadcastMessage, source: PacketSource): void };
-  readonly requests: Pick<MemberRequests, 'deliver' | 'hear'>;
+  readonly requests: Pick<MemberRequests, 'deliver' | 'receiveRequest'>;
 }
 
 /**
@@ -169,7 +169,7 @@ class V1Rules implements GoRules, Rules {
       return;
     }
     const { senderId, messageId, type: messageType } = packet;
-    const taken = context.requests.hear(senderId, messageId, { messageType, payload }, (status, response) => {
+    const taken = context.requests.receiveRequest(senderId, messageId, { messageType, payload }, (status, response) => {
       if (status === 'ok') exchanges.respond(source, packet, { kind: 'data', payload: response });
       else exchanges.refuse(source, packet);
     });
@@ -233,7 +233,7 @@ class V1Rules implements GoRules, Rules {
         done({ payload: reply.message.payload });
         return;
       }
-      if (error?.code === 'ERR_UNREACHABLE') this.context.prober.ask(row, 'failed');
+      if (error?.code === 'ERR_UNREACHABLE') this.context.prober.probeNow(row, 'failed');
       const text = 'the response is not from the member that was called';
       done({ error: error ?? new GossipError('ERR_PACKET', text) });
     };

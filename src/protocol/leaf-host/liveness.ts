@@ -10,11 +10,11 @@ const DEAD_INTERVALS = 1.7;
 const HIDDEN_MS = 75_000;
 
 export function judge(
-  { heardMs, hidden }: { readonly heardMs: number; readonly hidden: boolean },
+  { lastReceivedMs, hidden }: { readonly lastReceivedMs: number; readonly hidden: boolean },
   nowMs: number,
   pingIntervalMs: number,
 ): 'alive' | 'suspect' | 'dead' {
-  const silentMs = nowMs - heardMs;
+  const silentMs = nowMs - lastReceivedMs;
   const suspectMs = hidden ? Math.max(HIDDEN_MS, pingIntervalMs) : pingIntervalMs * SUSPECT_INTERVALS;
   if (silentMs < suspectMs) return 'alive';
   return silentMs < suspectMs + pingIntervalMs * (DEAD_INTERVALS - SUSPECT_INTERVALS) ? 'suspect' : 'dead';

@@ -36,7 +36,7 @@ export class LeafTable {
     return this.#rows.values();
   }
 
-  heard(): void {}
+  markReceived(): void {}
 
   /**
    * The fingerprint and count of the other members, computed as a full member does, so that the gateway can compare

@@ -84,7 +84,7 @@ export class IdConflicts {
    * @returns whether it describes the other process of a known conflict. The two would refute each other forever,
    *   adding a quarter more packets.
    */
-  heard(said: Pick<MemberRecord, 'state'> & { readonly address?: string }): boolean {
+  onRecord(said: Pick<MemberRecord, 'state'> & { readonly address?: string }): boolean {
     const { contacts, nowMs, self } = this.context;
     if (!isActive(said) || !said.address || sharesPart(said.address, self.address)) return false;
     if (said.address === this.#reported.address && nowMs < this.#reported.untilMs) return true;

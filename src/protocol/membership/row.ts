@@ -80,7 +80,7 @@ export class MemberRow {
   incarnation: bigint;
   state: MemberState;
   /** Monotonic time, in whole milliseconds, of the latest packet from the member that cannot be a replay. */
-  heardMs: number;
+  lastReceivedMs: number;
   /** Monotonic time of the latest change of `state`. It increases with every change. */
   stateMs: number;
   /** Monotonic time at which the member entered our table. */
@@ -97,7 +97,7 @@ export class MemberRow {
     // V8 allocates each bigint separately. These two are usually equal, so they can share one.
     this.incarnation = incarnation === version ? version : incarnation;
     this.state = state;
-    this.heardMs = this.stateMs = this.sinceMs = Math.ceil(nowMs);
+    this.lastReceivedMs = this.stateMs = this.sinceMs = Math.ceil(nowMs);
   }
 
   get dialect(): Dialect {

@@ -26,7 +26,7 @@ const COMPACT_AFTER = 1024;
 
 interface UpdateContext extends Context {
   readonly neighbours: { all(): Iterable<{ readonly id: MemberId }> };
-  readonly sync: { afterNews(): void };
+  readonly sync: { afterUpdates(): void };
 }
 
 interface Waiting {
@@ -222,7 +222,7 @@ export class UpdateQueue {
       if (this.size > 0) this.#arm();
       // Gossip misses more members when the queue is long. Source: simulation; 2,000 that start at once converge after
       // 2 s, not 8.
-      if (this.size === 0 || this.size > STORM) this.context.sync.afterNews();
+      if (this.size === 0 || this.size > STORM) this.context.sync.afterUpdates();
     });
   }
 

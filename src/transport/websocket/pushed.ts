@@ -14,7 +14,7 @@ export interface WebSocketAcceptor {
   protocol?(offered: readonly string[]): string | undefined;
 }
 
-/** A socket whose events come from outside, by `tell`. */
+/** A socket whose events come from outside, by `emit`. */
 export abstract class PushedSocket implements WebSocketLike {
   binaryType = 'arraybuffer';
   readonly protocol: string;

@@ -90,14 +90,14 @@ test('a path without connections gets no direct packet', async () => {
 test('a new packet is a sign of life, and its replay is only counted', async () => {
   const { h, hosts, members, seen, publish } = await setUp();
   const [a, b] = members;
-  const heardMs = () => (b.shell.core.members.get(a.id) as { heardMs?: number }).heardMs;
+  const lastReceivedMs = () => (b.shell.core.members.get(a.id) as { lastReceivedMs?: number }).lastReceivedMs;
   const [frame] = await publish('one');
   const sentMs = Math.ceil(h.clock.now());
-  expect(heardMs()).toBe(sentMs);
+  expect(lastReceivedMs()).toBe(sentMs);
   await h.clock.advance(2);
   for (const host of hosts) void host.receive(frame as Uint8Array, { reliable: true });
   await h.clock.advance(0);
-  expect([heardMs(), b.stats().replays, seen]).toEqual([sentMs, 1, [['one'], ['one']]]);
+  expect([lastReceivedMs(), b.stats().replays, seen]).toEqual([sentMs, 1, [['one'], ['one']]]);
 });
 
 test('every message arrives although a fifth of the frames are lost', async () => {

@@ -91,7 +91,7 @@ export class End {
       schedule: later,
       count,
       drop: (name) => count(name),
-      members: { get: () => this.peer.row, heard() {}, natives: () => [], peerCount: 1 },
+      members: { get: () => this.peer.row, markReceived() {}, natives: () => [], peerCount: 1 },
       history: { accept: (_, id) => !seen.has(id) && !!seen.add(id) },
       requests: { isOpen: () => true, waitsFor: () => false, unreachable() {} },
       paths: {

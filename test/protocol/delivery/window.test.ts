@@ -18,7 +18,7 @@ class SharedLink {
       const roundTripMs = othersMs + bytes / BYTES_PER_MS + (round % 2) * 20;
       // The peer's own data arrives all the time, so it is never silent.
       for (const endMs = this.#nowMs + roundTripMs; this.#nowMs < endMs; this.#nowMs += 10)
-        window.acks.heard(this.#nowMs);
+        window.acks.markReceived(this.#nowMs);
       const last = { sentMs: this.#nowMs - roundTripMs, flightBytes: bytes, windowBytes: bytes };
       window.acknowledged(this.#nowMs, { bytes: batchBytes, batches: 1, first: last, last });
       largest = Math.max(largest, window.bytes);

@@ -34,7 +34,7 @@ test.each([
   let tests = 0;
   const context = fakeContext([1, 2, 3, 4], {
     health: { score: 0 },
-    news: { take: () => [] },
+    updates: { take: () => [] },
     connections: { pinged() {}, ended() {} },
     goRules: undefined,
     incidents: { begin: ({ code }: { code: string }) => void incidents.push(code), end() {} },

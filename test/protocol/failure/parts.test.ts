@@ -17,7 +17,7 @@ import { EPOCH_MS, hlcAt, idOf } from '../../support/one-core.js';
 
 /** A context with pings and local health, which most parts use. `parts` adds whatever else a part needs. */
 function withPings<T extends object>(others: readonly number[], parts: T) {
-  const none = { news: { take: () => [] }, connections: { pinged() {}, ended() {} }, goRules: undefined };
+  const none = { updates: { take: () => [] }, connections: { pinged() {}, ended() {} }, goRules: undefined };
   const context = fakeContext(others, { ...none, refutation: { recover() {} }, ...parts });
   const health = new LocalHealth(context);
   const pings = new Pings(Object.assign(context, { health }));
@@ -50,7 +50,7 @@ describe('probe', () => {
 
   test('pings directly, then indirectly and over TCP, then suspects', () => {
     const { nack, pass, prober: probes, row, sent, verdicts } = prober(1, 2, 3, 4);
-    probes.ask(row(1));
+    probes.probeNow(row(1));
     const seq = seqOf(sent);
     expect(brief(pass(0))).toEqual(['ping m1']);
     const asked = pass(450);
@@ -67,7 +67,7 @@ describe('probe', () => {
       [2, false],
     ] as const) {
       const { counted, pass, pings, prober: probes, row, sent, verdicts } = prober(1, 2);
-      probes.ask(row(1));
+      probes.probeNow(row(1));
       pings.onAck({ type: 'ack', seq: seqOf(sent), from: idOf(from), news: [] }, true);
       expect(counted.includes('acksFromOthers')).toBe(!answers);
       pass(1000);
@@ -78,7 +78,7 @@ describe('probe', () => {
   test('finds hard evidence when the helpers are refused too', () => {
     for (const helpers of [[2, 3], [2]]) {
       const { nack, pass, prober: probes, row, sent, verdicts } = prober(1, 2, 3, 4);
-      probes.ask(row(1), 'refused');
+      probes.probeNow(row(1), 'refused');
       expect(sent[1]?.packet).toMatchObject({ type: 'ping-req', dial: true });
       for (const by of helpers) nack(seqOf(sent), by, true);
       pass(100);
@@ -92,7 +92,7 @@ describe('probe', () => {
     const { pass, pings, prober: probes, row } = prober(1, 2, 3, 4);
     let dials = 0;
     for (let i = 0; i < 20; i++) {
-      probes.ask(row(1), 'closed');
+      probes.probeNow(row(1), 'closed');
       const sent = pass(2);
       dials += sent.filter(({ reliable }) => reliable).length;
       if (sent.length > 0) pings.onAck({ type: 'ack', seq: seqOf(sent), from: idOf(1), news: [] }, true);
@@ -105,7 +105,7 @@ describe('probe', () => {
     const others = [1, 2, 3, 4, 5, 6, 7];
     const context = withPings(others, {
       config: { epochMs: EPOCH_MS },
-      prober: { ask: ({ id }: MemberRow) => probed.push(id) },
+      prober: { probeNow: ({ id }: MemberRow) => probed.push(id) },
       catchUp() {},
     });
     const order = new ProbeOrder(context);
@@ -119,8 +119,8 @@ describe('probe', () => {
 describe('suspicion', () => {
   function suspicions(...others: number[]) {
     const context = withPings(others, {
-      news: { take: () => [], addState() {} },
-      prober: { ask() {} },
+      updates: { take: () => [], addState() {} },
+      prober: { probeNow() {} },
       paths: { congestion: { stretch: () => 1 } },
     });
     const members = Object.assign(context.members, {
@@ -151,7 +151,7 @@ describe('suspicion', () => {
     const { pass, row, table } = suspicions(1, 2, 3, 4, 5, 6);
     table.suspect(row(1), [], false);
     pass(5000);
-    row(1).heardMs = 5000;
+    row(1).lastReceivedMs = 5000;
     expect(brief(pass(5801))).toEqual(['ping m1 reliably', 'ping m1']);
     pass(10_000);
     expect(row(1).state).toBe('suspect');
@@ -190,7 +190,7 @@ describe('suspicion', () => {
       table.refused(row(1), true);
       expect(row(1).state).toBe('suspect');
       pass(540);
-      if (answers) row(1).heardMs = 540;
+      if (answers) row(1).lastReceivedMs = 540;
       table.refused(row(1), true);
       expect(row(1).state).toBe(answers ? 'suspect' : 'dead');
     }
@@ -198,13 +198,13 @@ describe('suspicion', () => {
 
   test('an isolated member postpones declaring a death', () => {
     const { health, pass, row, table } = suspicions(1, 2, 3, 4, 5);
-    health.heard();
+    health.markReceived();
     pass(10);
     table.suspect(row(1), [idOf(2), idOf(3), idOf(4)], false);
     pass(3000);
     expect(row(1).state).toBe('suspect');
     for (let i = 0; i < 8; i++) {
-      health.heard();
+      health.markReceived();
       pass(500);
     }
     expect(row(1).state).toBe('dead');
@@ -215,7 +215,7 @@ describe('suspicion', () => {
     self.state = 'dead';
     table.suspect(row(1), [idOf(2), idOf(3), idOf(4)], false);
     for (let i = 0; i < 120; i++) {
-      health.heard();
+      health.markReceived();
       pass(500);
     }
     expect(row(1).state).toBe('suspect');
@@ -227,14 +227,14 @@ test('refutes with a new incarnation only for a current accusation', () => {
   const context = withPings([1], {
     hlc: { last: hlcAt(1), observe() {} },
     leaves: { host: undefined },
-    news: { take: () => [], addState: () => told.push('news'), retract() {} },
+    updates: { take: () => [], addState: () => told.push('news'), retract() {} },
     suspicion: { restart() {} },
   });
   const members = Object.assign(context.members, { renewSelf: () => told.push('renewed'), updateSelf() {} });
   const refutation = new Refutation(Object.assign(context, { members }));
-  refutation.answer({ incarnation: hlcAt(0), state: 'suspect' }, idOf(1));
+  refutation.onOpinion({ incarnation: hlcAt(0), state: 'suspect' }, idOf(1));
   expect(told.splice(0)).toEqual(['renewed', 'news']);
-  refutation.answer({ incarnation: hlcAt(0) - 1n, state: 'suspect' }, idOf(1));
+  refutation.onOpinion({ incarnation: hlcAt(0) - 1n, state: 'suspect' }, idOf(1));
   expect(told).toEqual(['news']);
 });
 
@@ -242,7 +242,7 @@ test('replaces a silent connection and pings over the new one', () => {
   const effects: unknown[] = [];
   const context = withPings([1], {
     emit: (effect: object) => void effects.push(effect),
-    prober: { ask() {} },
+    prober: { probeNow() {} },
   });
   const paths = { congestion: new Congestion(context), doubt() {}, losesConnections: () => false };
   const connections = new ConnectionChecks(Object.assign(context, { paths }));

@@ -35,7 +35,7 @@ function beside(others: readonly number[] = []) {
     config: { refuseVersion: () => undefined },
     compression: { isAcceptedBy: () => false },
     contacts: { contact: (address: string) => void log.push(`contact ${address}`) },
-    prober: { ask: (row: MemberRow) => void log.push(`ask ${row.address}`) },
+    prober: { probeNow: (row: MemberRow) => void log.push(`ask ${row.address}`) },
     leaves: { host: undefined as { rows(): MemberRow[] } | undefined, handOver: (_: AddressedPacket) => undefined },
   });
   for (const n of [1, 2]) context.row(n).traits = { ...context.row(n).traits, dialect: 'v1' };

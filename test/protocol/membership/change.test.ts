@@ -18,7 +18,7 @@ function reader(metadata: Metadata): Core {
   const core = oneCore();
   const times = { incarnation: hlcAt(-9), version: hlcAt(-9) };
   core.members.merge(recordOf(1, { ...times, metadata, metadataBytes: 50 }), WRITER);
-  core.news.clear();
+  core.updates.clear();
   return core;
 }
 
@@ -59,7 +59,7 @@ test('readers hold a real version and pull missing ones', () => {
         expect((row?.version ?? 0n) >= newest || asked >= newest).toBe(true);
       }
       // A delta that the reader forwards gives the same result from every version that it applies to.
-      const waits = core.news.take().find((piece) => piece.kind === 'change');
+      const waits = core.updates.take().find((piece) => piece.kind === 'change');
       if (waits?.kind !== 'change') return;
       const fits = versions.filter(({ version }) => version >= waits.from && version < waits.version);
       const from = fits[joined % fits.length] as (typeof versions)[0];
@@ -87,11 +87,11 @@ test('pulls a record with full tags until it has a revision', () => {
   const record = recordOf(1, { tags, revision: undefined, incarnation: hlcAt(-9), version: hlcAt(-9) });
   const pullsUntil = (ms: number) =>
     core.handle({ type: 'tick' }, ms).filter((e) => e.type === 'send' && e.packet.type === 'pull').length;
-  core.sync.hear([{ kind: 'record', record }], idOf(2));
+  core.sync.applyUpdates([{ kind: 'record', record }], idOf(2));
   expect(pullsUntil(150)).toBe(1);
-  core.sync.afterNews();
+  core.sync.afterUpdates();
   expect(Array.from({ length: 27 }, (_, i) => pullsUntil(200 + 50 * i))).toContain(1);
-  core.sync.hear([{ kind: 'record', record: { ...record, revision: 2 } }], WRITER);
-  core.sync.hear([{ kind: 'record', record }], idOf(2));
+  core.sync.applyUpdates([{ kind: 'record', record: { ...record, revision: 2 } }], WRITER);
+  core.sync.applyUpdates([{ kind: 'record', record }], idOf(2));
   expect(core.members.get(WRITER)?.revision).toBe(2);
 });

@@ -31,7 +31,7 @@ function pair(ours: readonly MemberRecord[], theirs: readonly MemberRecord[]): [
     const core = cores[at] as Core;
     for (const one of [...cores.map((other) => toRecord(other.self, true)), ...records])
       core.members.merge(one, one.id);
-    core.news.clear();
+    core.updates.clear();
     core.handle({ type: 'tick' }, 0);
   }
   return cores;

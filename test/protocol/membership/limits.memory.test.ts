@@ -18,7 +18,7 @@ const IN_A_PACKET = 500;
 /** Gossips the queued updates, and acks every probe. */
 function passOn(core: Core): void {
   const ids = new Map(Array.from(core.members.all(), ({ id, address }) => [address, id]));
-  for (let nowMs = core.nowMs; core.news.size > 0; nowMs = core.wakeAtMs) {
+  for (let nowMs = core.nowMs; core.updates.size > 0; nowMs = core.wakeAtMs) {
     for (const effect of core.handle({ type: 'tick' }, nowMs)) {
       if (effect.type !== 'send' || effect.packet.type !== 'ping' || effect.packet.dialect === 'v1') continue;
       const packet = {
@@ -61,7 +61,7 @@ function bytesPerMember(metadataOf: (n: number) => Metadata, isNews = false): nu
     const frame = wire.encode({ type: 'state', from: core.self.id, last: false, whole: false, records }, false);
     const packet = wire.decode(frame as Uint8Array, false) as Extract<NativePacket, { type: 'state' }>;
     for (const one of packet.records) core.members.merge(one, core.self.id);
-    if (!isNews) core.news.clear();
+    if (!isNews) core.updates.clear();
     core.handle({ type: 'tick' }, core.nowMs);
   };
   const before = heapBytes();

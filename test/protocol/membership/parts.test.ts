@@ -22,13 +22,13 @@ function withTable(self: number, known: readonly number[], limits: { membersMax?
     learn() {},
     tooFarAhead: () => false,
     conflicts: { isAt() {}, moved() {} },
-    news: { size: 0, addRecord() {}, addChange() {}, addState() {}, clear() {} },
+    updates: { size: 0, addRecord() {}, addChange() {}, addState() {}, clear() {} },
     suspicion: { confirm() {}, stateChanged() {} },
-    refutation: { answer() {} },
+    refutation: { onOpinion() {} },
     contacts: { viewArrived: () => false },
     leaves: { changed() {}, host: undefined },
-    unknownSenders: { hasHeard: () => false },
-    heardOfSelf() {},
+    unknownSenders: { hasReceived: () => false },
+    onOpinionOfSelf() {},
     rowChanged() {},
     rowRemoved() {},
     emitState() {},
@@ -96,30 +96,32 @@ describe('table', () => {
 
 describe('membership updates', () => {
   function queue(...others: number[]) {
-    const context = fakeContext(others, { neighbours: { all: () => [] }, sync: { afterNews() {} } });
-    const news = new UpdateQueue(context);
+    const context = fakeContext(others, { neighbours: { all: () => [] }, sync: { afterUpdates() {} } });
+    const updates = new UpdateQueue(context);
     const told = (receiver?: number) =>
-      news.take(receiver === undefined ? undefined : context.row(receiver)).map((one) => ('id' in one ? one.id : ''));
-    return { context, news, told };
+      updates
+        .take(receiver === undefined ? undefined : context.row(receiver))
+        .map((one) => ('id' in one ? one.id : ''));
+    return { context, updates, told };
   }
 
   test('sends newest updates first, up to the transmit limit', () => {
-    const { context, news, told } = queue(1, 2, 3, 4, 5, 6, 7, 8, 9);
-    for (const n of [1, 2]) news.addState(context.row(n), idOf(0));
+    const { context, updates, told } = queue(1, 2, 3, 4, 5, 6, 7, 8, 9);
+    for (const n of [1, 2]) updates.addState(context.row(n), idOf(0));
     expect(told()).toEqual([idOf(2), idOf(1)]);
-    news.addState(context.row(3), idOf(0));
+    updates.addState(context.row(3), idOf(0));
     expect(told()[0]).toBe(idOf(3));
     let packets = 2;
     while (told().length > 0) packets++;
     // retransmitMult × ⌈log10 11⌉, and one more for the update that came later.
     expect(packets).toBe(context.timing.retransmitMult * 2 + 1);
-    expect(news.size).toBe(0);
+    expect(updates.size).toBe(0);
   });
 
   test('a suspect receives its suspicion before other updates', () => {
-    const { context, news, told } = queue(1, 2, 3);
+    const { context, updates, told } = queue(1, 2, 3);
     context.row(1).state = 'suspect';
-    news.addState(context.row(2), idOf(0));
+    updates.addState(context.row(2), idOf(0));
     expect(told(1)).toEqual([idOf(1), idOf(2)]);
   });
 });
@@ -155,11 +157,11 @@ describe('id conflicts', () => {
   test("contacts our id's other address, reporting once a minute", () => {
     const { context, contacted, effects, conflicts: one } = conflicts();
     const twin = recordOf(0, { address: 'twin' });
-    expect(one.heard(twin)).toBe(false);
+    expect(one.onRecord(twin)).toBe(false);
     expect(contacted).toEqual(['twin']);
     one.found('twin');
     one.found('twin');
-    expect(one.heard(twin)).toBe(true);
+    expect(one.onRecord(twin)).toBe(true);
     expect(effects).toEqual(['log', 'conflict']);
     context.pass(60_000);
     one.found('twin');

@@ -15,7 +15,7 @@ function coreWith(members: number): Core {
     // All addresses are of one length, and so are all records.
     core.members.merge(recordOf(n, { address: `m${n + 100}`, incarnation: hlcAt(-1), version: hlcAt(-1) }), idOf(n));
   }
-  core.news.clear();
+  core.updates.clear();
   return core;
 }
 
@@ -35,7 +35,7 @@ test('picks least sent, then newest, up to the limit', () => {
       let age = 0;
       for (const one of [...steps, ...Array<'take'>(100).fill('take')]) {
         if (one === 'take') {
-          const taken = core.news.take().map(key);
+          const taken = core.updates.take().map(key);
           const inOrder = [...waiting].sort((a, b) => a.sent - b.sent || b.age - a.age).map((item) => item.key);
           // A large update may be skipped for smaller ones, but never for one of its own kind: those have the same size.
           for (const kind of ['r', 's']) {
@@ -47,12 +47,12 @@ test('picks least sent, then newest, up to the limit', () => {
           waiting = waiting.filter((item) => item.sent < times);
         } else {
           const row = core.members.get(idOf(one.n)) as never;
-          if (one.add === 'r') core.news.addRecord(row);
-          else core.news.addState(row, idOf(1));
+          if (one.add === 'r') core.updates.addRecord(row);
+          else core.updates.addState(row, idOf(1));
           const name = one.add + idOf(one.n);
           waiting = [...waiting.filter((item) => item.key !== name), { key: name, sent: 0, age: age++ }];
         }
-        expect(core.news.size).toBe(waiting.length);
+        expect(core.updates.size).toBe(waiting.length);
       }
     }),
     { numRuns: tries(40, 10) },
@@ -63,14 +63,14 @@ test('compares tables during a storm, otherwise after gossip drains', () => {
   /** The length of the gossip queue each time a digest was sent. */
   const waitingAtDigests = (pieces: number) => {
     const core = coreWith(pieces);
-    for (const row of core.members.natives()) core.news.addRecord(row);
+    for (const row of core.members.natives()) core.updates.addRecord(row);
     const sizes: number[] = [];
     for (let nowMs = 1; nowMs < 10_000; nowMs += 10) {
       const digests = core
         .handle({ type: 'tick' }, nowMs)
         .filter((effect) => effect.type === 'send' && effect.packet.type === 'digest');
-      for (const _ of digests) sizes.push(core.news.size);
-      if (core.news.size === 0 && sizes.length > 0) break;
+      for (const _ of digests) sizes.push(core.updates.size);
+      if (core.updates.size === 0 && sizes.length > 0) break;
     }
     return sizes;
   };

@@ -15,8 +15,8 @@ afterEach(() => {
 /** Whatever a member says, it is as if it were silent, and it says nothing against that. */
 function breakDetection(): void {
   vi.spyOn(Pings.prototype, 'onAck').mockReturnValue(undefined);
-  vi.spyOn(Members.prototype, 'heard').mockReturnValue(undefined);
-  vi.spyOn(Refutation.prototype, 'answer').mockReturnValue(undefined);
+  vi.spyOn(Members.prototype, 'markReceived').mockReturnValue(undefined);
+  vi.spyOn(Refutation.prototype, 'onOpinion').mockReturnValue(undefined);
 }
 
 async function sim(...argv: string[]): Promise<{ code: number; out: string; progress: string }> {

@@ -361,7 +361,7 @@ describe('a broken protocol is found', () => {
   test('when nobody is probed, crashes stay unnoticed', () => {
     vi.spyOn(ProbeOrder.prototype, 'start').mockReturnValue(undefined);
     // Nor when a neighbour's connection ends.
-    vi.spyOn(Prober.prototype, 'ask').mockReturnValue(undefined);
+    vi.spyOn(Prober.prototype, 'probeNow').mockReturnValue(undefined);
     expect(found(planOf('crash', { members: 3, seed: 1 }))).toBe('crash-unnoticed');
   });
 

@@ -23,12 +23,12 @@ export function asPlainSwim<T>(run: () => T): T {
     // A member does not detect its own pauses.
     replace(Core.prototype, 'woke' as never, nothing as never),
     // Nor does it detect that it receives nothing.
-    replace(LocalHealth.prototype, 'heard', nothing),
+    replace(LocalHealth.prototype, 'markReceived', nothing),
     // Nacks are ignored, and suspicions get no confirmations.
     replace(Pings.prototype, 'onNack', nothing),
     replace(SuspicionTable.prototype, 'confirm', nothing),
     // Only the ack of a probe in flight counts.
-    replace(Members.prototype, 'heard', nothing),
+    replace(Members.prototype, 'markReceived', nothing),
     // Every `verify` with a callback and no options fails at once. This removes the final ping before a death.
     replace(Pings.prototype, 'verify', function (this: Pings, row, done, ...how) {
       if (done && how.length === 0) done(false, false);

@@ -61,5 +61,5 @@ export type PilotEffect =
   | { readonly type: 'replace'; readonly id?: string; readonly saved?: SavedState }
   | { readonly type: 'input'; readonly input: ReplicaInput }
   | { readonly type: 'log'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
-  /** This member may exit, after it has sent its status to `tell`. */
+  /** This member may exit, after it has sent its status to `recipients`. */
   | { readonly type: 'left'; readonly recipients: readonly string[] };
