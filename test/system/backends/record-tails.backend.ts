@@ -5,6 +5,7 @@ import { pipeline } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { encodeRecord } from '../../../src/modules/lock/record.js';
 import { LockTable } from '../../../src/modules/lock/table.js';
+import { startPostgres } from '../../support/io/databases.js';
 import { connect, KINDS, newName, type Running, VARIANTS } from './kinds.js';
 
 function record(term: number, key = 'a', schedules = 1000): string {
@@ -85,3 +86,12 @@ describe.each([...KINDS, ...VARIANTS].filter(({ isServer, name }) => isServer &&
     });
   },
 );
+
+test('records work without SHA-256, as on Postgres 10', async () => {
+  const server = await startPostgres();
+  onTestFinished(() => server.close());
+  await server.sql('alter function pg_catalog.sha256(bytea) rename to hidden');
+  const database = await connect(server.url);
+  await database.write('locks', await database.write('locks', undefined, record(1)), record(2));
+  expect((await database.read('locks', undefined)).value).toBe(record(2));
+});
