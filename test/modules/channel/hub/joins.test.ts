@@ -38,6 +38,31 @@ test('only hubs silent since the latest message are pinged', () => {
   expect(ready).toHaveBeenCalled();
 });
 
+test('a waiting join keeps live messages, unless it is revoked', () => {
+  const hubs = new Hubs(3);
+  hubs.publish(0, 'ada');
+  const [bob, eve] = ['bob', 'eve'].map((user) => ({ user, sender: user, message: vi.fn(), ended: vi.fn() }));
+  enter(hubs, bob);
+  const revoked = enter(hubs, eve);
+  const silent = { passes: ({ to }: Sent) => to !== 2 };
+  hubs.advance(50, 50, silent);
+  hubs.all[0]?.revoke('eve', 'room');
+  hubs.publish(1, 'cy');
+  hubs.advance(1000, 50, silent);
+  expect(bob?.message.mock.calls).toMatchObject([[{ sender: 'cy' }]]);
+  expect(eve?.ended.mock.calls).toMatchObject([[{ code: 'ERR_REFUSED' }]]);
+  expect(revoked.ready).not.toHaveBeenCalled();
+});
+
+test('a silent hub gets one ping for many joins', () => {
+  const hubs = new Hubs(2);
+  hubs.publish(0, 'ada');
+  enter(hubs);
+  hubs.advance(300, 50, { passes: () => false });
+  enter(hubs);
+  expect(hubs.sent).toEqual([]);
+});
+
 test('a join does not wait behind a resume', () => {
   const hubs = new Hubs(3);
   const resumed = enter(hubs, {}, { position: hubs.all[0]?.position() });
@@ -54,6 +79,16 @@ test('a channel is served only once every hub has responded', () => {
   expect(enter(hubs, fields).ready).not.toHaveBeenCalled();
   hubs.advance(3000, 50);
   expect(enter(hubs, fields).ready).toHaveBeenCalled();
+});
+
+test('a query that skips an opening link serves no channel', () => {
+  const hubs = new Hubs(2);
+  const fields = { channel: 'other', isServer: true } as const;
+  // As if only the opening frame had arrived.
+  for (const link of hubs.all[0]?.mesh.links.values() ?? []) link.receivedTime = 0;
+  expect(enter(hubs, fields).ready).toHaveBeenCalled();
+  hubs.deliver();
+  expect(enter(hubs, fields).ready).not.toHaveBeenCalled();
 });
 
 test.each(['client', 'leaf'])('a %s that joins and moves gets what follows its snapshot', async (kind) => {
