@@ -79,8 +79,7 @@ await describeReleases(
       );
       await there.publish('room', released['.'].defineMessage<number>('after'), 2);
       await new Promise((ready) => there.port?.attach({ ...subscriber, ready }, { position }));
-      // On a busy machine the ping may time out, and then the earlier message is replayed too.
-      expect(seen.filter((type) => type !== 'before')).toEqual(['after']);
+      expect(seen).toEqual(['after']);
     });
 
     test.each(bothWays(released))('a $name server sees presence and revokes a user', async (first, second) => {

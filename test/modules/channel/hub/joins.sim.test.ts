@@ -102,7 +102,7 @@ each('joins beside broken links lose nothing without a gap', 30, (seed) => {
 
 each('a resume delivers nothing from before the join', 20, (seed) => {
   const { world, home, other, resident } = setUp(seed);
-  // Every ping is answered in time. The next test has a silent server.
+  // The resident has each message before the visitor enters. The next test has a silent server.
   world.latency = () => world.random.unit() * 8;
   for (const { hub } of world.serving)
     for (const { peer } of hub.mesh.links.values()) Object.assign(peer.version, { takesDirect: false });
@@ -117,15 +117,17 @@ each('a resume delivers nothing from before the join', 20, (seed) => {
   }
 });
 
-each('a silent server delays a join briefly and loses nothing', 20, (seed) => {
+each('a silent server causes no loss and no old message', 20, (seed) => {
   const { world, home, other } = setUp(seed);
   for (const server of world.serving) world.partition(other, server, 1000);
   // As when it meets a server whose clock is ahead.
   home.hub.mesh.clock.observe(home.hub.mesh.clock.next() + 60e6);
   home.publish('room');
+  const old = [...world.sent.keys()];
   const visitors = [false, true].map((moves) => new Visitor(world, `${moves}`, home, moves));
-  world.advance(260);
+  world.advance(3000);
   for (const { earlier } of visitors) expect(earlier).toBeDefined();
   world.advance(5000);
-  for (const { lost, gaps } of visitors) expect([lost, gaps]).toEqual([[], 0]);
+  for (const { lost, gaps, received } of visitors)
+    expect([lost, gaps, old.filter((text) => received.has(text))]).toEqual([[], 0, []]);
 });

@@ -38,17 +38,20 @@ test('only hubs silent since the latest message are pinged', () => {
   expect(ready).toHaveBeenCalled();
 });
 
-test('a waiting join keeps live messages, unless it is revoked', () => {
+test.each([100, 3000])('a join that waits %i ms keeps messages, unless revoked', (silentMs) => {
   const hubs = new Hubs(3);
   hubs.publish(0, 'ada');
   const [bob, eve] = ['bob', 'eve'].map((user) => ({ user, sender: user, message: vi.fn(), ended: vi.fn() }));
   enter(hubs, bob);
   const revoked = enter(hubs, eve);
-  const silent = { passes: ({ to }: Sent) => to !== 2 };
+  const held: Sent[] = [];
+  const silent = { passes: (one: Sent) => one.to !== 2 || held.push(one) < 0 };
   hubs.advance(50, 50, silent);
   hubs.all[0]?.revoke('eve', 'room');
   hubs.publish(1, 'cy');
-  hubs.advance(1000, 50, silent);
+  hubs.advance(silentMs, 50, silent);
+  hubs.sent.push(...held);
+  hubs.deliver();
   expect(bob?.message.mock.calls).toMatchObject([[{ sender: 'cy' }]]);
   expect(eve?.ended.mock.calls).toMatchObject([[{ code: 'ERR_REFUSED' }]]);
   expect(revoked.ready).not.toHaveBeenCalled();
