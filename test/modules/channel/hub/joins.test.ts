@@ -57,6 +57,23 @@ test.each([100, 3000])('a join that waits %i ms keeps messages, unless revoked',
   expect(revoked.ready).not.toHaveBeenCalled();
 });
 
+test('a late message from before a join causes no gap', () => {
+  const hubs = new Hubs(2);
+  const held: Sent[] = [];
+  const slow = { passes: (one: Sent) => one.from !== 1 || held.push(one) < 0 };
+  for (const index of [0, 1]) {
+    hubs.publish(index, `user${index}`);
+    hubs.advance(50, 50, slow);
+  }
+  const gap = vi.fn();
+  const { ready } = enter(hubs, { gap });
+  hubs.advance(3500, 50, slow);
+  expect(ready).toHaveBeenCalled();
+  hubs.sent.push(...held);
+  hubs.advance(500, 50);
+  expect(gap).not.toHaveBeenCalled();
+});
+
 test('a silent hub gets one ping for many joins', () => {
   const hubs = new Hubs(2);
   hubs.publish(0, 'ada');
