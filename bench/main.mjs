@@ -1,7 +1,7 @@
 // `npm run bench`: isogossip beside other libraries and servers, all measured on this machine in one run.
 // README.md describes each part, and page.mjs makes docs/performance.md of the figures.
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { availableParallelism, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -11,7 +11,7 @@ import { PARTS, selectParts } from './parts.mjs';
 import { findKinds, installNpm, openNamespace, root } from './processes.mjs';
 
 const USAGE = `usage: npm run bench -- [--only PART,...] [--save | --quick] [--json] [--beside DIST ...]
-  --only    ${Object.keys(PARTS).join(', ')}; or capacity, for those up to locks
+  --only    ${Object.keys(PARTS).join(', ')}; or capacity, for those of channels and locks
   --save    merge each part into bench/figures.json as it ends, and then write docs/performance.md
   --quick   small sizes and short windows, to check that a part runs
   --json    one JSON object on standard output instead of tables
@@ -57,9 +57,10 @@ async function run(parts, { quick, json, save, beside }) {
 
   const [skipped, versions, results] = [[], {}, {}];
   const date = new Date().toISOString().slice(0, 10);
+  const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const report = (rows) => {
     const kinds = Object.entries(versions).map(([name, version]) => ({ name, version }));
-    return { quick, date, machine: machine(), kinds, ...rows };
+    return { quick, date, machine: { ...machine(), version }, kinds, ...rows };
   };
   let kinds;
   const libraries = () => {

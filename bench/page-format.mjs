@@ -9,6 +9,7 @@ export const table = (head, rows) =>
   [head, head.map((_, i) => (i === 0 ? '---' : '---:')), ...rows].map((row) => `| ${row.join(' | ')} |`).join('\n');
 export const paragraphs = (...texts) => texts.filter(Boolean).join('\n\n');
 export const distinct = (values) => [...new Set(values)];
+export const list = (texts) => new Intl.ListFormat('en-GB').format(texts);
 export const marked = (text, rows) => (rows.some(({ flag }) => flag) ? `${text} †` : text);
 
 /** A section is left out if it has no figures. */

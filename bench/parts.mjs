@@ -4,18 +4,12 @@ import { measureBackendIdle } from './capacity/backend-idle.mjs';
 import { measureFunctions } from './capacity/functions.mjs';
 import { measureLocks } from './capacity/locks.mjs';
 import { measureQuiet } from './capacity/quiet.mjs';
-import { measureRelay } from './capacity/relay.mjs';
-import {
-  measureChat,
-  measureChatOnEight,
-  measureCursors,
-  measureLargeRoom,
-  measurePresence,
-  measureRuntimes,
-} from './capacity/rooms.mjs';
+import { measureChat, measureCursors, measureLargeRoom, measurePresence, measureRuntimes } from './capacity/rooms.mjs';
+import { measureSizing } from './capacity/sizing.mjs';
 import { measureCompression } from './compression.mjs';
 import { measureDetection } from './detect.mjs';
 import { measureDurable } from './durable.mjs';
+import { measureGrowth } from './growth.mjs';
 import { measureIdle } from './idle.mjs';
 import { measureLeaves } from './leaves.mjs';
 import { measureLongLink } from './long-link.mjs';
@@ -45,6 +39,7 @@ const capacity = (measure, full, quick) => ({
 });
 /** Socket.IO pings every 25 s, which is the longest interval that `spreadMs` must cover. */
 const ROOMS = { clients: 1000, spreadMs: 25_000, warmMessages: 20_000, turns: 12, seconds: 0.5 };
+const CLUSTERS = [2, 8, 16, 32].map((size) => ({ size, slowdown: size < 16 ? 2 : 3 }));
 const QUICK_ROOMS = { clients: 200, spreadMs: 500, warmMessages: 300, turns: 2, seconds: 0.25, rateMax: 400 };
 
 /**
@@ -52,29 +47,21 @@ const QUICK_ROOMS = { clients: 200, spreadMs: 500, warmMessages: 300, turns: 2, 
  * main.mjs. An `isOptional` part runs only when `--only` names it.
  */
 export const PARTS = {
+  sizing: {
+    ...capacity(
+      measureSizing,
+      { clusters: CLUSTERS, clients: 1000, warmMs: 9000, searches: 3, seconds: 0.6 },
+      { clusters: CLUSTERS.slice(0, 2), clients: 100, warmMs: 500, searches: 1, seconds: 0.25, rateMax: 400 },
+    ),
+    table: tables.sizingTable,
+  },
   chat: capacity(measureChat, ROOMS, QUICK_ROOMS),
-  // Each server gets only an eighth of the publish calls, and V8 compiles a function after thousands of calls.
-  chat8: capacity(measureChatOnEight, { ...ROOMS, warmMessages: 25_000 }, QUICK_ROOMS),
   cursors: capacity(measureCursors, { ...ROOMS, clients: 1200 }, QUICK_ROOMS),
   presence: capacity(measurePresence, ROOMS, QUICK_ROOMS),
   runtimes: capacity(measureRuntimes, ROOMS, QUICK_ROOMS),
-  relay: { ...capacity(measureRelay, ROOMS, QUICK_ROOMS), table: tables.relayTable },
-  functions: capacity(
-    measureFunctions,
-    { clients: 400, slowdown: 20, messages: 200 },
-    { clients: 40, slowdown: 5, messages: 40 },
-  ),
-  backendIdle: {
-    ...capacity(
-      measureBackendIdle,
-      { sizes: [1, 2, 3], settleMs: 15_000, windowMs: 60_000 },
-      { sizes: [2], settleMs: 0, windowMs: 5000 },
-    ),
-    table: tables.backendIdleTable,
-  },
   largeRoom: capacity(
     measureLargeRoom,
-    { clients: 5000, warmMessages: 200, turns: 3, seconds: 4 },
+    { clients: 5000, warmMessages: 200, turns: 3, seconds: 2 },
     { clients: 200, warmMessages: 20, turns: 1, seconds: 0.5 },
   ),
   quiet: capacity(
@@ -138,7 +125,7 @@ export const PARTS = {
     measure: measureStreams,
     table: tables.comparisonTable,
     needs: ['namespace', 'two cores'],
-    full: { windowMs: 5000, turns: 3, readers: 1000 },
+    full: { windowMs: 3000, turns: 3, readers: 1000 },
     quick: { windowMs: 1000, turns: 1, readers: 100 },
   },
   oneUser: {
@@ -157,6 +144,21 @@ export const PARTS = {
     quick: { sizes: sizes(3), settleMs: 3000, windowMs: 5000 },
   },
   scale: { measure: measureScale, table: tables.scaleTable, full: { rounds: 1 }, quick: { rounds: 1 } },
+  // The next three are counts, which also hold on a busy machine.
+  functions: capacity(
+    measureFunctions,
+    { clients: 400, slowdown: 20, messages: 200 },
+    { clients: 40, slowdown: 5, messages: 40 },
+  ),
+  backendIdle: {
+    ...capacity(
+      measureBackendIdle,
+      { sizes: [1, 2, 3], settleMs: 15_000, windowMs: 60_000 },
+      { sizes: [2], settleMs: 0, windowMs: 5000 },
+    ),
+    table: tables.backendIdleTable,
+  },
+  growth: { measure: measureGrowth, table: tables.growthTable, full: { sizes: [100, 1000] }, quick: { sizes: [30] } },
   compression: {
     isOptional: true,
     measure: measureCompression,

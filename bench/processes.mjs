@@ -190,8 +190,10 @@ export async function startCluster(kind, size) {
   };
   try {
     await start(0);
-    if (kind.meshed) for (let i = 1; i < size; i++) await start(i);
-    else await Promise.all(Array.from({ length: size - 1 }, (_, i) => start(i + 1)));
+    // With dozens of processes starting on two cores, a join can time out.
+    const batch = kind.meshed ? 1 : 4;
+    for (let first = 1; first < size; first += batch)
+      await Promise.all(Array.from({ length: Math.min(batch, size - first) }, (_, i) => start(first + i)));
     const whole = () => members.every(({ view, id }) => members.every((o) => o.id === id || view.get(o.id)?.up));
     const startMs = performance.now();
     while (!whole()) {

@@ -72,7 +72,8 @@ export async function inScene(play) {
 }
 
 /** Calls `setUp(item, scene)` with a scene for each item, and then `use` with the results while all scenes run. */
-export function inScenes([item, ...rest], setUp, use, results = []) {
+export function inScenes(items, setUp, use, results = []) {
+  const [item, ...rest] = items;
   if (item === undefined) return use(results);
   return inScene(async (scene) => inScenes(rest, setUp, use, [...results, await setUp(item, scene)]));
 }

@@ -159,30 +159,18 @@ export function comparisonTable(rows) {
   return table(['measurement', 'isogossip', 'other', 'compared with', 'ratio (95 %)', 'cores', 'flag'], body);
 }
 
-export function relayTable(rows) {
-  const body = rows.map((row) => [
-    `${row.what}, ${row.rate}/s`,
-    `${whole(row.serversUs)} µs`,
-    `${whole(row.databaseUs)} µs`,
-    ratio(row.ratio, row.interval),
-    fixed(row.cores, 2),
-    fixed(row.p50Ms, 2),
-    fixed(row.confirmMs, 2),
-    whole(row.highestRate),
-    row.flag ?? '',
-  ]);
-  const head = [
-    'chat',
-    'servers',
-    'database',
-    '÷ direct (95 %)',
-    'cores',
-    'p50 ms',
-    'confirmed ms',
-    'highest rate',
-    'flag',
-  ];
-  return table(head, body);
+/** The result of each search for a cluster's highest chat rate. */
+export function sizingTable(rows) {
+  const body = rows.flatMap(({ system, servers, searches }) =>
+    searches.map(({ value, flag }) => [system, String(servers), whole(value), flag]),
+  );
+  return table(['chat', 'servers', 'messages/s', 'flag'], body);
+}
+
+/** The traffic of a simulated member, and the time to detect a crash. */
+export function growthTable(rows) {
+  const body = rows.map(({ members, rest, churn, deathMs }) => [members, rest.bytes, churn.bytes, deathMs].map(whole));
+  return table(['members', 'idle B/s', 'churn B/s', 'detection ms'], body);
 }
 
 export function backendIdleTable(rows) {

@@ -10,7 +10,10 @@ const PRECISION = 1.1;
 /** Above this load, queues batch the work, and CPU ratios tend toward 1. */
 const CORES_MAX = 0.6;
 const FOREIGN_CORES_MAX = 0.2;
+/** Above this load, the load generator's own queues add to the latency. */
+const LOAD_CORES_MAX = 0.9;
 const RESAMPLES = 2000;
+export const LOWER_BOUND = 'limited by the load generator, so a lower bound';
 
 /** Whether the load generator missed its schedule by enough to change the result. */
 const isLate = ({ lateMs, p50Ms }) => lateMs > Math.max(LATE_MS, p50Ms / 4);
@@ -18,7 +21,7 @@ const isLate = ({ lateMs, p50Ms }) => lateMs > Math.max(LATE_MS, p50Ms / 4);
 const lossOf = (results) => results.some(({ missing }) => missing !== 0) && 'deliveries were lost or repeated';
 const mostly = (results, test) => 2 * results.filter(test).length >= results.length;
 const lateness = (results) => mostly(results, isLate) && 'the load generator was late';
-const disturbance = (results) =>
+export const disturbance = (results) =>
   results.some(({ foreignCores }) => foreignCores > FOREIGN_CORES_MAX) && 'the machine was busy';
 const figure = (value, ...flags) => ({ value, flag: flags.filter(Boolean).join(', ') });
 const timed = (value, results, ...flags) =>
@@ -35,6 +38,9 @@ export function cpuPerMessage(results) {
   };
 }
 
+/** The database's part of {@link cpuPerMessage}. */
+export const databasePerMessage = (results) => cpuPerMessage(results.map((one) => ({ ...one, cpuUs: one.databaseUs })));
+
 export const medianLatency = (results) => timed(median(results.map(({ p50Ms }) => p50Ms)), results);
 
 /** The median time until a sender has its confirmation. Only isogossip's clients measure it. */
@@ -48,7 +54,7 @@ export const functionsPerMessage = (calls, result) =>
   figure(sum(calls.map((count) => Math.min(count, result.sent))) / result.sent, lossOf([result]));
 
 /** The 95 % interval of the ratio of two systems' figures, by resampling the rounds in which both took a turn. */
-export function ratioInterval(ours, theirs, summarize, random = Math.random) {
+function ratioInterval(ours, theirs, summarize, random = Math.random) {
   const ratios = Array.from({ length: RESAMPLES }, () => {
     const rounds = ours.map(() => Math.floor(random() * ours.length));
     const of = (results) => summarize(rounds.map((round) => results[round])).value;
@@ -58,11 +64,12 @@ export function ratioInterval(ours, theirs, summarize, random = Math.random) {
 }
 
 /**
- * Finds the highest rate that a system keeps up with, by doubling and then bisecting. A narrow failure is tried again.
+ * Finds the highest rate that a system keeps up with, in steps of a `factor` and then by bisecting.
+ * A narrow failure is tried again.
  * @param send - sends at a rate, and returns the result.
- * @param range - `{ from, step, max }`. Every tried rate is a multiple of `step`.
+ * @param range - `{ from, step, max, factor? }`. Every tried rate is a multiple of `step`.
  */
-export async function highestRate(send, { from, step, max }) {
+export async function highestRate(send, { from, step, max, factor = 2 }) {
   const results = [];
   const keepsUp = async (rate) => {
     results.push(await send(rate));
@@ -71,14 +78,15 @@ export async function highestRate(send, { from, step, max }) {
   };
   let [good, bad, failure] = [0, Infinity];
   for (let rate = from; rate > good && rate < bad && bad > good * PRECISION; ) {
-    // Until a rate has passed, a failure may also come from code that is not compiled for this load yet.
-    const mayRetry = () => good === 0 || results.at(-1).p50Ms < 4 * P50_MAX_MS;
+    // The first failure may also come from code that is not compiled for this load yet.
+    const mayRetry = () => results.length === 1 || results.at(-1).p50Ms < 4 * P50_MAX_MS;
     if ((await keepsUp(rate)) || (mayRetry() && (await keepsUp(rate)))) good = rate;
     else [bad, failure] = [rate, results.at(-1)];
-    rate = bad === Infinity ? Math.min(max, 2 * good) : step * Math.round((good + bad) / 2 / step);
+    if (bad === Infinity) rate = Math.min(max, step * Math.ceil((good * factor) / step));
+    else rate = step * Math.floor((good === 0 ? bad / factor : (good + bad) / 2) / step);
   }
-  const isLowerBound = !failure || isLate(failure);
-  return figure(good, lossOf(results), isLowerBound && 'limited by the load generator, so a lower bound');
+  const isLowerBound = !failure || isLate(failure) || failure.loadCores > LOAD_CORES_MAX;
+  return figure(good, lossOf(results), isLowerBound && LOWER_BOUND);
 }
 
 /**

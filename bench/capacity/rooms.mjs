@@ -1,14 +1,24 @@
 // What one core serves to clients in rooms: chat, presence, live cursors and one large room.
-import { compare, compareTurns, confirmation, cpuPerMessage, medianLatency, P50_MAX_MS } from './results.mjs';
+import {
+  compare,
+  compareTurns,
+  confirmation,
+  cpuPerMessage,
+  databasePerMessage,
+  medianLatency,
+  P50_MAX_MS,
+} from './results.mjs';
 import { withSystems } from './turns.mjs';
 
 const OWN = 'isogossip';
 const PEERS = ['Socket.IO', 'NATS', 'Centrifuge'];
+/** Socket.IO's adapter for the database of each relay. */
+const RELAY_PEERS = { Redis: 'Socket.IO', Postgres: 'Socket.IO on Postgres' };
 
 export const CHAT = { servers: 2, roomSize: 10, bytes: 100, confirm: true, overloadMs: 500, warmRate: 2000 };
 /** Low enough that no system needs 0.6 cores for two servers. */
-export const CHAT_RATE = 200;
-export const CHAT_RATES = { from: 1000, step: 50, max: 16_000 };
+const CHAT_RATE = 200;
+const CHAT_RATES = { from: 1000, step: 50, max: 16_000 };
 /** At this rate, every message finds the servers idle. */
 const QUIET_RATE = 20;
 const CURSORS = { servers: 2, roomSize: 20, bytes: 30, hz: 30, isDense: true, overloadMs: 500, warmRate: 2400 };
@@ -40,15 +50,31 @@ const compareCpu = (load, rate, results, own, peers, systems) => [
   ...compareBuilds(load, rate, results, own, systems),
 ];
 
+function compareRelay(database, results, rates) {
+  const [load, own, peers] = [`chat through ${database}`, `${database} relay`, [RELAY_PEERS[database]]];
+  const row = (what, unit) => ({ what: `${load}, ${CHAT_RATE}/s: ${what}`, unit });
+  return [
+    ...compare(highest(load), rates, own, peers),
+    ...compareTurns(cpu(load, CHAT_RATE), results, cpuPerMessage, own, peers),
+    ...compareTurns(row("the database's part of that", 'µs'), results, databasePerMessage, own, peers),
+    ...compareTurns(row('p50', 'ms'), results, medianLatency, own, peers),
+  ].map((one) => ({ ...one, isRelay: true }));
+}
+
 export function measureChat(options) {
-  return withSystems([OWN, ...PEERS, 'adapter'], CHAT, options, async ({ systems, measure, findRates }) => {
+  const names = [OWN, ...PEERS, 'adapter', 'Redis relay', 'Postgres relay', RELAY_PEERS.Postgres];
+  return withSystems(names, CHAT, options, async ({ systems, measure, findRates }) => {
     const results = await measure(CHAT_RATE);
     const rates = await findRates(CHAT_RATES);
     return [
       ...compareCpu('chat', CHAT_RATE, results, OWN, PEERS, systems),
       ...compareCpu('Socket.IO adapter', CHAT_RATE, results, 'adapter', ['Socket.IO'], systems),
-      ...compare({ ...highest('chat'), sizes: 'chat' }, rates, OWN, PEERS),
+      ...compare(highest('chat'), rates, OWN, PEERS),
       ...compare(highest('Socket.IO adapter'), rates, 'adapter', ['Socket.IO']),
+      ...Object.keys(RELAY_PEERS).flatMap((database) => [
+        ...compareRelay(database, results, rates),
+        ...compareBuilds(`chat through ${database}`, CHAT_RATE, results, `${database} relay`, systems),
+      ]),
     ];
   });
 }
@@ -72,25 +98,6 @@ export function measureRuntimes(options) {
   });
 }
 
-export function measureChatOnEight(options) {
-  const scenario = { ...CHAT, servers: 8, warmRate: 1000 };
-  const [load, routed] = ['chat, 8 servers', 'chat, 8 servers, routed'];
-  return withSystems([OWN, 'Socket.IO', 'routed'], scenario, options, async ({ systems, measure, findRates }) => {
-    const results = await measure(150);
-    // At this rate, a server's acknowledgements no longer wait for its next message.
-    const slower = await measure(100, [OWN, 'Socket.IO']);
-    const rates = await findRates({ from: 400, step: 50, max: 16_000 });
-    const withSpread = { ...results, 'not routed': results[OWN] };
-    return [
-      ...compareCpu(load, 150, results, OWN, PEERS, systems),
-      ...compareCpu(load, 100, slower, OWN, PEERS, systems),
-      ...compareTurns({ ...cpu(routed, 150), isBaseline: true }, withSpread, cpuPerMessage, 'routed', ['not routed']),
-      ...compare({ ...highest(load), sizes: 'chat8' }, rates, OWN, PEERS),
-      { ...highest(routed), sizes: 'routed', ours: rates.routed.value, flag: rates.routed.flag || undefined },
-    ];
-  });
-}
-
 export function measurePresence(options) {
   const scenario = { ...CHAT, bytes: 30, presence: true, warmRate: 1500 };
   return withSystems([OWN, 'Socket.IO'], scenario, options, async ({ systems, measure }) =>
@@ -105,7 +112,7 @@ export function measureCursors(options) {
     const rates = await findRates({ from: 2400, step: 150, max: options.clients * CURSORS.hz });
     return [
       ...compareCpu('live cursors', rate, results, OWN, PEERS, systems),
-      ...compare({ ...highest('live cursors'), sizes: 'cursors' }, rates, OWN, PEERS),
+      ...compare(highest('live cursors'), rates, OWN, PEERS),
     ];
   });
 }

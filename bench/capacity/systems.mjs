@@ -22,7 +22,7 @@ export const times = (count, start) => Promise.all(Array.from({ length: count },
 
 /**
  * Returns a function that starts the servers of peers/capacity/server.mjs.
- * @param settings - `{ runtime, dist, backend, adapter }`, each optional.
+ * @param settings - `{ runtime, dist, backend, isSharded, adapter }`, each optional.
  */
 export const scripts =
   (kind, { runtime, ...settings } = {}) =>
@@ -49,11 +49,12 @@ function relay(database, dist) {
   return withDatabase(database, (backend) => gateway({ dist, backend }));
 }
 
-const socketIo = (database) =>
+const socketIo = (database, isSharded = false) =>
   withDatabase(database, (backend) => ({
     protocol: 'socket.io',
     versions: { 'Socket.IO': npmVersion('socket.io') },
-    start: scripts(database.toLowerCase(), { backend }),
+    start: scripts(database.toLowerCase(), { backend, isSharded }),
+    isSharded,
   }));
 
 /** Puts the built adapter beside the packages of `peers/`, where it finds its peer dependency. */
@@ -123,13 +124,11 @@ function centrifuge(scratch) {
 }
 
 /**
- * Each gets the folder of a build, and returns `{ protocol, start, startDatabase?, versions?, isCompiled?, isRouted? }`,
+ * Each gets the folder of a build, and returns `{ protocol, start, startDatabase?, versions?, isCompiled?, isSharded? }`,
  * or `{ reason }` if it cannot run here.
  */
 const OURS = {
   isogossip: (dist) => gateway({ dist }),
-  // All clients of a room use one server, as when a load balancer routes by the room.
-  routed: (dist) => ({ ...gateway({ dist }), isRouted: true }),
   'Redis relay': (dist) => relay('Redis', dist),
   'Postgres relay': (dist) => relay('Postgres', dist),
   adapter,
@@ -139,6 +138,7 @@ const OURS = {
 /** The same, but each gets a scratch folder. */
 const OTHERS = {
   'Socket.IO': () => socketIo('Redis'),
+  'Socket.IO sharded': () => socketIo('Redis', true),
   'Socket.IO on Postgres': () => socketIo('Postgres'),
   NATS: nats,
   Centrifuge: centrifuge,
@@ -178,13 +178,11 @@ export async function onBothCores(programs, work) {
  * and the part of it that the database used, `databaseUs`.
  */
 export async function startSystem(system, scene, scenario) {
-  const { protocol, isRouted, startDatabase } = system;
+  const { protocol, startDatabase } = system;
   const databases = startDatabase ? [await startDatabase(scene.onCore(SERVER_CORE))] : [];
   const servers = await system.start(scene.onCore(SERVER_CORE), scenario);
   const programs = [...databases, ...servers];
-  const load = await scene
-    .onCore(LOAD_CORE)
-    .start('capacity/load.mjs', { protocol, scenario: { ...scenario, isRouted } });
+  const load = await scene.onCore(LOAD_CORE).start('capacity/load.mjs', { protocol, scenario });
   const send = async (rate, seconds) => {
     const [serversUs, usedByDatabaseUs, startMs] = [cpuMeter(servers), cpuMeter(databases), performance.now()];
     const result = await Promise.race([load.call('send', rate, seconds), ...programs.map(({ gone }) => gone)]);

@@ -8,7 +8,7 @@ import { findSystems, onBothCores, startSystem } from './systems.mjs';
 /** Compiled programs need only a warm-up of their buffers and heaps. */
 const COMPILED_WARM_SHARE = 0.1;
 /** The time that one rate is tried for, in the search for the highest. */
-const TRY_SECONDS = 1.5;
+const TRY_SECONDS = 1;
 
 /**
  * Every JavaScript system gets the same number of messages, however long it takes for them. Two are warmed up at a
@@ -32,9 +32,9 @@ async function warmUp(systems, { warmRate, warmMessages }) {
 }
 
 /** @returns a function that returns how many cores other programs have used since this call. */
-function foreignMeter(systems) {
+export function foreignMeter(systems, helpers = []) {
   const busyMs = () => sum(cpus().map(({ times }) => times.user + times.nice + times.sys + times.irq));
-  const ownUs = cpuMeter(systems.flatMap(({ programs, load }) => [...programs, load]));
+  const ownUs = cpuMeter(systems.flatMap(({ programs, load }) => [...programs, load]).concat(helpers));
   const [startMs, beforeMs] = [performance.now(), busyMs()];
   return () => (busyMs() - beforeMs - ownUs() / 1000) / (performance.now() - startMs);
 }

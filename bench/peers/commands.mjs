@@ -12,11 +12,15 @@ export const KEY = '07'.repeat(32);
 /** Imports a file of the built package, or of the build in the folder `dist`. */
 export const built = (file, dist = '../../dist') => import(`${dist}/${file}.js`);
 
-/** Starts member `index` of an encrypted cluster. With a `backend`, its frames travel through that. */
+/** Starts member `index` of an encrypted cluster. It joins the first `count`, or relays through a `backend`. */
 export async function startMember(index, count, { dist, backend } = {}) {
   const { startCluster } = await built('server/server.node', dist);
   const join = Array.from({ length: count }, (_, other) => `${HOST}:${MEMBER_PORT + other}`);
-  return startCluster({ ...(backend ? { backend } : { bind: join[index], join }), key: KEY, env: {} });
+  return startCluster({
+    ...(backend ? { backend } : { bind: `${HOST}:${MEMBER_PORT + index}`, join }),
+    key: KEY,
+    env: {},
+  });
 }
 
 /** Runs the commands that the parent sends. */

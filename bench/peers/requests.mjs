@@ -124,7 +124,8 @@ const SIDES = {
 
   async fetch() {
     if (other === undefined) {
-      const server = createHttpServer(async (request, response) => {
+      // Connections must outlast the turns of the other libraries, or one may close under a request.
+      const server = createHttpServer({ keepAliveTimeout: 600_000 }, async (request, response) => {
         const chunks = [];
         for await (const chunk of request) chunks.push(chunk);
         response.setHeader('content-type', 'application/json');

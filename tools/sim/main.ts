@@ -40,7 +40,7 @@ export async function main(argv: readonly string[], streams: Streams = STREAMS):
   if (wish.kind === 'experiment') {
     const { name, quick, members } = wish;
     const { title, text, rows } = (EXPERIMENTS[name] as Experiment)(quick, streams.progress, members);
-    // The format of `npm run bench`, so that `bench/page.mjs` can read both.
+    // The format of `npm run bench`, whose part `growth` reads it.
     const date = new Date().toISOString().slice(0, 10);
     const report = { quick, date, machine: machine(), kinds: [], load: loadavg()[0], [name]: rows ?? text };
     streams.out(wish.json ? JSON.stringify(report, null, 2) : `## ${title}\n\n${text}\n`);

@@ -20,7 +20,7 @@ const long = (n) => [0, ...varint(n)];
 const field = (bytes) => [...varint(bytes.length), ...Buffer.from(bytes)];
 const withField = (head, bytes) => Buffer.concat([Buffer.from([...head, ...varint(bytes.length)]), bytes]);
 /** `{ text }` in MessagePack, for texts below 256 bytes. */
-const payload = (text) => Buffer.from(`\x81\xa4text\xd9${String.fromCharCode(text.length)}${text}`, 'latin1');
+export const payload = (text) => Buffer.from(`\x81\xa4text\xd9${String.fromCharCode(text.length)}${text}`, 'latin1');
 const CHAT = [0, ...field('chat')];
 
 export class IsogossipClient extends RawClient {

@@ -17,7 +17,7 @@ const CONNECT_TIMEOUT_MS = 60_000;
 const SUBSCRIBE_MS = 300;
 
 const { protocol, scenario } = JSON.parse(process.argv[2]);
-const { servers, roomSize, confirm = false, presence = false, isRouted = false, spreadMs = 0 } = scenario;
+const { servers, roomSize, confirm = false, presence = false, spreadMs = 0 } = scenario;
 const clients = [];
 
 function onFailure(reason) {
@@ -31,7 +31,7 @@ async function connect(count, durationMs) {
   for (let i = first; i < count; i++) {
     const room = Math.floor(i / roomSize);
     const options = { user: `user-${i}`, room: `room-${room}`, confirm, presence, onFailure };
-    clients.push(new CLIENTS[protocol](CLIENT_PORT + ((isRouted ? room : i) % servers), options));
+    clients.push(new CLIENTS[protocol](CLIENT_PORT + (i % servers), options));
     await clients[i - CONNECTING_MAX]?.ready;
     const waitMs = startMs + ((i - first) * durationMs) / (count - first) - performance.now();
     if (waitMs > 1) await sleep(waitMs);

@@ -1,11 +1,11 @@
-// One JavaScript server of ../../capacity/: a gateway with channels, or Socket.IO with one of three adapters.
+// One JavaScript server of ../../capacity/: a gateway with channels, or Socket.IO with one of four adapters.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import process from 'node:process';
 import { z } from 'zod';
 import { built, CLIENT_PORT, HOST, serve, startMember } from '../commands.mjs';
 
-const { kind, index, servers, dist, backend, adapter: adapterFile } = JSON.parse(process.argv[2]);
+const { kind, index, servers, dist, backend, isSharded, adapter: adapterFile } = JSON.parse(process.argv[2]);
 const port = CLIENT_PORT + index;
 const schema = z.object({ text: z.string().max(1000) });
 
@@ -69,11 +69,11 @@ async function socketIo(adapter) {
 }
 
 async function redis() {
-  const { createAdapter } = await import('@socket.io/redis-adapter');
+  const { createAdapter, createShardedAdapter } = await import('@socket.io/redis-adapter');
   const { Redis } = await import('ioredis');
   const clients = [new Redis(backend), new Redis(backend)];
   await Promise.all(clients.map((client) => once(client, 'ready')));
-  await socketIo(createAdapter(...clients));
+  await socketIo((isSharded ? createShardedAdapter : createAdapter)(...clients));
 }
 
 /** Messages are short and have no binary parts, so the adapter never needs its table. */
@@ -98,4 +98,4 @@ async function channels() {
 }
 
 await { gateway, redis, postgres, adapter, member, channels }[kind]();
-serve({ ...globalThis.countingCommands });
+serve({ ...globalThis.preloadedCommands });

@@ -32,6 +32,8 @@ class Histogram {
 /**
  * Sends `rate` messages per second from all clients together, whether or not the servers keep up, and waits for the
  * deliveries and confirmations. It stops early when a delivery takes longer than `scenario.overloadMs`, which keeps the backlog short.
+ * `scenario.senderOf(n)` may choose who sends each message, and a sender may state how many `deliveries` it causes.
+ * Clients with `isOutbound` have a median of their own, and the higher one counts, so that neither hides a backlog.
  * @returns `{ sent, missing, isOverloaded, p50Ms, confirmMs?, lateMs }`. `missing` is negative if messages arrived twice.
  *   `lateMs` is the 90th percentile of the time by which messages were sent after their schedule.
  */
@@ -41,18 +43,21 @@ export async function sendTraffic(clients, scenario, rate, seconds) {
   const stride = senders % STRIDE === 0 ? 1 : STRIDE;
   // Short turns would otherwise all use the same few senders.
   const first = Math.floor(Math.random() * senders);
-  const [latency, lateness, confirmation] = [new Histogram(), new Histogram(), new Histogram()];
+  const { senderOf = (n) => clients[(first + n * stride) % senders] } = scenario;
+  const [latency, outbound, lateness, confirmation] = Array.from({ length: 4 }, () => new Histogram());
   const startUs = Math.floor(nowUs());
   let receivedUs = startUs;
   let isOverloaded = false;
+  let missing = 0;
   // Some systems also deliver to the sender, which is not counted.
-  const own = clients.map(() => new Set());
-  clients.forEach((client, i) => {
+  const own = new Map(clients.map((client) => [client, new Set()]));
+  own.forEach((sentUs, client) => {
     client.onConfirmed = (dueUs) => confirmation.add(nowUs() - dueUs);
     client.onMarker = (dueUs) => {
       receivedUs = nowUs();
-      if (dueUs < startUs || own[i].has(dueUs)) return;
-      latency.add(receivedUs - dueUs);
+      if (dueUs < startUs || sentUs.has(dueUs)) return;
+      missing--;
+      (client.isOutbound ? outbound : latency).add(receivedUs - dueUs);
       if (receivedUs - dueUs > 1000 * overloadMs) isOverloaded = true;
     };
   });
@@ -63,22 +68,22 @@ export async function sendTraffic(clients, scenario, rate, seconds) {
   let sent = 0;
   for (; sent < count && !isOverloaded; await sleep(1)) {
     for (; sent < count && due(sent) <= nowUs(); sent++) {
-      const [i, dueUs] = [(first + sent * stride) % senders, due(sent)];
+      const [sender, dueUs] = [senderOf(sent), due(sent)];
       lateness.add(nowUs() - dueUs);
-      own[i].add(dueUs);
-      clients[i][presence ? 'setPresence' : 'publish'](marked(dueUs, bytes), dueUs);
+      own.get(sender)?.add(dueUs);
+      missing += sender.deliveries ?? roomSize - 1;
+      sender[presence ? 'setPresence' : 'publish'](marked(dueUs, bytes), dueUs);
     }
   }
-  const missing = () => sent * (roomSize - 1) - latency.total;
   const endUs = nowUs();
-  const isPending = () => missing() > 0 || clients.some(({ unconfirmedUs }) => unconfirmedUs?.length > 0);
+  const isPending = () => missing > 0 || clients.some(({ unconfirmedUs }) => unconfirmedUs?.length > 0);
   while (isPending() && nowUs() - Math.max(receivedUs, endUs) < SILENCE_US) await sleep(1);
   const confirmMs = confirmation.total > 0 ? confirmation.quantileMs(0.5) : undefined;
   return {
     sent,
-    missing: missing(),
+    missing,
     isOverloaded,
-    p50Ms: latency.quantileMs(0.5),
+    p50Ms: Math.max(latency.quantileMs(0.5), outbound.quantileMs(0.5)),
     confirmMs,
     lateMs: lateness.quantileMs(0.9),
   };

@@ -28,6 +28,12 @@ describe('the highest rate', () => {
     expect(tried.length).toBeLessThanOrEqual(10);
   });
 
+  test.each([900, 2400, 5000])('is found in small steps for a limit of %i', async (limit) => {
+    const { value } = await highestRate(upTo(limit), { ...range, step: 50, factor: 1.2 });
+    expect(value).toBeLessThanOrEqual(limit);
+    expect(value).toBeGreaterThan(limit / 1.1);
+  });
+
   test('survives one narrow failure', async () => {
     let calls = 0;
     const send = (rate: number) => (++calls === 2 ? { ...good, p50Ms: 30 } : upTo(9600)(rate));
@@ -42,6 +48,7 @@ describe('the highest rate', () => {
     const flag = expect.stringContaining('lower bound');
     expect(await highestRate(upTo(Infinity), range)).toEqual({ value: range.max, flag });
     expect(await highestRate(upTo(4800, { lateMs: 200 }), range)).toEqual({ value: 4800, flag });
+    expect(await highestRate(upTo(4800, { loadCores: 0.95 }), range)).toEqual({ value: 4800, flag });
   });
 
   test('does not count a rate that loses deliveries', async () => {
@@ -107,19 +114,13 @@ describe('the page', () => {
     expect(boldIn({ locks: [{ ...chat, unit: 'ms', theirs: 200, peer: 'etcd' }] })).toEqual(['**200 ms**']);
   });
 
-  test('compares the relay with Socket.IO on the same database', () => {
-    const row = { serversUs: 900, databaseUs: 100, ratio: 1, cores: 0.3, p50Ms: 2, highestRate: 1000 };
-    const relay = [
-      { ...row, what: 'isogossip, Redis' },
-      { ...row, what: 'isogossip, Postgres', p50Ms: 4 },
-      { ...row, what: 'Socket.IO, Postgres', p50Ms: 3, highestRate: 500 },
-    ];
-    expect(boldIn({ relay })).toEqual(['**3.0**']);
+  test('shows the relay only in its own section', () => {
+    const text = capacity({ chat: [{ ...rate, theirs: 2000, peer: 'Socket.IO on Postgres', isRelay: true }] });
+    expect(text.match(/^## .*|\*\*.*?\*\*/gm)).toEqual(['## Relay', '**2,000 messages/s**']);
   });
 
   test('leaves out what has no figures, and shows flags', () => {
     expect(capacity({})).toBe('');
-    const taken = 'today';
     const row = {
       ...chat,
       theirs: 200,
@@ -127,9 +128,8 @@ describe('the page', () => {
       interval: [1.4, 1.6],
       cores: [0.3, 0.2],
       flag: 'NATS: late',
-      taken,
     };
-    const text = capacity({ taken, chat: [row] });
+    const text = capacity({ chat: [row] });
     expect(text).toContain('| chat † | 300 | NATS | **1.50 (1.40–1.60)** | 0.30/0.20 |');
     expect(text).toContain('† For at least one system: late.');
     expect(text.match(/^## .*/gm)).toEqual(['## CPU per message']);

@@ -1,8 +1,10 @@
-/** The figures of docs/performance.md outlive a run that could not measure a library. */
+/** The saved figures, and the files that are generated from them. */
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { older, renew } from '../../../bench/figures.mjs';
+import { checkOrigins, readFigures, renew } from '../../../bench/figures.mjs';
+import { generatedFiles } from '../../../bench/page-files.mjs';
 
-const machine = { cores: 2, cpu: 'a processor', platform: 'linux', arch: 'x64', node: 'v20' };
+const machine = { version: '1', cores: 2, cpu: 'a processor', platform: 'linux', arch: 'x64', node: 'v20' };
 const row = (kind: string, members: number, bytes: number) => ({ kind, members, bytes });
 const before = renew(
   { kinds: [] },
@@ -18,25 +20,11 @@ const before = renew(
   },
 );
 
-test('rows of an unmeasured library stay, with their date', () => {
-  const after = renew(before, {
-    date: '2026-02-02',
-    machine,
-    kinds: [
-      { name: 'isogossip', version: '2' },
-      { name: 'memberlist', version: '1' },
-    ],
-    idle: [row('isogossip', 3, 11), row('memberlist', 3, 31)],
-  });
-  expect(after.idle.map(({ kind, members, bytes }: ReturnType<typeof row>) => [kind, members, bytes])).toEqual([
-    ['isogossip', 3, 11],
-    ['gossip', 3, 20],
-    ['memberlist', 3, 31],
-    ['gossip', 30, 40],
-  ]);
-  expect(after.kinds.map(({ version }: { version: string }) => version)).toEqual(['2', '1', '1']);
-  expect(older(after.idle, after)).toBe('"gossip": measured on 2026-01-01.');
-  expect(older(before.idle, before)).toBe('');
+test('the page, chart and READMEs show the saved figures', () => {
+  const read = (path: string) => readFileSync(path, 'utf8');
+  const files = Object.entries(generatedFiles(readFigures(), read));
+  expect(files).toHaveLength(4);
+  for (const [path, text] of files) expect(read(path), `${path}: run node bench/page.mjs`).toBe(text);
 });
 
 test('quick runs and failed measurements are not recorded', () => {
@@ -45,11 +33,12 @@ test('quick runs and failed measurements are not recorded', () => {
   expect(() => renew(before, failed)).toThrow('isogossip: ended');
 });
 
-test('marks rows of other code, even from the same day', () => {
-  const report = { date: '2026-01-01', machine: { ...machine, source: 'changed' }, kinds: [] };
-  const after = renew(before, { ...report, idle: [row('isogossip', 3, 11), row('memberlist', 3, 31)] });
-  expect(older(after.idle, after)).toBe('"gossip": measured on 2026-01-01 with earlier code.');
-  expect(older([{ ...before.idle[0], release: '0.3.0' }], after)).toBe('Measured on 2026-01-01 with 0.3.0.');
+test('parts of another version or date must be retaken', () => {
+  const report = { date: '2026-01-01', machine, kinds: [], chat: [{ ours: 1 }] };
+  const check = (change: object) => () => checkOrigins(renew(before, { ...report, ...change }));
+  expect(check({})).not.toThrow();
+  expect(check({ date: '2026-01-02' })).toThrow(/--only idle$/);
+  expect(check({ machine: { ...machine, version: '2' } })).toThrow(/--only idle$/);
 });
 
 test('replaces a retaken part and keeps the others', () => {
