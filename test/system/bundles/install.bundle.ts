@@ -51,7 +51,7 @@ async function tryServerIn(cwd: string): Promise<void> {
   const open = (part: string) => start(`globalThis.location = new URL('http://127.0.0.1:${port}/');${code(part)}`);
   const server = start(
     code('startServer(')
-      .replace('3000', `${port}, '127.0.0.1', () => console.log('listening')`)
+      .replace("3000, '127.0.0.1'", `${port}, '127.0.0.1', () => console.log('listening')`)
       .replace("'* ", "'* * "),
   );
   await server.prints(/listening/);
