@@ -51,7 +51,7 @@ test.each([100, 3000])('a join that waits %i ms keeps messages, unless revoked',
   hubs.publish(1, 'cy');
   hubs.advance(silentMs, 50, silent);
   hubs.sent.push(...held);
-  hubs.deliver();
+  hubs.advance(200, 50);
   expect(bob?.message.mock.calls).toMatchObject([[{ sender: 'cy' }]]);
   expect(eve?.ended.mock.calls).toMatchObject([[{ code: 'ERR_REFUSED' }]]);
   expect(revoked.ready).not.toHaveBeenCalled();
@@ -72,6 +72,39 @@ test('a late message from before a join causes no gap', () => {
   hubs.sent.push(...held);
   hubs.advance(500, 50);
   expect(gap).not.toHaveBeenCalled();
+});
+
+test('a join behind another query replays only one wait', () => {
+  const hubs = new Hubs(2);
+  const replay = vi.fn();
+  for (let step = 0; step < 60; step++) {
+    hubs.publish(0, 'ada');
+    if (step < 2) enter(hubs, { replay });
+    hubs.advance(100, 50, { passes: () => false });
+  }
+  expect(replay).toHaveBeenCalledTimes(2);
+  for (const [messages] of replay.mock.calls) expect(messages.length).toBeLessThanOrEqual(28);
+});
+
+test('a join that outlasts a crash resumes without a gap', () => {
+  const hubs = new Hubs(2);
+  const silent = { passes: () => false };
+  hubs.publish(0, 'ada');
+  const { ready } = enter(hubs);
+  hubs.advance(1000, 50, silent);
+  hubs.all[0]?.mesh.gone('1', true);
+  hubs.advance(50, 50, silent);
+  expect(ready).toHaveBeenCalled();
+  const gap = vi.fn();
+  expect(enter(hubs, { gap }, { position: ready.mock.calls[0]?.[0] }).ready).toHaveBeenCalled();
+  expect(gap).not.toHaveBeenCalled();
+});
+
+test('a join waits 250 ms for an unsynced link', () => {
+  const hubs = new Hubs(2);
+  for (const { peer } of hubs.all[0]?.mesh.links.values() ?? []) peer.isSynced = false;
+  expect(enter(hubs).ready).not.toHaveBeenCalled();
+  expect(hubs.all[0]?.wakeAtMs).toBe(hubs.nowMs + 250);
 });
 
 test('a silent hub gets one ping for many joins', () => {
