@@ -41,7 +41,7 @@ export type ReplicaInput =
   /** Makes these replicas the voters, in place of any change that has not begun. */
   | { readonly type: 'steer'; readonly ids: readonly string[] }
   | { readonly type: 'resume' }
-  /** Makes a leader stand for election in a term above this one. */
+  /** The replica's next election has a term above this one. A leader starts it at once. */
   | { readonly type: 'raise'; readonly term: number }
   /** Whether this replica may lead from now on. `forGood`: it will never be eligible again. */
   | { readonly type: 'eligible'; readonly eligible: boolean; readonly forGood?: boolean }

@@ -73,6 +73,8 @@ export class Replica {
   #dirty = false;
   /** The term was raised for a candidate of 0.1.0 (6565b9f), which derives terms from milliseconds. */
   #isRaised = false;
+  /** This replica stands for election only in terms above this. */
+  #termFloor = 0;
   /** `recoverQuorum` allows this replica to start a new quorum with its saved state. */
   #recovers: boolean;
   /** The voters that the latest `forgotten` effect named. */
@@ -162,6 +164,7 @@ export class Replica {
         this.leader?.announce();
         break;
       case 'raise':
+        this.#termFloor = input.term;
         if (!this.leader || input.term <= this.term) break;
         this.follow(input.term);
         this.#stand({ forced: true });
@@ -319,6 +322,7 @@ export class Replica {
     this.following = undefined;
     let term = this.term + 1;
     if (!pre) {
+      term = Math.max(term, this.#termFloor + 1);
       // Higher than all tokens of a quorum whose state was lost.
       if (anew) term = Math.max(term, termAt(anewMs));
       this.term = term;

@@ -1,9 +1,9 @@
 /** Seeded runs of automatic voters, which an operator recovers. */
-import { test } from 'vitest';
+import { expect, test } from 'vitest';
 import { SKEW_MS } from '../../../src/modules/quorum/clock.js';
 import { tries } from '../../support/effort.js';
 import { found, pass, type Scenario, settle, some, start, testScenarios, until, worldOf } from './replicas-steps.js';
-import { LEASE_MS, type Pod, type ReplicasWorld } from './replicas-world.js';
+import { LEASE_MS, type Pod, ReplicasWorld } from './replicas-world.js';
 
 /** Graceful changes keep the one quorum, and nobody has anything to warn of. */
 function expectGraceful(world: ReplicasWorld): void {
@@ -149,5 +149,42 @@ test.each([
   [684698732, 'scaling keeps the quorum, also when most pods leave at once'],
   [1404, 'crashed voters are replaced while a majority is left'],
 ])('seed %i: %s', (seed, name) => (SCENARIOS[name] as Scenario)(worldOf(seed)));
+
+/** An older quorum and a newer one with one voter, at the moment when the older one notices the other. */
+async function meeting({ seed = 1, voters = 1, pauseMs = 0, aheadMs = 0 }) {
+  const world = Object.assign(new ReplicasWorld(seed, 1), { isSafe: false, splitsDns: true });
+  const older = start(world, voters, 0);
+  await settle(world, 40);
+  const rival = Object.assign(world.start(1), { skewMs: aheadMs });
+  await until(world, 'a second leader', 20, () => world.leads(rival));
+  const { token } = world.latest;
+  for (const pod of older) pod.pausedUntilMs = world.stage.nowMs + pauseMs;
+  rival.side = 0;
+  const hasMet = () => world.logs.some((line) => line.includes('The other one stops'));
+  for (let ms = 0; ms < 10 * LEASE_MS && !hasMet(); ms++) await pass(world, 1 / LEASE_MS);
+  return { world, rival, token };
+}
+
+test.each([{}, { pauseMs: 2 * LEASE_MS }, { aheadMs: 2 * SKEW_MS }, { voters: 3 }])(
+  'the next token exceeds those of a crashed rival: %j',
+  async (setup) => {
+    const { world, rival, token } = await meeting(setup);
+    const { leaderships } = world;
+    world.stop(rival);
+    await pass(world, 5);
+    // Lock tokens count up from the rival's term.
+    expect(world.leader?.replica?.term).toBeGreaterThan(token + 1000);
+    if (setup.pauseMs) expect(world.leaderships).toBe(leaderships + 1);
+  },
+);
+
+test('a rival stops without waiting for the next poll', async () => {
+  for (let seed = 1; seed <= 30; seed++) {
+    const { world, rival, token } = await meeting({ seed, voters: 3 });
+    await pass(world, 0.2);
+    expect(world.leads(rival), `seed ${seed}`).toBe(false);
+    expect(world.leader?.replica?.term).toBeGreaterThan(token);
+  }
+});
 
 testScenarios(SCENARIOS, tries(400, 160));

@@ -30,6 +30,7 @@ test.each([
   ['a fourth voter is not added beside a crashed one', 2214],
   ['a replica that was cut off trusts no bad release', 1168],
   ['a bad release follows a scale-down from three replicas', 412346160],
+  ['tokens exceed those of a second quorum that crashed', 127247470],
 ])('%s', async (_, seed) => void (await deploy(seed, randomEpisodes)), NO_TIMEOUT);
 
 const PLAIN = { seed: 'all', autoRecover: false, lagMs: 0, reusesAddresses: false, skewMs: 0, leaseMs: 2000 } as const;

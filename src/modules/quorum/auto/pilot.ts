@@ -51,6 +51,8 @@ import { Steering } from './steering.js';
 export const CONFIRMED = 5;
 /** Source: the most grants that one command of the locks can cause. */
 const TOKENS_PER_ENTRY = 1000;
+/** Lock tokens count up from a term, which may be ahead of the clock. Source: the most tokens of one second. */
+const TOKEN_MARGIN = 1_000_000;
 
 export class Pilot {
   wakeAtMs = NEVER;
@@ -67,6 +69,8 @@ export class Pilot {
   #view: View | undefined;
   /** A leader raises its term to this, so that its tokens exceed those of a quorum that has stopped. */
   #floor = 0;
+  /** A rival joins only a leader. So a leader delays its election until then, or until a member reports the floor. */
+  #raiseAtMs = NEVER;
   /** The replica is being replaced by an effect of this input. */
   #isReplacing = false;
   /** A replica that has not started yet. The start is repeated if the application's `restore` throws. */
@@ -302,6 +306,7 @@ export class Pilot {
       // Locks of that quorum may still be held here.
       this.#hold.restart();
     } else if (origin && status.origin?.id === origin.id) {
+      if (status.floor >= this.#floor) this.#raiseAtMs = NEVER;
       this.#floor = Math.max(this.#floor, status.floor);
       if (isLater(status.view, this.#view)) this.#view = status.view;
       this.#hold.onStatus(status, this.leaderTracker.isLed);
@@ -309,8 +314,19 @@ export class Pilot {
         this.#trackVoters(origin);
         this.proofs.reported(status.gone);
       }
-    } else if (origin && status.origin && status.origin.id !== this.ended && isReplica)
+    } else if (origin && status.origin && status.origin.id !== this.ended && isReplica) {
       this.#rivals.met(origin, status.origin, from, status);
+      // The other quorum's members may crash before they join this one and report a floor.
+      const isAhead = status.term > Math.max(this.#floor, this.leaderTracker.term, origin.since);
+      if (!isAhead || this.#rivals.stops(origin, status.origin, status)) return;
+      this.#floor = this.#termAbove(status.term + TOKEN_MARGIN);
+      this.#raiseAtMs = this.nowMs + this.options.leaseMs / 4;
+    }
+  }
+
+  /** A term above all tokens of a quorum that has reached `term`. */
+  #termAbove(term: number): number {
+    return Math.max(term + 1, termAt(this.options.wallMs() + SKEW_MS));
   }
 
   #trackVoters(origin: Origin): void {
@@ -354,8 +370,7 @@ export class Pilot {
       this.options.isCandidate && this.origin !== undefined && floor <= this.leaderTracker.term && !isBelow;
     const isRecovery = this.origin?.root === origin.root && this.origin.generation < origin.generation;
     // The tokens of the quorum that stops must not be above those that follow.
-    const above = Math.max(this.leaderTracker.term + 1, termAt(this.options.wallMs() + SKEW_MS));
-    this.#floor = hadTokens && !isRecovery ? above : floor;
+    this.#floor = hadTokens && !isRecovery ? this.#termAbove(this.leaderTracker.term) : floor;
     if (this.origin) this.boot = `${++this.#switches}-${this.options.boot}`;
     this.#enter(origin);
     this.#view = view;
@@ -382,9 +397,9 @@ export class Pilot {
   }
 
   #recover({ origin, term, longestMs }: Recovery, because: string): void {
-    const { leaseMs, wallMs, isCandidate } = this.options;
+    const { leaseMs, isCandidate } = this.options;
     if (!isCandidate || this.#leavingAtMs !== undefined || (this.origin && outranks(this.origin, origin))) return;
-    this.#begin(origin, Math.max(term + 1, termAt(wallMs() + SKEW_MS)));
+    this.#begin(origin, this.#termAbove(term));
     // New replicas may have caused the loss, so they do not outvote an established one again.
     if (this.nowMs - this.#startMs >= startUpMs(leaseMs)) this.#steering.threeAtMs = NEVER;
     // A surviving leader may have renewed leases until now. The clock must also reach the new term.
@@ -439,7 +454,9 @@ export class Pilot {
     const calmMs = isCandidate ? leaseMs : 2 * leaseMs;
     const everyMs = leaves ? leaseMs / 16 : this.leader === undefined || this.#drains ? leaseMs / 4 : calmMs;
     if (nowMs >= this.polledAtMs + everyMs) this.#poll();
-    const deadlines = [this.#hold.untilMs, this.#steering.settleUntilMs].filter((atMs) => atMs > nowMs);
+    const deadlines = [this.#hold.untilMs, this.#steering.settleUntilMs, this.#raiseAtMs].filter(
+      (atMs) => atMs > nowMs,
+    );
     this.wakeAtMs = Math.min(this.polledAtMs + everyMs, ...deadlines);
   }
 
@@ -487,8 +504,7 @@ export class Pilot {
     if (replica.isPaused && nowMs >= this.#hold.untilMs && (hasGrown || nowMs >= this.#steering.settleUntilMs))
       this.input({ type: 'resume' });
     this.#steering.countVoters(leader !== undefined, this.leaderTracker.ledAtMs);
-    if (!leader) return;
-    if (term < this.#floor) this.input({ type: 'raise', term: this.#floor });
-    this.#steering.steer(replica, origin);
+    if (term < this.#floor && (!leader || nowMs >= this.#raiseAtMs)) this.input({ type: 'raise', term: this.#floor });
+    if (leader) this.#steering.steer(replica, origin);
   }
 }

@@ -31,11 +31,16 @@ export class Rivals {
     return leads ? ranksHigher || isLost : ranksHigher && isLost;
   }
 
+  /** Whether our quorum is the one that stops: the one without a majority, or else the one of lower rank. */
+  stops(ours: Origin, theirs: Origin, status: Status): boolean {
+    const isLost = this.pilot.missing !== undefined;
+    return isLost === (status.lost === true) ? outranks(theirs, ours) : isLost;
+  }
+
   /** Logs that two quorums have met, unless one is the recovery of the other, which has no leader. */
   met(ours: Origin, theirs: Origin, from: string, status: Status): void {
     const { pilot } = this;
-    const isLost = pilot.missing !== undefined;
-    const stops = isLost === (status.lost === true) ? outranks(theirs, ours) : isLost;
+    const stops = this.stops(ours, theirs, status);
     const isLed = stops ? pilot.options.replica()?.leader !== undefined : status.leader === from;
     const isRecovery = ours.root === theirs.root && ours.generation !== theirs.generation;
     if ((isRecovery && !isLed) || this.#logged.includes(theirs.id)) return;
