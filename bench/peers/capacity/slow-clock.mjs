@@ -6,7 +6,9 @@ const epochMs = Date.now() - realNow();
 let slowdown = 1;
 let slowSinceMs = 0;
 
-/** @param {(run: () => void, ms: number, ...rest: unknown[]) => unknown} start @returns {typeof start} */
+/** @typedef {(run: () => void, ms: number, ...rest: unknown[]) => unknown} StartTimer */
+
+/** @param {StartTimer} start @returns {StartTimer} */
 function slowed(start) {
   return (run, ms = 0, ...rest) => start(run, Math.min(TIMER_MS_MAX, ms * slowdown), ...rest);
 }
