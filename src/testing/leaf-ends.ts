@@ -11,13 +11,13 @@ import type { Input } from '../protocol/input.js';
 import type { GatewayConfig } from '../protocol/leaf-host/gateway-rules.js';
 import type { LeafEvent } from '../protocol/leaf-host/leaf-host.js';
 import type { NativePacket } from '../wire/packet.js';
-import type { Carrier } from './carrier.js';
 import type { Line, LineEnd, LinePlace } from './line.js';
 import type { SimulatedGatewayOptions } from './options.js';
+import type { SimulatedTransport } from './transport.js';
 
 /** The member that an end belongs to. */
 export interface EndOwner extends LinePlace {
-  readonly carrier: Carrier;
+  readonly transport: SimulatedTransport;
   input(input: Input): void;
   encode(packet: NativePacket): Uint8Array;
   encodeForMany(packet: NativePacket): Uint8Array;
@@ -57,7 +57,7 @@ export class LeafEnd {
       closed: () => now({ type: 'disconnected', address: to }),
     };
     // `#2` marks a second connection to the same gateway.
-    owner.carrier.dial(owner, to.replace('#2', ''), end, (result) => {
+    owner.transport.dial(owner, to.replace('#2', ''), end, (result) => {
       owner.whenAwake(() => {
         if (result instanceof GossipError) {
           now({ type: 'send-failed', address: to, reliable: true, error: result });
@@ -189,7 +189,7 @@ export class GatewayEnd {
   /** Delivers an event to the core after its current call returns. */
   #soon(event: LeafEvent): void {
     const { life } = this.owner;
-    this.owner.carrier.at(0, () => {
+    this.owner.transport.at(0, () => {
       if (this.owner.life === life) this.#event(event);
     });
   }

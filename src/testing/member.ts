@@ -15,7 +15,6 @@ import type { NativePacket } from '../wire/packet.js';
 import { peekFrame, type Wire } from '../wire/wire.js';
 import type { Audit } from './audit.js';
 import { Buffers } from './buffers.js';
-import type { Carrier } from './carrier.js';
 import type { Scheduled } from './event-queue.js';
 import { decodeFrame, encodeFrame } from './frames.js';
 import { Handlers } from './handlers.js';
@@ -33,11 +32,12 @@ import type {
 import type { Place } from './place.js';
 import type { SharedRows } from './shared-rows.js';
 import { noTraffic } from './traffic.js';
+import type { SimulatedTransport } from './transport.js';
 
 /** The simulation that a member belongs to. */
 export interface MemberOwner {
   readonly audit: Audit;
-  readonly carrier: Carrier;
+  readonly transport: SimulatedTransport;
   readonly wire: Wire;
   readonly nativeWire: Wire;
   indexOf(id: MemberId): number;
@@ -101,8 +101,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
     this.core = this.#start();
   }
 
-  get carrier(): Carrier {
-    return this.owner.carrier;
+  get transport(): SimulatedTransport {
+    return this.owner.transport;
   }
 
   indexOf(id: MemberId): number {
@@ -112,7 +112,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   /** Accepts leaves, also after restarts. */
   beGateway(url: string, options: SimulatedGatewayOptions): void {
     this.#gatewayEnd = new GatewayEnd(this, url, options);
-    this.carrier.bind(url, this);
+    this.transport.bind(url, this);
     this.#host(this.core);
     this.input(TICK);
   }
@@ -140,7 +140,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     if (!end || !(this.core instanceof Core)) return;
     this.input({ type: 'leaf', event: { kind: 'close' } });
     this.core.leaves.host = undefined;
-    this.carrier.unbind(end.url);
+    this.transport.unbind(end.url);
     this.#gatewayEnd = undefined;
   }
 
@@ -164,7 +164,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
 
   /** The member's monotonic clock. It may be fast or slow, and never goes back. */
   get #clockMs(): number {
-    this.#shownMs = Math.max(this.#shownMs, this.owner.carrier.nowMs * (1 + this.clockDrift));
+    this.#shownMs = Math.max(this.#shownMs, this.owner.transport.nowMs * (1 + this.clockDrift));
     return this.#shownMs;
   }
 
@@ -175,7 +175,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
 
   /** Ends the process without a leave message. */
   crash(how: 'killed' | 'silent'): void {
-    const { carrier } = this.owner;
+    const { transport } = this.owner;
     if (this.process !== 'running') return;
     this.owner.audit.ended(this);
     this.process = how;
@@ -186,14 +186,14 @@ export class SimulatedMember implements EndOwner, Scheduled {
     this.#responses.clear();
     this.handlers.clear();
     this.#buffers.clear();
-    carrier.broken(this.address, this);
+    transport.broken(this.address, this);
   }
 
   /** Starts a new process with the same id. */
   restart(change: Partial<CoreConfig>): void {
-    const { carrier } = this.owner;
+    const { transport } = this.owner;
     this.crash('killed');
-    carrier.unbind(this.address);
+    transport.unbind(this.address);
     this.config = { ...this.config, ...change };
     this.life++;
     this.#suspended = false;
@@ -203,7 +203,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   }
 
   #start(): Machine {
-    this.owner.carrier.bind(this.address, this);
+    this.owner.transport.bind(this.address, this);
     const core = this.create(this.config, this.#clockMs);
     this.#host(core);
     this.#arm(core);
@@ -215,7 +215,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     const { life } = this;
     this.#suspended = true;
     this.#timersRun = timersRun;
-    this.owner.carrier.at(forMs, () => {
+    this.owner.transport.at(forMs, () => {
       if (this.life !== life) return;
       this.#suspended = false;
       // Timers run before sockets are read, as in Node's event loop.
@@ -265,7 +265,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   }
 
   whenAccepted(run: () => void): void {
-    this.#buffers.whenAccepted(this.carrier.network.receiveBufferBytes, run);
+    this.#buffers.whenAccepted(this.transport.network.receiveBufferBytes, run);
   }
 
   #canRead(): boolean {
@@ -279,7 +279,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
   /** Calls a function after a delay, when the process is not suspended, unless it has ended. */
   #later(delayMs: number, run: () => void): void {
     const { life } = this;
-    this.carrier.at(delayMs, () => {
+    this.transport.at(delayMs, () => {
       if (this.life === life) this.whenAwake(run);
     });
   }
@@ -323,7 +323,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     if (nextMs <= atMs) return;
     const lateMs = this.lateMs > 0 ? core.random.unit() * this.lateMs : 0;
     if (nextMs <= atMs + lateMs) return;
-    this.#ticksMs.push(this.owner.carrier.when(atMs + lateMs, this));
+    this.#ticksMs.push(this.owner.transport.when(atMs + lateMs, this));
   }
 
   /** Checks the timers. */
@@ -371,7 +371,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
 
   #perform(effect: Effect): void {
     const { owner, index } = this;
-    const { carrier } = owner;
+    const { transport } = owner;
     switch (effect.type) {
       case 'send':
         this.#send(effect);
@@ -379,7 +379,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
       case 'exchange': {
         const { exchange, packet } = effect;
         const { life } = this;
-        carrier.exchange(this, effect.to, this.encode(packet), effect.timeoutMs, (response) => {
+        transport.exchange(this, effect.to, this.encode(packet), effect.timeoutMs, (response) => {
           if (this.life === life) this.whenAwake(() => this.#exchanged(exchange, packet, response));
         });
         return;
@@ -391,7 +391,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
         return;
       }
       case 'renew':
-        carrier.renew(this, effect.address);
+        transport.renew(this, effect.address);
         return;
       case 'lookup':
         this.#later(0, () => this.#lookUp(effect.address));
@@ -405,7 +405,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
         const { row, kind } = change;
         const state = kind === 'state' ? change.state : row.state;
         const previous = kind === 'state' ? change.previous : row.state;
-        owner.changed({ atMs: carrier.nowMs, at: index, about: owner.indexOf(row.id), kind, state, previous });
+        owner.changed({ atMs: transport.nowMs, at: index, about: owner.indexOf(row.id), kind, state, previous });
         return;
       }
       case 'message':
@@ -414,12 +414,12 @@ export class SimulatedMember implements EndOwner, Scheduled {
         return;
       case 'stream-lost': {
         const member = owner.indexOf(effect.id);
-        owner.lost({ atMs: carrier.nowMs, at: index, kind: 'lost', member, sends: effect.refs });
+        owner.lost({ atMs: transport.nowMs, at: index, kind: 'lost', member, sends: effect.refs });
         return;
       }
       case 'missed': {
         const member = effect.origin === undefined ? undefined : owner.indexOf(effect.origin);
-        owner.lost({ atMs: carrier.nowMs, at: index, kind: 'gap', member });
+        owner.lost({ atMs: transport.nowMs, at: index, kind: 'gap', member });
         return;
       }
       case 'settled': {
@@ -444,7 +444,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
         this.log.push(effect);
         return;
       case 'resumed':
-        this.log.push({ type: 'log', level: 'info', message: 'resumed', fields: { ...effect, atMs: carrier.nowMs } });
+        this.log.push({ type: 'log', level: 'info', message: 'resumed', fields: { ...effect, atMs: transport.nowMs } });
         return;
     }
   }
@@ -458,7 +458,7 @@ export class SimulatedMember implements EndOwner, Scheduled {
     if (credit) this.#later(0, () => this.input({ type: 'consumed', credits: [credit] }));
     if (effect.type === 'message') {
       const { messageType, tag, direct, hops } = effect;
-      owner.delivered({ atMs: this.carrier.nowMs, to: this.index, from, messageType, data, tag, direct, hops });
+      owner.delivered({ atMs: this.transport.nowMs, to: this.index, from, messageType, data, tag, direct, hops });
       return;
     }
     const response = this.requestHandler(data, from);
@@ -501,8 +501,8 @@ export class SimulatedMember implements EndOwner, Scheduled {
         dequeue?.();
         taken?.(error);
       };
-      if (isQueued && effect.packet.dialect === 'v1') this.owner.carrier.sendSingle(this, address, frame, done);
-      else this.owner.carrier.send(this, this.address, address, frame, effect.reliable, taken && done, effect.alone);
+      if (isQueued && effect.packet.dialect === 'v1') this.owner.transport.sendSingle(this, address, frame, done);
+      else this.owner.transport.send(this, this.address, address, frame, effect.reliable, taken && done, effect.alone);
     }
   }
 

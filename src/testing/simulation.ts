@@ -21,7 +21,6 @@ import { ALL_PACKETS } from '../wire/native/gateway-packets.js';
 import type { MemberRecord, MemberState } from '../wire/packet.js';
 import { Wire } from '../wire/wire.js';
 import { Audit } from './audit.js';
-import { Carrier } from './carrier.js';
 import { encodeFrame } from './frames.js';
 import { SimulatedMember } from './member.js';
 import { type FlipFlop, Network } from './network.js';
@@ -44,6 +43,7 @@ import {
 import type { Place } from './place.js';
 import { connectCores } from './shared-rows.js';
 import type { Traffic } from './traffic.js';
+import { SimulatedTransport } from './transport.js';
 
 /** The type of application messages, if none is given. */
 const MESSAGE_TYPE = 128;
@@ -64,7 +64,7 @@ export class Simulation {
   /** @internal */
   readonly audit = new Audit((id) => this.indexOf(id));
   /** @internal */
-  readonly carrier: Carrier;
+  readonly transport: SimulatedTransport;
   /** @internal */
   readonly wire: Wire;
   /** The wire format of members that do not talk to Go peers. @internal */
@@ -87,7 +87,7 @@ export class Simulation {
     this.#limits = { ...DEFAULT_LIMITS, ...readOptions(limits, numbers(DEFAULT_LIMITS), 'limits.') };
     this.#epochMs = options.epochMs ?? EPOCH_MS;
     this.network = new Network(options.network ?? {}, new Random(this.#random.uint32()));
-    this.carrier = new Carrier(this.network, this.#limits.datagramBytesMax);
+    this.transport = new SimulatedTransport(this.network, this.#limits.datagramBytesMax);
     const codec = msgpack({ depthMax: this.#limits.depthMax });
     const env = { codec, compressBytesMin: 256, limits: this.#limits, packets: ALL_PACKETS, readId: this.#readId };
     this.wire = new Wire(env, options.v1);
@@ -97,14 +97,14 @@ export class Simulation {
 
   /** Virtual milliseconds since the start. */
   get nowMs(): number {
-    return this.carrier.nowMs;
+    return this.transport.nowMs;
   }
 
   /**
    * A hash of everything sent so far. The same seed and calls give the same hash on every runtime.
    */
   get traceHash(): string {
-    return this.carrier.trace.hash;
+    return this.transport.trace.hash;
   }
 
   /** The number of members added so far, including crashed ones. */
@@ -114,7 +114,7 @@ export class Simulation {
 
   /** Returns the traffic so far for one member, or for all if none is given. */
   traffic(member?: number): Traffic {
-    return { ...(member === undefined ? this.carrier.total : this.at(member).traffic) };
+    return { ...(member === undefined ? this.transport.total : this.at(member).traffic) };
   }
 
   /**
@@ -239,7 +239,7 @@ export class Simulation {
 
   /**
    * Adds a station: a host on the network that does not run this library, such as a simulated Go peer. It must bind its
-   * own address with `carrier.bind()`.
+   * own address with `transport.bind()`.
    * @param make - gets an id, a number from 1,000,000 up, a seed and the wall clock at the start.
    * @internal
    */
@@ -459,7 +459,7 @@ export class Simulation {
    * For `forMs` it accepts new ones, discards their data and closes them. UDP is not affected.
    */
   restartProxy(member: number, forMs: number): void {
-    this.carrier.restartProxy(this.at(member), this.address(member), forMs);
+    this.transport.restartProxy(this.at(member), this.address(member), forMs);
   }
 
   /** Blocks traffic between two members, in both directions or only from `a` to `b`. */
@@ -505,8 +505,8 @@ export class Simulation {
    */
   run(ms: number): void {
     const untilMs = this.nowMs + ms;
-    while (this.carrier.nextMs <= untilMs) this.carrier.step();
-    this.carrier.nowMs = untilMs;
+    while (this.transport.nextMs <= untilMs) this.transport.step();
+    this.transport.nowMs = untilMs;
     this.audit.check();
   }
 

@@ -61,7 +61,7 @@ export class GoLikePeer extends GoPeer implements Place {
   ) {
     const { address = `go${index - 1_000_000}`, clockAheadMs = 0 } = options;
     super(id, address, options, { codec: shamaton() }, new Random(seed), epochMs + clockAheadMs);
-    sim.carrier.bind(address, this);
+    sim.transport.bind(address, this);
     this.start();
   }
 
@@ -113,17 +113,17 @@ export class GoLikePeer extends GoPeer implements Place {
     if (this.process !== 'running') return;
     this.process = how;
     this.life++;
-    this.sim.carrier.broken(this.address, this);
+    this.sim.transport.broken(this.address, this);
   }
 
   /** Restarts with the same id and an empty table. */
   restart(address = this.address): void {
     this.crash();
-    this.sim.carrier.unbind(this.address);
+    this.sim.transport.unbind(this.address);
     this.address = address;
     this.life++;
     this.process = 'running';
-    this.sim.carrier.bind(address, this);
+    this.sim.transport.bind(address, this);
     this.start();
   }
 
@@ -135,20 +135,20 @@ export class GoLikePeer extends GoPeer implements Place {
 
   protected after(ms: number, run: () => void): void {
     const { life } = this;
-    this.sim.carrier.at(ms, () => {
+    this.sim.transport.at(ms, () => {
       if (this.life === life && this.process === 'running') run();
     });
   }
 
   protected transmit(to: string, frame: Uint8Array, reliable: boolean, { type }: GoPacket): void {
     if (type >= TYPE.library) this.spread++;
-    this.sim.carrier.send(this, this.address, to, frame, reliable, () => {});
+    this.sim.transport.send(this, this.address, to, frame, reliable, () => {});
   }
 
   protected exchange(to: string, frame: Uint8Array, packet: GoPacket, done: (answer: Uint8Array | Error) => void) {
     if (packet.type === TYPE.ping) count(this.pings, this.sim.indexOf(packet.targetId as MemberId));
     const { life } = this;
-    this.sim.carrier.exchange(this, to, frame, TCP_DEADLINE_MS, (answer: Uint8Array | GossipError) => {
+    this.sim.transport.exchange(this, to, frame, TCP_DEADLINE_MS, (answer: Uint8Array | GossipError) => {
       if (this.life === life) done(answer);
     });
   }

@@ -194,7 +194,7 @@ class Runner {
   }
 
   #perform(step: Step): void {
-    this.#world.sim.carrier.at(step.atMs, () => {
+    this.#world.sim.transport.at(step.atMs, () => {
       const { atMs, do: what, ...rest } = step;
       this.#note('member' in step ? [step.member] : [], `${what} ${JSON.stringify(rest)}`);
       this.#world.perform(step);

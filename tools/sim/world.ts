@@ -206,7 +206,7 @@ export class World {
   /** Executes a step, and schedules its end. */
   perform(step: Step): void {
     const end = this.#do(step, step);
-    if (step.forMs !== undefined && end) this.sim.carrier.at(step.forMs, end);
+    if (step.forMs !== undefined && end) this.sim.transport.at(step.forMs, end);
   }
 
   /** @returns a function that undoes the action, if it can be undone. */
@@ -395,7 +395,7 @@ export class World {
 
   #broadcast(action: Extract<Action, { do: 'broadcast' }>, left: number): void {
     this.send(action.member, action.bytes, action.reliable);
-    if (left > 1) this.sim.carrier.at(action.everyMs, () => this.#broadcast(action, left - 1));
+    if (left > 1) this.sim.transport.at(action.everyMs, () => this.#broadcast(action, left - 1));
   }
 
   /** Broadcasts one message of about `bytes` bytes. */
@@ -415,7 +415,7 @@ export class World {
 
   #sendDirect(action: Extract<Action, { do: 'send' }>, left: number): void {
     const { from, to, bytes, everyMs } = action;
-    if (left > 1) this.sim.carrier.at(everyMs, () => this.#sendDirect(action, left - 1));
+    if (left > 1) this.sim.transport.at(everyMs, () => this.#sendDirect(action, left - 1));
     if (!this.health.isUp(from)) return;
     const n = ++this.sentCount;
     const outcome = this.sim.send(from, to, { n, pad: new Uint8Array(n % 3 === 0 ? bytes : n % 50) });

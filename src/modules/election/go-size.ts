@@ -45,7 +45,7 @@ export class VoterCount {
   }
 
   /** Stops counting a candidate that left gracefully, since it cannot be on the other side of a partition. */
-  farewell(id: string): void {
+  recordLeave(id: string): void {
     if (this.#left.has(id)) return;
     if (this.#left.size >= LEFT_MAX) this.#left.delete(this.#left.values().next().value as string);
     this.#left.add(id);

@@ -112,11 +112,11 @@ export class Leader {
     this.#heartbeatAtMs = this.#sinceMs = replica.nowMs;
   }
 
-  /** @param anew - the voters of a new quorum; absent for a leader that continues an existing one. */
-  begin(anew?: Configuration): void {
+  /** @param initial - the voters of a new quorum; absent for a leader that continues an existing one. */
+  begin(initial?: Configuration): void {
     const { replica } = this;
     const { term } = replica;
-    this.#start = replica.append(anew ? { type: 'voters', term, configuration: anew } : { type: 'start', term });
+    this.#start = replica.append(initial ? { type: 'voters', term, configuration: initial } : { type: 'start', term });
     this.#advance();
   }
 

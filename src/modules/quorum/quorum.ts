@@ -99,17 +99,17 @@ class QuorumApi extends QuorumMember implements Quorum<unknown, unknown, unknown
 
   async bring(
     name: string,
-    ask: LeaderRequest,
+    request: LeaderRequest,
     timeoutMs: number,
     signal?: AbortSignal,
   ): Promise<VoterResponse | undefined> {
     const { voter } = this;
     const signals = signal ? [signal, this.closing.signal] : [this.closing.signal];
     if (voter?.name === name)
-      return this.response(await within(this.clock, timeoutMs, { work: voter.carryOut(ask), signals }));
+      return this.response(await within(this.clock, timeoutMs, { work: voter.carryOut(request), signals }));
     const target = findMember(this.cluster, name);
     if (!target || target.id === this.cluster.id) return undefined;
-    return within(this.clock, timeoutMs, { work: this.sendRequest(target, ask, timeoutMs, signal), signals });
+    return within(this.clock, timeoutMs, { work: this.sendRequest(target, request, timeoutMs, signal), signals });
   }
 
   on(event: QuorumEvent, handler: (event: never) => unknown): () => void {

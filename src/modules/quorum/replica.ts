@@ -312,11 +312,11 @@ export class Replica {
     }
   }
 
-  /** Starts an election. @param anewMs - the median of the voters' wall clocks, to start a new quorum. */
-  #stand({ pre = false, forced = false, anewMs = Number.NaN }): void {
+  /** Starts an election. @param newQuorumMs - the median of the voters' wall clocks, to start a new quorum. */
+  #stand({ pre = false, forced = false, newQuorumMs = Number.NaN }): void {
     const { names } = this.options;
     const wallMs = this.options.wallMs();
-    const anew = !Number.isNaN(anewMs);
+    const anew = !Number.isNaN(newQuorumMs);
     if (pre) this.#lookForForgotten();
     this.#waitForElection();
     this.following = undefined;
@@ -324,7 +324,7 @@ export class Replica {
     if (!pre) {
       term = Math.max(term, this.#termFloor + 1);
       // Higher than all tokens of a quorum whose state was lost.
-      if (anew) term = Math.max(term, termAt(anewMs));
+      if (anew) term = Math.max(term, termAt(newQuorumMs));
       this.term = term;
       this.votedFor = this.id;
       this.#dirty = true;
@@ -413,7 +413,7 @@ export class Replica {
     if (pre) {
       // The median, so that no single wrong clock decides. A later candidate finds a later time.
       const walls = [...candidacy.wallsMs.values()].sort((a, b) => a - b);
-      this.#stand(elected ? {} : { anewMs: walls[Math.floor(walls.length / 2)] ?? this.options.wallMs() });
+      this.#stand(elected ? {} : { newQuorumMs: walls[Math.floor(walls.length / 2)] ?? this.options.wallMs() });
       return;
     }
     this.#candidacy = undefined;

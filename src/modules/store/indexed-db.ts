@@ -42,7 +42,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   let database: IDBDatabase | undefined;
   let connecting: Promise<IDBDatabase> | undefined;
   /** The content of the database is not known, so the next save writes everything. */
-  let anew = false;
+  let needsFullSave = false;
   let snapshot: () => StoredChange;
   let owner: StoreOwner | undefined;
   let unlock: (() => Promise<void>) | undefined;
@@ -57,7 +57,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   };
   const lost = (how: string) => {
     disconnect();
-    anew = true;
+    needsFullSave = true;
     owner?.warn(`the database ${name} ${how}; the next change saves the whole store again`);
   };
   const release = async () => {
@@ -109,7 +109,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   };
 
   const write = async (connection: IDBDatabase, change: StoredChange) => {
-    const isFull = anew;
+    const isFull = needsFullSave;
     const { put, drop, floor } = isFull ? snapshot() : change;
     await new Promise<void>((resolve, reject) => {
       const writing = connection.transaction(['cells', 'meta'], 'readwrite', { durability: 'strict' });
@@ -133,7 +133,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
     });
     last = me;
     // False when the database was lost during the save.
-    if (connection === database) anew = false;
+    if (connection === database) needsFullSave = false;
   };
 
   /** A page in the back-forward cache must hold no lock, and cannot answer when another page wants the database. */

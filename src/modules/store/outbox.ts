@@ -30,9 +30,9 @@ export class StoreOutbox {
     const { writer } = replica.vectors;
     // A tombstone follows the write that replaced its entry. In the other order, receivers would see the field deleted.
     const timeOf = (entry: Entry) => ((entry.removed && this.#entries.get(idOf({ ...entry, writer }))) || entry).time;
-    const timed = Array.from(this.#entries.values(), (entry) => ({ cell: entry, time: timeOf(entry) }));
-    timed.sort((a, b) => a.time - b.time || b.cell.time - a.cell.time);
-    for (const page of pagesOf(timed.map(({ cell }) => cell))) {
+    const timed = Array.from(this.#entries.values(), (entry) => ({ entry, time: timeOf(entry) }));
+    timed.sort((a, b) => a.time - b.time || b.entry.time - a.entry.time);
+    for (const page of pagesOf(timed.map(({ entry }) => entry))) {
       const last = lastOf(writer, page);
       const b = this.sentThrough;
       const message = last > b ? { ...replica.messageOf(page, [writer]), b } : replica.messageOf(page);

@@ -36,7 +36,7 @@ interface CheckContext extends Context {
   readonly prober: { probeNow(row: MemberRow, evidence: 'failed'): void };
   readonly paths: {
     readonly congestion: Congestion;
-    doubt(row: MemberRow, carrier: 'reliable' | 'large'): void;
+    doubt(row: MemberRow, path: 'reliable' | 'large'): void;
     losesConnections(id: MemberId): boolean;
   };
 }

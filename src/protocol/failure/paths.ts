@@ -14,23 +14,23 @@ import { Congestion, STRETCH } from './congestion.js';
 import type { Pings } from './pings.js';
 
 /**
- * The kinds of path ("carriers") that we test. `large` is a connection with full-size packets, and `any` is UDP and a
+ * The kinds of path that we test. `large` is a connection with full-size packets, and `any` is UDP and a
  * connection together.
  *
  * - `tries`: consecutive failures that make the fault certain. Any network loses single datagrams, and a restarting
  *   process briefly refuses connections. Source: simulation, 8 members; at 20 % loss each warns wrongly every two
  *   hours, and at 10 % never.
- * - `patience`: the timeout of one test, in probe intervals. Large packets need a new connection, and some may be lost.
+ * - `timeout`: the timeout of one test, in probe intervals. Large packets need a new connection, and some may be lost.
  * - `pause`: probe intervals between tests once the fault is certain. Large packets may block other traffic.
  */
-const CARRIERS = {
-  datagram: { tries: 8, patience: 1, pause: 10, code: 'datagrams-lost' },
-  reliable: { tries: 3, patience: 1, pause: 10, code: 'connections-lost' },
-  large: { tries: 3, patience: 3, pause: 60, code: 'large-packets-lost' },
-  any: { tries: 8, patience: 1, pause: 10, code: 'path-lost' },
+const PATHS = {
+  datagram: { tries: 8, timeout: 1, pause: 10, code: 'datagrams-lost' },
+  reliable: { tries: 3, timeout: 1, pause: 10, code: 'connections-lost' },
+  large: { tries: 3, timeout: 3, pause: 60, code: 'large-packets-lost' },
+  any: { tries: 8, timeout: 1, pause: 10, code: 'path-lost' },
 } as const;
-type Carrier = keyof typeof CARRIERS;
-const MESSAGES: Record<Carrier, string> = {
+type PathKind = keyof typeof PATHS;
+const MESSAGES: Record<PathKind, string> = {
   datagram: 'is reachable over TCP, but UDP packets are lost; allow UDP in both directions',
   reliable: 'is reachable over UDP, but connections to it fail; allow TCP to its port',
   large: 'receives small packets, but large TCP packets are lost; allow ICMP, or set a smaller MTU',
@@ -78,14 +78,14 @@ export class Paths {
 
   /** Whether it is certain that only datagrams reach a member. */
   losesConnections(id: MemberId): boolean {
-    return (this.#failed.reliable.get(id) ?? 0) >= CARRIERS.reliable.tries;
+    return (this.#failed.reliable.get(id) ?? 0) >= PATHS.reliable.tries;
   }
 
   /** Whether large packets reach a member. */
   largePackets(id: MemberId): 'pass' | 'doubted' | 'lost' {
     const failed = this.#failed.large.get(id);
     if (failed === undefined) return 'pass';
-    if (failed >= CARRIERS.large.tries) return 'lost';
+    if (failed >= PATHS.large.tries) return 'lost';
     return this.congestion.isLikely(id) ? 'pass' : 'doubted';
   }
 
@@ -95,87 +95,84 @@ export class Paths {
   }
 
   /** The path has worked after all, so reset its count of failed tests. */
-  #passed({ id }: MemberRow, carrier: 'reliable' | 'large'): void {
-    if (!this.#failed[carrier].get(id)) return;
-    this.#failed[carrier].set(id, 0);
-    this.context.incidents.end(CARRIERS[carrier].code, id);
+  #passed({ id }: MemberRow, path: 'reliable' | 'large'): void {
+    if (!this.#failed[path].get(id)) return;
+    this.#failed[path].set(id, 0);
+    this.context.incidents.end(PATHS[path].code, id);
   }
 
   /** Starts testing one kind of path, after it has failed for a member that may be alive. */
-  doubt(row: MemberRow, carrier: Carrier): void {
-    if (row.dialect !== 'native' || row.via || !isActive(row) || this.#failed[carrier].has(row.id)) return;
-    this.#failed[carrier].set(row.id, 0);
-    this.#trySoon(row, carrier);
+  doubt(row: MemberRow, path: PathKind): void {
+    if (row.dialect !== 'native' || row.via || !isActive(row) || this.#failed[path].has(row.id)) return;
+    this.#failed[path].set(row.id, 0);
+    this.#trySoon(row, path);
   }
 
-  #trySoon(row: MemberRow, carrier: Carrier): void {
-    const isCertain = (this.#failed[carrier].get(row.id) ?? 0) >= CARRIERS[carrier].tries;
-    const pause = isCertain ? CARRIERS[carrier].pause : PAUSE * this.congestion.stretch(row.id);
+  #trySoon(row: MemberRow, path: PathKind): void {
+    const isCertain = (this.#failed[path].get(row.id) ?? 0) >= PATHS[path].tries;
+    const pause = isCertain ? PATHS[path].pause : PAUSE * this.congestion.stretch(row.id);
     this.context.schedule(this.context.timing.probeIntervalMs * pause, () => {
       // A TCP-only member has no UDP socket to test. Its ack was only late.
-      const isUnused = carrier === 'datagram' && row.tcpOnly;
-      if (isUnused || this.context.members.get(row.id) !== row || !isActive(row)) this.#trust(row, carrier);
+      const isUnused = path === 'datagram' && row.tcpOnly;
+      if (isUnused || this.context.members.get(row.id) !== row || !isActive(row)) this.#trust(row, path);
       // A full queue drops large packets first, and the test would fill it further.
-      else if (carrier === 'large' && !isCertain && this.congestion.isLikely(row.id)) this.#trust(row, carrier);
+      else if (path === 'large' && !isCertain && this.congestion.isLikely(row.id)) this.#trust(row, path);
       else
-        this.#ping(row, carrier, (passes) => {
+        this.#ping(row, path, (passes) => {
           if (passes) {
-            this.#trust(row, carrier);
+            this.#trust(row, path);
             // The ack may have come over TCP, which does not explain the UDP ping that was lost.
-            if (carrier === 'any') this.doubt(row, 'datagram');
+            if (path === 'any') this.doubt(row, 'datagram');
           }
           // A helper reached the member just before, so it is alive and the failure counts.
-          else if (carrier === 'any') this.#tried(row, carrier, true);
+          else if (path === 'any') this.#tried(row, path, true);
           // Use the other transport to find out whether the member is alive at all.
-          else
-            this.#ping(row, carrier === 'reliable' ? 'datagram' : 'reliable', (lives) =>
-              this.#tried(row, carrier, lives),
-            );
+          else this.#ping(row, path === 'reliable' ? 'datagram' : 'reliable', (lives) => this.#tried(row, path, lives));
         });
     });
   }
 
-  #tried(row: MemberRow, carrier: Carrier, lives: boolean): void {
+  #tried(row: MemberRow, path: PathKind, lives: boolean): void {
     // If neither transport gets an ack, the member is dead or slow, and the test says nothing about the path. Nor does
     // it count if this process was paused, because the ack may have been waiting to be read.
     const counts = lives && this.context.nowMs >= this.context.pausedUntilMs;
-    const failed = (this.#failed[carrier].get(row.id) ?? 0) + Number(counts);
-    this.#failed[carrier].set(row.id, failed);
-    if (counts && failed === CARRIERS[carrier].tries) {
-      if (carrier === 'datagram') this.#lost.add(row.id);
-      const message = `${row.id} at ${row.address} ${MESSAGES[carrier]}`;
-      this.context.incidents.begin({ code: CARRIERS[carrier].code, member: row.id, message });
+    const failed = (this.#failed[path].get(row.id) ?? 0) + Number(counts);
+    this.#failed[path].set(row.id, failed);
+    if (counts && failed === PATHS[path].tries) {
+      if (path === 'datagram') this.#lost.add(row.id);
+      const message = `${row.id} at ${row.address} ${MESSAGES[path]}`;
+      this.context.incidents.begin({ code: PATHS[path].code, member: row.id, message });
     }
-    this.#trySoon(row, carrier);
+    this.#trySoon(row, path);
   }
 
   /** Ends the tests and any incident, because the path works or the member is gone. */
-  #trust({ id }: MemberRow, carrier: Carrier): void {
-    this.#failed[carrier].delete(id);
-    if (carrier === 'datagram') this.#lost.delete(id);
-    this.context.incidents.end(CARRIERS[carrier].code, id);
+  #trust({ id }: MemberRow, path: PathKind): void {
+    this.#failed[path].delete(id);
+    if (path === 'datagram') this.#lost.delete(id);
+    this.context.incidents.end(PATHS[path].code, id);
   }
 
   /** Sends a test ping over one kind of path, bypassing the fallback from UDP to connections. */
-  #ping(row: MemberRow, carrier: Carrier, done: (responses: boolean) => void): void {
+  #ping(row: MemberRow, path: PathKind, done: (responses: boolean) => void): void {
     const { nowMs: sentMs, pings, self, timing } = this.context;
     let isOver = false;
     const end = (responses: boolean) => {
       if (!isOver) done(responses);
-      else if (responses && (carrier === 'reliable' || carrier === 'large')) {
-        this.#passed(row, carrier);
+      else if (responses && (path === 'reliable' || path === 'large')) {
+        this.#passed(row, path);
         this.congestion.late(row.id, sentMs);
       }
       isOver = true;
     };
     const intervalMs = timing.probeIntervalMs * (this.congestion.isLikely(row.id) ? STRETCH : 1);
     const seq = pings.expectAck(row.id, intervalMs * LATE, end, true);
-    this.context.schedule(intervalMs * CARRIERS[carrier].patience, () => end(false));
+    this.context.schedule(intervalMs * PATHS[path].timeout, () => end(false));
     const ping = { type: 'ping', seq, from: self.id, news: [] } as const;
-    if (carrier === 'large') this.context.sendAlone(row.address, { ...ping, news: this.#filling(row) });
+    if (path === 'large') this.context.sendAlone(row.address, { ...ping, news: this.#filling(row) });
     else {
-      if (carrier !== 'datagram') this.context.send(row.address, ping, true);
-      if (carrier !== 'reliable') this.context.send(row.address, ping, false);
+      if (path !== 'datagram') this.context.send(row.address, ping, true);
+      if (path !== 'reliable') this.context.send(row.address, ping, false);
     }
   }
 

@@ -114,7 +114,7 @@ export class Pings {
   verify(
     row: MemberRow,
     done: PingDone = () => {},
-    carriers: readonly ('datagram' | 'reliable')[] = ['reliable'],
+    paths: readonly ('datagram' | 'reliable')[] = ['reliable'],
     timeoutMs = this.context.timing.probeIntervalMs * (1 + this.context.health.score),
     helping = false,
   ): void {
@@ -123,7 +123,7 @@ export class Pings {
       return;
     }
     const seq = this.expectAck(row.id, timeoutMs, done, helping);
-    for (const carrier of carriers) this.send(row, seq, carrier === 'reliable');
+    for (const path of paths) this.send(row, seq, path === 'reliable');
   }
 
   send(row: MemberRow, seq: number, reliable: boolean, type: 'ping' | 'ack' = 'ping'): void {

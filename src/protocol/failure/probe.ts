@@ -30,7 +30,7 @@ interface ProbeContext extends Context {
   readonly pings: Pings;
   readonly goRules: PingContext['goRules'];
   /** Told when the first UDP ping timed out, but the target (`datagram`) or a helper (`any`) acknowledged later. */
-  readonly paths: { doubt(row: MemberRow, carrier: 'datagram' | 'any'): void };
+  readonly paths: { doubt(row: MemberRow, path: 'datagram' | 'any'): void };
   readonly suspicion: Pick<SuspicionTable, 'suspect' | 'refused'>;
 }
 

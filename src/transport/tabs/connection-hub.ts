@@ -43,7 +43,7 @@ export const targetOf = (url: string, protocols: string[], afterMs?: number): st
 export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, onIdle: () => void): ConnectionHub {
   /** Oldest first. New channels use the latest connection of their target; the others end when they are empty. */
   const muxes = new Map<Mux, { target: string; openedMs: number }>();
-  let carried = 0;
+  let openCount = 0;
 
   const muxFor = (wanted: string): Mux => {
     const [url, protocols, afterMs = 0] = JSON.parse(wanted) as [string, string[], number?];
@@ -60,15 +60,15 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
 
   return {
     get busy() {
-      return carried > 0;
+      return openCount > 0;
     },
 
     attach(toTab, isOwn) {
       const posts = new Map<number, Post>();
       const forget = (channel: number): void => {
         if (!posts.delete(channel)) return;
-        carried--;
-        if (carried === 0) onIdle();
+        openCount--;
+        if (openCount === 0) onIdle();
       };
       const refuse = (channel: number, reason: string, code?: number) =>
         toTab(channel, KIND.close, closePayload(reason, code));
@@ -81,7 +81,7 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
             }, isOwn);
             if (!post) return refuse(channel, 'too many channels', CLOSE.full);
             posts.set(channel, post);
-            carried++;
+            openCount++;
           } catch (error) {
             refuse(channel, errorMessage(error));
           }

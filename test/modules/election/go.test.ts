@@ -104,8 +104,8 @@ test('stops counting a departed or single missing candidate', () => {
   size.look(ids.slice(2), 32_000);
   size.look(ids.slice(2), 1_000_000);
   expect(size.remembered).toBe(4);
-  size.farewell('a');
-  size.farewell('a');
+  size.recordLeave('a');
+  size.recordLeave('a');
   expect(size.remembered).toBe(3);
   // One is missing, for a minute.
   size.look(ids.slice(2), 1_060_000);

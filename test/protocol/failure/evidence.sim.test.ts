@@ -61,7 +61,7 @@ test("a new member at a killed member's address is not suspected", 3, (seed) => 
 test('broken connections alone cause no deaths', 3, (seed) => {
   const { sim, victim } = cluster(seed, 10);
   for (let i = 0; i < 20; i++) {
-    sim.carrier.broken(sim.address(victim), { ...sim.carrier, index: victim, process: 'killed' } as never);
+    sim.transport.broken(sim.address(victim), { ...sim.transport, index: victim, process: 'killed' } as never);
     for (let j = 0; j < 5; j++) sim.send(j, victim, 'hello');
     sim.run(500);
   }

@@ -172,7 +172,7 @@ test('joins, restarts, crashes and rolling deployments log no warnings', 3, (see
       if (sim.nowMs - (stoppedMs.get(member) ?? 0) > 500) sim.broadcast(member, 'hello');
       for (const other of sim.running()) if (other !== member) sim.request(member, other, 'hello');
     }
-    sim.carrier.at(300, busy);
+    sim.transport.at(300, busy);
   };
   busy();
   for (const pauseMs of [30, 200, 800, 3000, 20_000]) {

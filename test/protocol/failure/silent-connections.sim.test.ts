@@ -12,7 +12,7 @@ function talking(seed: number, members: number): Simulation {
   const sim = connected(seed, members, { record: false }, 3000);
   const talk = () => {
     for (const member of sim.running()) sim.send(member, (member + 1) % members, 'hello');
-    sim.carrier.at(500, talk);
+    sim.transport.at(500, talk);
   };
   talk();
   sim.run(3000);

@@ -113,9 +113,9 @@ test('a restart with an earlier clock replaces its predecessor', 3, (seed) => {
 /** The member's process keeps running. */
 function move(sim: Simulation, member: number, address: string): void {
   const one = sim.at(member);
-  sim.carrier.unbind(one.address);
+  sim.transport.unbind(one.address);
   one.config = { ...one.config, address };
-  sim.carrier.bind(address, one);
+  sim.transport.bind(address, one);
   one.input({ type: 'moved', address });
 }
 

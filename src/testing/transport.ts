@@ -18,7 +18,7 @@ const DIAL_TIMEOUT_MS = 2000;
 const IDLE_CLOSE_MS = 300_000;
 
 /** The simulated transport. It holds the virtual clock and the frames in flight. */
-export class Carrier {
+export class SimulatedTransport {
   nowMs = 0;
   readonly trace = new Trace();
   readonly #queue = new EventQueue();
@@ -428,7 +428,7 @@ class Once implements Scheduled {
 /** One copy of a datagram that is in flight. */
 class DatagramArrival implements Scheduled {
   constructor(
-    private readonly carrier: Carrier,
+    private readonly transport: SimulatedTransport,
     private readonly from: Place,
     private readonly fromAddress: string,
     private readonly place: Place,
@@ -438,8 +438,8 @@ class DatagramArrival implements Scheduled {
   ) {}
 
   happen(): void {
-    const { carrier, place, frame } = this;
-    if (place.process !== 'running' || carrier.placeAt(this.to) !== place) return;
+    const { transport, place, frame } = this;
+    if (place.process !== 'running' || transport.placeAt(this.to) !== place) return;
     place.traffic.datagramsIn++;
     place.traffic.datagramBytesIn += datagramBytes(frame);
     if (!this.corrupt) {
@@ -447,6 +447,6 @@ class DatagramArrival implements Scheduled {
       return;
     }
     this.from.traffic.corrupted++;
-    place.refuse(carrier.network.spoil(frame));
+    place.refuse(transport.network.spoil(frame));
   }
 }
