@@ -69,7 +69,7 @@ function broadcasts(all) {
 function idleCost(rows) {
   const [smallest, largest] = [sizes(rows)[0], sizes(rows).at(-1)];
   return paragraphs(
-    'The figures are per member without modules, in its first minutes. Bytes include IP headers.',
+    'The figures are per member without modules or encryption, in its first minutes. Bytes include IP headers.',
     byLibrary([
       ...[smallest, largest].map((size) => [`${size} members: bytes/s`, ofSize(rows, size), ({ bytes }) => bytes]),
       [`${smallest} members: CPU, ms/s`, ofSize(rows, smallest), ({ cpuMs }) => cpuMs],
