@@ -15,6 +15,23 @@ function enter(hubs: Hubs, fields: Partial<HubSubscriber> = {}, options: AttachO
   return { ready: subscriber.ready, leave: () => hub.detach(subscriber, false) };
 }
 
+/** Joins the channel `other`, and resumes from that first position. @returns the messages and gaps of the resume. */
+function resumedAfterJoin(hubs: Hubs): unknown[] {
+  const { ready } = enter(hubs, { channel: 'other' });
+  hubs.deliver();
+  expect(ready).toHaveBeenCalled();
+  const seen: unknown[] = [];
+  const fields = {
+    sender: 'resumed',
+    message: (one: unknown) => void seen.push(one),
+    gap: () => void seen.push('gap'),
+  };
+  const resumed = enter(hubs, { channel: 'other', ...fields }, { position: ready.mock.calls[0]?.[0] });
+  hubs.deliver();
+  expect(resumed.ready).toHaveBeenCalled();
+  return seen;
+}
+
 test.each([8, 32])('entering and leaving costs no frame on %i hubs', (count) => {
   const hubs = new Hubs(count);
   hubs.publish(0, 'ada');
@@ -31,7 +48,7 @@ test('only hubs silent since the latest message are pinged', () => {
   hubs.advance(200, 50);
   hubs.publish(0, 'ada');
   hubs.advance(200, 50);
-  expect(enter(hubs, { isServer: true }).ready).toHaveBeenCalled();
+  expect(enter(hubs, { reads: false }).ready).toHaveBeenCalled();
   expect(hubs.sent).toEqual([]);
   const { ready } = enter(hubs);
   expect(hubs.deliver().map(({ to }) => to)).toEqual([7, 0]);
@@ -74,6 +91,47 @@ test('a late message from before a join causes no gap', () => {
   expect(gap).not.toHaveBeenCalled();
 });
 
+test.each([{}, { isServer: true } as const])('a join gets no old message after a newer one: %j', (fields) => {
+  const hubs = new Hubs(2);
+  const held: Sent[] = [];
+  const slow = { passes: (one: Sent) => one.from !== 1 || held.push(one) < 0 };
+  for (const index of [1, 0]) {
+    hubs.publish(index, `user${index}`);
+    hubs.advance(100, 50, slow);
+  }
+  const message = vi.fn();
+  const { ready } = enter(hubs, { ...fields, message });
+  hubs.advance(200, 50, slow);
+  hubs.sent.push(...held);
+  hubs.advance(500, 50);
+  expect(ready).toHaveBeenCalled();
+  expect(message).not.toHaveBeenCalled();
+});
+
+test('a join resumes no message from before the first query', () => {
+  const hubs = new Hubs(3);
+  hubs.nowMs += 10;
+  hubs.publish(1, 'ada', 'other');
+  hubs.nowMs += 10;
+  enter(hubs, { channel: 'other' });
+  hubs.deliver();
+  // A link that has just opened has reported no time yet.
+  Object.assign(hubs.all[0]?.mesh.links.get('2')?.peer ?? {}, { time: 1 });
+  expect(resumedAfterJoin(hubs)).toEqual([]);
+});
+
+test('a join resumes no message that a query replayed', () => {
+  const hubs = new Hubs(3);
+  enter(hubs, { channel: 'other' });
+  const held: Sent[] = [];
+  hubs.deliver({ passes: (one: Sent) => one.to !== 1 || held.push(one) < 0 });
+  hubs.nowMs += 10;
+  hubs.publish(1, 'ada', 'other');
+  hubs.sent.push(...held);
+  hubs.deliver();
+  expect(resumedAfterJoin(hubs)).toEqual([]);
+});
+
 test('a join behind another query replays only one wait', () => {
   const hubs = new Hubs(2);
   const replay = vi.fn();
@@ -86,17 +144,30 @@ test('a join behind another query replays only one wait', () => {
   for (const [messages] of replay.mock.calls) expect(messages.length).toBeLessThanOrEqual(28);
 });
 
-test('a join that outlasts a crash resumes without a gap', () => {
+test.each([100, 1000])('a join resumes without a gap after a crash at %i ms', (crashMs) => {
   const hubs = new Hubs(2);
   const silent = { passes: () => false };
   hubs.publish(0, 'ada');
   const { ready } = enter(hubs);
-  hubs.advance(1000, 50, silent);
+  hubs.advance(crashMs, 50, silent);
   hubs.all[0]?.mesh.gone('1', true);
   hubs.advance(50, 50, silent);
   expect(ready).toHaveBeenCalled();
   const gap = vi.fn();
   expect(enter(hubs, { gap }, { position: ready.mock.calls[0]?.[0] }).ready).toHaveBeenCalled();
+  expect(gap).not.toHaveBeenCalled();
+});
+
+test('a join after a reported crash resumes without a gap', () => {
+  const hubs = new Hubs(3);
+  hubs.advance(500, 50, { passes: () => false });
+  hubs.all[0]?.mesh.gone('1', true);
+  const { ready } = enter(hubs);
+  hubs.deliver({ passes: ({ to }: Sent) => to !== 1 });
+  const gap = vi.fn();
+  const resumed = enter(hubs, { gap }, { position: ready.mock.calls[0]?.[0] });
+  hubs.deliver({ passes: ({ to }: Sent) => to !== 1 });
+  expect(resumed.ready).toHaveBeenCalled();
   expect(gap).not.toHaveBeenCalled();
 });
 
