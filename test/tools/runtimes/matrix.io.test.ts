@@ -32,7 +32,8 @@ test('the matrix shows failed, missing and skipped suites', () => {
   ]);
 });
 
-test('a missing, wrong or empty runtime counts as failed', async () => {
+// It bundles the contract suites, which can take over 20 s on a busy host.
+test('a missing, wrong or empty runtime counts as failed', { timeout: 120_000 }, async () => {
   const empty = { runtime: 'Y 1', trace: '', results: [] };
   const broken = [
     { name: 'x', title: 'X', run: () => Promise.reject(new Error('it is not there')) },
