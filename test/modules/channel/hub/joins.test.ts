@@ -158,6 +158,18 @@ test.each([100, 1000])('a join resumes without a gap after a crash at %i ms', (c
   expect(gap).not.toHaveBeenCalled();
 });
 
+test('a crash makes a waiting join query the others', () => {
+  const hubs = new Hubs(3);
+  hubs.publish(0, 'ada');
+  const { ready } = enter(hubs);
+  hubs.deliver({ passes: ({ to }: Sent) => to !== 1 });
+  hubs.all[0]?.mesh.gone('1', true);
+  hubs.all[0]?.run();
+  expect(ready).not.toHaveBeenCalled();
+  hubs.deliver({ passes: ({ to }: Sent) => to !== 1 });
+  expect(ready).toHaveBeenCalledOnce();
+});
+
 test('a join after a reported crash resumes without a gap', () => {
   const hubs = new Hubs(3);
   hubs.advance(500, 50, { passes: () => false });
