@@ -67,7 +67,8 @@ describe('three browsers side by side', () => {
       await sees(me(), 'Chat', new RegExp(`You\\s+Good morning from ${browser}`));
       for (const other of others(browser))
         await sees(other, 'Chat', new RegExp(`${name}\\s+Good morning from ${browser}`));
-      expect(members.all.map(({ heard }) => heard.at(-1))).toEqual(Array(3).fill(`Good morning from ${browser}`));
+      const latest = () => members.all.map(({ heard }) => heard.at(-1));
+      await expect.poll(latest, { timeout: SEE_MS }).toEqual(Array(3).fill(`Good morning from ${browser}`));
     });
 
     test('the others see metadata changes', async () => {
