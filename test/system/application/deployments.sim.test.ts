@@ -31,7 +31,13 @@ test.each([
   ['a replica that was cut off trusts no bad release', 1168],
   ['a bad release follows a scale-down from three replicas', 412346160],
   ['tokens exceed those of a second quorum that crashed', 127247470],
+  ['an operator recovers a quorum whose DNS omits unready pods', 345968337],
 ])('%s', async (_, seed) => void (await deploy(seed, randomEpisodes)), NO_TIMEOUT);
+
+test.each([
+  ['two restarted pods recover the quorum that one has met', 345968337],
+  ['a restart beside a cut-off pod founds no second quorum', 345968559],
+])('%s', async (_, seed) => void (await deploy(seed, randomEpisodes, { seed: 'all' })), NO_TIMEOUT);
 
 const PLAIN = { seed: 'all', autoRecover: false, lagMs: 0, reusesAddresses: false, skewMs: 0, leaseMs: 2000 } as const;
 

@@ -75,6 +75,15 @@ export class Deployment {
     return !this.isFixed && this.running.some(({ isReady }) => isReady) && this.cacheLagsMs.some(omitsAll);
   }
 
+  /** DNS lists only this crashed pod, and omits the quorum. Its restart would inherit all the listed addresses. */
+  hidesQuorum({ ip }: Pod): boolean {
+    const listsOnlyIt = (lagMs: number) =>
+      this.#listed(lagMs)
+        .map((pod) => pod.ip)
+        .join() === ip;
+    return this.setup.seed === 'ready' && this.#isQuorumUnlisted && this.cacheLagsMs.some(listsOnlyIt);
+  }
+
   /** The pod that has a valid lease. */
   get leader(): Pod | undefined {
     return [...this.pods].find((pod) => pod.isRunning && pod.inspect(() => pod.election?.lease?.isValid()));

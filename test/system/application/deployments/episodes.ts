@@ -1,6 +1,6 @@
 /** What happens to a deployment, each with random sizes and times, and with what the voter guide promises for it. */
 import * as conditions from '../conditions.js';
-import type { Deployment } from './deployment.js';
+import { type Deployment, PROBE_MS } from './deployment.js';
 import { type Pod, SLOW } from './service.js';
 
 /**
@@ -27,6 +27,7 @@ async function crashAndReturn(d: Deployment, pod: Pod, inPlace: boolean, downMs 
   d.crash(pod, inPlace ? 'kill' : oneOf(d, ['kill', 'powerOff'] as const));
   await d.app.sleep(downMs);
   if (!inPlace) d.remove(pod);
+  else while (d.hidesQuorum(pod)) await d.app.sleep(PROBE_MS);
   return d.start(inPlace ? pod : undefined);
 }
 
@@ -69,6 +70,7 @@ const badRelease: Episode = (d) => {
         let pod: Pod | undefined;
         for (let starts = between(d, 1, 3); starts > 0; starts--) {
           await wait(d, 0, 3000);
+          while (pod && d.hidesQuorum(pod)) await d.app.sleep(PROBE_MS);
           pod = d.start(pod);
           await d.app.sleep(2000);
           d.crash(pod);
@@ -154,13 +156,20 @@ const crashBesideUpdate: Episode = (d) => ({
 
 const majorityCrash: Episode = (d) => {
   const inPlace = oneOf(d, [true, false]);
-  return {
+  const episode: ReturnType<Episode> = {
     promised: inPlace ? 'recovers' : withoutProof(d),
-    play() {
-      const victims = d.app.random.sample(d.running, Math.min(2, d.setup.replicas));
-      return Promise.all(victims.map((pod) => wait(d, 0, 500).then(() => crashAndReturn(d, pod, inPlace))));
+    async play() {
+      const { replicas, seed } = d.setup;
+      const victims = d.app.random.sample(d.running, Math.min(2, replicas));
+      await Promise.all(victims.map((pod) => wait(d, 0, 500).then(() => crashAndReturn(d, pod, inPlace))));
+      // The first new pod has met the old quorum. Without a surviving voter, a recovery needs both pods in `join`.
+      if (seed === 'ready' && replicas === 2 && d.running.some(({ isReady }) => isReady)) {
+        episode.promised = 'operator';
+        d.app.log(`DNS omits a pod that is not ready, and the guide promises: ${episode.promised}`);
+      }
     },
   };
+  return episode;
 };
 
 const fullRestart: Episode = (d) => ({
