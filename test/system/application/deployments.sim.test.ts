@@ -32,6 +32,7 @@ test.each([
   ['a bad release follows a scale-down from three replicas', 412346160],
   ['tokens exceed those of a second quorum that crashed', 127247470],
   ['an operator recovers a quorum whose DNS omits unready pods', 345968337],
+  ['a pod restarts once DNS no longer lists only itself', 345968559],
 ])('%s', async (_, seed) => void (await deploy(seed, randomEpisodes)), NO_TIMEOUT);
 
 test.each([

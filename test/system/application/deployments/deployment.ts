@@ -81,7 +81,8 @@ export class Deployment {
       this.#listed(lagMs)
         .map((pod) => pod.ip)
         .join() === ip;
-    return this.setup.seed === 'ready' && this.#isQuorumUnlisted && this.cacheLagsMs.some(listsOnlyIt);
+    const { seed, replicas } = this.setup;
+    return seed === 'ready' && replicas === 1 && this.#isQuorumUnlisted && this.cacheLagsMs.some(listsOnlyIt);
   }
 
   /** The pod that has a valid lease. */
