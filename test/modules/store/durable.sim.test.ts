@@ -232,6 +232,30 @@ test.each([true, false])('a write from a long partition outlives a collected del
   expect([read(server.replica, 'key'), server.replica.counters.cellsLate]).toEqual([1, 1]);
 });
 
+// A plain key's tombstone does not name the writer of the deleted value, so it is not kept longer for that writer.
+test.each([
+  { kind: 'register', field: '', returns: 1 },
+  { kind: 'map', field: 'field', returns: undefined },
+] as const)("a crashed writer's deleted $kind entry after a long absence", async ({ kind, field, returns }) => {
+  const world = new DurableWorld(1);
+  const [server, away, writer] = [world.start(false), world.start(false), world.start(false)];
+  await world.pass(10_000);
+  writer.cutUntilMs = world.nowMs + 200;
+  writer.write(put('lost'));
+  await world.pass(201);
+  writer.write({ ...put('key'), kind, field });
+  await world.pass(150);
+  writer.kill();
+  await world.pass(10_000);
+  expect(away.replica.table.shown(kind, 'key', field)).toBe(1);
+  away.cutUntilMs = world.nowMs + 100_000;
+  await world.pass(3000);
+  server.write({ ...remove('key'), kind, field });
+  await world.pass(130_000);
+  const { table, counters } = server.replica;
+  expect([table.shown(kind, 'key', field), counters.cellsLate]).toEqual([returns, returns]);
+});
+
 test.each(['crash', 'lost response'])('a %s after every copied page does not grow the log', async (fault) => {
   const world = new DurableWorld(1);
   let writer = world.start();
