@@ -215,6 +215,8 @@ test('random lags and repeated moves lose nothing silently', 10, (seed) => {
   }
   for (const gateway of upTo(3)) sim.network.throttle(gateway, undefined);
   for (const leaf of leaves) sim.narrow(leaf, Number.POSITIVE_INFINITY);
+  // Frames that are already queued keep their throttled rate, and a leaf reports its gap only when it is back.
+  until(sim, () => leaves.every((leaf) => sim.gatewayOf(leaf) !== undefined), 300_000);
   sim.run(90_000);
   for (const leaf of leaves) {
     const got = new Set(sim.deliveries.filter(({ to }) => to === leaf).map(({ data }) => Number(data)));
