@@ -34,6 +34,8 @@ export interface EntryData {
   readonly expiresAtMs: number;
   /** `undefined` when it was removed or has expired. */
   readonly value: unknown;
+  /** Of a register: earlier versions that `Seen` may not cover (see `replaced.ts`). It is no part of the version. */
+  readonly replaced?: string | undefined;
 }
 
 /** An entry in a replica's table. */
@@ -63,7 +65,7 @@ export function idOf({ kind, key, field, writer }: Pick<EntryData, 'kind' | 'key
 
 /** Adds the id, size and hash to an entry. */
 export function makeEntry(data: EntryData, valueBytes: number): Entry {
-  const { kind, writer, time, removed, expiresAtMs, value } = data;
+  const { kind, writer, time, removed, expiresAtMs, value, replaced } = data;
   const id = idOf(data);
   const [low, high] = hash(id);
   const [hashLow, hashHigh] = hash(`${time}${removed ? '-' : '+'}${writer}`, low, high);
@@ -81,6 +83,7 @@ export function makeEntry(data: EntryData, valueBytes: number): Entry {
     removed,
     expiresAtMs,
     value,
+    replaced,
     id,
     bytes,
     part: low % PARTS,

@@ -4,6 +4,7 @@ import type { ReplicaContext } from './context.js';
 import { type Entry, makeEntry, removedEntry } from './entry.js';
 import type { Write } from './machine.js';
 import { fits } from './messages.js';
+import { replacedBy } from './replaced.js';
 import type { Table } from './table.js';
 import { checkString, keep } from './value.js';
 
@@ -39,7 +40,8 @@ export function newEntries(write: Write, replica: WritingReplica): Entry[] {
         `this member's clock was set back, and the store holds entries dated in the future; nothing was written; retry in ${Math.ceil(aheadMs)} ms, or reopen the store without its saved data`,
       );
     }
-    return makeEntry({ kind, key, field: field ?? '', writer, time, removed, expiresAtMs, value }, bytes);
+    const replaced = kind === 'register' ? replacedBy(table.field(kind, key, '')[0], replica.seen) : undefined;
+    return makeEntry({ kind, key, field: field ?? '', writer, time, removed, expiresAtMs, value, replaced }, bytes);
   };
   if (write.type === 'remove') {
     // A new tombstone, so that this removal also wins over earlier writes that have not arrived yet.

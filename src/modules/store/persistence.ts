@@ -14,8 +14,8 @@ export interface StoredChange {
 }
 
 /**
- * A saved entry: `[kind, key, field, writer, time, state, expiresAtMs, value]`. It works with every
- * codec and with the structured clone algorithm.
+ * A saved entry: `[kind, key, field, writer, time, state, expiresAtMs, value]`, sometimes followed by a
+ * string. It works with every codec and with the structured clone algorithm.
  */
 export type StoredCell = readonly unknown[];
 

@@ -232,13 +232,15 @@ test.each([true, false])('a write from a long partition outlives a collected del
   expect([read(server.replica, 'key'), server.replica.counters.cellsLate]).toEqual([1, 1]);
 });
 
-// A plain key's tombstone does not name the writer of the deleted value, so it is not kept longer for that writer.
 test.each([
-  { kind: 'register', field: '', returns: 1 },
-  { kind: 'map', field: 'field', returns: undefined },
-] as const)("a crashed writer's deleted $kind entry after a long absence", async ({ kind, field, returns }) => {
+  { kind: 'register', field: '', overwrites: false, restarts: false },
+  { kind: 'register', field: '', overwrites: true, restarts: false },
+  { kind: 'register', field: '', overwrites: false, restarts: true },
+  { kind: 'map', field: 'field', overwrites: false, restarts: false },
+] as const)("a crashed writer's deleted entry stays deleted: %j", async ({ kind, field, overwrites, restarts }) => {
   const world = new DurableWorld(1);
-  const [server, away, writer] = [world.start(false), world.start(false), world.start(false)];
+  let server = world.start(restarts);
+  const [away, writer] = [world.start(false), world.start(false)];
   await world.pass(10_000);
   writer.cutUntilMs = world.nowMs + 200;
   writer.write(put('lost'));
@@ -250,10 +252,18 @@ test.each([
   expect(away.replica.table.shown(kind, 'key', field)).toBe(1);
   away.cutUntilMs = world.nowMs + 100_000;
   await world.pass(3000);
+  if (overwrites) server.write(put('key'));
   server.write({ ...remove('key'), kind, field });
+  if (restarts) {
+    await world.pass(3000);
+    server.kill();
+    server = world.start();
+  }
   await world.pass(130_000);
-  const { table, counters } = server.replica;
-  expect([table.shown(kind, 'key', field), counters.cellsLate]).toEqual([returns, returns]);
+  const shown = [server, away].map(({ replica }) => replica.table.shown(kind, 'key', field));
+  expect([...shown, server.replica.counters.cellsLate]).toEqual([undefined, undefined, undefined]);
+  await world.pass(31 * server.replica.options.tombstoneMs);
+  expect(server.replica.table.empty).toBe(0);
 });
 
 test.each(['crash', 'lost response'])('a %s after every copied page does not grow the log', async (fault) => {

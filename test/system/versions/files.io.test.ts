@@ -41,6 +41,26 @@ await describeReleases('a store file', (released) => {
     expect([store.get('kept'), store.get('deleted'), store.counter('visits').value]).toEqual([value, undefined, 3]);
     await store.close();
   });
+
+  test('opens after a rollback, with entries that name replaced versions', async () => {
+    const path = await temporaryPath();
+    const open = async (version: Version) =>
+      version['./store'].createStore(await start(version), {
+        persistence: version['./store/file'].fileStorage({ path }),
+      });
+    const first = await open(today);
+    for (const key of ['changed', 'deleted']) first.set(key, 1);
+    await first.close();
+    // The file does not prove that it has all writes of the first process.
+    const second = await open(today);
+    second.set('changed', 2);
+    second.delete('deleted');
+    await second.close();
+    expect(await readFile(path, 'latin1')).toMatch(/[0-9a-f]{16}:\d{10}/);
+    const old = await open(released);
+    expect([old.get('changed'), old.get('deleted')]).toEqual([2, undefined]);
+    await old.close();
+  });
 });
 
 await describeReleases(
