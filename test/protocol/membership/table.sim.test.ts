@@ -91,16 +91,20 @@ test('sends only the changed metadata key, despite loss', 2, (seed) => {
   };
   const same = () => sim.running().every((member) => sim.record(member, 0).version === sim.record(0, 0).version);
   const before = sim.traffic();
-  for (let value = 1; value <= 5; value++) {
-    change('load', value);
-    sim.run(60);
+  const bursts = 10;
+  for (let burst = 0; burst < bursts; burst++) {
+    for (let value = 1; value <= 5; value++) {
+      change('load', value);
+      sim.run(60);
+    }
+    until(sim, same, 2000);
+    sim.run(3000);
   }
-  until(sim, same, 2000);
-  sim.run(3000);
   const after = sim.traffic();
   const bytes = after.datagramBytes + after.reliableBytes - before.datagramBytes - before.reliableBytes;
-  // Not even one member has fetched the whole from each of the others.
-  expect(bytes).toBeLessThan(300_000);
+  // A member that gets two changes out of order pulls the whole metadata, so single bursts vary widely. Without
+  // changes, all 19 would pull it in every burst.
+  expect(bytes / bursts).toBeLessThan(200_000);
   for (const member of sim.running()) expect(sim.record(member, 0).metadata).toEqual({ text, load: 5 });
   sim.network.change({ loss: 0.3 });
   for (let value = 6; value <= 20; value++) {
