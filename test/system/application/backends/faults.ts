@@ -82,10 +82,11 @@ function flush({ app, backend }: Site): void {
 export async function rollBack(site: Site, meanwhile = () => site.app.sleep(duration(site))): Promise<void> {
   const { app, backend } = site;
   await wait(site, 0, 15_000);
-  const snapshot = [...backend.records];
+  const [snapshot, snapshotMs] = [[...backend.records], app.nowMs];
   await meanwhile();
   const over = outage(site, 'refused', undefined, site.between(10, site.oneOf([1000, 15_000])));
   app.log('the backend returns to its snapshot');
+  app.workload(BackendJobs).rolledBack(snapshotMs);
   backend.records.clear();
   for (const [name, record] of snapshot) backend.records.set(name, record);
   await over;

@@ -12,6 +12,8 @@ const EVERY_MS = 2000;
 const LATE_MS = 2000;
 /** A process that was paused needs one turn of its event loop to abort a signal. */
 const TURN_MS = 20;
+/** Within this time, every replica has read a claim: one poll and its round trip. */
+const READ_MS = 1100;
 
 /** `whileLeader`, `cron` and a lock. It checks their safety at all times. */
 export class BackendJobs implements Workload {
@@ -19,7 +21,7 @@ export class BackendJobs implements Workload {
   readonly pausedUntilMs = new Map<Server, number>();
   #leader: { server: Server; signal: AbortSignal } | undefined;
   #grantedMs = Number.NEGATIVE_INFINITY;
-  readonly #runs: { atMs: number; token: number; startMs: number }[] = [];
+  readonly #runs: { atMs: number; token: number; startMs: number; server: Server; isLost?: boolean }[] = [];
   readonly #leadership: Exclusive;
   readonly #lock: Exclusive;
   readonly #jobs = new Map<Server, Jobs>();
@@ -88,16 +90,24 @@ export class BackendJobs implements Workload {
     return this.#schedules.expectIdle();
   }
 
+  /** The database has lost its writes since a time. The latest claims may be known only to their own replicas. */
+  rolledBack(sinceMs: number): void {
+    const fromMs = Math.max(sinceMs, this.app.nowMs - READ_MS);
+    for (const run of this.#runs) if (run.startMs >= fromMs) run.isLost = true;
+  }
+
   #started(server: Server, at: Date, token: number): void {
     const { app } = this;
     const [atMs, firing] = [at.getTime(), `the firing of ${at.toISOString()}`];
     app.log(`${server.name} runs ${firing}`);
     for (const before of this.#runs) {
+      // The other replica cannot notice the rollback (see guarantees.md).
+      if (before.isLost && before.server !== server) continue;
       if (before.atMs === atMs) app.fail(`${firing} ran twice`);
       else if (Math.sign(atMs - before.atMs) !== Math.sign(token - before.token))
         app.fail(`${firing} has token ${token}, out of order with ${before.token}`);
     }
-    this.#runs.push({ atMs, token, startMs: server.nowMs });
+    this.#runs.push({ atMs, token, startMs: server.nowMs, server });
   }
 }
 
