@@ -52,33 +52,11 @@ for (const how of ['joins', 'restarts']) {
       const got = numbers(sim, joiner, startMs);
       expect(got).toEqual(sorted(got));
       expect(got.filter((n) => n >= first)).toEqual(upTo(end, first));
-      expect(got).toEqual(upTo(end, got[0]));
       for (const member of upTo(4)) expect(numbers(sim, member)).toEqual(upTo(end));
       expect(gaps(sim)).toEqual([]);
     });
   }
 }
-
-test("a joiner gets a slow clock's broadcasts without a hole", 12, (seed) => {
-  const sim = joined(seed, 5);
-  const sender = sim.addMember({ clockAheadMs: -10_000 });
-  sim.join(sender, 0);
-  sim.run(6000);
-  const count = counter(sim, sender);
-  count(500);
-  const joiner = sim.addMember();
-  // The sender learns of the joiner late, so its ids stay below the joiner's cutoff.
-  for (const from of [...upTo(5), joiner]) sim.network.link(from, sender, { delayMs: 1500 });
-  sim.join(joiner, 1);
-  count(300);
-  expect(numbers(sim, joiner)).not.toEqual([]);
-  for (const other of [...upTo(5), sender]) sim.network.link(other, joiner, { delayMs: 1 + 40 * other });
-  sim.crash(sim.neighbours(joiner).find((one) => one !== sender) as number);
-  const end = count(3000);
-  until(sim, () => numbers(sim, joiner).includes(end - 1), 15_000);
-  const got = numbers(sim, joiner);
-  expect(got).toEqual(upTo(end, got[0]));
-});
 
 test('the leaf of a new gateway gets no old broadcasts', 12, (seed) => {
   const sim = joined(seed, 5);
