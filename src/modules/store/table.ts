@@ -6,6 +6,7 @@
 import { ReadOnly } from '../../base/read-only.js';
 import { compareEntries, type Entry, endOf, expiredEntry, idOf, isLive, type Kind, PARTS } from './entry.js';
 import { Expiring } from './expiring.js';
+import { Retained } from './retained.js';
 
 /** The result of a merge. */
 export type Merged =
@@ -28,6 +29,7 @@ export class Table {
    */
   readonly #over = new Map<string, Entry>();
   readonly #empty = new Set<string>();
+  readonly #retained = new Retained();
   /** Makes read-only views of values for the application. */
   readonly readOnly = new ReadOnly();
   readonly fingerprints = new Uint32Array(PARTS);
@@ -55,7 +57,7 @@ export class Table {
 
   /** Tombstones and expired entries. */
   get empty(): number {
-    return this.#empty.size + this.#over.size;
+    return this.#empty.size + this.#over.size + this.#retained.size;
   }
 
   get(id: string): Entry | undefined {
@@ -66,7 +68,7 @@ export class Table {
     return this.#entries.values();
   }
 
-  /** The entries that a replica with this GC watermark has collected. */
+  /** The entries that a replica with this GC watermark has collected, except the retained ones. */
   #below(floor: number): Entry[] {
     if (floor < this.#endsFrom) return [];
     const below: Entry[] = [];
@@ -84,7 +86,7 @@ export class Table {
   /** The fingerprint that the table would have with a GC watermark, if that is above ours. */
   rootAt(floor: number): [low: number, high: number] {
     let [low, high] = this.root;
-    for (const { hashLow, hashHigh } of this.#below(Math.max(floor, this.floor))) {
+    for (const { hashLow, hashHigh } of [this.#retained.root, ...this.#below(Math.max(floor, this.floor))]) {
       low = (low ^ hashLow) >>> 0;
       high = (high ^ hashHigh) >>> 0;
     }
@@ -94,7 +96,7 @@ export class Table {
   /** The fingerprints of the parts, as `rootAt`. An array of numbers comes back the same from every codec. */
   digest(parts: number, floor = this.floor): number[] {
     const sums = this.#digest(parts);
-    for (const { part, hashLow } of this.#below(Math.max(floor, this.floor))) {
+    for (const { part, hashLow } of [...this.#retained.parts(), ...this.#below(Math.max(floor, this.floor))]) {
       sums[part % parts] = ((sums[part % parts] as number) ^ hashLow) >>> 0;
     }
     return [...sums];
@@ -224,14 +226,27 @@ export class Table {
 
   /**
    * Raises the GC watermark and collects the garbage below it.
-   * @param isKnown - whether an entry may be collected.
+   * @param decide - `wait` keeps an entry until the next call, and `retain` until {@link release}.
    * @returns the collected entries.
    */
-  collect(floor: number, isKnown: (entry: Entry) => boolean = () => true): Entry[] {
+  collect(floor: number, decide: (entry: Entry) => 'collect' | 'wait' | 'retain' = () => 'collect'): Entry[] {
     this.floor = Math.max(floor, this.floor);
-    const gone = this.#below(this.floor).filter(isKnown);
+    const gone: Entry[] = [];
+    for (const entry of this.#below(this.floor)) {
+      const decision = decide(entry);
+      if (decision === 'collect') gone.push(entry);
+      else if (decision === 'retain' && this.#empty.delete(entry.id)) this.#retained.add(entry);
+    }
     for (const entry of gone) this.drop(entry);
     return gone;
+  }
+
+  /** Lets the next collection examine the retained tombstones. Call it also before the watermark is lowered. */
+  release(): void {
+    for (const entry of this.#retained.takeAll()) {
+      this.#empty.add(entry.id);
+      this.#endsFrom = Math.min(this.#endsFrom, endOf(entry));
+    }
   }
 
   /** The lowest watermark up to `limit` that collects `count` entries, or 0 if there are none to collect. */
@@ -250,12 +265,16 @@ export class Table {
     this.#expiring.delete(entry.id);
     this.#unmarkExpired(entry.id);
     this.#empty.delete(entry.id);
+    this.#retained.delete(entry);
     this.#sum(entry, -1);
     if (entry.kind !== 'register') this.#index(entry, undefined);
   }
 
   #put(entry: Entry, held: Entry | undefined, nowMs: number): void {
-    if (held) this.#sum(held, -1);
+    if (held) {
+      this.#retained.delete(held);
+      this.#sum(held, -1);
+    }
     this.#sum(entry, 1);
     this.#entries.set(entry.id, entry);
     const part = this.#parts[entry.part] ?? new Set<string>();

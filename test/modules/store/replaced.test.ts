@@ -2,11 +2,12 @@
 import { expect, test } from 'vitest';
 import { json } from '../../../src/codec/json.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
-import { type EntryData, makeEntry } from '../../../src/modules/store/entry.js';
+import { type Entry, type EntryData, makeEntry } from '../../../src/modules/store/entry.js';
 import { encodeEntries, readEntries } from '../../../src/modules/store/messages.js';
 import { DEFAULT_STORE_LIMITS } from '../../../src/modules/store/options.js';
 import { replacedBy } from '../../../src/modules/store/replaced.js';
 import { Seen } from '../../../src/modules/store/seen.js';
+import { Table } from '../../../src/modules/store/table.js';
 
 const id = (letter: string) => letter.repeat(16);
 const entry = (letter: string, time: number, rest?: Partial<EntryData>): EntryData => {
@@ -43,6 +44,27 @@ test.each([json(), msgpack()])('live, deleted and expired entries keep their nam
   const entries = states.map((state) => entry('b', 2, { ...state, replaced: `${id('a')}:1` }));
   const message = codec.decode(codec.encode(encodeEntries('s', entries)));
   expect(readEntries(message, DEFAULT_STORE_LIMITS, () => {})).toMatchObject(entries);
+});
+
+test('a list of versions has neither names nor values', () => {
+  const [tuple] = encodeEntries('s', [entry('b', 2, { replaced: `${id('a')}:1` })], false).c;
+  expect(tuple).toEqual([0, 'key', '', 0, 2, 0]);
+});
+
+test('retained tombstones leave the fingerprints, and are not visited again', () => {
+  const [table, without] = [new Table(DEFAULT_STORE_LIMITS), new Table(DEFAULT_STORE_LIMITS)];
+  const deleted = (key: string, time: number) =>
+    makeEntry(entry('a', time, { key, removed: true, value: undefined }), 0);
+  for (let at = 0; at < 50; at++) table.merge(deleted(`key${at}`, 1));
+  table.collect(5, () => 'retain');
+  for (const one of [table, without]) one.merge(deleted('key0', 9));
+  table.drop(table.get('r\0key1') as Entry);
+  const fingerprints = (one: Table) => [one.rootAt(0), one.digest(8)];
+  expect(fingerprints(table)).toEqual(fingerprints(without));
+  expect([table.collect(6), table.empty]).toEqual([[], 49]);
+  table.release();
+  expect(fingerprints(table)).toEqual(fingerprints(without));
+  expect([table.collect(6).length, table.empty]).toEqual([48, 1]);
 });
 
 test('the names do not change the fingerprint', () => {

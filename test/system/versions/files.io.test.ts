@@ -48,11 +48,11 @@ await describeReleases('a store file', (released) => {
       version['./store'].createStore(await start(version), {
         persistence: version['./store/file'].fileStorage({ path }),
       });
-    const first = await open(today);
+    const first = await today['./store'].createStore(await start(today));
     for (const key of ['changed', 'deleted']) first.set(key, 1);
-    await first.close();
-    // The file does not prove that it has all writes of the first process.
+    // A snapshot does not prove that it has all writes of its writers.
     const second = await open(today);
+    second.restore(first.snapshot());
     second.set('changed', 2);
     second.delete('deleted');
     await second.close();
