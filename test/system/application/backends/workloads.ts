@@ -14,6 +14,8 @@ const LATE_MS = 2000;
 const TURN_MS = 20;
 /** Within this time, every replica has read a claim: one poll and its round trip. */
 const READ_MS = 1100;
+/** A replica has noticed that the record of the jobs was rolled back. */
+const NOTICED = /locks "server": .* has returned to an older state/;
 
 /** `whileLeader`, `cron` and a lock. It checks their safety at all times. */
 export class BackendJobs implements Workload {
@@ -102,7 +104,7 @@ export class BackendJobs implements Workload {
     app.log(`${server.name} runs ${firing}`);
     for (const before of this.#runs) {
       // The other replica cannot notice the rollback (see guarantees.md).
-      if (before.isLost && before.server !== server) continue;
+      if (before.isLost && before.server !== server && !app.lines.some((line) => NOTICED.test(line))) continue;
       if (before.atMs === atMs) app.fail(`${firing} ran twice`);
       else if (Math.sign(atMs - before.atMs) !== Math.sign(token - before.token))
         app.fail(`${firing} has token ${token}, out of order with ${before.token}`);
