@@ -51,10 +51,8 @@ interface PendingGraft extends MessageName {
   readonly sources: MemberId[];
   /** The peers that we have asked and that have not refused. */
   requested: MemberId[];
-  /** A peer lacks it. */
+  /** A peer no longer has it. */
   isRefused: boolean;
-  /** That peer once had it, so the other caches have probably dropped it too. */
-  isEvicted: boolean;
   readonly sinceMs: number;
   /** When we last asked, and when we last saw that the message may still come. */
   requestedMs: number;
@@ -116,8 +114,7 @@ export class PendingGrafts {
     } else if (this.#pending.size >= PENDING_MAX && !isBlocking) this.context.drop('missingOverLimit', source);
     else {
       const times = { sinceMs: nowMs, requestedMs: nowMs, hopeMs: nowMs, dueMs };
-      const state = { sources: [source], requested: [], isRefused: false, isEvicted: false };
-      this.#pending.set(key, { origin, messageId, ...state, ...times });
+      this.#pending.set(key, { origin, messageId, sources: [source], requested: [], isRefused: false, ...times });
       this.#arm(dueMs);
     }
   }
@@ -140,13 +137,12 @@ export class PendingGrafts {
     return pending ? [...pending.requested, ...pending.sources] : NOBODY;
   }
 
-  /** A peer lacks a message that we asked for. @param isNewcomer - it joined after the message was sent. */
-  refused({ origin, messageId }: MessageName, by: MemberId, isNewcomer = false): void {
+  /** A peer no longer has a message that we asked for. */
+  refused({ origin, messageId }: MessageName, by: MemberId): void {
     const pending = this.#pending.get(`${origin}${messageId}`);
     if (!pending?.requested.includes(by)) return;
     pending.requested = pending.requested.filter((id) => id !== by);
     pending.isRefused = true;
-    pending.isEvicted ||= !isNewcomer;
   }
 
   #rest(): void {
@@ -206,7 +202,7 @@ export class PendingGrafts {
     }
     const isBlocking = this.tree.blocks(origin);
     // An unknown origin's record may still be in flight, and we need it to report a loss.
-    const isHopeless = pending.isEvicted && (requested.length === 0 || isBlocking) && members.get(origin) !== undefined;
+    const isHopeless = pending.isRefused && (requested.length === 0 || isBlocking) && members.get(origin) !== undefined;
     const timeoutMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
     // A live peer sends the message or refuses it, however congested its link is. Members before 0.2.0 never refuse.
     const isAwaited = requested.some((id) => {

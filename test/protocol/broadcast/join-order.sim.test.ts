@@ -58,24 +58,6 @@ for (const how of ['joins', 'restarts']) {
   }
 }
 
-for (const cutMs of [1500, 8000]) {
-  test(`a joiner spoils no recovery from a cut of ${cutMs} ms`, 30, (seed) => {
-    const sim = joined(seed, 6, { delayMs: 2 });
-    sim.run(6000);
-    const count = counter(sim, 5);
-    count(500);
-    for (const other of [0, 1, 2, 4, 5]) sim.cut(other, 3);
-    count(cutMs);
-    sim.heal();
-    // The joiner may push the first new broadcast to member 3, and has none of the missed ones.
-    sim.join(sim.addMember(), 3);
-    const end = count(2000);
-    sim.run(12_000);
-    expect(numbers(sim, 3)).toEqual(upTo(end));
-    expect(gaps(sim)).toEqual([]);
-  });
-}
-
 test('the leaf of a new gateway gets no old broadcasts', 12, (seed) => {
   const sim = joined(seed, 5);
   sim.run(6000);

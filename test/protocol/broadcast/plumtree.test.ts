@@ -26,7 +26,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
         return 'new' as const;
       },
     };
-    const context = fakeContext([1, 2], { broadcasts, aheadMs: () => 0, pings: { expectAck: () => 0, verify() {} } });
+    const context = fakeContext([1, 2], { broadcasts, pings: { expectAck: () => 0, verify() {} } });
     context.self = context.row(self);
     const tree = new Plumtree(context);
     for (const peer of [0, 1, 2]) if (peer !== self) tree.linkUp(idOf(peer));
