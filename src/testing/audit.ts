@@ -5,7 +5,7 @@
  * - A direct message arrives at most once. When its sender's streams no longer hold it, it has
  *   arrived, was rejected, or was reported as lost.
  * - Once a full member has received a broadcast of a process, it gets those that it sends afterwards
- *   with the same tag once and in order, or reports a gap. A slow clock delays that until it has passed the join.
+ *   with the same tag once and in order, or reports a gap. It may miss those that a slow clock dates before its join.
  *
  * Whether a leaf gets its messages, and a member the last broadcast, is known only after faults
  * have ended. `tools/sim/ledger.ts` checks that.
@@ -40,8 +40,9 @@ interface Account {
 /** The broadcasts of one member with one tag, as hashes. */
 interface Series {
   readonly origin: number;
-  readonly sender: Core;
   readonly hashes: number[];
+  /** The origin's hybrid time at each broadcast. */
+  readonly times: bigint[];
   /** By receiver: the index of the first broadcast that it must get, and of the next one expected. */
   readonly places: Map<number, { readonly first: number; next: number }>;
 }
@@ -95,9 +96,11 @@ export class Audit {
   #broadcast({ index, core }: Party, input: Extract<Input, { type: 'broadcast' }>): void {
     if (!(core instanceof Core)) return;
     const key = `${index} ${input.tag}`;
-    const series: Series = this.#series.get(key) ?? { origin: index, sender: core, hashes: [], places: new Map() };
+    const series: Series = this.#series.get(key) ?? { origin: index, hashes: [], times: [], places: new Map() };
     this.#series.set(key, series);
     series.hashes.push(hash(input));
+    const time = core.hlc.physical(core.nowMs);
+    series.times.push(time > core.hlc.last ? time : core.hlc.last);
   }
 
   /** Direct messages were rejected or reported as lost. */
@@ -135,18 +138,17 @@ export class Audit {
     }
     const series = this.#series.get(`${from} ${message.tag}`);
     if (!series || !(to.core instanceof Core)) return;
-    const { hashes, places } = series;
+    const { hashes, times, places } = series;
     const [place, own] = [places.get(to.index), hash(message)];
     // It was still in flight when an earlier process of its origin ended.
     if (!place && !hashes.includes(own)) return;
-    // Its next broadcasts still count as sent before the receiver's join.
-    if (!place && isBehind(series.sender, to.core)) return;
     if (!place) places.set(to.index, { first: hashes.length, next: hashes.length });
     else if (hashes[place.next] === own) place.next++;
     else {
       const at = hashes.indexOf(own);
       // It is not known which of several equal broadcasts this is.
       if (at !== hashes.lastIndexOf(own)) places.delete(to.index);
+      else if (at > place.next && (times[at - 1] as bigint) < to.core.broadcasts.sinceId) place.next = at + 1;
       else if (at > place.next) this.#failure ??= `member ${to.index} missed a broadcast of ${from} without a report`;
       else if (at >= place.first) this.#failure ??= `member ${to.index} got a broadcast of ${from} twice`;
     }
@@ -164,11 +166,6 @@ export class Audit {
     }
     if (this.#failure && this.isValid) throw new Error(`a bug in isogossip: ${this.#failure}`);
   }
-}
-
-/** Whether a sender's next id is below a receiver's incarnation: its clock is behind, and it has seen no later time. */
-function isBehind({ hlc, nowMs }: Core, { self }: Core): boolean {
-  return hlc.last < self.incarnation && hlc.aheadMs(self.incarnation, nowMs) > 0;
 }
 
 /** FNV-1a. */
