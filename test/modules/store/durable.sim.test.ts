@@ -179,7 +179,7 @@ class Run extends DurableWorld {
         expect.fail(`${what} at ${this.nowMs}: ${JSON.stringify({ entry, held })}; ${this.story.join(', ')}`);
       if (held && this.#isLive(held)) {
         if (!allowed.some((one) => compareEntries(one, held) === 0 && one.value === held.value)) fail('came back');
-      } else if (allowed.every(this.#isLive)) fail('lost');
+      } else if (!entry.removed && allowed.every(this.#isLive)) fail('lost');
       const mustExist = kind !== 'register' && !this.#deletedFields.has(`${key} ${field}`);
       if (mustExist && table.shown(kind, key, field) === undefined) fail('deleted by an overwrite');
     }
