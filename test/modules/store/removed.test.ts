@@ -1,6 +1,6 @@
 /** Garbage collection of deleted and expired entries: when it happens, and what they cost until then. */
 import { describe, expect, test } from 'vitest';
-import { removedEntry } from '../../../src/modules/store/entry.js';
+import { type Entry, makeEntry, removedEntry } from '../../../src/modules/store/entry.js';
 import { timeAt } from '../../../src/modules/store/hybrid-clock.js';
 import type { Effect, Write } from '../../../src/modules/store/machine.js';
 import { encodeEntries, encodeStored, storedEntry } from '../../../src/modules/store/messages.js';
@@ -515,4 +515,51 @@ test('a tombstone collected within its own batch is not saved', () => {
   const effects = group.handle(0, { type: 'told', from: 'other', message });
   const saved = effects.flatMap((effect) => (effect.type === 'save' ? effect.put : []));
   expect(saved.filter((cell) => !isMark(cell)).map(({ key }) => key)).toEqual(['live']);
+});
+
+describe('retained tombstones', () => {
+  /** A replica with live keys, and with old tombstones of values whose writer it cannot vouch for. */
+  function retaining(live: number, deleted: number): Group {
+    const group = new Group({ tombstoneMs: 70_000, cellsMax: live + deleted });
+    const keys = Array.from({ length: deleted }, (_, at) => `deleted ${at}`);
+    const version = { kind: 'register', field: '', writer: 'f'.repeat(16), time: timeAt(START_MS) } as const;
+    const entries = keys.map((key) => ({ ...version, key, removed: false, expiresAtMs: 0, value: 1 }));
+    group.handle(0, { type: 'restore', entries: encodeEntries('s', entries), drop: [], floor: 0, broadcasts: true });
+    for (const key of keys) group.delete(0, key);
+    for (let at = 0; at < live; at++) group.set(0, `live ${at}`);
+    group.run(300_000);
+    expect(group.all[0]?.table.empty).toBe(deleted);
+    return group;
+  }
+  const liveAt = ({ table }: Replica) => table.size - table.empty;
+
+  test.each([
+    [10, 10],
+    [1000, 1001],
+    [1000, 2000],
+  ])('leave room for %d live keys in a new replica of %d', (live, cellsMax) => {
+    const group = retaining(live, 3000);
+    const replica = group.all[group.add({ tombstoneMs: 70_000, cellsMax })] as Replica;
+    group.run(30_000);
+    expect([liveAt(replica), group.warnings, replica.counters.comparisonsFailed]).toEqual([live, [], undefined]);
+  });
+
+  test('give way to writes while a member has not reported', () => {
+    const group = retaining(10, 90);
+    group.handle(0, { type: 'members', alive: [], all: ['dead'] });
+    for (let at = 0; at < 90; at++) group.set(0, `new ${at}`);
+    expect(liveAt(group.all[0] as Replica)).toBe(100);
+  });
+
+  test('arrive also if one part of them exceeds a page', () => {
+    const group = retaining(0, 1);
+    const [{ table }] = group.all as [Replica];
+    const [tombstone] = table.all();
+    const more = Array.from({ length: 200_000 }, (_, at) => makeEntry({ ...(tombstone as Entry), key: `${at}` }, 0));
+    const inPart = more.filter(({ part }) => part === 0);
+    for (const entry of inPart) table.merge({ ...entry, bytes: 2000 }, 0, true);
+    const replica = group.all[group.add({ tombstoneMs: 70_000 })] as Replica;
+    group.run(30_000);
+    expect([replica.table.size, replica.counters.comparisonsFailed]).toEqual([1 + inPart.length, undefined]);
+  });
 });
