@@ -241,12 +241,6 @@ export class Table {
     return gone;
   }
 
-  /** The tombstones and expired entries up to a time, including the retained ones. */
-  endedBy(time: number): Entry[] {
-    this.release();
-    return this.#below(time);
-  }
-
   /** Lets the next collection examine the retained tombstones. Call it also before the watermark is lowered. */
   release(): void {
     for (const entry of this.#retained.takeAll()) {
@@ -257,7 +251,7 @@ export class Table {
 
   /** The lowest watermark up to `limit` that collects `count` entries, or 0 if there are none to collect. */
   floorFor(count: number, limit: number): number {
-    const ends = this.endedBy(limit)
+    const ends = this.#below(limit)
       .map(endOf)
       .sort((a, b) => a - b);
     return ends[Math.min(count, ends.length) - 1] ?? 0;

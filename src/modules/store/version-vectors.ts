@@ -105,11 +105,6 @@ export class VersionVectors {
     for (const { sees } of this.#peers.values()) if (!sees) this.allSee = false;
   }
 
-  /** The highest GC watermark of the other replicas. */
-  get floor(): number {
-    return Math.max(0, ...Array.from(this.#peers.values(), ({ believed }) => believed));
-  }
-
   /** The latest GC watermark of a member. */
   floorOf(member: string): number {
     for (const peer of this.#peers.values()) if (peer.member === member) return peer.floor;

@@ -266,35 +266,6 @@ test.each([
   expect(server.replica.table.empty).toBe(0);
 });
 
-test.each([0, 20])('a new replica beside %d live keys gets all retained tombstones', async (live) => {
-  const world = new DurableWorld(1);
-  const [server, away, writer] = [world.start(false), world.start(false), world.start(false)];
-  const keys = Array.from({ length: 500 }, (_, at) => `deleted${at}`);
-  await world.pass(10_000);
-  for (let at = 0; at < live; at++) server.write(put(`live${at}`));
-  await world.pass(10_000);
-  writer.cutUntilMs = world.nowMs + 200;
-  writer.write(put('lost'));
-  await world.pass(200);
-  for (const key of keys) writer.write(put(key));
-  await world.pass(100);
-  writer.kill();
-  expect(away.replica.table.size).toBe(live + keys.length);
-  away.cutUntilMs = world.nowMs + 200_000;
-  await world.pass(3000);
-  for (const key of keys) server.write(remove(key));
-  await world.pass(80_000);
-  const next = world.start(false);
-  await world.pass(15_000);
-  const differing = () => [server, next].map(({ replica }) => replica.counters.comparisonsDiffering);
-  const before = differing();
-  await world.pass(30_000);
-  expect(differing()).toEqual(before);
-  server.kill();
-  await world.pass(200_000);
-  expect(keys.filter((key) => read(next.replica, key) ?? read(away.replica, key))).toEqual([]);
-});
-
 test.each(['crash', 'lost response'])('a %s after every copied page does not grow the log', async (fault) => {
   const world = new DurableWorld(1);
   let writer = world.start();

@@ -1,6 +1,6 @@
 /** Garbage collection of deleted and expired entries: when it happens, and what they cost until then. */
 import { describe, expect, test } from 'vitest';
-import { type Entry, makeEntry, removedEntry } from '../../../src/modules/store/entry.js';
+import { removedEntry } from '../../../src/modules/store/entry.js';
 import { timeAt } from '../../../src/modules/store/hybrid-clock.js';
 import type { Effect, Write } from '../../../src/modules/store/machine.js';
 import { encodeEntries, encodeStored, storedEntry } from '../../../src/modules/store/messages.js';
@@ -551,15 +551,13 @@ describe('retained tombstones', () => {
     expect(liveAt(group.all[0] as Replica)).toBe(100);
   });
 
-  test('arrive also if one part of them exceeds a page', () => {
-    const group = retaining(0, 1);
-    const [{ table }] = group.all as [Replica];
-    const [tombstone] = table.all();
-    const more = Array.from({ length: 200_000 }, (_, at) => makeEntry({ ...(tombstone as Entry), key: `${at}` }, 0));
-    const inPart = more.filter(({ part }) => part === 0);
-    for (const entry of inPart) table.merge({ ...entry, bytes: 2000 }, 0, true);
+  test('are not sent to a new replica, and cause no difference', () => {
+    const group = retaining(100, 300);
     const replica = group.all[group.add({ tombstoneMs: 70_000 })] as Replica;
     group.run(30_000);
-    expect([replica.table.size, replica.counters.comparisonsFailed]).toEqual([1 + inPart.length, undefined]);
+    const differing = () => group.all.map(({ counters }) => counters.comparisonsDiffering);
+    const before = differing();
+    group.run(60_000);
+    expect([replica.table.size, differing()]).toEqual([100, before]);
   });
 });
