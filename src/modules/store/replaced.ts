@@ -5,7 +5,7 @@
  *
  * The format is `writer:time`, separated by commas. One string takes much less memory than a list of objects.
  */
-import type { EntryData } from './entry.js';
+import { type EntryData, endOf } from './entry.js';
 import type { Seen } from './seen.js';
 
 /** How many writers an entry names; the earliest stay. Source: guess, each is a process that ended abruptly. */
@@ -29,4 +29,12 @@ export function unseenVersions({ writer, time, replaced }: EntryData, seen: Seen
 /** The `replaced` of the entry that follows `held`. */
 export function replacedBy(held: EntryData | undefined, seen: Seen): string | undefined {
   return (held && unseenVersions(held, seen).slice(0, REPLACED_MAX).join(',')) || undefined;
+}
+
+/**
+ * Whether a tombstone stays only because of the versions that it replaced. There can be many, and they would crowd out
+ * live keys. So only a peer that has the key gets one, and no download or backup does.
+ */
+export function isOnlyForHolders(entry: EntryData, { table, seen }: { table: { floor: number }; seen: Seen }): boolean {
+  return entry.replaced !== undefined && endOf(entry) <= table.floor && seen.covers(entry.writer, entry.time);
 }

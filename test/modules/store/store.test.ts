@@ -395,6 +395,18 @@ describe('a storage', () => {
 });
 
 describe('snapshots', () => {
+  test('leave out the tombstones that are retained longer', async () => {
+    const source = (await stores(1)).a;
+    for (const key of ['live', 'deleted']) source.set(key, 1);
+    const { h, a } = await stores(1, { tombstoneMs: 2000, clockDriftMaxMs: 500, syncIntervalMs: 1000 });
+    a.restore(source.snapshot());
+    a.delete('deleted');
+    const keys = () => a.snapshot().cells.flatMap(([, key]) => key || []);
+    expect(keys().sort()).toEqual(['deleted', 'live']);
+    await h.clock.advance(15_000);
+    expect([keys(), a.stats().cells]).toEqual([['live'], 2]);
+  });
+
   test('contain all data and restore missing entries', async () => {
     const { h, a, b } = await stores(2);
     a.set('k', { n: 1 });
