@@ -519,8 +519,8 @@ test('a tombstone collected within its own batch is not saved', () => {
 
 describe('retained tombstones', () => {
   /** A replica with live keys, and with old tombstones of values whose writer it cannot vouch for. */
-  function retaining(live: number, deleted: number): Group {
-    const group = new Group({ tombstoneMs: 70_000, cellsMax: live + deleted });
+  function retaining(live: number, deleted: number, cellsMax = live + deleted): Group {
+    const group = new Group({ tombstoneMs: 70_000, cellsMax });
     const keys = Array.from({ length: deleted }, (_, at) => `deleted ${at}`);
     const version = { kind: 'register', field: '', writer: 'f'.repeat(16), time: timeAt(START_MS) } as const;
     const entries = keys.map((key) => ({ ...version, key, removed: false, expiresAtMs: 0, value: 1 }));
@@ -559,5 +559,29 @@ describe('retained tombstones', () => {
     const before = differing();
     group.run(60_000);
     expect([replica.table.size, differing()]).toEqual([100, before]);
+  });
+
+  test('count in the fingerprint above a lowered watermark', () => {
+    const group = retaining(1, 10);
+    const [{ table }] = group.all as [Replica];
+    expect(table.rootAt(0)).not.toEqual(table.root);
+    group.wrongMs[0] = -DAY_MS;
+    group.run(1000);
+    expect(table.rootAt(0)).toEqual(table.root);
+  });
+
+  test('are still collected after the watermark was lowered', () => {
+    const group = retaining(0, 1, 10);
+    const [{ table }] = group.all as [Replica];
+    group.wrongMs[0] = -DAY_MS;
+    group.run(1000);
+    const version = { kind: 'register', field: '', writer: 'e'.repeat(16), time: timeAt(group.unixMs(0)) } as const;
+    const entries = encodeEntries('s', [{ ...version, key: 'later', removed: true, expiresAtMs: 0, value: undefined }]);
+    group.handle(0, { type: 'restore', entries, drop: [], floor: 0, broadcasts: true });
+    const isHeld = () => [...table.all()].some(({ key }) => key === 'later');
+    group.run(20 * 70_000);
+    expect(isHeld()).toBe(true);
+    group.run(20 * 70_000);
+    expect(isHeld()).toBe(false);
   });
 });
