@@ -18,7 +18,9 @@ setInterval(() => {
 }, 1000);
 
 async function follow([at, page]) {
-  page.room = await connect({ gateways, ticket: `user ${Number(first) + at}` }).subscribe('board');
+  const client = connect({ gateways, ticket: `user ${Number(first) + at}` });
+  // The other clients block this process for seconds at a time, so it waits as long as the test does.
+  page.room = await client.subscribe('board', { timeoutMs: 300_000 });
   page.room.on('state', (notes) => {
     keysMin = Math.min(keysMin, notes.size);
     Object.assign(page, { notes, digest: undefined });
