@@ -395,16 +395,40 @@ describe('a storage', () => {
 });
 
 describe('snapshots', () => {
+  const SHORT_TOMBSTONES = { tombstoneMs: 2000, clockDriftMaxMs: 500, syncIntervalMs: 1000 };
+
   test('leave out the tombstones that are retained longer', async () => {
     const source = (await stores(1)).a;
     for (const key of ['live', 'deleted']) source.set(key, 1);
-    const { h, a } = await stores(1, { tombstoneMs: 2000, clockDriftMaxMs: 500, syncIntervalMs: 1000 });
+    let whole: (() => StoredChange) | undefined;
+    const persistence: StorePersistence = {
+      open: async (snapshot) => {
+        whole = snapshot;
+        return [];
+      },
+      save: async () => {},
+      close: async () => {},
+    };
+    const { h, a } = await stores(1, { ...SHORT_TOMBSTONES, persistence });
     a.restore(source.snapshot());
     a.delete('deleted');
     const keys = () => a.snapshot().cells.flatMap(([, key]) => key || []);
     expect(keys().sort()).toEqual(['deleted', 'live']);
     await h.clock.advance(15_000);
     expect([keys(), a.stats().cells]).toEqual([['live'], 2]);
+    // The storage still gets them when it compacts.
+    expect([...(whole?.().put.values() ?? [])].map(([, key]) => key)).toContain('deleted');
+  });
+
+  test('keep the restored tombstone of an unknown writer', async () => {
+    const [source, deleter] = [(await stores(1)).a, (await stores(1)).a];
+    source.set('k', 1);
+    deleter.restore(source.snapshot());
+    deleter.delete('k');
+    const { h, a } = await stores(1, SHORT_TOMBSTONES);
+    a.restore(deleter.snapshot());
+    await h.clock.advance(15_000);
+    expect(a.snapshot().cells.map(([, key]) => key)).toContain('k');
   });
 
   test('contain all data and restore missing entries', async () => {
