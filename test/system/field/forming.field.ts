@@ -3,7 +3,8 @@ import { describe } from 'vitest';
 import { test } from './field.js';
 import type { Host } from './network.js';
 
-describe.concurrent('behind one DNS name', () => {
+// Not concurrent, because members that start beside a test can delay its pings.
+describe('behind one DNS name', () => {
   test('a single member joins nobody, before the join times out', async ({ field, expect }) => {
     // Longer than the test may take. `test/cluster/first-join.test.ts` bounds the wait in virtual time.
     const pod = await field.start({ joinTimeoutMs: 600_000 });

@@ -18,7 +18,8 @@ async function breakPath(field: Field, fault: Omit<Fault, 'between'>): Promise<F
   return members;
 }
 
-describe.concurrent('where the path between two members carries', () => {
+// Not concurrent, because members that start beside a test can delay its pings.
+describe('where the path between two members carries', () => {
   for (const [passes, lost] of [
     ['TCP', 'UDP'],
     ['UDP', 'TCP'],
