@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 047e1025091932cf, told b7fea6e8, counters c53d6c85"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames f612ae8e062bf507, told b7fea6e8, counters c53d6c85"`);
 });
 
 test('Go peers among members', () => {
@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 3c947471ec12dce4, told 1e8ea911, counters 7b800e49"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 8698155f30c515ae, told 1e8ea911, counters 7b800e49"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 93c4cc397fc1752b, told 5d95efd8, counters 9ab8d6cd"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 30ccf093d3fa3551, told 5d95efd8, counters 9ab8d6cd"`);
 });

@@ -25,6 +25,8 @@ interface Entry {
   readonly got: Map<number, number>;
   /** The members for which a broadcast counts as sent before their join. */
   readonly early: readonly number[];
+  /** Whether the sender's hybrid clock was still behind the one that its previous process had sent with. */
+  readonly isBehind: boolean;
   isReported: boolean;
 }
 
@@ -36,12 +38,14 @@ export class Ledger {
   readonly #gapsMs = new Map<string, number>();
   /** When each process was first seen to have joined. */
   readonly #joinedMs = new Map<string, number>();
+  /** The hybrid clock at each member's latest message, and at that of its previous process. */
+  readonly #sentAt = new Map<number, { life: number; time: bigint; before: bigint }>();
   #members: readonly number[] = [];
 
   /** @param isOrdered - whether the messages from one member to another must arrive in order. `to` is absent for broadcasts. */
   constructor(
     private readonly sim: Simulation,
-    private readonly isOrdered: (from: number, to: number | undefined) => boolean,
+    private readonly isOrdered: (from: number, to: number | undefined, isBehind: boolean) => boolean,
     private readonly report: (finding: Finding) => void,
   ) {}
 
@@ -49,7 +53,19 @@ export class Ledger {
   sent(n: number, from: number, to: number | undefined, outcome: Outcome): void {
     const { life } = this.sim.at(from);
     const early = to === undefined ? this.#members.filter((member) => this.#isUnknownAndAhead(member, from)) : [];
-    this.#entries.set(n, { from, life, to, atMs: this.sim.nowMs, outcome, got: new Map(), early, isReported: false });
+    const isBehind = this.#noteClock(from);
+    const atMs = this.sim.nowMs;
+    this.#entries.set(n, { from, life, to, atMs, outcome, got: new Map(), early, isBehind, isReported: false });
+  }
+
+  /** Notes a sender's hybrid clock. @returns whether it is over 1 ms behind that of its previous process. */
+  #noteClock(sender: number): boolean {
+    const { core, life } = this.sim.at(sender);
+    const { hlc, nowMs } = core;
+    const latest = this.#sentAt.get(sender) ?? { life, time: 0n, before: 0n };
+    const before = latest.life === life ? latest.before : latest.time;
+    this.#sentAt.set(sender, { life, time: hlc.last, before });
+    return hlc.aheadMs(before, nowMs) > 1 + Math.max(0, hlc.aheadMs(hlc.last, nowMs));
   }
 
   /** Whether a sender does not know a member yet, and its clock has not reached that member's incarnation. */
@@ -73,7 +89,7 @@ export class Ledger {
     const key = `${isDirect} ${from} ${entry.life} ${to} ${life}`;
     const latest = this.#latest.get(key) ?? 0;
     if (n > latest) this.#latest.set(key, n);
-    else if (n < latest && this.isOrdered(from, entry.to)) {
+    else if (n < latest && this.isOrdered(from, entry.to, entry.isBehind)) {
       this.report({ rule: 'out-of-order', text: `${to} got ${n} of ${from} after ${latest}`, members });
     }
   }

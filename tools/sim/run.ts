@@ -115,25 +115,28 @@ class Runner {
     this.#checker = new Checker(this.#facts(), this.#bounds, !plan.steps.some((step) => step.do.endsWith('clock')));
     this.#ledger = new Ledger(
       this.#world.sim,
-      (from, to) => this.#isOrdered(from, to),
+      (from, to, isBehind) => this.#isOrdered(from, to, isBehind),
       (finding) => this.#checker.accounted(finding),
     );
   }
 
   /** A leaf that changes gateways may send out of order, and receive direct messages out of order. */
-  #isOrdered(from: number, to: number | undefined): boolean {
+  #isOrdered(from: number, to: number | undefined, isBehind: boolean): boolean {
     const world = this.#world;
     const hasMoved = (member: number) => world.isLeaf(member) && (world.sim.stats(member).attached ?? 0) > 1;
-    return !(hasMoved(from) || (to === undefined ? this.#hasRestartedBehind(from) : hasMoved(to)));
+    return !(hasMoved(from) || (to === undefined ? this.#hasRestartedBehind(from, isBehind) : hasMoved(to)));
   }
 
-  /** A member has just restarted after a step of its clock, so its first ids may be below those of its predecessor. */
-  #hasRestartedBehind(member: number): boolean {
+  /**
+   * A member has just restarted, and its first ids may be below those of its predecessor.
+   * @param isBehind - its hybrid clock was behind when it sent the message. A step of its wall clock counts too.
+   */
+  #hasRestartedBehind(member: number, isBehind: boolean): boolean {
     const nowMs = this.#world.sim.nowMs - this.#startMs;
     const past = this.plan.steps.filter((step) => 'member' in step && step.member === member && step.atMs <= nowMs);
     const isRecentStart = (step: Step) =>
       (step.do === 'restart' || step.do === 'crash') && nowMs < step.atMs + (step.forMs ?? 0) + REJOIN_MS;
-    return past.some((step) => step.do === 'set-clock') && past.some(isRecentStart);
+    return (isBehind || past.some((step) => step.do === 'set-clock')) && past.some(isRecentStart);
   }
 
   #facts(): Facts {

@@ -40,6 +40,8 @@ interface Join {
   readonly alone: boolean;
   /** The member that accepted us. Its whole table is still to come. */
   accepted?: MemberId;
+  /** The time that the hybrid clock of that member follows. */
+  followed?: bigint | undefined;
 }
 
 /** The kind of peer that the Go rules found at an address. */
@@ -64,7 +66,8 @@ export interface JoinConfig {
 
 interface ContactContext extends Context {
   readonly config: JoinConfig;
-  readonly hlc: { physical(nowMs: number): bigint };
+  readonly hlc: { physical(nowMs: number): bigint; followed(nowMs: number): bigint };
+  learn(time: bigint): void;
   tooFarAhead(time: bigint): boolean;
   aheadMs(time: bigint): number;
   readonly apartMaxMs: number;
@@ -262,6 +265,7 @@ export class Contacts {
     const verify = reason ? 0 : this.#verify(record);
     if (verify === undefined) return;
     const { hlc, nowMs } = this.context;
+    const followed = hlc.followed(nowMs);
     this.context.send(
       record.address,
       {
@@ -276,6 +280,7 @@ export class Contacts {
         ...(extensions && {
           extensions: {
             time: hlc.physical(nowMs),
+            ...(!reason && followed > record.incarnation && { followed }),
             ...this.#formats(),
             ...(idInUseAt !== undefined && { idInUseAt }),
             ...(reason && { reason: code === OTHER && this.context.seeds.isStarting ? SENDER_STARTING : code }),
@@ -403,6 +408,7 @@ export class Contacts {
       return;
     }
     join.accepted = packet.from;
+    join.followed = packet.extensions?.followed;
     const row = this.#met(packet.record);
     if (row) this.context.send(row, { type: 'ack', seq: packet.verify, from: this.context.self.id, news: [] }, true);
     if (row?.state === 'dead') this.context.pings.verify(row);
@@ -428,7 +434,11 @@ export class Contacts {
    */
   viewArrived(from: MemberId): boolean {
     const ended = [...this.#joins.values()].filter(({ accepted }) => accepted === from);
-    for (const join of ended) this.#finish(join);
+    for (const join of ended) {
+      // Not with the reply, where it would raise our cutoff for broadcasts above the ids of older versions.
+      if (join.followed) this.context.learn(join.followed);
+      this.#finish(join);
+    }
     return ended.some(({ alone }) => alone);
   }
 

@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = '856917b2838d5667';
+export const TRACE_HASH = 'e0583a72281cf839';
