@@ -1,6 +1,8 @@
 /** Message ids stay unique while another member's clock holds the hybrid clock ahead. */
 import { expect, test } from 'vitest';
 import { Hlc } from '../../src/base/hlc.js';
+import type { Core } from '../../src/protocol/member.js';
+import type { MemberRow } from '../../src/protocol/membership/row.js';
 import { Random } from '../../src/protocol/random.js';
 import { createSimulation } from '../../src/testing/index.js';
 import { upTo } from '../support/sim/cluster.js';
@@ -59,4 +61,32 @@ test.each([
   sim.join(1, seed);
   sim.run(50);
   expect(sim.at(1).core.mint()).toBeGreaterThan(before);
+});
+
+test('no clock follows while a member runs an older version', () => {
+  const sim = createSimulation({ seed: 1, members: 2 });
+  const older = sim.at(1).core.self as MemberRow;
+  older.traits = { ...older.traits, revision: 3 };
+  sim.addMember({ clockAheadMs: 30_000 });
+  sim.joinAll();
+  const advancedMs = () => {
+    const { hlc } = sim.at(0).core;
+    const before = hlc.now(sim.nowMs);
+    sim.run(1600);
+    return Math.round(Number(hlc.now(sim.nowMs) - before) / 1_024_000);
+  };
+  sim.run(1000);
+  expect(advancedMs()).toBe(0);
+  sim.leave(1);
+  sim.run(1000);
+  expect(advancedMs()).toBe(100);
+});
+
+test('a member follows its own new incarnation', () => {
+  const sim = createSimulation({ seed: 1, members: 2 });
+  sim.joinAll();
+  sim.run(5000);
+  const core = sim.at(0).core as Core;
+  core.members.renewSelf('alive');
+  expect(core.hlc.followed(core.nowMs)).toBe(core.self.incarnation);
 });

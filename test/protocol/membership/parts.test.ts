@@ -176,7 +176,7 @@ describe('contacts', () => {
     const verified: ((alive: boolean) => void)[] = [];
     const context = Object.assign(table, {
       config: { refuseVersion: (version: string) => (version === 'old' ? 'too old' : undefined) },
-      hlc: { observe() {}, physical: () => hlcAt(0) },
+      hlc: { observe() {}, physical: () => hlcAt(0), followed: () => 0n },
       aheadMs: () => 0,
       apartMaxMs: 0,
       conflicts: {
