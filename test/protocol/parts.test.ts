@@ -168,6 +168,21 @@ describe('history', () => {
     );
   });
 
+  test("one sender's evicted ids do not reject a slower clock", () => {
+    const core = oneCore({ limits: { ...DEFAULT_LIMITS, historyMax: 10 } });
+    for (let i = 0; i < 100; i++) core.history.accept(idOf(1), hlcAt(1000 + i));
+    expect([core.history.knows(idOf(2), hlcAt(0)), core.history.accept(idOf(2), hlcAt(0))]).toEqual([false, true]);
+  });
+
+  test('rejects evicted ids of more senders than it has floors', () => {
+    const core = oneCore({ limits: { ...DEFAULT_LIMITS, historyMax: 10 } });
+    const accepted = () => Array.from({ length: 3000 }, (_, i) => core.history.accept(idOf(i), hlcAt(i)));
+    expect(accepted()).not.toContain(false);
+    expect(accepted()).not.toContain(true);
+    // The earliest floors have merged, so they apply to every sender.
+    expect(core.history.accept(idOf(5000), hlcAt(0))).toBe(false);
+  });
+
   test('expires ids by age, and rejects those evicted by count', () => {
     const core = oneCore({ limits: { ...DEFAULT_LIMITS, historyMax: 10 } });
     for (let i = 0; i < 100; i++) {

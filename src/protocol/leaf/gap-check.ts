@@ -56,7 +56,7 @@ export class GapCheck {
 
   #has({ origin, messageId }: MessageName): boolean {
     const { history, members } = this.core;
-    if (!history.isTooOld(messageId)) return history.knows(origin, messageId);
+    if (!history.isTooOld(origin, messageId)) return history.knows(origin, messageId);
     const sender = members.get(origin);
     return !sender || this.order.last(sender) >= messageId;
   }
