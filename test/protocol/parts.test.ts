@@ -174,6 +174,15 @@ describe('history', () => {
     expect([core.history.knows(idOf(2), hlcAt(0)), core.history.accept(idOf(2), hlcAt(0))]).toEqual([false, true]);
   });
 
+  test('many short-lived senders do not merge a busy floor', () => {
+    const { history } = oneCore({ limits: { ...DEFAULT_LIMITS, historyMax: 10 } });
+    for (let i = 0; i < 3000; i++) {
+      history.accept(idOf(1), hlcAt(10_000 + i));
+      history.accept(idOf(10 + i), hlcAt(i));
+    }
+    expect(history.accept(idOf(2), hlcAt(3000))).toBe(true);
+  });
+
   test('rejects evicted ids of more senders than it has floors', () => {
     const core = oneCore({ limits: { ...DEFAULT_LIMITS, historyMax: 10 } });
     const accepted = () => Array.from({ length: 3000 }, (_, i) => core.history.accept(idOf(i), hlcAt(i)));
