@@ -55,9 +55,10 @@ for await (const line of createInterface({ input: process.stdin })) {
   if (command !== 'write') continue;
   const all = map.keys();
   const key = () => all[Math.floor(Math.random() * all.length)];
-  // In bursts, since each round makes all the clients on this machine copy their maps.
+  // In bursts, since each round makes all the clients on this machine copy their maps. They also share its cores to
+  // decode every change, and at three times this rate they have too little time left to load the map.
   writer = setInterval(() => {
     void map.delete(key());
     for (let count = 0; count < 100; count++) void map.set(key(), note());
-  }, 2000);
+  }, 6000);
 }
