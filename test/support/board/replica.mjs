@@ -57,8 +57,10 @@ for await (const line of createInterface({ input: process.stdin })) {
   const key = () => all[Math.floor(Math.random() * all.length)];
   // In bursts, since each round makes all the clients on this machine copy their maps. They also share its cores to
   // decode every change, and at three times this rate they have too little time left to load the map.
-  writer = setInterval(() => {
+  const burst = () => {
     void map.delete(key());
     for (let count = 0; count < 100; count++) void map.set(key(), note());
-  }, 6000);
+  };
+  burst();
+  writer = setInterval(burst, 6000);
 }
