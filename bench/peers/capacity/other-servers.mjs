@@ -1,5 +1,6 @@
 // @ts-check
 // The rest of a cluster, as the one measured server sees it. That server has the number 0.
+import { once } from 'node:events';
 import { connect } from 'node:net';
 import { Encoder } from '@msgpack/msgpack';
 import { Redis } from 'ioredis';
@@ -70,6 +71,8 @@ export function otherAdapters(isSharded, onMessage) {
   const prefix = isSharded ? 's' : '';
   const writer = connect({ port: BROKER_PORT, host: HOST, noDelay: true }).resume();
   const reader = new Redis(BROKER_PORT, HOST);
+  // ioredis fails its ready check if a subscription gets ahead of it.
+  const ready = once(reader, 'ready');
   reader.on(`${prefix}messageBuffer`, (_channel, bytes) => onMessage(bytes));
   const encoder = new Encoder();
   const channelOf = (/** @type {string} */ room) => `socket.io#/#${room}#`;
@@ -84,6 +87,7 @@ export function otherAdapters(isSharded, onMessage) {
   }
   return {
     async subscribe(room) {
+      await ready;
       await (isSharded ? reader.ssubscribe(channelOf(room)) : reader.subscribe(channelOf(room)));
       return 1;
     },
