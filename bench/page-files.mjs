@@ -21,7 +21,7 @@ function page(figures) {
     capacity(figures),
     members(figures),
     '## How the figures are taken',
-    '`npm run bench -- --save` generates this page. [bench/README.md](../bench/README.md) describes each method, and `bench/figures.json` has further figures. On a virtual machine, times and rates can differ by half or more between runs, as the ranges of the first table show.',
+    '`npm run bench -- --save` generates this page. [bench/README.md](../bench/README.md) describes each method, and `bench/figures.json` has further figures. The speed of this virtual machine varies from second to second, and rates in the first table have differed by a factor of five between runs. The ratios of [CPU time](#cpu-per-message) are steadier, because the systems take short turns.',
     `All libraries use their default options. "gossip" is the Go library github.com/paularlott/gossip. Versions: ${others.map(({ name, version }) => `${name} ${version}`).join(', ')}. Only "Requests" uses the second NATS server.`,
   );
 }

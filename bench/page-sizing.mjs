@@ -50,7 +50,7 @@ export function sizingTable(rows) {
   return paragraphs(
     `The table estimates the highest rate of chat messages per second in the whole cluster, in rooms of ten, with a median latency below ${P50_MAX_MS} ms. One server is measured while a load generator plays the others, and the result is scaled to one core for each server. Socket.IO uses its classic or its sharded Redis adapter, and its figures assume that Redis is never the limit.`,
     table(['servers', ...all.map(({ label }) => label)], body),
-    `A range covers ${rows[0]?.searches.length} searches, and is bold if their median beats ours. Ranges that overlap show no clear difference.${ranges.some(({ isBound }) => isBound) ? ' With ≥, the load generator reached its limit in at least one search, so the server may carry more.' : ''}`,
+    `A range covers ${rows[0]?.searches.length} searches, and is bold if their median beats ours. Ranges that overlap show no clear difference. Rows are measured minutes apart on a machine whose speed varies, so compare within a row.${ranges.some(({ isBound }) => isBound) ? ' With ≥, the load generator reached its limit in at least one search, so the server may carry more.' : ''}`,
     flagged(ranges),
   );
 }
@@ -68,7 +68,7 @@ export function sizing(rows) {
   return paragraphs(
     sizingTable(rows),
     '![A bar chart of the table above: the highest chat rate of each system, by the number of servers.](images/sizing.svg)',
-    'Plan for half of the lower figure. Your own handlers, TLS to browsers and a real network come on top. Each message has 100 bytes, and is validated and confirmed. isogossip confirms once the other servers have it, and Socket.IO at once. The measured server runs [in slow motion, for short trials](../bench/README.md#one-server-among-many).',
+    'Plan for half of the lower figure, and confirm it with a load test on your machines. Your own handlers, TLS to browsers and a real network come on top. Each message has 100 bytes, and is validated and confirmed. isogossip confirms once the other servers have it, and Socket.IO at once. The measured server runs [in slow motion, for short trials](../bench/README.md#one-server-among-many).',
     "Each room is spread over as many servers as possible, which is the worst case. A message costs time on every server that has a subscriber, so up to ten servers, each of them handles every message. A load balancer that sends a room's browsers to one server avoids that, except with the classic adapter, which sends every message to every server.",
     '### Where isogossip loses',
     [
