@@ -33,7 +33,7 @@ function rates(rows) {
     return [marked(loadOf(group[0]), group), number(group[0].ours), ...PEERS.map(cell)];
   });
   return paragraphs(
-    'In the message loads of this section and the next three, two real servers and their broker share a single core, so compare these rates only with each other. Each is one search for the published messages per second up to which the median latency stays below 25 ms, and runs on this machine have differed by a factor of four. Live cursors are rooms of 20 in which everyone sends 30 messages per second. Socket.IO, with its classic adapter, and Centrifuge use Redis. Only isogossip encrypts between servers and replays missed messages, and NATS does not validate them. The adapter rows run a Socket.IO application on our adapter.',
+    'In the message loads of this section and the next three, two real servers and their broker share a single core, so compare these rates only with each other. Each is one search for the published messages per second up to which the median latency stays below 25 ms, and runs on this machine have differed by a factor of four, which can change the order of the systems. Live cursors are rooms of 20 in which everyone sends 30 messages per second. Socket.IO, with its classic adapter, and Centrifuge use Redis. Only isogossip encrypts between servers and replays missed messages, and NATS does not validate them. The adapter rows run a Socket.IO application on our adapter.',
     table(['load', 'isogossip', ...PEERS], body),
   );
 }

@@ -111,7 +111,7 @@ function longLink(rows) {
       ...some.map(({ ours }) => number(ours)),
       bold(
         number(theirs),
-        some.every(({ ours }) => theirs > ours),
+        some.some(({ ours }) => theirs > ours),
       ),
     ];
   });
