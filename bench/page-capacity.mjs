@@ -33,7 +33,7 @@ function rates(rows) {
     return [marked(loadOf(group[0]), group), number(group[0].ours), ...PEERS.map(cell)];
   });
   return paragraphs(
-    'In the message loads of this section and the next three, two real servers and their broker share a single core, so compare these rates only with each other. Each is one search for the published messages per second up to which the median latency stays below 25 ms, and runs on this machine have differed by a factor of four, which can change the order of the systems. Live cursors are rooms of 20 in which everyone sends 30 messages per second. Socket.IO, with its classic adapter, and Centrifuge use Redis. Only isogossip encrypts between servers and replays missed messages, and NATS does not validate them. The adapter rows run a Socket.IO application on our adapter.',
+    'In the message loads of this section and the next three, two real servers and their broker share a single core, so compare these rates only with each other. Each is one search for the published messages per second up to which the median latency stays below 25 ms, and runs on this machine have differed by up to a factor of five, which can change the order of the systems. Live cursors are rooms of 20 in which everyone sends 30 messages per second. Socket.IO, with its classic adapter, and Centrifuge use Redis. Only isogossip encrypts between servers and replays missed messages, and NATS does not validate them. The adapter rows run a Socket.IO application on our adapter.',
     table(['load', 'isogossip', ...PEERS], body),
   );
 }
@@ -76,7 +76,7 @@ export function comparisons(rows) {
 
 function relayed(rows) {
   return paragraphs(
-    "With a backend and no address of their own, servers send their frames through the database. The table compares that with Socket.IO's adapter for the same database, in the same run as the chat above. A real network adds two hops.",
+    "With a backend and no address of their own, servers send their frames through the database. The table compares that with Socket.IO's adapter for the same database, in the same run as the chat above. A real network adds two hops. The highest rates are single searches, and Socket.IO won both in another run of the same code.",
     comparisons(rows),
     flagged(rows),
   );

@@ -116,7 +116,7 @@ function longLink(rows) {
     ];
   });
   return paragraphs(
-    'The table gives the kB/s of 16 kB messages, over 100 Mbit/s with 100 ms of round trip.',
+    'The table gives the kB/s of 16 kB messages, over 100 Mbit/s with 100 ms of round trip. TCP is bold if it beats any of the three calls.',
     table(['link', ...distinct(rows.map(({ what }) => `\`${what.split(', ')[0]}\``)), rows[0].peer], body),
   );
 }

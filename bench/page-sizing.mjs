@@ -68,7 +68,7 @@ export function sizing(rows) {
   return paragraphs(
     sizingTable(rows),
     '![A bar chart of the table above: the highest chat rate of each system, by the number of servers.](images/sizing.svg)',
-    'A slow run has reached only a quarter of the lower figure. So run a load test on your machines, and plan for half of its result. The table leaves out your own handlers, TLS to browsers and a real network. Each message has 100 bytes, and is validated and confirmed. isogossip confirms once the other servers have it, and Socket.IO at once. The measured server runs [in slow motion, for short trials](../bench/README.md#one-server-among-many).',
+    'Another run of the same code reached only 2,400 messages per second on two servers, and lost to the sharded adapter there. So run a load test on your machines, and plan for half of its result. The table leaves out your own handlers, TLS to browsers and a real network. Each message has 100 bytes, and is validated and confirmed. isogossip confirms once the other servers have it, and Socket.IO at once. The measured server runs [in slow motion, for short trials](../bench/README.md#one-server-among-many).',
     "Each room is spread over as many servers as possible, which is the worst case. A message costs time on every server that has a subscriber, so up to ten servers, each of them handles every message. A load balancer that sends a room's browsers to one server avoids that, except with the classic adapter, which sends every message to every server.",
     '### Where isogossip loses',
     [
