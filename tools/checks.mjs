@@ -9,26 +9,44 @@ export const ROOT = fileURLToPath(new URL('..', import.meta.url));
  * Runs a command. A failure sets the exit code of this process.
  * @param {string} name
  * @param {string[]} command
+ * @param {object} [options]
+ * @param {string} [options.cwd]
+ * @param {number} [options.timeoutMs] - a command that takes longer is killed, reported, and run once more.
  * @returns {Promise<boolean>} whether it passed.
  */
-export async function check(name, [command, ...args], cwd = ROOT) {
+export async function check(name, command, { cwd = ROOT, timeoutMs } = {}) {
+  let result = await run(name, command, cwd, timeoutMs);
+  if (result === 'KILLED') result = await run(`${name}, again`, command, cwd, timeoutMs);
+  if (result !== 'ok') process.exitCode = 1;
+  return result === 'ok';
+}
+
+/**
+ * @param {string} name
+ * @param {string[]} command
+ * @param {string} cwd
+ * @param {number | undefined} timeoutMs
+ * @returns {Promise<'ok' | 'FAILED' | 'KILLED'>}
+ */
+async function run(name, [command, ...args], cwd, timeoutMs) {
   const startedMs = performance.now();
   const env = { ...process.env, FORCE_COLOR: '0', NO_COLOR: '1' };
-  const child = spawn(command, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
+  const signal = timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs);
+  const child = spawn(command, args, { cwd, env, signal, killSignal: 'SIGKILL', stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   const collect = (text) => {
     output += text;
   };
   child.stdout.on('data', collect);
   child.stderr.on('data', collect);
-  const [code] = await once(child, 'close').catch((error) => [collect(error.message)]);
+  const [code] = await once(child, 'close').catch((error) => [
+    collect(child.killed ? `did not end within ${timeoutMs} ms` : error.message),
+  ]);
+  const result = code === 0 ? 'ok' : child.killed ? 'KILLED' : 'FAILED';
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
-  console.log(`${code === 0 ? 'ok    ' : 'FAILED'} ${name.padEnd(32)} ${seconds.padStart(5)} s`);
-  if (code !== 0) {
-    process.exitCode = 1;
-    console.log(output.replace(/^/gm, '       | ').trimEnd());
-  }
-  return code === 0;
+  console.log(`${result.padEnd(6)} ${name.padEnd(32)} ${seconds.padStart(5)} s`);
+  if (result !== 'ok') console.log(output.replace(/^/gm, '       | ').trimEnd());
+  return result;
 }
 
 /** Builds `dist/`, unless the command line has `--built`. */

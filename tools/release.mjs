@@ -8,6 +8,9 @@ import { join } from 'node:path';
 import { check, ROOT } from './checks.mjs';
 import { entries } from './entries.mjs';
 
+/** npm limits each request, but not a whole installation. This one needs seconds on an idle machine. */
+const INSTALL_MS_MAX = 300_000;
+
 const { name, version, peerDependencies = {} } = JSON.parse(await readFile(`${ROOT}package.json`, 'utf8'));
 const tarball = `${name}-${version}.tgz`;
 
@@ -16,14 +19,15 @@ async function checkInstalled() {
   try {
     await writeFile(join(project, 'package.json'), '{}');
     const peers = Object.entries(peerDependencies).map((peer) => peer.join('@'));
-    const install = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', ROOT + tarball, ...peers];
-    if (!(await check('install', install, project))) return;
+    const install = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=http'];
+    if (!(await check('install', [...install, ROOT + tarball, ...peers], { cwd: project, timeoutMs: INSTALL_MS_MAX })))
+      return;
     const all = JSON.stringify(entries.map(({ subpath }) => subpath.replace('.', name)));
     const node = (label, flag, load) =>
-      check(label, [process.execPath, flag, '-e', `for (const one of ${all}) ${load}`], project);
+      check(label, [process.execPath, flag, '-e', `for (const one of ${all}) ${load}`], { cwd: project });
     await node('import every entry', '--input-type=module', 'await import(one)');
     await node('require every entry', '--no-experimental-require-module', 'require(one)');
-    await check('run the CLI', ['npx', '--no', '--', name, '--version'], project);
+    await check('run the CLI', ['npx', '--no', '--', name, '--version'], { cwd: project });
   } finally {
     await rm(project, { recursive: true, force: true });
   }

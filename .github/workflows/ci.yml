@@ -11,7 +11,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     # The browser tests use Debian's packages, which Ubuntu does not have.
     container:
       image: node:20-bookworm
