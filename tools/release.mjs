@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { check, ROOT } from './checks.mjs';
 import { entries } from './entries.mjs';
 
-/** npm limits each request, but not a whole installation. This one needs seconds on an idle machine. */
+/** npm can hang without a limit of its own. The installation needs seconds on an idle machine. */
 const INSTALL_MS_MAX = 300_000;
 
 const { name, version, peerDependencies = {} } = JSON.parse(await readFile(`${ROOT}package.json`, 'utf8'));
@@ -19,7 +19,8 @@ async function checkInstalled() {
   try {
     await writeFile(join(project, 'package.json'), '{}');
     const peers = Object.entries(peerDependencies).map((peer) => peer.join('@'));
-    const install = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=http'];
+    // The output is shown only on failure. At this level it names the package whose metadata npm waits for.
+    const install = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=silly'];
     if (!(await check('install', [...install, ROOT + tarball, ...peers], { cwd: project, timeoutMs: INSTALL_MS_MAX })))
       return;
     const all = JSON.stringify(entries.map(({ subpath }) => subpath.replace('.', name)));

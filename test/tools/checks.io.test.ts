@@ -16,10 +16,10 @@ beforeEach(async () => {
 });
 afterEach(() => rm(cwd, { recursive: true }));
 
-function check(script: string) {
+function check(script: string, shell = 'sh') {
   const program = `
     import { check } from './tools/checks.mjs';
-    console.log(await check('job', ['sh', '-c', ${JSON.stringify(script)}], ${JSON.stringify({ cwd, timeoutMs: 3000 })}));`;
+    console.log(await check('job', ${JSON.stringify([shell, '-c', script])}, ${JSON.stringify({ cwd, timeoutMs: 3000 })}));`;
   const { status, stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', program], { timeout: 40_000 });
   return {
     status,
@@ -48,4 +48,11 @@ test('a command that hangs twice fails the check', () => {
 
 test('a command that fails is not repeated', () => {
   expect(check('printf broken; exit 3')).toEqual({ status: 1, lines: ['FAILED job', '| broken', 'false'] });
+});
+
+test('a missing program is reported by its name', () => {
+  expect(check('', 'no-such-shell')).toEqual({
+    status: 1,
+    lines: ['FAILED job', '| spawn no-such-shell ENOENT', 'false'],
+  });
 });
