@@ -19,8 +19,8 @@ async function checkInstalled() {
   try {
     await writeFile(join(project, 'package.json'), '{}');
     const peers = Object.entries(peerDependencies).map((peer) => peer.join('@'));
-    // The output is shown only on failure. At this level it names the package whose metadata npm waits for.
-    const install = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=silly'];
+    // A failure shows the requests that finished. Not `silly`, which prints a password in the registry URL.
+    const install = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=http'];
     if (!(await check('install', [...install, ROOT + tarball, ...peers], { cwd: project, timeoutMs: INSTALL_MS_MAX })))
       return;
     const all = JSON.stringify(entries.map(({ subpath }) => subpath.replace('.', name)));
