@@ -223,6 +223,49 @@ describe('options', () => {
   });
 
   test.each([
+    ['none', [10, 50], 'missed 20-40'],
+    ['last', [10, 40, 50], 'missed 20-30'],
+  ] as const)('a resumed schedule skips its pause (catchUp %s)', async (catchUp, ran, reported) => {
+    const { start, times, events, until } = await jobs(3);
+    const paused = new AbortController();
+    const first = start(0, EACH_TEN, { catchUp });
+    start(1, EACH_TEN, { catchUp, signal: paused.signal });
+    await until(11);
+    void first.close();
+    paused.abort();
+    await until(45);
+    for (const by of [0, 1]) start(by, EACH_TEN, { catchUp });
+    await until(59);
+    expect([times(), events]).toEqual([ran, [reported]]);
+  });
+
+  test('a reload looks back only to the last pause', async () => {
+    const { start, times, until } = await jobs(3);
+    const first = start(0, EACH_TEN);
+    await until(11);
+    void first.close();
+    await until(35);
+    void start(0, EACH_TEN).closeForReload();
+    await until(41);
+    start(0, EACH_TEN);
+    await until(59);
+    expect(times()).toEqual([10, 40, 50]);
+  });
+
+  test('a pause without a firing still looks back', async () => {
+    const { start, times, until } = await jobs(3);
+    const first = start(0, EACH_TEN);
+    await until(11);
+    void first.close();
+    await until(21);
+    void start(1, EACH_TEN).close();
+    await until(22);
+    start(1, EACH_TEN);
+    await until(39);
+    expect(times()).toEqual([10, 20, 30]);
+  });
+
+  test.each([
     [false, [10]],
     [true, [10, 10]],
   ])('a runner crashes with retry %s', async (retry, ran) => {
