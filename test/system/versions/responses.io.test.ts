@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { clientStreams, connect } from '../../../src/client/index.js';
 import { createStreams, defineStream } from '../../../src/modules/streams/index.js';
 import { code } from '../../support/cluster-harness.js';
-import { BEFORE_0_2, bothWays, describeReleases, isEarly, today, type Version } from './versions.js';
+import { BEFORE_0_2, bothWays, describeReleases, isEarly, SINCE_0_4, today, type Version } from './versions.js';
 
 const answer = defineStream<null, number>('answer');
 
@@ -86,5 +86,5 @@ await describeReleases(
       expect(await new Promise((resolve) => room.on('state', resolve))).toEqual(new Map([['a', 1]]));
     });
   },
-  ['39f1671c'],
+  SINCE_0_4,
 );

@@ -1,9 +1,9 @@
-/** Streamed responses during a shutdown, beside members and clients of 0.4.0, in virtual time. */
+/** Streamed responses during a shutdown, beside members and clients of 0.4.0 and later, in virtual time. */
 import { expect, onTestFinished, test } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { collect, numbers, streamWorld } from '../../client/streams-world.js';
 import { range } from '../../client/world.js';
-import { describeReleases, today } from './versions.js';
+import { describeReleases, SINCE_0_4, today } from './versions.js';
 
 const tokens = (count: number) => ({ count, everyMs: 100 });
 const whole = (count: number) => [...range(count), 'END'];
@@ -57,5 +57,5 @@ await describeReleases(
       expect([w.runs.length, w.servers[0].cluster.status]).toEqual([60, 'closed']);
     });
   },
-  ['39f1671c'],
+  SINCE_0_4,
 );

@@ -29,8 +29,10 @@ import { exclusively } from '../../../tools/exclusively.mjs';
 
 /** The releases without streams, named messages, channels, clients, rings, schedules and automatic voters. */
 export const BEFORE_0_2 = ['6565b9f', '5be66b6'] as const;
+/** Version 0.4.0 and later. Add each new release here. */
+export const SINCE_0_4 = ['39f1671c', 'a3e44640'] as const;
 /** Version 0.2.0 and later. */
-export const SINCE_0_2 = ['f7286fc', '48d913d', '39f1671c'] as const;
+export const SINCE_0_2 = ['f7286fc', '48d913d', ...SINCE_0_4] as const;
 /** The commits whose programs, members and stored files must keep working with today's. */
 const RELEASES = [...BEFORE_0_2, ...SINCE_0_2] as const;
 type Commit = (typeof RELEASES)[number];
@@ -117,13 +119,20 @@ async function load(commit: Commit): Promise<Version | undefined> {
   return { ...Object.fromEntries(await Promise.all(entries)), name: 'released', commit } as Version;
 }
 
+/** With `VERSIONS=ends`, as in CI, only the oldest and the newest release run. A list with neither keeps its last. */
+function selected(commits: readonly Commit[]): readonly Commit[] {
+  if (process.env.VERSIONS !== 'ends') return commits;
+  const ends = commits.filter((commit) => commit === RELEASES[0] || commit === RELEASES.at(-1));
+  return ends.length > 0 ? ends : commits.slice(-1);
+}
+
 /** Declares the same tests once for each release. A release that git does not have is skipped, with the reason. */
 export async function describeReleases(
   title: string,
   declare: (released: Version) => void,
   commits: readonly Commit[] = RELEASES,
 ): Promise<void> {
-  for (const commit of commits) {
+  for (const commit of selected(commits)) {
     const released = await load(commit);
     if (!released) console.log(`skipped: the history of this repository does not have commit ${commit}`);
     describe(`${title} (${commit})`, () => {
