@@ -429,3 +429,28 @@ test('tracing sees no error when a leader honors its signal', async () => {
   await Promise.all([cluster.leave(), pass(10_000)]);
   expect(outcomes).toEqual([[{ status: 'fulfilled' }]]);
 });
+
+test.each([
+  ['a hot reload runs', true, [20, 30, 40]],
+  ['a pause skips', false, [20, 40]],
+])('%s the firing between two registrations', async (_, isReload, expected) => {
+  vi.setSystemTime(START_MS);
+  const reloads = new Reloads();
+  const jobs = new Jobs(await world.start({ latencyMs: 1 }), reloads, { replicas: 1, autoRecover: false });
+  const runs: number[] = [];
+  const register = (runMs: number) =>
+    jobs.cron('job', '20,30,40 * * * * *', ({ at }) => {
+      runs.push(secondOf(at));
+      return new Promise((resolve) => setTimeout(resolve, runMs));
+    });
+  const first = register(11_000);
+  await until(28);
+  if (isReload) reloads.next();
+  else {
+    void (await first).close();
+    await until(32);
+  }
+  void register(0);
+  await until(49);
+  expect(runs).toEqual(expected);
+});
