@@ -1,5 +1,7 @@
 /** Event delivery: handlers by name or message type, and async iterators with bounded memory. */
+
 import { isolate } from './async-context.js';
+import type { RunningHandlers } from './running-handlers.js';
 
 type Handler = (value: never) => unknown;
 
@@ -11,8 +13,14 @@ export class Subscribers {
    */
   readonly #entries = new Map<string | number, readonly { handler?: Handler | undefined }[]>();
 
-  /** @param owner - gets the handler's index among those of its key. */
-  constructor(private readonly owner: { failed(error: unknown, key: string | number, index: number): void }) {}
+  /**
+   * @param owner - gets the handler's index among those of its key.
+   * @param running - counts the handlers whose promises are pending.
+   */
+  constructor(
+    private readonly owner: { failed(error: unknown, key: string | number, index: number): void },
+    private readonly running?: RunningHandlers,
+  ) {}
 
   #of(key: string | number) {
     return this.#entries.get(key) ?? [];
@@ -58,10 +66,16 @@ export class Subscribers {
   run(key: string | number, handler: Handler, value: unknown, index = 0): void {
     isolate(() => {
       try {
+        const leaveCalls = this.running?.leaveCalls;
         const result = handler(value as never);
         // Only an object can be a promise, and creating one for each message would be slow.
-        if (typeof result === 'object' && result)
-          Promise.resolve(result).catch((error) => this.owner.failed(error, key, index));
+        if (typeof result !== 'object' || !result) return;
+        const running = 'then' in result && this.running?.leaveCalls === leaveCalls ? this.running : undefined;
+        Promise.resolve(result).then(running?.ended, (error) => {
+          running?.ended();
+          this.owner.failed(error, key, index);
+        });
+        if (running) running.count++;
       } catch (error) {
         this.owner.failed(error, key, index);
       }

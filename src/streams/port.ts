@@ -50,15 +50,6 @@ export interface BrowserStreams {
   needsGateway(others: OtherServers): boolean;
 }
 
-/**
- * Divides the timeout of `leave()`. Streams run for `runMs`, and their aborted handlers then get `saveMs`. Modules
- * close in the rest. Source: 3 s is what they always get; 2.5 s is a guess for a slow database write.
- */
-export function drainTimes(timeoutMs: number): { runMs: number; saveMs: number } {
-  const saveMs = Math.min(2500, timeoutMs * 0.15);
-  return { runMs: timeoutMs - saveMs - Math.min(3000, timeoutMs * 0.15), saveMs };
-}
-
 /** How one reader reaches its stream. */
 export interface StreamConnection {
   readonly clock: Pick<Clock, 'now' | 'schedule'>;

@@ -10,6 +10,7 @@ import { within } from '../base/deadline.js';
 import { GossipError } from '../base/errors.js';
 import { isThenable } from '../base/now-or-later.js';
 import { checkKind, checkKnown } from '../base/read-options.js';
+import type { RunningHandlers } from '../base/running-handlers.js';
 import { Subscribers } from '../base/subscribers.js';
 import type { Tracer } from '../base/tracing.js';
 import { applySchema, checkType, type MessageType, type Schema } from '../messages/message.js';
@@ -103,6 +104,8 @@ export interface SubscriptionOwner {
   readonly clock: Pick<Clock, 'now' | 'schedule'>;
   /** Absent at a client or leaf. */
   readonly tracer?: Tracer;
+  /** Absent at a client. */
+  readonly handlers?: RunningHandlers | undefined;
   decode(bytes: Uint8Array): unknown;
   /** A handler has thrown, or received data is invalid. */
   failed(error: unknown, what: string, index?: number): void;
@@ -177,9 +180,12 @@ export class SubscriptionState {
 
   constructor(name: string, owner: SubscriptionOwner) {
     this.#owner = owner;
-    this.#events = new Subscribers({
-      failed: (error, key, index) => owner.failed(error, `a handler of ${key}`, index),
-    });
+    this.#events = new Subscribers(
+      {
+        failed: (error, key, index) => owner.failed(error, `a handler of ${key}`, index),
+      },
+      owner.handlers,
+    );
     const closed = () => new GossipError('ERR_CLOSED', `the subscription to "${name}" has ended`);
     const state = this;
     this.subscription = {
@@ -431,6 +437,9 @@ export class SubscriptionState {
   }
 
   async #drain(): Promise<void> {
+    const { handlers } = this.#owner;
+    // Messages may wait for an asynchronous schema.
+    if (handlers) handlers.count++;
     this.#hasDrained = true;
     while (this.#queue.length > 0) {
       this.#batch = this.#queue;
@@ -476,6 +485,7 @@ export class SubscriptionState {
     }
     this.#batch = [];
     this.#isDraining = false;
+    handlers?.ended();
   }
 
   #applyState(piece: StateRound): void {

@@ -10,6 +10,7 @@ import { abortError, attempt, GossipError } from '../base/errors.js';
 import { readOptions } from '../base/read-options.js';
 import { CHANNELS_FULL, PRESENCE_FULL, type Reason } from '../base/reasons.js';
 import { backoffMs, REFUSED_RETRY_MS, USER_CHANGED_TEXT } from '../base/reconnect.js';
+import type { RunningHandlers } from '../base/running-handlers.js';
 import type { Codec } from '../codec/codec.js';
 import type { TypeKey } from '../messages/message-types.js';
 import type { ToClient } from '../wire/client-packets.js';
@@ -43,6 +44,8 @@ export interface SubscribeOptions<State = unknown> {
 export interface Host {
   readonly clock: Clock;
   readonly codec: Codec;
+  /** Absent at a client. */
+  readonly handlers?: RunningHandlers;
   failed(error: unknown, what: string): void;
   random(): number;
 }
@@ -285,6 +288,7 @@ export class Subscriptions {
         clock: this.host.clock,
         decode: (bytes) => this.decode(bytes),
         failed: this.host.failed,
+        handlers: this.host.handlers,
         publish: (type, data) => this.#publish(entry, type, data),
         setPresence: (state) => this.#setPresence(entry, state),
         unsubscribe: () => this.#unsubscribe(entry),

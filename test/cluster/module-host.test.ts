@@ -96,7 +96,7 @@ describe('a module host', () => {
 });
 
 describe('leave()', () => {
-  test('drains requests, then closes modules newest first', async () => {
+  test('drains requests, then closes all modules together', async () => {
     const [h, a, b] = await pair();
     const steps: string[] = [];
     const delayed = (ms: number, step: string) =>
@@ -108,7 +108,7 @@ describe('leave()', () => {
     void b.request(a.id, slow, null);
     await settled();
     await h.within(a.leave(), 2000);
-    expect(steps).toEqual(['drained', 'new', 'old', 'announced']);
+    expect(steps).toEqual(['drained', 'old', 'new', 'announced']);
   });
 
   test('logs modules that fail or hang, and still leaves', async () => {
@@ -119,8 +119,8 @@ describe('leave()', () => {
     hostOf(a, 'rejects').onLeave(async () => failing('no')());
     await h.within(a.leave({ timeoutMs: 500 }), 1600);
     expect(logger.lines.filter((line) => line.startsWith('error'))).toEqual([
-      expect.stringContaining('demo "rejects": closing failed'),
       expect.stringContaining('demo "throws": closing failed'),
+      expect.stringContaining('demo "rejects": closing failed'),
       expect.stringContaining('demo "hangs" did not close'),
     ]);
   });

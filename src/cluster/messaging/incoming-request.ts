@@ -18,6 +18,13 @@ export class Deadline {
   #cancelTimer: (() => void) | undefined;
   #reject: ((why: GossipError) => void) | undefined;
 
+  constructor(readonly isOfApplication: boolean) {}
+
+  /** Whether the handler has taken its signal, and that has aborted. */
+  get isSignaled(): boolean {
+    return this.#controller?.signal.aborted === true;
+  }
+
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
     if (this.reason) this.#controller.abort(this.reason);

@@ -4,9 +4,10 @@
  */
 
 import type { CounterName } from '../../base/core-metrics.js';
-import { errorMessage, GossipError } from '../../base/errors.js';
+import { errorMessage, GossipError, memberClosed } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { checkKind } from '../../base/read-options.js';
+import type { RunningHandlers } from '../../base/running-handlers.js';
 import type { Contexts } from '../../base/tracing.js';
 import { checkType, type RequestType, type Schema, validate } from '../../messages/message.js';
 import { isModuleType, isNativeOnly, keyOf, readNamed, type TypeKey } from '../../messages/message-types.js';
@@ -29,6 +30,7 @@ export type RequestHandler<Q, A> = (request: { data: Q; from: Member; signal: Ab
 
 interface ResponderOwner {
   readonly logger: Logger;
+  readonly handlers: RunningHandlers;
   readonly self: Member;
   input(input: Input): void;
   encode(data: unknown): Uint8Array;
@@ -107,6 +109,12 @@ export class Responder {
     return this.#applicationRequests > 0 ? idle : undefined;
   }
 
+  /** Aborts the application's running handlers. @returns resolves when their callers have been notified. */
+  abort(): Promise<void> | undefined {
+    for (const deadline of this.#working.values()) if (deadline.isOfApplication) deadline.abort(memberClosed());
+    return this.finish();
+  }
+
   /**
    * Removes all handlers, and aborts those that run.
    * @param graceful - notifies their callers.
@@ -178,7 +186,8 @@ export class Responder {
   ): Promise<void> {
     const { owner, options } = this;
     const ofApplication = typeof type === 'number' && isModuleType(type) ? 0 : 1;
-    const deadline = new Deadline();
+    const deadline = new Deadline(ofApplication === 1);
+    let pending: Promise<unknown> | undefined;
     let status: ReplyStatus = 'ok';
     let payload: Uint8Array | undefined;
     /** The counter of a failure before the handler is called. */
@@ -197,14 +206,20 @@ export class Responder {
       if (refused) throw new Error('the handler was removed');
       const run = () => entry.handler(new LazyRequest(data, from, deadline));
       let response = ofApplication ? options.tracer.run('request', type, run, { user: from.user, ...contexts }) : run();
-      if (typeof (response as PromiseLike<unknown>)?.then === 'function') response = await inTime(response);
+      if (typeof (response as PromiseLike<unknown>)?.then === 'function') {
+        pending = Promise.resolve(response);
+        response = await inTime(pending);
+      }
       // The handler may have closed this member.
       if (deadline.reason) throw deadline.reason;
       payload = owner.encode(response);
     } catch (error) {
       if (this.#closed && error === this.#closed) return;
       status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
-      if (refused) owner.invalid(refused, type, error, `type ${type} from ${from.id}`);
+      // `leave()` gives an aborted handler time to save.
+      if (pending && ofApplication && this.#onIdle && deadline.isSignaled) owner.handlers.add(pending);
+      if (error === deadline.reason && deadline.reason?.code === 'ERR_CLOSED') status = 'unreachable';
+      else if (refused) owner.invalid(refused, type, error, `type ${type} from ${from.id}`);
       else if (error instanceof RequestError) payload = encodeFailure(error, options);
       else owner.failed(error, type);
       // An exception of the schema (`cause`) stays private.

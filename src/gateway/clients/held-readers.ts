@@ -6,7 +6,8 @@
  * One that needs a new ticket, or makes a new call or a late request, is released if another server can take it.
  */
 import { sleep } from '../../base/deadline.js';
-import { type BrowserStreams, drainTimes, type OtherServers } from '../../streams/port.js';
+import type { DrainTimes } from '../../cluster/shutdown.js';
+import type { BrowserStreams, OtherServers } from '../../streams/port.js';
 import type { GatewayConnection } from '../connection.js';
 import type { Clients } from './clients.js';
 import { streamPortOf } from './streams.js';
@@ -34,12 +35,11 @@ export class HeldReaders {
     return this.#held.has(connection);
   }
 
-  /** Holds those of the connections that read a stream. @param timeoutMs - that of `leave()`. */
-  hold(connections: Iterable<Reader>, timeoutMs: number): void {
+  /** Holds those of the connections that read a stream. */
+  hold(connections: Iterable<Reader>, { streamsMs, saveMs, savedMs }: DrainTimes): void {
     const { clock, shell } = this.clients;
-    const { runMs, saveMs } = drainTimes(timeoutMs);
     // A request that starts later may not finish here.
-    const lastRequestMs = clock.now() + runMs - shell.options.requestTimeoutMs;
+    const lastRequestMs = clock.now() + streamsMs - shell.options.requestTimeoutMs;
     for (const reader of connections) {
       const streams = reader.channels?.streams;
       if (!streams?.needsGateway(this.#others)) continue;
@@ -54,9 +54,9 @@ export class HeldReaders {
       };
     }
     if (this.size === 0) return;
-    this.durationMs = runMs + saveMs;
+    this.durationMs = savedMs;
     // Half of the time after the abort is for the last pages, and half for the move.
-    void this.#watchReaders(clock.now() + runMs + saveMs / 2);
+    void this.#watchReaders(clock.now() + streamsMs + saveMs / 2);
     void this.#watchServers();
   }
 

@@ -29,6 +29,7 @@ export class LeafConnector {
     this.subscriptions = new Subscriptions({
       clock,
       codec,
+      handlers: host.handlers,
       failed: (error, what) => host.handlerFailed(what, error),
       random: Math.random,
     });

@@ -58,6 +58,7 @@ export class ServerProvider extends HubShell implements ChannelProvider {
     const state = new SubscriptionState(channel, {
       clock: host.clock,
       tracer: this.#tracer,
+      handlers: host.handlers,
       decode: (bytes) => host.decode(bytes),
       failed: (error, what, index) => host.handlerFailed(what, error, undefined, index),
       publish: (type, data) =>

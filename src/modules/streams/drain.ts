@@ -3,7 +3,7 @@
  * then aborted, and get time to save while all modules are still open.
  */
 import { sleep } from '../../base/deadline.js';
-import { drainTimes } from '../../streams/port.js';
+import type { DrainTimes } from '../../cluster/module-host.js';
 import type { Producer, StreamsHost } from './producer.js';
 
 /** The pause between checks, and the time in which the last pages reach their readers. Source: guess. */
@@ -20,7 +20,7 @@ export class StreamDrain {
     private readonly host: StreamsHost,
     private readonly producer: Producer,
   ) {
-    host.duringLeave({ drain: (timeoutMs) => this.#begin(timeoutMs), drainAgain: () => this.#drain() });
+    host.duringLeave({ drain: (times) => this.#begin(times), drainAgain: () => this.#drain() });
   }
 
   /** Makes a shutdown wait for a call of `open`. */
@@ -38,13 +38,12 @@ export class StreamDrain {
     return maySave || this.#opening > 0 || this.producer.isBusy(this.#saveMs);
   }
 
-  #begin(timeoutMs: number): Promise<void> | undefined {
+  #begin({ streamsMs, saveMs, savedMs }: DrainTimes): Promise<void> | undefined {
     const { clock, closed } = this.host;
-    const { runMs, saveMs } = drainTimes(timeoutMs);
     this.#startMs = clock.now();
     this.#saveMs = saveMs;
-    this.#untilMs = clock.now() + runMs + saveMs;
-    void sleep(clock, runMs, { signals: [closed] }).then(() => this.producer.close());
+    this.#untilMs = clock.now() + savedMs;
+    void sleep(clock, streamsMs, { signals: [closed] }).then(() => this.producer.close());
     return this.#drain();
   }
 

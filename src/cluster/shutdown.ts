@@ -1,0 +1,134 @@
+/**
+ * The order and the deadlines of `leave()`: drain, abort, close. No module closes before the application's callbacks
+ * have returned or run out of time, so each of them can save, whatever the order in which the modules were opened.
+ */
+import type { Clock } from '../base/clock.js';
+import { sleep } from '../base/deadline.js';
+import type { Logger } from '../base/logger.js';
+import type { RunningHandlers } from '../base/running-handlers.js';
+
+/** The default timeout of `leave()`. Kubernetes kills a process 30 s after SIGTERM. */
+export const LEAVE_MS = 25_000;
+/** How long a job may still run, and how long an aborted job or lock holder may take. Docker kills after 10 s. */
+export const STOP_MS = 5000;
+/** The limit of each wait for something that is normally quick, but may never end. Source: guess. */
+export const BRIEF_MS = 1000;
+/** The time for modules to close, and for a slow database write. Source: guesses. */
+const CLOSE_MS = 3000;
+const SAVE_MS = 2500;
+
+/** The deadlines of the drain, in milliseconds after its start. */
+export interface DrainTimes {
+  /** A gateway asks all remaining browsers to move. */
+  readonly moveAllMs: number;
+  /** A gateway stops waiting for them. */
+  readonly movedMs: number;
+  /** The signals of jobs abort. */
+  readonly jobsMs: number;
+  /** The signals of streams abort. */
+  readonly streamsMs: number;
+  /** How long aborted streams may save. */
+  readonly saveMs: number;
+  /** The drain stops waiting for aborted jobs and streams. */
+  readonly savedMs: number;
+  /** All other signals abort, at the latest. */
+  readonly endMs: number;
+}
+
+/** Divides the timeout of `leave()`. */
+export function drainTimes(timeoutMs: number): DrainTimes {
+  // Timers fire late, and signals must abort within the timeout.
+  const endMs = timeoutMs - Math.min(50, timeoutMs * 0.01);
+  const savedMs = timeoutMs - Math.min(CLOSE_MS, timeoutMs * 0.15);
+  const saveMs = Math.min(SAVE_MS, timeoutMs * 0.15);
+  return {
+    moveAllMs: timeoutMs * 0.6,
+    movedMs: timeoutMs * 0.8,
+    jobsMs: Math.min(endMs, Math.max(STOP_MS, timeoutMs - LEAVE_MS)),
+    streamsMs: savedMs - saveMs,
+    saveMs,
+    savedMs,
+    endMs,
+  };
+}
+
+/** `undefined`: there is nothing to wait for. */
+type Work = Promise<unknown> | undefined;
+
+/** What a part of a member does during `leave()`, in this order. */
+export interface LeaveSteps {
+  /** Lets the application's running work finish. */
+  drain?(times: DrainTimes): Work;
+  /** The application's work takes long. Passes work and data to other members meanwhile, but stays usable. */
+  handOver?(): void;
+  /** Finishes what was started during the drain. */
+  drainAgain?(): Work;
+  /** Aborts the signals of the application's callbacks, and waits for those, but stays usable. */
+  abort?(): Work;
+  /** Closes modules, while the member can still send and receive. */
+  finish?(): Work;
+  /** Waits until other members have what was sent to them. */
+  flush?(): Work;
+}
+
+interface Leaver {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Ends every wait, and skips the remaining steps. */
+  readonly closed: AbortSignal;
+  readonly handlers: RunningHandlers;
+  parts(): LeaveSteps[];
+  /** Calls the handlers of the messages that have arrived. */
+  catchUp(): Work;
+}
+
+function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, timeoutMs: number): Generator<Work> {
+  const startMs = clock.now();
+  const times = drainTimes(timeoutMs);
+  const now = () => clock.now() - startMs;
+  /** A step that starts late gets `leastMs` even beyond the timeout. */
+  const deadline = (leastMs: number) => Math.max(times.endMs, now() + leastMs);
+  const all = (step: (part: LeaveSteps) => Work) => parts().map((one) => (closed.aborted ? undefined : step(one)));
+  const until = (atMs: number, work: Work[]) =>
+    work.some(Boolean) ? sleep(clock, atMs - now(), { work: Promise.allSettled(work), signals: [closed] }) : undefined;
+
+  // 1. Drain: running work continues, and browsers move.
+  const draining = all((one) => one.drain?.(times));
+  if (draining.some(Boolean)) {
+    yield until(times.endMs, draining);
+    const late = all((one) => one.drainAgain?.());
+    yield until(times.endMs, late);
+    yield until(times.endMs, [catchUp()]);
+  }
+
+  // 2. Abort: signals abort, and callbacks save.
+  const callbacksMs = deadline(Math.min(BRIEF_MS, timeoutMs / 2));
+  const handlersMs = deadline(Math.min(BRIEF_MS, timeoutMs / 10));
+  const saving = all((one) => one.abort?.());
+  const cancelHandOver = clock.schedule(BRIEF_MS, () => all((one) => void one.handOver?.()));
+  yield until(callbacksMs, saving);
+  cancelHandOver();
+  const waitForHandlers = handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
+  yield waitForHandlers();
+
+  // 3. Close: all modules close together. Messages still arrive meanwhile.
+  const closeMs = Math.max(timeoutMs, Math.min(now(), timeoutMs) + Math.min(CLOSE_MS, timeoutMs));
+  const closing = all((one) => one.finish?.());
+  yield until(closeMs, closing);
+  yield waitForHandlers();
+  const flushing = all((one) => one.flush?.());
+  yield until(deadline(Math.min(BRIEF_MS, timeoutMs)), flushing);
+  if (handlers.count > 0 && !closed.aborted)
+    logger.warn('leave() abandoned handlers that were still running', { handlers: handlers.count });
+}
+
+/** Runs the steps. @returns `undefined` if none had to wait, so that an idle member closes synchronously. */
+export function windDown(member: Leaver, timeoutMs: number): Work {
+  const remaining = steps(member, timeoutMs);
+  const resume = (): Work => {
+    for (let step = remaining.next(); !step.done; step = remaining.next())
+      if (step.value) return step.value.then(resume);
+    return undefined;
+  };
+  return resume();
+}

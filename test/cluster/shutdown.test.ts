@@ -1,0 +1,262 @@
+/** Each kind of work that runs when `leave()` begins: when its signal aborts, and whether it can then save. */
+import { describe, expect, test, vi } from 'vitest';
+import { defineStream } from '../../src/client/index.js';
+import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
+import { createChannels } from '../../src/modules/channel/index.js';
+import { createElection } from '../../src/modules/election/index.js';
+import { createLocks } from '../../src/modules/lock/index.js';
+import { createRing } from '../../src/modules/ring/index.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { createStreams } from '../../src/modules/streams/index.js';
+import { Jobs } from '../../src/server/jobs.js';
+import { Reloads } from '../../src/server/reloads.js';
+import { createTestCluster } from '../../src/testing/index.js';
+import { pass, withBackend } from '../backend/world.js';
+import { recorder } from '../support/cluster-harness.js';
+
+const world = withBackend();
+const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+const never = () => new Promise(() => {});
+const ignore = () => {};
+const aborted = (signal: AbortSignal) => signal.aborted || new Promise((end) => signal.addEventListener('abort', end));
+const near = (ms: number) => expect.closeTo(ms, -2);
+const ABANDONED = 'warn: isogossip: leave() abandoned handlers that were still running';
+
+const note = defineMessage('note');
+const checked = defineMessage('checked', {
+  '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => pause(300).then(() => ({ value })) },
+});
+const call = defineRequest('call');
+const answer = defineStream('answer');
+
+const jobs = new WeakMap<Cluster, Jobs>();
+function jobsOf(member: Cluster): Jobs {
+  if (!jobs.has(member)) jobs.set(member, new Jobs(member, new Reloads(), { replicas: 1, autoRecover: false }));
+  return jobs.get(member) as Jobs;
+}
+
+type Work = (signal: AbortSignal) => Promise<unknown>;
+
+async function onMessage(member: Cluster, work: Work, type = note) {
+  member.on(type, () => work(member.closed));
+  await member.send(member.id, type, 1);
+}
+
+async function onChannel(member: Cluster, work: Work, type = note) {
+  const channels = createChannels(member);
+  (await channels.subscribe('room')).on(type, () => work(member.closed));
+  await channels.publish('room', type, 1);
+}
+
+const KINDS = {
+  async stream(member, work) {
+    const streams = createStreams(member);
+    streams.handle(answer, async function* ({ signal }) {
+      yield 1;
+      await work(signal);
+    });
+    await streams.open(answer, 1, { id: 'a' });
+  },
+  request(member, work) {
+    member.handle(call, ({ signal }) => work(signal));
+    member.request(member.id, call, 1).catch(ignore);
+  },
+  cron: (member, work) => jobsOf(member).cron('job', '* * * * * *', ({ signal }) => work(signal)),
+  whileLeader: (member, work) => jobsOf(member).whileLeader('lead', ({ signal }) => work(signal)),
+  withLock: async (member, work) => (await createLocks(member)).withLock('x', (_, end) => work(end)).catch(ignore),
+  election: async (member, work) =>
+    (await createElection(member, { name: 'e', voters: [member.id] })).on('elected', ({ signal }) => work(signal)),
+  message: onMessage,
+  schema: (member, work) => onMessage(member, work, checked),
+  channel: onChannel,
+  async watcher(member, work) {
+    const store = await createStore(member, { name: 'watched' });
+    store.watch('key', () => work(member.closed));
+    await store.set('key', 1);
+  },
+} satisfies Record<string, (member: Cluster, work: Work) => unknown>;
+type Kind = keyof typeof KINDS;
+
+/** Advances the time until the promise settles. */
+async function done<T>(promise: Promise<T>): Promise<T> {
+  let isDone = false;
+  const ended = promise.finally(() => (isDone = true));
+  for (let ms = 0; !isDone && ms < 70_000; ms += 100) await pass(100);
+  expect(isDone).toBe(true);
+  return ended;
+}
+
+async function start(requestTimeoutMs = 120_000) {
+  const logger = recorder();
+  const member = await done(world.start({ logger, requestTimeoutMs, tags: ['api'] }));
+  const abortedMs: Partial<Record<Kind, number>> = {};
+  let startMs = 0;
+  /** Resolves when the work runs. */
+  const begin = (kind: Kind, work: Work) =>
+    done(
+      new Promise<void>((began) => {
+        void KINDS[kind](member, (signal) => {
+          signal.addEventListener('abort', () => (abortedMs[kind] = Date.now() - startMs));
+          began();
+          return work(signal);
+        });
+      }),
+    );
+  /** @returns how long it took. */
+  const leave = (timeoutMs = 25_000) => {
+    startMs = Date.now();
+    return done(member.leave({ timeoutMs }).then(() => Date.now() - startMs));
+  };
+  return { member, logger, abortedMs, begin, leave };
+}
+
+const openStore = (member: Cluster) => done(createStore(member, { durable: true }));
+const readSaved = async () => (await openStore((await start()).member)).get('last');
+
+describe.each(['before', 'after'])('with a durable store opened %s the work', (order) => {
+  const prompt = ['whileLeader', 'withLock', 'election', 'message', 'schema', 'channel', 'watcher'] as const;
+  test.each<[Kind, number, number]>([
+    ['stream', 4000, 2800],
+    ['stream', 25_000, 19_500],
+    ['request', 4000, 3960],
+    ['request', 25_000, 24_950],
+    ['cron', 4000, 3960],
+    ['cron', 25_000, 5000],
+    ['cron', 60_000, 35_000],
+    ...prompt.map((kind): [Kind, number, number] => [kind, 4000, 0]),
+  ])('%s with timeout %i aborts at %i, and saves', async (kind, timeoutMs, abortMs) => {
+    const { member, logger, abortedMs, begin, leave } = await start();
+    let store = order === 'before' ? await openStore(member) : undefined;
+    let isSaved = false;
+    await begin(kind, async (signal) => {
+      await aborted(signal);
+      await pause(200);
+      await store?.set('last', kind);
+      isSaved = true;
+    });
+    store ??= await openStore(member);
+    await leave(timeoutMs);
+    expect([abortedMs[kind], isSaved, await readSaved()]).toEqual([near(abortMs), true, kind]);
+    expect(logger.lines.filter((line) => line.startsWith('error') || line === ABANDONED)).toEqual([]);
+  });
+});
+
+describe('deadlines', () => {
+  test('a stuck job and leader end within the timeout', async () => {
+    const { abortedMs, begin, leave } = await start();
+    await begin('whileLeader', never);
+    await begin('cron', never);
+    expect(await leave(8000)).toBeLessThanOrEqual(8000);
+    expect(abortedMs).toEqual({ cron: near(5000), whileLeader: near(6800) });
+  });
+
+  test.each([500, 4000, 8000])('all stuck work aborts within a timeout of %i', async (timeoutMs) => {
+    const { abortedMs, begin, leave } = await start();
+    const kinds = Object.keys(KINDS) as Kind[];
+    for (const kind of kinds) await begin(kind, never);
+    expect(await leave(timeoutMs)).toBeLessThan(timeoutMs + 1100);
+    for (const kind of kinds) expect(abortedMs[kind], kind).toBeLessThan(timeoutMs);
+  });
+
+  test.each([
+    ['request', 3900, 4000],
+    ['cron', 3900, 4000],
+    ['cron', 20_000, 60_000],
+  ] as const)('a %s of %i ms finishes within timeout %i', async (kind, workMs, timeoutMs) => {
+    const { member, begin, leave } = await start();
+    let wasAborted: boolean | undefined;
+    await begin(kind, (signal) => pause(workMs).then(() => (wasAborted = signal.aborted || member.closed.aborted)));
+    expect(await leave(timeoutMs)).toBeLessThan(workMs + 100);
+    expect(wasAborted).toBe(false);
+  });
+
+  test('a request that times out during the drain saves', async () => {
+    const { member, begin, leave } = await start(2000);
+    const store = await openStore(member);
+    await begin('request', async (signal) => {
+      await aborted(signal);
+      await pause(200);
+      await store.set('last', 1);
+    });
+    await leave();
+    expect(await readSaved()).toBe(1);
+  });
+
+  test("a ring's last handler saves to a newer store", async () => {
+    const { member, leave } = await start();
+    const ring = createRing(member, { tag: 'api' });
+    const store = await openStore(member);
+    ring.on('change', () => pause(8000).then(() => store.set('last', 1)));
+    await leave();
+    expect(await readSaved()).toBe(1);
+  });
+
+  test.each(['message', 'schema', 'channel'] as const)('a stuck %s handler is abandoned after 1 s', async (kind) => {
+    const { logger, begin, leave } = await start();
+    await begin(kind, never);
+    expect(await leave()).toEqual(near(1000));
+    expect(logger.fields[logger.lines.indexOf(ABANDONED)]).toMatchObject({ handlers: 1 });
+  });
+
+  test.each([
+    ['direct', onMessage],
+    ['channel', onChannel],
+  ])('a %s message that awaits its schema is handled', async (_, receive) => {
+    const { member, leave } = await start();
+    const finished = vi.fn();
+    await done(receive(member, () => pause(200).then(finished), checked));
+    await leave();
+    expect(finished).toHaveBeenCalledOnce();
+  });
+
+  test('a handler that calls leave() is not awaited', async () => {
+    const { member, logger, begin } = await start();
+    await pass(1000);
+    await begin('message', () => member.leave());
+    expect([member.status, logger.lines.includes(ABANDONED)]).toEqual(['closed', false]);
+  });
+
+  test('a timeout of 0 waits for no handler', async () => {
+    const { begin, leave } = await start();
+    await begin('message', never);
+    expect(await leave(0)).toEqual(near(0));
+  });
+});
+
+describe('under frozen timers', () => {
+  test.each<[string, (member: Cluster) => unknown]>([
+    ['leave()', (member) => member.leave()],
+    ['a later leave()', (member) => Promise.resolve().then(() => member.leave())],
+    ['cluster.closed', (member) => aborted(member.closed)],
+    ['a timer', () => pause(300)],
+  ])(
+    'leave() resolves while a handler awaits %s',
+    async (_, work) => {
+      for (const isPartitioned of [false, true]) {
+        const cluster = await createTestCluster(2, { logger: recorder() });
+        const [a, b] = cluster.members as [Cluster, Cluster];
+        await new Promise<void>((began) => {
+          b.on(note, async () => {
+            if (isPartitioned) cluster.partition(a, b);
+            began();
+            await work(b);
+          });
+          void a.send(b.id, note, 1);
+        });
+        await b.leave();
+        expect(b.status).toBe('closed');
+        await cluster.close();
+      }
+    },
+    5000,
+  );
+
+  test('an idle member closes synchronously', async () => {
+    const [member] = (await createTestCluster(1)).members as [Cluster];
+    await onMessage(member, async () => {});
+    await pass(10);
+    const left = member.leave();
+    expect(member.status).toBe('closed');
+    await left;
+  });
+});
