@@ -70,8 +70,10 @@ export type Input =
   | { type: 'consumed'; credits: readonly Credit[] }
   /** Settles when the streams have delivered what they hold now, or cannot. */
   | { type: 'drain'; ref: number }
-  /** Settles when a neighbor has this member's broadcasts, or none can get them. */
-  | { type: 'hand-off'; ref: number }
+  /** Settles when a neighbor has this member's broadcasts, or none can get them. No `ref`: there are none. */
+  | { type: 'hand-off'; ref?: number }
+  /** The member is about to leave, so received broadcasts stop waiting for missing ones. */
+  | { type: 'release' }
   /** The last input of a member that closes without leaving. */
   | { type: 'close' }
   /** The application's response to an `incoming-request` effect. */

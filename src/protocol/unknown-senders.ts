@@ -30,10 +30,7 @@ export class UnknownSenders {
    */
   hold(from: MemberId, messageId: bigint, bytes: number, retry: () => void): void {
     const key = `${from}${messageId}`;
-    this.#lastReceivedMs.delete(from);
-    this.#lastReceivedMs.set(from, this.context.nowMs);
-    if (this.#lastReceivedMs.size > WAITING_MAX)
-      this.#lastReceivedMs.delete(this.#lastReceivedMs.keys().next().value as MemberId);
+    this.markReceived(from);
     if (this.#waiting.has(key) || this.#waiting.size >= WAITING_MAX || bytes > BYTES_MAX) {
       this.context.drop('unknownSenders', from);
       return;
@@ -45,19 +42,29 @@ export class UnknownSenders {
     this.#waiting.set(key, { from, retry, timer });
   }
 
+  /** Notes that an unknown sender has sent a message. */
+  markReceived(from: MemberId): void {
+    this.#lastReceivedMs.delete(from);
+    this.#lastReceivedMs.set(from, this.context.nowMs);
+    if (this.#lastReceivedMs.size > WAITING_MAX)
+      this.#lastReceivedMs.delete(this.#lastReceivedMs.keys().next().value as MemberId);
+  }
+
   /** Whether this unknown sender has sent a message within the last `WAIT_MS`. */
   hasReceived(id: MemberId): boolean {
     return this.context.nowMs - (this.#lastReceivedMs.get(id) ?? Number.NEGATIVE_INFINITY) < WAIT_MS;
   }
 
-  /** Schedules the buffered messages of a sender that has just become a member. */
-  met(id: MemberId): void {
+  /** Removes the messages of a sender that has just become a member. @returns the functions that deliver them. */
+  take(id: MemberId): (() => void)[] {
+    const retries: (() => void)[] = [];
     this.#lastReceivedMs.delete(id);
     for (const [key, waiting] of this.#waiting) {
       if (waiting.from !== id) continue;
       this.#waiting.delete(key);
       this.context.timers.cancel(waiting.timer);
-      this.context.schedule(0, waiting.retry);
+      retries.push(waiting.retry);
     }
+    return retries;
   }
 }

@@ -1,8 +1,8 @@
 /** What only full members have: responses on the same connection, new connections, name lookups, and some gauges. */
 
 import { type GossipError, toGossipError } from '../../base/errors.js';
+import { unlessFrozen } from '../../base/frozen-timers.js';
 import { afterTurn } from '../../base/turns.js';
-import { needsHandOff } from '../../protocol/broadcast/hand-off.js';
 import { APPLICATION_LANE } from '../../protocol/delivery/lanes.js';
 import type { LeafEffect, NetworkEffect } from '../../protocol/effect.js';
 import type { Core } from '../../protocol/member.js';
@@ -73,9 +73,17 @@ export function networkOf(shell: Shell): Extension {
     } else if (effect.type === 'exchange' || effect.type === 'respond') framer.exchanges?.perform(effect);
   };
   const core = shell.core as Core;
+  const handOff = () => {
+    const { isNeeded, timeoutMs } = core.handOff;
+    if (!isNeeded || shell.closed.aborted) return shell.input({ type: 'hand-off' });
+    const confirmed = shell.call((ref) => ({ type: 'hand-off', ref }));
+    return unlessFrozen(clock, confirmed, timeoutMs);
+  };
   const flush = () => {
     const drained = core.delivery.hasWork() ? shell.call((ref) => ({ type: 'drain', ref })) : undefined;
-    return needsHandOff(core) ? Promise.all([drained, shell.call((ref) => ({ type: 'hand-off', ref }))]) : drained;
+    const handedOff = handOff();
+    // The application may broadcast again while the streams drain.
+    return drained ? Promise.all([drained, handedOff]).then(handOff) : handedOff;
   };
   framer.isAlive = (address) => core.members.atAddress(address).some(({ state }) => state === 'alive');
   const stats = () => {

@@ -137,12 +137,13 @@ export class PendingGrafts {
     return pending ? [...pending.requested, ...pending.sources] : NOBODY;
   }
 
-  /** A peer no longer has a message that we asked for. */
-  refused({ origin, messageId }: MessageName, by: MemberId): void {
+  /** A peer no longer has a message. @returns whether we had asked it. */
+  refused({ origin, messageId }: MessageName, by: MemberId): boolean {
     const pending = this.#pending.get(`${origin}${messageId}`);
-    if (!pending?.requested.includes(by)) return;
+    if (!pending?.requested.includes(by)) return false;
     pending.requested = pending.requested.filter((id) => id !== by);
     pending.isRefused = true;
+    return true;
   }
 
   #rest(): void {

@@ -37,6 +37,7 @@ interface Batch<T> {
   readonly windowBytes: number;
   number: number;
   closedMs: number;
+  onConfirmed?: () => void;
 }
 
 interface Owner<T> {
@@ -82,6 +83,18 @@ export class Receipts<T> {
 
   get isResponsive(): boolean {
     return this.#failedAt === undefined && this.context.nowMs - this.#progressMs < RETRY_MS;
+  }
+
+  get hasFailed(): boolean {
+    return this.#failedAt !== undefined;
+  }
+
+  /** Asks for the receipt of an empty batch, which confirms all before it. `done` is not called if the link fails. */
+  confirmAll(done: () => void): void {
+    if (this.hasFailed) return;
+    if (this.#open) this.#close();
+    this.#batch().onConfirmed = done;
+    this.#close();
   }
 
   /** Records a packet that was just sent. */
@@ -163,6 +176,7 @@ export class Receipts<T> {
     this.window.acknowledged(nowMs, { bytes, batches: 1, first: last, last });
     if (this.#closed.length === 0 && !this.#open) this.#disarm();
     this.owner.confirmed(batch.items);
+    batch.onConfirmed?.();
   }
 
   /** Blocks sending until a probe gets a response. @returns the items that were not confirmed. */

@@ -16,6 +16,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
       order: new Order(),
       next: () => undefined,
       giveUp() {},
+      findOrigin() {},
       continueAfter() {},
       ownBytes: 0,
       takeOwn: () => undefined,

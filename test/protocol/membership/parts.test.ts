@@ -27,7 +27,7 @@ function withTable(self: number, known: readonly number[], limits: { membersMax?
     refutation: { onOpinion() {} },
     contacts: { viewArrived: () => false },
     leaves: { changed() {}, host: undefined },
-    unknownSenders: { hasReceived: () => false },
+    unknownSenders: { hasReceived: () => false, take: () => [] },
     onOpinionOfSelf() {},
     rowChanged() {},
     rowRemoved() {},

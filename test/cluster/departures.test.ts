@@ -1,0 +1,170 @@
+/** A member's broadcasts outlive it: the real `leave()`, on a tree that has been pruned. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { type Cluster, defineMessage } from '../../src/index.js';
+import type { Core } from '../../src/protocol/member.js';
+import { createTestCluster } from '../../src/testing/index.js';
+import { Harness, recorder } from '../support/cluster-harness.js';
+
+const note = defineMessage<string>('note');
+
+const feedsOf = (member: Cluster) => [...(member.shell.core as Core).tree.feeds.all()];
+
+/** Members whose links take 5 ms. The first has pruned the tree and left, so some have only lazy links. */
+async function oldCluster(size: number, seed = 0) {
+  const h = new Harness();
+  const logger = recorder();
+  const deaf = new Set<string>();
+  const [root, ...members] = (await h.members(size + 1, (index) => {
+    const inner = h.network.transport({ address: `m${index}` });
+    const send: typeof inner.send = async (address, frame, options) => {
+      const copy = frame.slice();
+      await new Promise<void>((resolve) => h.clock.schedule(5, resolve));
+      if (!deaf.has(address)) await inner.send(address, copy, options);
+    };
+    const id = `0190a000-0000-7000-8000-${String(seed * 100 + index + 1).padStart(12, '0')}`;
+    return { id, transport: { ...inner, send }, logger };
+  })) as [Cluster, Cluster, Cluster, ...Cluster[]];
+  const got = new Map(members.map((member) => [member, [] as string[]]));
+  for (const [member, all] of got) member.on(note, ({ data }) => data === 'prune' || all.push(data));
+  await root.broadcast(note, 'prune');
+  await h.clock.advance(1000);
+  await h.within(root.leave(), 100);
+  await h.clock.advance(1000);
+  const warnings = () => logger.lines.filter((line) => /^warn.*last broadcasts/.test(line)).length;
+  return { h, members, got, deaf, warnings };
+}
+
+test.each([
+  ['at once', 0, 25_000],
+  ['after the announcement', 130, 25_000],
+  ['with a timeout of 0', 0, 0],
+  ['after the announcement, with a timeout of 0', 130, 0],
+])('leaving %s uses lazy links', async (_, pauseMs, timeoutMs) => {
+  const { h, members, got, warnings } = await oldCluster(2);
+  const [a, b] = members;
+  expect(feedsOf(a).map(({ isEager }) => isEager)).toEqual([false]);
+  await a.broadcast(note, 'last');
+  await h.clock.advance(0);
+  const { ihavesSent } = a.stats();
+  for (let ms = 0; ms < pauseMs && a.stats().ihavesSent === ihavesSent; ms++) await h.clock.advance(1);
+  expect(got.get(b)).toEqual([]);
+  await h.within(a.leave({ timeoutMs }), 50);
+  expect([got.get(b), warnings()]).toEqual([['last'], 0]);
+});
+
+test.each([0, 7, 12])('a broadcast outlives neighbors that leave %i ms later', async (laterMs) => {
+  const { h, members, got, warnings } = await oldCluster(9);
+  const [a] = members;
+  const near = (one: Cluster) => members.filter(({ id }) => feedsOf(one).some((feed) => feed.id === id));
+  const stays = members.find((one) => one !== a && !near(a).includes(one)) as Cluster;
+  const neighbors = near(a);
+  await a.broadcast(note, 'last');
+  const leaving = members.filter((one) => one !== stays && !neighbors.includes(one)).map((one) => one.leave());
+  await h.clock.advance(laterMs);
+  await h.within(Promise.all([...leaving, ...neighbors.map((one) => one.leave())]), 200);
+  expect([got.get(stays), warnings()]).toEqual([['last'], 0]);
+});
+
+test.each([1, 2, 3])('the one member that stays gets every broadcast (%i)', async (seed) => {
+  const { h, members, got, warnings } = await oldCluster(9, seed);
+  const [stays, ...others] = members;
+  for (const one of others) await one.broadcast(note, one.address);
+  await h.within(Promise.all(others.map((one) => one.leave())), 300);
+  expect([got.get(stays)?.sort(), warnings()]).toEqual([others.map(({ address }) => address), 0]);
+});
+
+test.each([10, 20_000])('all leave promptly and silently after %i bytes', async (bytes) => {
+  const { h, members, warnings } = await oldCluster(4);
+  for (const one of members.slice(1)) await one.broadcast(note, 'x'.repeat(bytes));
+  await h.within(Promise.all(members.map((one) => one.leave())), 300);
+  expect(warnings()).toBe(0);
+});
+
+test('one frozen neighbor does not delay leave()', async () => {
+  const { h, members, got, deaf, warnings } = await oldCluster(3);
+  const [a, b, c] = members;
+  deaf.add(b.address);
+  await a.broadcast(note, 'last');
+  await h.within(a.leave(), 50);
+  expect([got.get(c as Cluster), warnings()]).toEqual([['last'], 0]);
+});
+
+test.each([
+  [0, 25_000, 1000],
+  [0, 100, 200],
+  [20_000, 25_000, 0],
+])('leave() warns after %i ms of partition, with timeout %i', async (cutMs, timeoutMs, limitMs) => {
+  const { h, members, deaf, warnings } = await oldCluster(2);
+  for (const { address } of members) deaf.add(address);
+  await h.clock.advance(cutMs);
+  await members[0].broadcast(note, 'last');
+  await h.within(members[0].leave({ timeoutMs }), limitMs);
+  expect(warnings()).toBe(1);
+});
+
+test('leave() repeats a push that was lost', async () => {
+  const { h, members, got, deaf, warnings } = await oldCluster(2);
+  const [a, b] = members;
+  deaf.add(b.address);
+  await a.broadcast(note, 'last');
+  const leaving = a.leave();
+  await h.clock.advance(20);
+  deaf.clear();
+  await h.within(leaving, 500);
+  expect([got.get(b), warnings()]).toEqual([['last'], 0]);
+});
+
+test('a member that only receives closes synchronously', async () => {
+  const { h, members } = await oldCluster(2);
+  const [a, b] = members;
+  await a.broadcast(note, 'last');
+  await h.clock.advance(300);
+  const leaving = b.leave();
+  expect(b.status).toBe('closed');
+  await h.within(leaving, 50);
+});
+
+test('a joiner gets no broadcast from before its join', async () => {
+  const h = new Harness();
+  const [a, b] = [await h.member(), await h.member()];
+  const handler = vi.fn();
+  b.on(note, handler);
+  await h.clock.advance(10_000);
+  await a.broadcast(note, 'alone');
+  await h.clock.advance(10_000);
+  await h.within(b.join(a.address), 100);
+  await h.within(a.leave(), 50);
+  expect(handler).not.toHaveBeenCalled();
+});
+
+test("a leaf's confirmed broadcast survives its gateway's crash", async () => {
+  const { h, members, got } = await oldCluster(2);
+  const [a, b] = members;
+  const leaf = await h.leafAt(a);
+  await h.clock.advance(1000);
+  expect(feedsOf(a).map(({ isEager }) => isEager)).toEqual([false]);
+  await h.within(
+    leaf.broadcast(note, 'last').then(() => a.close()),
+    100,
+  );
+  expect(got.get(b)).toEqual(['last']);
+});
+
+test.each([
+  [false, undefined],
+  [true, undefined],
+  [true, ['setTimeout', 'clearTimeout'] as const],
+])('leave() resolves under frozen timers (partition: %s, %s)', async (isCut, only) => {
+  vi.useFakeTimers(only && { toFake: [...only] });
+  onTestFinished(() => void vi.useRealTimers());
+  const warn = vi.fn();
+  const cluster = await createTestCluster(3, { logger: { ...recorder(), warn } });
+  onTestFinished(cluster.close);
+  const [a, b, c] = cluster.members as [Cluster, Cluster, Cluster];
+  const handler = vi.fn();
+  for (const one of [b, c]) one.on(note, handler);
+  if (isCut) cluster.partition(a);
+  await a.broadcast(note, 'last');
+  await a.leave();
+  expect([handler.mock.calls.length, warn.mock.calls.length]).toEqual(isCut ? [0, 1] : [2, 0]);
+});
