@@ -65,6 +65,8 @@ export interface LeaveSteps {
   drainAgain?(): Work;
   /** Aborts the signals of the application's callbacks, and waits for those, but stays usable. */
   abort?(): Work;
+  /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
+  resign?(): Work;
   /** Closes modules, while the member can still send and receive. */
   finish?(): Work;
   /** Waits until other members have what was sent to them. */
@@ -78,7 +80,7 @@ interface Leaver {
   readonly closed: AbortSignal;
   readonly handlers: RunningHandlers;
   parts(): LeaveSteps[];
-  /** Calls the handlers of the messages that have arrived. */
+  /** Calls the handlers of the messages that have arrived, also of those that wait for a missing broadcast. */
   catchUp(): Work;
 }
 
@@ -98,8 +100,8 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
     yield until(times.endMs, draining);
     const late = all((one) => one.drainAgain?.());
     yield until(times.endMs, late);
-    yield until(times.endMs, [catchUp()]);
   }
+  yield until(times.endMs, [catchUp()]);
 
   // 2. Abort: signals abort, and callbacks save.
   const callbacksMs = deadline(Math.min(BRIEF_MS, timeoutMs / 2));
@@ -109,6 +111,9 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   yield until(callbacksMs, saving);
   cancelHandOver();
   const waitForHandlers = handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
+  yield waitForHandlers();
+  const resigning = all((one) => one.resign?.());
+  yield until(Math.min(callbacksMs, now() + BRIEF_MS), resigning);
   yield waitForHandlers();
 
   // 3. Close: all modules close together. Messages still arrive meanwhile.

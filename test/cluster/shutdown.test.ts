@@ -1,10 +1,12 @@
 /** Each kind of work that runs when `leave()` begins: when its signal aborts, and whether it can then save. */
-import { describe, expect, test, vi } from 'vitest';
+
+import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { defineStream } from '../../src/client/index.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
+import { createQuorum } from '../../src/modules/quorum/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { createStreams } from '../../src/modules/streams/index.js';
@@ -15,6 +17,9 @@ import { pass, withBackend } from '../backend/world.js';
 import { recorder } from '../support/cluster-harness.js';
 
 const world = withBackend();
+// Stores load it on demand, which takes real time.
+beforeAll(async () => void (await import('../../src/modules/store/durable.js')));
+
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 const never = () => new Promise(() => {});
 const ignore = () => {};
@@ -110,7 +115,12 @@ async function start(requestTimeoutMs = 120_000) {
   return { member, logger, abortedMs, begin, leave };
 }
 
-const openStore = (member: Cluster) => done(createStore(member, { durable: true }));
+async function openStore(member: Cluster) {
+  const opening = createStore(member, { durable: true });
+  await vi.dynamicImportSettled();
+  return done(opening);
+}
+
 const readSaved = async () => (await openStore((await start()).member)).get('last');
 
 describe.each(['before', 'after'])('with a durable store opened %s the work', (order) => {
@@ -178,6 +188,21 @@ describe('deadlines', () => {
       await pause(200);
       await store.set('last', 1);
     });
+    await leave();
+    expect(await readSaved()).toBe(1);
+  });
+
+  test.each(['lock', 'quorum'])('the listener of a lost %s saves to any store', async (kind) => {
+    const { member, leave } = await start();
+    const machine = { apply: () => null, snapshot: () => null, restore: ignore };
+    const older = await done(createStore(member, { name: 'older' }));
+    const lock = await done((await createLocks(member)).acquire('x'));
+    const quorum = await done(createQuorum(member, { name: 'q', voters: [member.id], machine }));
+    await done(quorum.propose(1));
+    const newer = await openStore(member);
+    const save = () => older.set('last', 1).then(() => newer.set('last', 1));
+    if (kind === 'lock') lock.signal.addEventListener('abort', save);
+    else quorum.on('leadership', () => pause(200).then(save));
     await leave();
     expect(await readSaved()).toBe(1);
   });

@@ -42,7 +42,9 @@ export async function createQuorum<C, R, Q = never, A = never>(
   cluster: Cluster,
   given: QuorumOptions<C, R, Q, A>,
 ): Promise<Quorum<C, R, Q, A>> {
-  return startQuorum(cluster, given);
+  const quorum = await startQuorum(cluster, given);
+  quorum.host.duringLeave({ resign: () => quorum.close() });
+  return quorum;
 }
 
 /** @internal */
