@@ -58,6 +58,27 @@ test('a publish arrives after a join that almost times out', async () => {
   expect(got).toEqual([1]);
 });
 
+test('new replicas that meet each other first have no gap', async () => {
+  const h = new Harness();
+  const old = createChannels(await h.member());
+  await h.within(old.publish('room', note, 0), 6000);
+  const seen: unknown[] = [];
+  const start = async (address: string) => {
+    const inner = h.network.transport({ address });
+    const ready = new Promise<void>((resolve) => h.clock.schedule(200, resolve));
+    const send: typeof inner.send = (...all) =>
+      all[0] === 'm0' ? ready.then(() => inner.send(...all)) : inner.send(...all);
+    const member = await h.member({ join: ['m0', 'a', 'b'], transport: { ...inner, send } });
+    const room = await createChannels(member).subscribe('room');
+    room.on('gap', () => void seen.push('gap'));
+    room.on(note, ({ data }) => void seen.push(data));
+  };
+  await h.within(Promise.all([start('a'), start('b')]), 1000);
+  await old.publish('room', note, 1);
+  await h.clock.advance(2000);
+  expect(seen).toEqual([1, 1]);
+});
+
 test('a write arrives when its store closes first', async () => {
   const open = (member: Cluster) => createStore(member, { name: 'flags', members: anyone });
   const { servers } = await run(open, async (member) => {
