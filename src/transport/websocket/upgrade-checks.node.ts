@@ -12,6 +12,8 @@ import type { Owner } from './upgrade-hooks.node.js';
 import type { Upgrader } from './upgrader.node.js';
 
 const FAILED = Buffer.from('HTTP/1.1 500 Internal Server Error\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
+/** A page still refuses the visitor, because it may be a login form. */
+const CATCH_ALL = ' (probably from a catch-all route that serves or proxies a page for every path)';
 
 /**
  * Returns a listener that accepts a request unless one of `listeners()` refuses it, by an exception or by any status
@@ -83,7 +85,7 @@ export function acceptAfterListeners(
       const standIn = createStandIn(socket, {
         responded(status, chunk) {
           if (status === 400 || status === 404) ignore(`responded with ${status}`);
-          else if (status !== 101) refuse(chunk, `status ${status}`);
+          else if (status !== 101) refuse(chunk, `status ${status}`, status >= 200 && status < 300 ? CATCH_ALL : '');
         },
         closed: () => ignore('closed the socket'),
       });
