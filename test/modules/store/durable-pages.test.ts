@@ -12,22 +12,22 @@ function setAll(process: Process, letter: string): void {
 
 test.each([1, 2, 3])('a crash after page %i deletes no overwritten field', async (pages) => {
   const world = new DurableWorld(1);
-  const first = world.start();
+  const [server, leaf] = [world.start(), world.start(false)];
+  await world.pass(3000);
+  setAll(server, 'o');
   await world.pass(1000);
-  setAll(first, 'o');
-  await world.pass(1000);
-  first.kill();
 
-  // Another writer overwrites a field with two entries: its value, and a tombstone for the old one.
-  const second = world.start();
-  await world.pass(1000);
+  // The leaf turns the server's waiting writes into tombstones, which are then queued before the leaf's values.
+  server.offlineUntilMs = world.nowMs + 1500;
+  setAll(server, 'p');
+  await world.pass(500);
+  setAll(leaf, 'n');
   let saved = 0;
   world.afterAppend = (process, { entries }) => {
     if (entries.length > 0 && ++saved === pages) process.kill();
   };
-  setAll(second, 'n');
-  await world.pass(1000);
-  expect([second.isDead, saved]).toEqual([true, pages]);
+  await world.pass(5000);
+  expect([server.isDead, saved]).toEqual([true, pages]);
 
   const { table } = await world.load();
   expect(FIELDS.filter((field) => table.field('map', 'notes', field).some(({ removed }) => !removed))).toEqual(FIELDS);
