@@ -1,6 +1,6 @@
-/** An upgrade from 0.4.0 and its rollback, on each real backend. */
+/** An upgrade from 0.4.0 or later and its rollback, on each real backend. */
 import { test, vi } from 'vitest';
-import { describeReleases, today, type Version } from '../versions/versions.js';
+import { describeReleases, SINCE_0_4, today, type Version } from '../versions/versions.js';
 import { KINDS, newName } from './kinds.js';
 import { alive, echo, optionsFor, SHORT, SOON } from './members.js';
 
@@ -111,4 +111,4 @@ function declare(released: Version): void {
   );
 }
 
-await describeReleases('an upgrade and a rollback', declare, ['39f1671c']);
+await describeReleases('an upgrade and a rollback', declare, SINCE_0_4);

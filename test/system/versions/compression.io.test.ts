@@ -1,12 +1,14 @@
-/** A compressor at one side only, with a released browser or gateway at the other. */
+/** Compression with a released browser or gateway. Those before 0.5.0 do not support it. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { deflate } from '../../../src/compressor/deflate.js';
-import { bothWays, describeReleases, isEarly, today } from './versions.js';
+import { bothWays, describeReleases, isEarly, SINCE_0_5, today } from './versions.js';
 
 const TEXT = 'the quick brown fox '.repeat(6000);
 
 await describeReleases('compression', (released) => {
-  test.each(bothWays(released))('is not used at a $name gateway', async (server, browser) => {
+  const isSupported = SINCE_0_5.some((commit) => commit === released.commit);
+
+  test.each(bothWays(released))('needs support on both sides at a $name gateway', async (server, browser) => {
     const compress = vi.fn(deflate().compress);
     const compressor = { ...deflate(), compress };
     const transport = server['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
@@ -18,7 +20,7 @@ await describeReleases('compression', (released) => {
       listen: server['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
       ...(!isEarly(server) && { expose: [served] }),
     });
-    const own = browser === today ? { compressor } : {};
+    const own = browser === today || isSupported ? { compressor } : {};
     const echo = browser['.'].defineRequest<string, string>(200);
     const gateways = [url];
     const leaf = await browser['.'].createCluster({
@@ -34,6 +36,7 @@ await describeReleases('compression', (released) => {
       onTestFinished(() => client.close());
       expect(await client.request(echo, TEXT)).toBe(TEXT);
     }
-    expect(compress).not.toHaveBeenCalled();
+    // A request and its response, for the leaf and for the client.
+    expect(compress).toHaveBeenCalledTimes(isSupported ? 4 : 0);
   });
 });

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { recorder } from '../../support/cluster-harness.js';
-import { bothWays, describeReleases, isEarly, SINCE_0_2, today, type Version } from './versions.js';
+import { bothWays, describeReleases, isEarly, SINCE_0_2, SINCE_0_5, today, type Version } from './versions.js';
 
 const SOON = { timeout: 10_000 };
 const chat = today['.'].defineMessage<string>(200);
@@ -69,12 +69,13 @@ await describeReleases('logins of leaves with a released version', (released) =>
     await expect.poll(() => seen, SOON).toEqual(['for ben']);
   });
 
-  test('listening for sendToUser logs an error and stays connected', async () => {
+  test('listening for sendToUser stays connected, and logs missing support', async () => {
     const { gateway } = await startGateway(released);
     const { leaf, logger } = await startLeaf(today, gateway.url);
     today['./channels'].createChannels(leaf).on(chat, () => {});
     await leaf.join();
-    expect(JSON.stringify(logger.fields)).toContain('upgrade isogossip on the server');
+    const lacksSupport = !SINCE_0_5.some((commit) => commit === released.commit);
+    expect(JSON.stringify(logger.fields).includes('upgrade isogossip on the server')).toBe(lacksSupport);
     await leaf.reconnect();
     expect(leaf.stats().attached).toBe(2);
   });
