@@ -3,8 +3,12 @@ import type { Clock } from './clock.js';
 import { sleep } from './deadline.js';
 
 const CHECK_MS = 10;
-/** A clock is frozen if it stands still for this share of a wait. Source: guess; browsers tick at least every 0.1 s. */
-const STILL_SHARE = 1 / 8;
+/**
+ * Timers are frozen if one for `BEAT_SHARE` of a wait has not fired after `STILL_SHARE` of it in real time. Source:
+ * guess; a slow simulation must not count as frozen.
+ */
+const BEAT_SHARE = 1 / 500;
+const STILL_SHARE = 1 / 4;
 
 /** Taken before a test replaces them. */
 const { setTimeout: setRealTimeout, clearTimeout: clearRealTimeout } = globalThis;
@@ -15,14 +19,22 @@ const REAL_TIMERS: Pick<Clock, 'schedule'> = {
   },
 };
 
-/** Resolves when `work` has settled, `ms` have passed on the clock, or the clock stands still. */
+/**
+ * Resolves when `work` has settled, or the clock's timers are frozen.
+ * @param ms - the time after which `work` ends by itself.
+ */
 export async function unlessFrozen(clock: Clock, work: Promise<unknown>, ms: number): Promise<void> {
-  const untilMs = clock.now() + ms;
   const settled = Promise.allSettled([work]);
-  for (let checks = 0; checks * CHECK_MS < ms * STILL_SHARE && clock.now() < untilMs; ) {
-    const beforeMs = clock.now();
+  let stillMs = 0;
+  let cancel = () => {};
+  const beat = () => {
+    stillMs = 0;
+    cancel = clock.schedule(Math.max(1, ms * BEAT_SHARE), beat);
+  };
+  beat();
+  for (; stillMs <= CHECK_MS + ms * STILL_SHARE; stillMs += CHECK_MS) {
     // Fake timers that were installed before this file was loaded leave `AbortSignal.timeout` alone.
-    if (await sleep(REAL_TIMERS, CHECK_MS, { work: settled, signals: [AbortSignal.timeout?.(CHECK_MS)] })) return;
-    checks = clock.now() > beforeMs ? 0 : checks + 1;
+    if (await sleep(REAL_TIMERS, CHECK_MS, { work: settled, signals: [AbortSignal.timeout?.(CHECK_MS)] })) break;
   }
+  cancel();
 }

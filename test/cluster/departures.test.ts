@@ -1,8 +1,11 @@
 /** A member's broadcasts outlive it: the real `leave()`, on a tree that has been pruned. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../src/index.js';
+import { createRing } from '../../src/modules/ring/index.js';
 import type { Core } from '../../src/protocol/member.js';
+import { toRecord } from '../../src/protocol/membership/row.js';
 import { createTestCluster } from '../../src/testing/index.js';
+import type { NativePacket } from '../../src/wire/packet.js';
 import { Harness, recorder } from '../support/cluster-harness.js';
 
 const note = defineMessage<string>('note');
@@ -167,4 +170,80 @@ test.each([
   await a.broadcast(note, 'last');
   await a.leave();
   expect([handler.mock.calls.length, warn.mock.calls.length]).toEqual(isCut ? [0, 1] : [2, 0]);
+});
+
+test('a lazy neighbor confirms when the eager one is frozen', async () => {
+  const { h, members, deaf, warnings } = await oldCluster(3);
+  await h.clock.advance(3000);
+  for (let round = 0; round < 2; round++) {
+    await members[0].broadcast(note, 'prune');
+    await h.clock.advance(1000);
+  }
+  const a = members.find((one) => feedsOf(one).some(({ isEager }) => !isEager)) as Cluster;
+  for (const { id, isEager } of feedsOf(a)) if (isEager) deaf.add(a.member(id)?.address as string);
+  expect(deaf.size).toBe(1);
+  await a.broadcast(note, 'last');
+  await h.within(a.leave(), 250);
+  expect(warnings()).toBe(0);
+});
+
+test('a hand-off leaves the tree of the others intact', async () => {
+  const h = new Harness();
+  const [a, b, c] = (await h.members(3)) as [Cluster, Cluster, Cluster];
+  await b.broadcast(note, 'prune');
+  await h.clock.advance(5000);
+  await a.broadcast(note, 'last');
+  await h.within(a.leave(), 50);
+  expect([b, c].flatMap(feedsOf).map(({ isEager }) => isEager)).toEqual([true, true]);
+});
+
+test('a departed sender never owns keys of a ring', async () => {
+  const h = new Harness();
+  const [a, b] = await h.pair({ tags: ['rooms'] });
+  const sender = await h.member({ tags: ['rooms'] });
+  const [ring] = [a, b, sender].map((one) => createRing(one, { tag: 'rooms' }));
+  await h.clock.advance(5000);
+  const seen: unknown[] = [];
+  for (const event of ['joined', 'state'] as const) a.on(event, ({ member }) => seen.push(member.state, ring?.size));
+  a.on(note, ({ data }) => seen.push(data));
+  const { self, tree } = sender.shell.core as Core;
+  await sender.broadcast(note, 'last');
+  await h.clock.advance(10);
+  const record = { ...toRecord(self, true), state: 'dead' } as const;
+  const receive = (packet: NativePacket) => a.shell.input({ type: 'packet', packet, source: { reliable: true } });
+  void receive({ type: 'gossip', from: b.id, messages: tree.cache.all() });
+  void receive({ type: 'news', from: b.id, news: [{ kind: 'record', record }] });
+  expect(seen).toEqual(['alive', 2, 'last', 'dead', 2]);
+});
+
+test("a gateway that leaves introduces its new leaf", async () => {
+  const { h, members, got, deaf, warnings } = await oldCluster(2);
+  const [a, b] = members;
+  deaf.add(b.address);
+  const leaf = await h.leafAt(a);
+  void leaf.broadcast(note, 'last').catch(() => {});
+  await h.within(leaf.leave(), 100);
+  deaf.clear();
+  expect(b.member(leaf.id)).toBeUndefined();
+  await h.within(a.leave(), 500);
+  expect([got.get(b), warnings()]).toEqual([['last'], 0]);
+});
+
+test('leave() runs the handlers of broadcasts that wait', async () => {
+  const h = new Harness();
+  const [a, b] = await h.pair();
+  await h.clock.advance(6000);
+  const seen: string[] = [];
+  b.on('gap', () => seen.push('gap'));
+  b.on(note, async ({ data }) => {
+    await new Promise<void>((resolve) => h.clock.schedule(100, resolve));
+    seen.push(data);
+  });
+  vi.spyOn(a.shell.framer.transport, 'send').mockResolvedValueOnce();
+  for (const text of ['lost', 'waiting']) {
+    await a.broadcast(note, text);
+    await h.clock.advance(2);
+  }
+  const atEnd = b.leave().then(() => [...seen]);
+  expect(await h.within(atEnd, 200)).toEqual(['gap', 'waiting']);
 });
