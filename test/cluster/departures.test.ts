@@ -216,7 +216,7 @@ test('a departed sender never owns keys of a ring', async () => {
   expect(seen).toEqual(['alive', 2, 'last', 'dead', 2]);
 });
 
-test("a gateway that leaves introduces its new leaf", async () => {
+test('a gateway that leaves introduces its new leaf', async () => {
   const { h, members, got, deaf, warnings } = await oldCluster(2);
   const [a, b] = members;
   deaf.add(b.address);

@@ -2,15 +2,23 @@
 import { expect, test } from 'vitest';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 
-const got = (sim: Simulation, member: number) => sim.deliveries.filter(({ to }) => to === member).map(({ data }) => data);
+const got = (sim: Simulation, member: number) =>
+  sim.deliveries.filter(({ to }) => to === member).map(({ data }) => data);
 const hasGap = (sim: Simulation, member: number) => sim.losses.some(({ at }) => at === member);
 const states = (sim: Simulation, member: number, other: number) =>
-  sim.events.filter(({ at, about, kind }) => at === member && about === other && kind === 'state').map(({ state }) => state);
+  sim.events
+    .filter(({ at, about, kind }) => at === member && about === other && kind === 'state')
+    .map(({ state }) => state);
 
 const [READER, SENDER] = [3, 4];
 
 /** A sender joins, broadcasts and departs while gateway 0 and its leaf are cut off. */
-function missSender(kind: string, end: 'leave' | 'crash', cutMs: number, sees?: (leaf: number, member: number) => boolean) {
+function missSender(
+  kind: string,
+  end: 'leave' | 'crash',
+  cutMs: number,
+  sees?: (leaf: number, member: number) => boolean,
+) {
   const order: unknown[] = [];
   const sim = createSimulation({
     seed: 1,
@@ -23,7 +31,10 @@ function missSender(kind: string, end: 'leave' | 'crash', cutMs: number, sees?: 
   sim.gateway(1);
   sim.addLeaf({ gateways: [0] });
   sim.run(10_000);
-  sim.partition([[0, READER], [1, 2, SENDER]]);
+  sim.partition([
+    [0, READER],
+    [1, 2, SENDER],
+  ]);
   sim.run(10_000);
   if (kind === 'leaf') sim.addLeaf({ gateways: [1] });
   else sim.join(sim.addMember(), 1);
@@ -72,12 +83,14 @@ test('a late broadcast shows its sender only where unknown', () => {
   sim.joinAll();
   sim.gateway(0);
   const early = sim.addLeaf({ gateways: [0] });
+  const reconnected = sim.addLeaf({ gateways: [0] });
   sim.run(10_000);
   const messageId = sim.at(2).core.mint();
   sim.leave(2);
   sim.run(500);
   const late = sim.addLeaf({ gateways: [0] });
-  sim.run(500);
+  sim.disconnect(reconnected);
+  sim.run(2000);
   expect(states(sim, late, 2)).toEqual([]);
   const message = { origin: sim.id(2), messageType: 128, hops: 0, reliable: true, tag: '', payload: Uint8Array.of(7) };
   for (const n of [0n, 1n]) {
@@ -85,7 +98,11 @@ test('a late broadcast shows its sender only where unknown', () => {
     sim.inject(0, { type: 'gossip', from: sim.id(1), messages }, { reliable: true });
     sim.run(500);
   }
-  for (const leaf of [early, late]) expect([got(sim, leaf), states(sim, leaf, 2)]).toEqual([[7, 7], ['alive', 'leaving']]);
+  for (const leaf of [early, reconnected, late])
+    expect([got(sim, leaf), states(sim, leaf, 2)]).toEqual([
+      [7, 7],
+      ['alive', 'leaving'],
+    ]);
 });
 
 test('a forgotten sender causes no gap on new links', () => {
