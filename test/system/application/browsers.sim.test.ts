@@ -175,16 +175,20 @@ each('navigation swaps 80 subscriptions, also in quick succession', 3, async (se
   warn.mockClear();
 });
 
-each('users log in and out, and see only their own notices', 3, async (seed) => {
+async function logInAndOut(seed: number, clients: number, leaves: number): Promise<void> {
   const faults = async (app: Application) => {
     const logins = app.workload(Logins);
+    const devices = [...app.browsers, ...app.leaves];
     for (let step = 0; step < 20; step++) {
       const user = [...USERS, undefined][app.random.below(USERS.length + 1)];
-      await logins.change(app.pick(app.browsers), user, app.random.below(2) ? app.pick(app.servers) : undefined);
-      if (step % 5 === 4) resetConnections(app.pick(app.browsers));
+      await logins.change(app.pick(devices), user, app.random.below(2) ? app.pick(app.servers) : undefined);
+      if (step % 5 === 4) resetConnections(app.pick(devices));
       await app.sleep(app.random.below(2) ? 5 : 3000);
     }
-    for (const browser of app.browsers) await logins.change(browser, USERS[0]);
+    for (const browser of devices) await logins.change(browser, USERS[0]);
   };
-  await simulate(seed, faults, { servers: 2, clients: 3, leaves: 0, workloads: [Logins] });
-});
+  await simulate(seed, faults, { servers: 2, clients, leaves, workloads: [Logins] });
+}
+
+each('users log in and out, and see only their own notices', 3, (seed) => logInAndOut(seed, 3, 0));
+each('users log in and out on leaves that use a ring', 3, (seed) => logInAndOut(seed, 1, 3));

@@ -1,12 +1,26 @@
 /**
- * Users log in and out on shared devices, while servers send each of them numbered notices. A device gets only the
- * notices of its user, and misses none without a `gap`. A response is always for the user who made the request.
+ * Users log in and out on shared devices, clients and leaves, while servers send each of them numbered notices. A
+ * device gets only the notices of its user, and misses none without a `gap`. A response is always for the user who made
+ * the request, also if a ring has retried it.
  */
 import { defineMessage, defineRequest } from '../../../../src/index.js';
-import type { Application, Browser, Server, Workload } from '../application.js';
+import { type Channels, createChannels } from '../../../../src/modules/channel/index.browser.js';
+import { createRing } from '../../../../src/modules/ring/index.js';
+import {
+  type Application,
+  type Browser,
+  type Member,
+  type Process,
+  Server,
+  sleep,
+  TAG,
+  type Workload,
+} from '../application.js';
 
 const notice = defineMessage<{ to: string; id: number }>('notice');
 const whoami = defineRequest<null, string | undefined>('whoami');
+/** Its handler comes and goes, so that a ring is often between two attempts when the user changes. */
+const whoamiLater = defineRequest<null, string | undefined>('whoami-later');
 export const USERS = ['ada', 'ben'];
 
 interface Device {
@@ -17,10 +31,11 @@ interface Device {
   /** No notice to its user may be missing from this time on. */
   sinceMs: number;
   readonly received: Set<number>;
+  readonly connection: { reconnect(): Promise<unknown> };
 }
 
 export class Logins implements Workload {
-  readonly expose = [notice, whoami];
+  readonly expose = [notice, whoami, whoamiLater];
   readonly gatewayOptions: Workload['gatewayOptions'] & {} = {
     // The ticket is the name of the device, and stands for its cookie.
     authorize: ({ ticket }) => {
@@ -28,7 +43,7 @@ export class Logins implements Workload {
       return user ? { user } : 'please log in';
     },
   };
-  readonly #devices = new Map<Browser, Device>();
+  readonly #devices = new Map<Process, Device>();
   readonly #sent: { to: string; id: number; atMs: number }[] = [];
   #last = 0;
 
@@ -36,6 +51,12 @@ export class Logins implements Workload {
 
   server(server: Server): void {
     server.cluster.handle(whoami, ({ from }) => from.user);
+    createRing(server.cluster, { tag: TAG });
+    server.repeat('handle', 400, async () => {
+      const remove = server.cluster.handle(whoamiLater, ({ from }) => from.user);
+      await sleep(400);
+      remove();
+    });
     server.repeat('notify', 100, async () => {
       const one = { to: USERS[++this.#last % USERS.length] as string, id: this.#last, atMs: server.nowMs };
       await server.channels.sendToUser(one.to, notice, one);
@@ -44,32 +65,54 @@ export class Logins implements Workload {
   }
 
   async client(browser: Browser): Promise<void> {
+    const { client } = browser;
+    const device = this.#listen(browser, client, client);
+    this.#ask(browser, device, 'request', () => client.request(whoami, null));
+    await client.whenReady();
+    device.sinceMs = browser.nowMs;
+  }
+
+  async member(leaf: Member): Promise<void> {
+    if (leaf instanceof Server) return;
     const { app } = this;
-    const { client, name } = browser;
-    const device: Device = { session: USERS[0], user: USERS[0], sinceMs: Infinity, received: new Set() };
+    const { cluster } = leaf;
+    const device = this.#listen(leaf, cluster, createChannels(cluster));
+    const ring = createRing(cluster, { tag: TAG });
+    this.#ask(leaf, device, 'request', () => cluster.request(app.pick(app.servers).cluster.id, whoami, null));
+    this.#ask(leaf, device, 'ring request', () => ring.request(app.random.uint32(), whoamiLater, null));
+    await cluster.join();
+    device.sinceMs = leaf.nowMs;
+  }
+
+  #listen(browser: Process, connection: Device['connection'], notices: Pick<Channels, 'on'>): Device {
+    const { app } = this;
+    const { name } = browser;
+    const device: Device = { session: USERS[0], user: USERS[0], sinceMs: Infinity, received: new Set(), connection };
     this.#devices.set(browser, device);
-    client.on(notice, ({ data: { to, id } }) => {
+    notices.on(notice, ({ data: { to, id } }) => {
       if (to !== device.user) app.fail(`${name} got a notice for ${to} as ${device.user}`);
       if (device.received.has(id)) app.fail(`${name} got notice ${id} twice`);
       device.received.add(id);
     });
-    client.on('gap', () => {
+    notices.on('gap', () => {
       device.sinceMs = browser.nowMs;
     });
-    browser.repeat('whoami', 200, async () => {
+    return device;
+  }
+
+  #ask(browser: Process, device: Device, what: string, request: () => Promise<string | undefined>): void {
+    browser.repeat(what, 200, async () => {
       const { user } = device;
-      const seen = await client.request(whoami, null);
-      if (seen !== user) app.fail(`a request of ${user} on ${name} ran as ${seen}`);
+      const seen = await request();
+      if (seen !== user) this.app.fail(`a ${what} of ${user} on ${browser.name} ran as ${seen}`);
     });
-    await client.whenReady();
-    device.sinceMs = browser.nowMs;
   }
 
   /**
    * Changes the user of a device; `undefined` logs out.
    * @param server - disconnects the former user. Applications may forget that.
    */
-  async change(browser: Browser, user: string | undefined, server?: Server): Promise<void> {
+  async change(browser: Process, user: string | undefined, server?: Server): Promise<void> {
     const device = this.#devices.get(browser) as Device;
     const former = device.session;
     this.app.log(`${browser.name} changes from ${former} to ${user}`);
@@ -82,7 +125,7 @@ export class Logins implements Workload {
       device.session = device.user = user;
       // The new user's notices count from the end of the call. The same user's are never interrupted.
       if (user !== former) device.sinceMs = Infinity;
-      const isAdmitted = await browser.client.reconnect().then(
+      const isAdmitted = await device.connection.reconnect().then(
         () => true,
         () => false,
       );
@@ -91,7 +134,7 @@ export class Logins implements Workload {
     });
   }
 
-  #check({ name }: Browser, { user, sinceMs, received }: Device, untilMs: number): void {
+  #check({ name }: Process, { user, sinceMs, received }: Device, untilMs: number): void {
     for (const { to, id, atMs } of this.#sent) {
       if (to === user && atMs > sinceMs && atMs < untilMs && !received.has(id))
         this.app.fail(`${name} missed notice ${id} for ${to}, sent at ${Math.round(atMs)} ms, without a gap`);
