@@ -31,15 +31,19 @@ interface Account {
   readonly to: number;
   sent: number;
   delivered: number;
-  /** Rejected, reported as lost, best-effort, or sent by a process that has ended. */
+  /** Rejected, reported as lost, best-effort, or sent by a process that has crashed. */
   excused: number;
-  /** The receiver's process at the first delivery. A later one may get a message again. */
-  life?: number;
+  /** Sent by a leaf or as a datagram. Only the receiver's process detects a copy of those, so its successor cannot. */
+  isPerProcess?: boolean;
+  /** The receiver's process at the latest delivery, and how many it has got. */
+  latest?: { readonly life: number; count: number };
 }
 
 /** The broadcasts of one member with one tag, as hashes. */
 interface Series {
   readonly origin: number;
+  /** The origin's process. */
+  readonly life: number;
   readonly hashes: number[];
   /** The origin's hybrid time at each broadcast. */
   readonly times: bigint[];
@@ -84,7 +88,9 @@ export class Audit {
     const account = this.#accounts.get(key) ?? { to, sent: 0, delivered: 0, excused: 0 };
     this.#accounts.set(key, account);
     account.sent++;
-    if (!isStreamed || from.core.members.get(input.to)?.via) account.excused++;
+    const isToLeaf = !!from.core.members.get(input.to)?.via;
+    account.isPerProcess ||= !(from.core instanceof Core && input.reliable && (isStreamed || isToLeaf));
+    if (!isStreamed || isToLeaf) account.excused++;
     else this.#open.set(from, (this.#open.get(from) ?? new Map()).set(input.ref, account));
     if (this.#accounts.size < this.#accountsMax) return;
     for (const [old, { sent, delivered }] of this.#accounts) {
@@ -93,10 +99,12 @@ export class Audit {
     this.#accountsMax = this.#accounts.size + KEPT;
   }
 
-  #broadcast({ index, core }: Party, input: Extract<Input, { type: 'broadcast' }>): void {
+  #broadcast({ index, life, core }: Party, input: Extract<Input, { type: 'broadcast' }>): void {
     if (!(core instanceof Core)) return;
     const key = `${index} ${input.tag}`;
-    const series: Series = this.#series.get(key) ?? { origin: index, hashes: [], times: [], places: new Map() };
+    const known = this.#series.get(key);
+    const series: Series =
+      known?.life === life ? known : { origin: index, life, hashes: [], times: [], places: new Map() };
     this.#series.set(key, series);
     series.hashes.push(hash(input));
     const time = core.hlc.physical(core.nowMs);
@@ -117,11 +125,13 @@ export class Audit {
     for (const { origin, places } of this.#series.values()) if ((of ?? origin) === origin) places.delete(member.index);
   }
 
-  /** A process has ended. */
+  /** A process has ended. One that has left gracefully still answers for its messages. */
   ended(member: Party): void {
-    this.#excuse(member, [...(this.#open.get(member)?.keys() ?? [])]);
-    this.#open.delete(member);
-    for (const [key, { origin }] of this.#series) if (origin === member.index) this.#series.delete(key);
+    if (!member.core.left) {
+      this.#excuse(member, [...(this.#open.get(member)?.keys() ?? [])]);
+      for (const [key, { origin }] of this.#series) if (origin === member.index) this.#series.delete(key);
+    }
+    this.#settle(member);
     this.#gap(member, undefined);
   }
 
@@ -130,8 +140,10 @@ export class Audit {
     if (message.direct) {
       const account = this.#accounts.get(`${from} ${to.index} ${hash(message)}`);
       if (!account) return;
-      account.life ??= to.life;
-      if (++account.delivered > account.sent && account.life === to.life) {
+      if (account.latest?.life !== to.life) account.latest = { life: to.life, count: 0 };
+      account.latest.count++;
+      account.delivered++;
+      if ((account.isPerProcess ? account.latest.count : account.delivered) > account.sent) {
         this.#failure ??= `member ${to.index} got a message of ${from} twice`;
       }
       return;
@@ -154,16 +166,17 @@ export class Audit {
     }
   }
 
+  /** Checks the direct messages of a sender whose streams hold none any more. */
+  #settle(from: Party): void {
+    for (const { to, sent, delivered, excused } of this.#open.get(from)?.values() ?? []) {
+      if (delivered + excused < sent) this.#failure ??= `a message of ${from.index} to ${to} was lost without a report`;
+    }
+    this.#open.delete(from);
+  }
+
   /** @throws Error if the invariant is broken. */
   check(): void {
-    for (const [from, open] of this.#open) {
-      if ((from.core as Core).delivery.items > 0) continue;
-      for (const { to, sent, delivered, excused } of open.values()) {
-        if (delivered + excused < sent)
-          this.#failure ??= `a message of ${from.index} to ${to} was lost without a report`;
-      }
-      this.#open.delete(from);
-    }
+    for (const from of this.#open.keys()) if ((from.core as Core).delivery.items === 0) this.#settle(from);
     if (this.#failure && this.isValid) throw new Error(`a bug in isogossip: ${this.#failure}`);
   }
 }
