@@ -1,10 +1,17 @@
 /**
  * Accounts for every accepted message of a run: it was delivered once, or its loss was reported, as
- * long as a process remains that can know. Broadcasts from and to Go peers are best-effort.
+ * long as a process remains that can know, or its sender has left gracefully.
+ * Broadcasts from and to Go peers are best-effort.
  */
 import { Core } from '../../src/protocol/member.js';
 import type { Loss, Outcome, Simulation } from '../../src/testing/index.js';
+import { Attachments } from './attachments.js';
 import { V1_FROM } from './plan.js';
+
+/** A direct message keeps its place if it reaches a leaf's new gateway within this time. Source: the guarantees. */
+const SWITCH_MS = 500;
+/** How far back a gateway replays, and needs a complete record. Source: the guarantees. */
+const REPLAY_MS = 60_000;
 
 /** A broken rule, and the members that it concerns. */
 export interface Finding {
@@ -19,6 +26,8 @@ interface Entry {
   readonly life: number;
   /** The receiver of a direct message. */
   readonly to: number | undefined;
+  /** The gateway at which the sender believed that receiver to be, if it is a leaf. */
+  readonly via: string | undefined;
   readonly atMs: number;
   readonly outcome: Outcome;
   /** By receiver: the process that got it. */
@@ -31,31 +40,41 @@ interface Entry {
 }
 
 export class Ledger {
+  readonly attachments: Attachments;
   readonly #entries = new Map<number, Entry>();
-  /** The number of the latest message, by kind, sending process and receiving process. */
-  readonly #latest = new Map<string, number>();
+  /** The number and arrival of the latest message, by kind, sending process and receiving process. */
+  readonly #latest = new Map<string, { n: number; atMs: number }>();
+  /** The server processes that have left gracefully, and whether each has warned of lost broadcasts. */
+  readonly #left = new Map<string, boolean>();
   /** When each member last reported a gap, by the sender or `all`. */
   readonly #gapsMs = new Map<string, number>();
   /** When each process was first seen to have joined. */
   readonly #joinedMs = new Map<string, number>();
   /** The hybrid clock at each member's latest message, and at that of its previous process. */
   readonly #sentAt = new Map<number, { life: number; time: bigint; before: bigint }>();
+  /** The broadcasts that a leaf may drop because it has forgotten their sender, as ranges of message numbers. */
+  readonly #forgotten: { leaf: number; sender: number; after: number; until: number }[] = [];
+  #lastSent = 0;
   #members: readonly number[] = [];
 
-  /** @param isOrdered - whether the messages from one member to another must arrive in order. `to` is absent for broadcasts. */
+  /** @param hasRestartedBehind - whether a member has just restarted with a clock that lets it reorder broadcasts. */
   constructor(
     private readonly sim: Simulation,
-    private readonly isOrdered: (from: number, to: number | undefined, isBehind: boolean) => boolean,
+    private readonly hasRestartedBehind: (member: number, isBehind: boolean) => boolean,
     private readonly report: (finding: Finding) => void,
-  ) {}
+  ) {
+    this.attachments = new Attachments(sim);
+  }
 
   /** @param n - grows with each message. @param to - absent for a broadcast. */
   sent(n: number, from: number, to: number | undefined, outcome: Outcome): void {
     const { life } = this.sim.at(from);
     const early = to === undefined ? this.#members.filter((member) => this.#isUnknownAndAhead(member, from)) : [];
+    this.#lastSent = n;
     const isBehind = this.#noteClock(from);
     const atMs = this.sim.nowMs;
-    this.#entries.set(n, { from, life, to, atMs, outcome, got: new Map(), early, isBehind, isReported: false });
+    const via = to === undefined ? undefined : this.sim.at(from).look(this.sim.id(to))?.via;
+    this.#entries.set(n, { from, life, to, via, atMs, outcome, got: new Map(), early, isBehind, isReported: false });
   }
 
   /** Notes a sender's hybrid clock. @returns whether it is over 1 ms behind that of its previous process. */
@@ -83,21 +102,56 @@ export class Ledger {
     const { life } = this.sim.at(to);
     const isDirect = entry.to !== undefined;
     const members = [to, from];
-    if (isDirect && got.get(to) === life)
+    if (isDirect && got.has(to) && (got.get(to) === life || !this.#mayBeResent(entry)))
       this.report({ rule: 'delivered-twice', text: `${to} got ${n} again`, members });
     got.set(to, life);
     const key = `${isDirect} ${from} ${entry.life} ${to} ${life}`;
-    const latest = this.#latest.get(key) ?? 0;
-    if (n > latest) this.#latest.set(key, n);
-    else if (n < latest && this.isOrdered(from, entry.to, entry.isBehind)) {
-      this.report({ rule: 'out-of-order', text: `${to} got ${n} of ${from} after ${latest}`, members });
+    const latest = this.#latest.get(key);
+    if (!latest || n > latest.n) this.#latest.set(key, { n, atMs: this.sim.nowMs });
+    else if (n < latest.n && !this.#mayBeOvertaken(entry, latest.atMs)) {
+      this.report({ rule: 'out-of-order', text: `${to} got ${n} of ${from} after ${latest.n}`, members });
     }
+  }
+
+  /** A leaf resends unconfirmed messages when it reconnects, and a restarted receiver cannot recognize them. */
+  #mayBeResent({ from, life, atMs }: Entry): boolean {
+    return this.attachments.of(from, life).filter(({ untilMs }) => untilMs >= atMs).length > 1;
+  }
+
+  /** @param overtakenMs - when a newer message arrived. */
+  #mayBeOvertaken({ from, life, to, via, atMs, isBehind }: Entry, overtakenMs: number): boolean {
+    const { attachments, sim } = this;
+    const hasSenderSwitched = attachments.hasSwitched(from, life, atMs, overtakenMs);
+    if (to === undefined) return hasSenderSwitched || this.hasRestartedBehind(from, isBehind);
+    const hasReceiverSwitched = attachments.of(to).some((one) => one.untilMs >= atMs && sim.id(one.gateway) !== via);
+    return (hasSenderSwitched || hasReceiverSwitched) && sim.nowMs - atMs > SWITCH_MS;
+  }
+
+  /** A member calls `forget()`. A leaf then drops the broadcasts of that sender until it knows the sender again. */
+  forgets(member: number, sender: number): void {
+    const { core, life } = this.sim.at(member);
+    if (core instanceof Core || sender >= V1_FROM) return;
+    const after = this.#latest.get(`false ${sender} ${this.sim.at(sender).life} ${member} ${life}`)?.n ?? 0;
+    this.#forgotten.push({ leaf: member, sender, after, until: Infinity });
+  }
+
+  /** A sender has entered a member's list. */
+  learned(member: number, sender: number): void {
+    for (const one of this.#forgotten) {
+      if (one.leaf === member && one.sender === sender) one.until = Math.min(one.until, this.#lastSent);
+    }
+  }
+
+  /** A process has completed its leave. */
+  left(member: number, life: number, hasWarned: boolean): void {
+    if (this.sim.at(member).core instanceof Core) this.#left.set(`${member} ${life}`, hasWarned);
   }
 
   lost({ at, atMs, kind, member, sends = [] }: Loss): void {
     if (kind === 'gap') this.#gapsMs.set(`${at} ${member ?? 'all'}`, atMs);
-    if (kind === 'gap' && member !== undefined && member < V1_FROM && !this.#hasMissed(at, member)) {
-      this.report({ rule: 'false-gap', text: `${at} has every broadcast of ${member}`, members: [at, member] });
+    if (kind === 'gap' && !this.#mayReportGap(at, member)) {
+      const text = `${at} has every broadcast of ${member ?? 'all members'}`;
+      this.report({ rule: 'false-gap', text, members: member === undefined ? [at] : [at, member] });
     }
     if (sends.length === 0) return;
     for (const entry of this.#entries.values()) {
@@ -121,9 +175,9 @@ export class Ledger {
     for (const [n, entry] of this.#entries) {
       const { from, to, got, outcome } = entry;
       if (entry.isReported || outcome.error) continue;
-      const receivers = to === undefined ? members.filter((one) => this.#lacksBroadcast(entry, one)) : [];
-      if (to !== undefined && !got.has(to) && this.#runs(from, entry.life) && !this.#isExcused(entry, to))
-        receivers.push(to);
+      const receivers = to === undefined ? members.filter((one) => this.#lacksBroadcast(n, entry, one)) : [];
+      const canReport = this.#runs(from, entry.life) || this.#left.has(`${from} ${entry.life}`);
+      if (to !== undefined && !got.has(to) && canReport && !this.#isExcused(entry, to)) receivers.push(to);
       if (receivers.length > 0 && (to !== undefined || this.#isKnown(entry))) {
         const text = `${to === undefined ? 'broadcast' : 'message'} ${n} of ${from} did not reach ${receivers.slice(0, 5)}`;
         return { rule: 'lost-silently', text, members: [from, ...receivers.slice(0, 5)] };
@@ -133,8 +187,10 @@ export class Ledger {
     return undefined;
   }
 
-  #lacksBroadcast(entry: Entry, member: number): boolean {
+  #lacksBroadcast(n: number, entry: Entry, member: number): boolean {
     if (member === entry.from || entry.got.has(member) || !this.#isOwed(entry, member)) return false;
+    const ranges = this.#forgotten.filter(({ leaf, sender }) => leaf === member && sender === entry.from);
+    if (ranges.some(({ after, until }) => n > after && n <= until)) return false;
     return ![entry.from, 'all'].some((of) => (this.#gapsMs.get(`${member} ${of}`) ?? -1) >= entry.atMs);
   }
 
@@ -149,12 +205,26 @@ export class Ledger {
     );
   }
 
-  #hasMissed(member: number, origin: number): boolean {
-    const { core, life } = this.sim.at(member);
+  /** @param origin - absent for a leaf's gap for all senders. */
+  #mayReportGap(member: number, origin: number | undefined): boolean {
+    if ((origin ?? 0) >= V1_FROM || this.#hasMissed(member, origin)) return true;
+    const [current, former] = [...this.attachments.of(member)].reverse();
+    if (!current) return false;
     // A leaf repeats the reports of its gateway.
-    if (!(core instanceof Core)) return true;
+    if (origin !== undefined) return (this.#gapsMs.get(`${current.gateway} ${origin}`) ?? -1) >= (former?.untilMs ?? 0);
+    if (!former) return false;
+    // After a reconnect, the gateway's record may be too short to prove that nothing is missing.
+    const sinceMs = current.fromMs - REPLAY_MS;
+    const joinedMs = this.#joinedMs.get(`${current.gateway} ${current.life}`) ?? Infinity;
+    const hadGap = [...this.#gapsMs].some(([key, ms]) => key.startsWith(`${current.gateway} `) && ms >= sinceMs);
+    return former.untilMs < sinceMs || joinedMs > sinceMs || hadGap;
+  }
+
+  #hasMissed(member: number, origin: number | undefined): boolean {
+    const { life } = this.sim.at(member);
     return [...this.#entries.values()].some(
-      ({ from, to, got }) => from === origin && to === undefined && got.get(member) !== life,
+      ({ from, to, got }) =>
+        from !== member && from === (origin ?? from) && to === undefined && got.get(member) !== life,
     );
   }
 
@@ -163,8 +233,10 @@ export class Ledger {
     return joinedMs !== undefined && joinedMs <= atMs && !early.includes(member);
   }
 
-  /** Whether a full member that sent or received the broadcast is still running. */
+  /** Whether a full member that sent or received the broadcast is still running, or its sender owed a hand-off. */
   #isKnown({ from, life, got }: Entry): boolean {
+    const hasReachedServer = [...got.keys()].some((member) => this.sim.at(member).core instanceof Core);
+    if (this.#left.get(`${from} ${life}`) === false && !hasReachedServer) return true;
     const knowers = [[from, life] as const, ...got];
     return knowers.some(([member, then]) => this.#runs(member, then) && this.sim.at(member).core instanceof Core);
   }

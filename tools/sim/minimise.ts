@@ -89,6 +89,7 @@ function fitted(plan: Plan, before: Plan = plan): Plan {
       .map((step) => (step.do === 'partition' ? { ...step, members: step.members.filter(there).map(renumber) } : step))
       .filter((step) => membersOf(step).every((member) => step.do === 'partition' || there(member)))
       .map((step) => ('member' in step ? { ...step, member: renumber(step.member) } : step))
+      .map((step) => ('about' in step ? { ...step, about: renumber(step.about) } : step))
       .map((step) => ('from' in step ? { ...step, from: renumber(step.from), to: renumber(step.to) } : step)),
   };
 }

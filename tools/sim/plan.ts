@@ -15,8 +15,10 @@ export type Action =
   | { do: 'crash'; member: number; how: 'killed' | 'silent' }
   /** Restarts at once with the same id and no saved state. */
   | { do: 'restart'; member: number }
-  /** Leaves gracefully. With `forMs`, it returns after that time. */
+  /** Hands off its messages and leaves. With `forMs`, it returns after that time, or as soon as it has left. */
   | { do: 'leave'; member: number }
+  /** Removes `about` from its own member list. */
+  | { do: 'forget'; member: number; about: number }
   /** Is paused for `forMs`. */
   | { do: 'suspend'; member: number }
   /** Its timers fire up to `lateMs` late. */
@@ -90,6 +92,7 @@ export const V1_FROM = 1_000_000;
 export function membersOf(action: Action): readonly number[] {
   if (action.do === 'partition') return action.members;
   if (action.do === 'cut' || action.do === 'send') return [action.from, action.to];
+  if (action.do === 'forget') return [action.member, action.about];
   if (action.do === 'join') return [action.member, action.through];
   return action.do === 'network' ? [] : [action.member];
 }

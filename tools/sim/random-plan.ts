@@ -30,6 +30,8 @@ export function randomPlan(seed: number): Plan {
       ...onePartition(steps),
       ...wallClocks(random, members),
       ...traffic(random, cluster, steps),
+      ...forgetting(random, members + leaves),
+      ...departure(random, cluster),
     ].sort((a, b) => a.atMs - b.atMs),
   };
 }
@@ -74,6 +76,38 @@ function traffic(
     if (chance(random, 0.7)) return [{ do: 'send', from, to, ...burst }];
     return [{ do: 'broadcast', member: from, reliable: true, ...burst, bytes: Math.min(burst.bytes, 2000) }];
   });
+}
+
+/** In some runs a member forgets another, which sends before and afterwards, in a burst or with long pauses. */
+function forgetting(random: Random, natives: number): Step[] {
+  if (!chance(random, 0.5)) return [];
+  const member = random.below(natives);
+  const about = (member + 1 + random.below(natives - 1)) % natives;
+  const everyMs = oneOf(random, [50, 2000, 70_000]);
+  const burst = { atMs: FIRST_MS + random.below(DURATION_MS - 2 * everyMs), times: 3, everyMs, bytes: 10 };
+  const [from, to] = chance(random, 0.5) ? [member, about] : [about, member];
+  return [
+    { do: 'broadcast', member: about, reliable: true, ...burst },
+    { do: 'send', from, to, ...burst },
+    { do: 'forget', member, about, atMs: burst.atMs + random.below(2 * everyMs) },
+  ];
+}
+
+/** In some runs up to three members leave, each right after a broadcast. Earlier ones have pruned the tree. */
+function departure(random: Random, { members, leaves }: Pick<Plan, 'members' | 'leaves'>): Step[] {
+  if (!chance(random, 0.5)) return [];
+  const firstMs = FIRST_MS + random.below(DURATION_MS - FIRST_MS);
+  const apartMs = oneOf(random, [0, 5, 3000]);
+  return Array.from({ length: 1 + random.below(3) }, (_, i): Step[] => {
+    const member = 1 + random.below(members + leaves - 1);
+    const atMs = firstMs + i * apartMs;
+    const broadcast = { do: 'broadcast', member, reliable: true, everyMs: 500 } as const;
+    return [
+      { ...broadcast, atMs: firstMs - FIRST_MS, times: 3, bytes: 10 },
+      { ...broadcast, atMs, times: 1, bytes: oneOf(random, [10, 10, 60_000]) },
+      { do: 'leave', member, atMs },
+    ];
+  }).flat();
 }
 
 type About = (member: number, other: number) => Action;

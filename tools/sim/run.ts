@@ -104,6 +104,10 @@ class Runner {
         if (how !== 'left') this.#checker.gone(member);
         this.#meter.gone(member, how);
       },
+      onLeft: (member, life, hasWarned) => {
+        this.#ledger.left(member, life, hasWarned);
+        this.#note([member], `${member} has left${hasWarned ? ', with a warning' : ''}`);
+      },
       onStarted: (member) => {
         this.#checker.started(member);
         if (this.#world.sim.nowMs > 0) this.#meter.started();
@@ -115,16 +119,9 @@ class Runner {
     this.#checker = new Checker(this.#facts(), this.#bounds, !plan.steps.some((step) => step.do.endsWith('clock')));
     this.#ledger = new Ledger(
       this.#world.sim,
-      (from, to, isBehind) => this.#isOrdered(from, to, isBehind),
+      (member, isBehind) => this.#hasRestartedBehind(member, isBehind),
       (finding) => this.#checker.accounted(finding),
     );
-  }
-
-  /** A leaf that changes gateways may send out of order, and receive direct messages out of order. */
-  #isOrdered(from: number, to: number | undefined, isBehind: boolean): boolean {
-    const world = this.#world;
-    const hasMoved = (member: number) => world.isLeaf(member) && (world.sim.stats(member).attached ?? 0) > 1;
-    return !(hasMoved(from) || (to === undefined ? this.#hasRestartedBehind(from, isBehind) : hasMoved(to)));
   }
 
   /**
@@ -200,6 +197,7 @@ class Runner {
     this.#world.sim.transport.at(step.atMs, () => {
       const { atMs, do: what, ...rest } = step;
       this.#note('member' in step ? [step.member] : [], `${what} ${JSON.stringify(rest)}`);
+      if (step.do === 'forget') this.#ledger.forgets(step.member, step.about);
       this.#world.perform(step);
     });
   }
@@ -279,7 +277,9 @@ class Runner {
 
   #changed(event: SimulationEvent): void {
     const { at, about, kind, state, previous } = event;
+    if (at === about) this.#ledger.attachments.changed(at);
     if (kind !== 'state') return;
+    if (previous === 'unknown') this.#ledger.learned(at, about);
     this.#checker.changed(at, about, state);
     this.#meter.changed(event);
     if (at !== about) this.#note([at, about], `${at} sees ${about} ${state}, was ${previous}`);

@@ -19,6 +19,7 @@ import { NETWORK_DEFAULTS } from '../../src/testing/network.js';
 import { gossipV1 } from '../../src/v1.js';
 import { addGoLike, type GoLikePeer } from './go-like-peer.js';
 import { Health } from './health.js';
+import { leave } from './leave.js';
 import { type Action, type PlainNetwork, type Plan, type Step, V1_FROM } from './plan.js';
 
 /** Callbacks for the events of a run. Times are virtual. */
@@ -32,6 +33,8 @@ export interface WorldOptions {
   onLoss?: (loss: Loss) => void;
   /** A process has ended without an immediate restart. */
   onGone?: (member: number, how: 'killed' | 'silent' | 'left') => void;
+  /** A native member's process `life` has completed its leave. */
+  onLeft?: (member: number, life: number, hasWarned: boolean) => void;
   /** A process has restarted. */
   onStarted?: (member: number) => void;
 }
@@ -67,6 +70,8 @@ export class World {
   /** The running members, and the native ones among them. */
   #up: readonly number[] = [];
   #observers: readonly number[] = [];
+  /** The members that are still handing off, and whether each is due to return. */
+  readonly #leaving = new Map<number, boolean>();
   readonly #cuts = new Set<Extract<Action, { do: 'cut' }>>();
   readonly #partitions = new Set<readonly number[]>();
 
@@ -167,8 +172,9 @@ export class World {
     return this.go(at)?.stateOf(about) ?? this.sim.state(at, about);
   }
 
-  /** Whether no uplink is saturated. */
+  /** Whether no member is leaving, and no uplink is saturated. */
   clear(): boolean {
+    if (this.#leaving.size > 0) return false;
     return this.health.up().every((member) => this.#chokedUntilMs(member) <= this.sim.nowMs);
   }
 
@@ -220,6 +226,9 @@ export class World {
         return this.#end(action.member, action.how);
       case 'leave':
         return this.#end(action.member, 'left');
+      case 'forget':
+        sim.forget(action.member, action.about);
+        return undefined;
       case 'restart':
         return health.isUp(action.member) ? void this.#start(action.member) : undefined;
       case 'suspend':
@@ -328,11 +337,22 @@ export class World {
     const go = this.go(member);
     if (how !== 'left') (go ?? { crash: (why: typeof how) => sim.crash(member, why) }).crash(how);
     else if (go) go.leave();
-    else sim.leave(member);
+    else this.#leave(member);
     options.onGone?.(member, how);
     return () => {
-      if (!health.isUp(member)) this.#start(member);
+      if (this.#leaving.has(member)) this.#leaving.set(member, true);
+      else if (!health.isUp(member)) this.#start(member);
     };
+  }
+
+  #leave(member: number): void {
+    const { life } = this.sim.at(member);
+    this.#leaving.set(member, false);
+    leave(this.sim, member, (hasWarned) => {
+      this.options.onLeft?.(member, life, hasWarned);
+      if (this.#leaving.get(member)) this.#start(member);
+      this.#leaving.delete(member);
+    });
   }
 
   /** Restores a member's wall clock to its initial offset. */
