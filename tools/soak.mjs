@@ -16,17 +16,23 @@ if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes) && /^\d+$/.test(FROM)) || 
   process.exit(2);
 }
 
+/** `.ci/run` tests only the oldest and the newest release and Node. */
+const EVERY_VERSION = { CI: 1, VERSIONS: 'all' };
+
 const seed = Number(FROM);
 // Stale guards and missing tools show at once, so those steps come before the long ranges of seeds.
 const steps = [
   { env: {}, command: 'npx vitest run --project guards' },
   { env: { FROM: seed }, command: 'npm run test:field' },
   // `test:field` has built `dist/`.
+  { env: EVERY_VERSION, command: 'npx vitest run --project versions' },
+  { env: EVERY_VERSION, command: 'npx vitest run --project backends' },
+  { env: EVERY_VERSION, command: 'npm run test:contracts' },
   { env: {}, command: 'npx vitest run --project browsers-idle' },
   { env: {}, command: 'npx vitest run --project interop-idle' },
   { env: {}, command: 'npm run sim -- --plans 300' },
   { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
-  { env: { FROM: seed }, command: 'npx vitest run --project unit --project sim' },
+  { env: { FROM: seed }, command: 'npx vitest run --project unit --project slow --project sim' },
   { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
   { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },

@@ -12,6 +12,18 @@ jobs:
   ci:
     runs-on: ubuntu-latest
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        # Every job of .ci/run.
+        jobs:
+          - test memory versions
+          - processes runtime
+          - contracts browsers
+          - backends monitoring
+          - frameworks interop
+          - sim plans slow
+          - lint release size docs bundles
     # The browser tests use Debian's packages, which Ubuntu does not have.
     container:
       image: node:20-bookworm
@@ -28,10 +40,10 @@ jobs:
           cache-dependency-path: test/system/interop/go-peer/go.sum
       # The checkout belongs to another user than the container's.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.jobs }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: logs
+          name: logs-${{ strategy.job-index }}
           path: .ci/out
           include-hidden-files: true
