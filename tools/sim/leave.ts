@@ -32,12 +32,12 @@ export function leave(sim: Simulation, index: number, done: (hasWarned: boolean)
       wait(() => call?.settled ?? true, untilMs, next);
     };
     const flush = () => {
+      member.input({ type: 'release' });
       if (!core.delivery.hasWork()) return handOff(stop);
       const drain = member.call((ref) => ({ type: 'drain', ref }));
       const again = () => handOff(stop);
       handOff(() => wait(() => drain.settled, untilMs, again));
     };
-    member.input({ type: 'release' });
     member.handOver();
     wait(() => member.connections === 0, sim.nowMs + MOVE_MS, flush);
   });
