@@ -32,9 +32,13 @@ export async function unlessFrozen(clock: Clock, work: Promise<unknown>, ms: num
     cancel = clock.schedule(Math.max(1, ms * BEAT_SHARE), beat);
   };
   beat();
+  // Unlike `AbortSignal.timeout`, an open port keeps the process alive.
+  const port = globalThis.MessageChannel && new MessageChannel().port1;
+  if (port) port.onmessage = () => {};
   for (; stillMs <= CHECK_MS + ms * STILL_SHARE; stillMs += CHECK_MS) {
     // Fake timers that were installed before this file was loaded leave `AbortSignal.timeout` alone.
     if (await sleep(REAL_TIMERS, CHECK_MS, { work: settled, signals: [AbortSignal.timeout?.(CHECK_MS)] })) break;
   }
+  port?.close();
   cancel();
 }
