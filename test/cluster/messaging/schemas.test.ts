@@ -39,7 +39,9 @@ test.each([
   const error = await b.request(a.id, names, 1).catch((error) => error);
   expect(a.health().reasons.join()).toMatch(expected);
   const fields = logger.fields.map((one) => ({ ...one, err: undefined }));
-  expect(JSON.stringify([a.health(), fields, String(error)]).length).toBeLessThan(4000);
+  // The folders in a stack depend on where the checkout is.
+  const text = JSON.stringify([a.health(), fields, String(error)]).replace(/file:\S*\//g, '');
+  expect(text.length).toBeLessThan(4000);
   // The copy of the error repeats the message in its stack.
   for (const one of logger.fields) expect(JSON.stringify(one?.err ?? '').length).toBeLessThan(4000);
 });
