@@ -44,6 +44,11 @@ export interface StorePersistence {
    * @returns a promise that resolves once the batch is as durable as this backend can make it.
    */
   save(change: StoredChange): Promise<void>;
+  /**
+   * Removes replaced and deleted entries from a storage that only appends. Called after `open` and then every
+   * `tombstoneMs`, never during a `save`.
+   */
+  eraseObsolete?(): Promise<void>;
   /** Closes the storage. Called after the last `save` has settled. */
   close(): Promise<void>;
 }

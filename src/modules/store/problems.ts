@@ -20,6 +20,13 @@ function capacityProblem(replica: Replica, unixMs: number): string | undefined {
   );
   const isFull = Math.abs(unixMs - replica.refusedAtMs) < REFUSAL_MS;
   if (!isFull && share < NEARLY_FULL) return undefined;
-  const fix = 'raise option limits on all replicas, or delete keys and old counters';
-  return `it is ${isFull ? 'full' : 'nearly full'}: ${replica.usage()}; ${fix}`;
+  return `it is ${isFull ? 'full' : 'nearly full'}: ${replica.usage()}; ${adviceFor(replica, share)}`;
+}
+
+/** @param share - how much of the limits the live entries use. */
+function adviceFor({ table, vectors, options }: Replica, share: number): string {
+  const raise = 'raise option limits on all replicas';
+  if (!vectors.allSee) return `${raise}, or upgrade those of 0.1.0, beside which deleted keys stay for tombstoneMs`;
+  if (share >= NEARLY_FULL || table.empty === 0) return `${raise}, or delete keys and old counters`;
+  return `they make room once they are saved and clockDriftMaxMs (${options.clockDriftMaxMs}) old; if this recurs, ${raise}`;
 }

@@ -69,7 +69,7 @@ export class Table {
   }
 
   /** The entries that a replica with this GC watermark has collected, except the retained ones. */
-  #below(floor: number): Entry[] {
+  below(floor: number): Entry[] {
     if (floor < this.#endsFrom) return [];
     const below: Entry[] = [];
     this.#endsFrom = Number.POSITIVE_INFINITY;
@@ -86,7 +86,7 @@ export class Table {
   /** The fingerprint that the table would have with a GC watermark, if that is above ours. */
   rootAt(floor: number): [low: number, high: number] {
     let [low, high] = this.root;
-    for (const { hashLow, hashHigh } of [this.#retained.root, ...this.#below(Math.max(floor, this.floor))]) {
+    for (const { hashLow, hashHigh } of [this.#retained.root, ...this.below(Math.max(floor, this.floor))]) {
       low = (low ^ hashLow) >>> 0;
       high = (high ^ hashHigh) >>> 0;
     }
@@ -96,7 +96,7 @@ export class Table {
   /** The fingerprints of the parts, as `rootAt`. An array of numbers comes back the same from every codec. */
   digest(parts: number, floor = this.floor): number[] {
     const sums = this.#digest(parts);
-    for (const { part, hashLow } of [...this.#retained.parts(), ...this.#below(Math.max(floor, this.floor))]) {
+    for (const { part, hashLow } of [...this.#retained.parts(), ...this.below(Math.max(floor, this.floor))]) {
       sums[part % parts] = ((sums[part % parts] as number) ^ hashLow) >>> 0;
     }
     return [...sums];
@@ -172,16 +172,17 @@ export class Table {
     return this.visible(kind, key, field, 0);
   }
 
-  /** Whether new entries fit within the limits. */
-  hasRoom(entries: readonly Entry[]): boolean {
-    let [count, bytes] = [0, 0];
+  /** Whether new entries fit within the limits. @param freed - entries that would be dropped first. */
+  hasRoom(entries: readonly Entry[], freed: readonly Entry[] = []): boolean {
+    let [count, bytes] = [-freed.length, 0];
+    for (const entry of freed) bytes -= entry.bytes;
     for (const entry of entries) {
       const held = this.#entries.get(entry.id);
       if (!held) count++;
       bytes += entry.bytes - (held?.bytes ?? 0);
     }
     const { cellsMax, bytesMax } = this.limits;
-    return (count === 0 || this.size + count <= cellsMax) && (bytes <= 0 || this.bytes + bytes <= bytesMax);
+    return (count <= 0 || this.size + count <= cellsMax) && (bytes <= 0 || this.bytes + bytes <= bytesMax);
   }
 
   /**
@@ -232,7 +233,7 @@ export class Table {
   collect(floor: number, decide: (entry: Entry) => 'collect' | 'wait' | 'retain' = () => 'collect'): Entry[] {
     this.floor = Math.max(floor, this.floor);
     const gone: Entry[] = [];
-    for (const entry of this.#below(this.floor)) {
+    for (const entry of this.below(this.floor)) {
       const decision = decide(entry);
       if (decision === 'collect') gone.push(entry);
       else if (decision === 'retain' && this.#empty.delete(entry.id)) this.#retained.add(entry);
@@ -247,14 +248,6 @@ export class Table {
       this.#empty.add(entry.id);
       this.#endsFrom = Math.min(this.#endsFrom, endOf(entry));
     }
-  }
-
-  /** The lowest watermark up to `limit` that collects `count` entries, or 0 if there are none to collect. */
-  floorFor(count: number, limit: number): number {
-    const ends = this.#below(limit)
-      .map(endOf)
-      .sort((a, b) => a - b);
-    return ends[Math.min(count, ends.length) - 1] ?? 0;
   }
 
   /** Removes an entry, if the table holds it. */

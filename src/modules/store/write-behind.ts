@@ -31,6 +31,7 @@ export class WriteBehind {
   #again = () => {};
   #closing = false;
   #isFailing = false;
+  #isEraseDue = false;
   /** The memory of the deletions that are not saved yet. Unlike other changes, the table does not bound them. */
   dropBytes = 0;
   saves = 0;
@@ -64,6 +65,23 @@ export class WriteBehind {
     this.#running ??= this.#run();
   }
 
+  /** Lets the persistence erase obsolete entries, between two saves. */
+  eraseObsolete(): Promise<void> {
+    this.#isEraseDue = true;
+    this.#running ??= this.#run();
+    return this.#running;
+  }
+
+  async #erase(): Promise<void> {
+    this.#isEraseDue = false;
+    try {
+      await this.place.eraseObsolete?.();
+    } catch (error) {
+      this.failed++;
+      this.onFailure(error);
+    }
+  }
+
   /**
    * Waits until all changes up to now are saved.
    * @returns false if `timeoutMs` passed first.
@@ -89,7 +107,9 @@ export class WriteBehind {
   async #run(): Promise<void> {
     // Changes of the same turn are saved together.
     await undefined;
-    while (this.unsaved > 0) {
+    while (this.unsaved > 0 || this.#isEraseDue) {
+      if (this.#isEraseDue) await this.#erase();
+      if (this.unsaved === 0) continue;
       const [put, drop, waiting, dropBytes] = [this.#put, this.#drop, [...this.#waiting], this.dropBytes];
       this.#put = new Map();
       this.#drop = new Set();

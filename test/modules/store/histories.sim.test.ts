@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import type { Write } from '../../../src/modules/store/machine.js';
 import { tries } from '../../support/effort.js';
 import { runDays } from './days.js';
+import { runFull } from './full.js';
 import { type History, type HistoryOptions, type Place, runHistory, World } from './world.js';
 
 /** Plays each seed. @returns the sums of the figures. */
@@ -56,6 +57,10 @@ test('days of faults lose and resurrect nothing', () => {
 test('majority writes survive crashes and long partitions', () => {
   const { acked } = play('what a majority has', 60, { crashes: true }, runDays);
   if (!process.env.SEED) expect(acked).toBeGreaterThan(0);
+});
+
+test('a full store refuses no write and loses no key', () => {
+  expect(play('a full store refuses', 30, {}, runFull).collected).toBeGreaterThan(0);
 });
 
 test('collects nothing until every member has reported', () => {

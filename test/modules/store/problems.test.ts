@@ -40,7 +40,8 @@ test('tombstones are reported for a minute after a refusal', async () => {
   for (const key of keys(10)) await store.delete(key);
   expect(problems(member)).toBe('');
   expect(() => store.set('new', 1)).toThrow('full');
-  expect(problems(member)).toMatch(/it is full: .* 10 of the entries are deleted/);
+  expect(problems(member)).toMatch(/it is full: .* 10 of the entries are deleted.*clockDriftMaxMs/);
+  expect(problems(member)).not.toContain('delete keys');
   await pass(61_000);
   expect(problems(member)).toBe('');
 });
@@ -74,9 +75,8 @@ test.each([false, true])('two writers fill a store, with durable: %s', async (du
   const fill = (one: Store, at: number) => keys(20, `${at}/`).map((key) => one.set(key, 1, { ttlMs: 4000 }));
   await wait(Promise.all(stores.flatMap(fill)));
   await pass(180_000);
-  // Replicas read a log above their limits, so they become equal and can collect. Others need an operator.
-  if (durable) await wait(Promise.all(stores.map((one, at) => one.set(`new${at}`, 1))));
-  expect(problems(member)).toMatch(durable ? /^$/ : /it is full/);
+  await wait(Promise.all(stores.map((one, at) => one.set(`new${at}`, 1))));
+  expect([problems(member), ...stores.map((one) => one.keys().length)]).toEqual(['', 2, 2]);
 });
 
 test('a lost majority is reported until members are forgotten', async () => {

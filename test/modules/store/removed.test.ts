@@ -216,7 +216,7 @@ describe('a store that is full of removed keys', () => {
       group.delete(0, `k${i}`);
     }
     expect(() => group.set(0, 'one more')).toThrow(
-      /full: 100 of limits\.cellsMax \(100\).*100 of the entries are deleted keys, .* tombstoneMs \(86400000\)/,
+      /full: 100 of limits\.cellsMax \(100\).*100 of the entries are deleted or expired keys/,
     );
   });
 

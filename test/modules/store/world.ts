@@ -4,7 +4,7 @@
  * convergence after the faults end. `days.ts` runs the histories that span days.
  */
 
-import { GossipError } from '../../../src/index.js';
+import type { GossipError } from '../../../src/index.js';
 import { compareEntries, type Entry, type EntryData, idOf } from '../../../src/modules/store/entry.js';
 import type { Effect, Input, ReplicaLimits, ReplicaOptions, Write } from '../../../src/modules/store/machine.js';
 import { encodeStored, type Query, storedEntry } from '../../../src/modules/store/messages.js';
@@ -40,6 +40,10 @@ export interface HistoryOptions {
   disks?: boolean;
   /** The limits are too low for all that is written: there is no agreement to be had. */
   small?: boolean;
+  /** Tombstones are discarded early, so old versions may pass through. The last place is a leaf. */
+  full?: boolean;
+  /** The first place runs this earlier release, and never restarts. */
+  released?: typeof Replica;
 }
 
 /** What a history came to. */
@@ -94,6 +98,8 @@ export class World {
   steps = 0;
   /** Limits that were reached and reported. */
   warnings = 0;
+  /** Those of them about unconfirmed deletes. */
+  discards = 0;
   /** When the network was cut last. */
   cutAtMs = 0;
   readonly places: Place[];
@@ -129,6 +135,8 @@ export class World {
       forgets: false,
       forgetMs: options.forgets ? 0 : Number.POSITIVE_INFINITY,
       small: false,
+      full: false,
+      released: Replica,
       crashes: false,
       disks: false,
       ...options,
@@ -189,7 +197,7 @@ export class World {
       tombstoneMs: this.options.tombstoneMs,
       clockDriftMaxMs: DRIFT_MS,
     };
-    place.replica = new Replica(options);
+    place.replica = new (place.index === 0 ? this.options.released : Replica)(options);
     place.life++;
     place.met = false;
     place.sinceMs = this.nowMs;
@@ -198,7 +206,7 @@ export class World {
     place.synced = false;
     // There is no guarantee for a replica that restarts with its clock behind by more than `tombstoneMs`.
     place.skewMs = place.usualSkewMs;
-    if (place.hasDisk) {
+    if (place.hasDisk && place.replica instanceof Replica) {
       const input: Input = {
         type: 'restore',
         entries: encodeStored(place.disk.values()),
@@ -251,7 +259,9 @@ export class World {
       if (alive.includes(other.member)) for (const one of other.former) place.left.set(one, other.member);
     const isSeeking = alive.length === 0 && !place.met;
     place.met ||= alive.length > 0;
-    this.input(place, { type: 'members', alive, all: [...place.knows.keys()], ended: new Map(place.left), isSeeking });
+    const all = [...place.knows.keys()];
+    const full = all.filter((one) => !this.options.full || one !== this.places.at(-1)?.member);
+    this.input(place, { type: 'members', alive, all, full, ended: new Map(place.left), isSeeking });
     place.left.clear();
   }
 
@@ -283,7 +293,7 @@ export class World {
     try {
       effects = replica.handle({ type: 'write', write, wanted }, this.nowMs, this.clock(place));
     } catch (error) {
-      const code = error instanceof GossipError ? error.code : undefined;
+      const { code } = error as GossipError;
       if (this.options.small && code === 'ERR_OVERLOADED') return;
       if (!place.jumped || code !== 'ERR_CLOCK') throw error;
       this.counts.tooEarly++;
@@ -359,6 +369,7 @@ export class World {
       }
       case 'warn':
         this.warnings++;
+        if (effect.message.includes('discards deletes')) this.discards++;
         return;
       case 'synced':
         place.synced = true;
@@ -424,7 +435,7 @@ export class World {
       const seen = place.seen.get(id);
       // A tombstone was collected before an older, unseen value arrived. That case is reported.
       const isLate = seen?.removed && cell.kind === 'register' && place.replica?.counters.cellsLate;
-      if (seen && !isLate && compareEntries(cell, seen) < 0) {
+      if (seen && !isLate && !this.options.full && compareEntries(cell, seen) < 0) {
         throw new Error(`m${place.index}: an old version is back: ${text(cell)} after ${text(seen)}`);
       }
       place.seen.set(id, cell);

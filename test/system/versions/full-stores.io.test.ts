@@ -1,0 +1,14 @@
+/** Histories of a full store in which one replica runs a release. */
+import { runFull } from '../../modules/store/full.js';
+import { seeded } from '../../support/sim/seeded.js';
+import { releasedReplica } from './released-replica.js';
+import { describeReleases } from './versions.js';
+
+await describeReleases('a full store', ({ commit }) => {
+  let released: ReturnType<typeof releasedReplica> | undefined;
+  const run = (seed: number) => {
+    released ??= releasedReplica(commit as string);
+    runFull({ seed, released });
+  };
+  seeded(6)('loses no live key beside a release', 12, run, 3_600_000);
+});

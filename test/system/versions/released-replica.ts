@@ -1,0 +1,25 @@
+/** The store's state machine of a release. No package entry exports it, so it is bundled from the git history. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { buildSync } from 'esbuild';
+import type { Replica } from '../../../src/modules/store/replica.js';
+
+export function releasedReplica(commit: string): typeof Replica {
+  const scratch = mkdtempSync(join(tmpdir(), 'isogossip-'));
+  try {
+    execFileSync('git', ['archive', `--output=${join(scratch, 'src.tar')}`, commit, 'src', 'package.json']);
+    execFileSync('tar', ['-xf', 'src.tar'], { cwd: scratch });
+    const { outputFiles } = buildSync({
+      entryPoints: ['src/store', 'src/modules/store'].map((one) => join(scratch, one, 'replica.ts')).filter(existsSync),
+      nodePaths: [join(process.cwd(), 'node_modules')],
+      bundle: true,
+      write: false,
+      globalName: 'released',
+    });
+    return new Function(`${outputFiles[0]?.text} return released.Replica;`)();
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+}
