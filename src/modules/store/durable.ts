@@ -8,7 +8,7 @@ import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import type { ModuleHost } from '../../cluster/module-host.js';
 import type { Logs } from '../backend-logs.js';
-import type { Entry } from './entry.js';
+import { compareEntries, type Entry } from './entry.js';
 import { unixMsOf } from './hybrid-clock.js';
 import { type Claim, damaged, encodeItem, type Item } from './log-format.js';
 import { type Checkpoint, type Compaction, LogReader } from './log-reader.js';
@@ -16,6 +16,10 @@ import type { Input } from './machine.js';
 import { PAGE_BYTES, pagesOf } from './messages.js';
 import type { StoredChange } from './persistence.js';
 import { LOGGED_LEAD_DRIFTS, type Replica } from './replica.js';
+import type { Upkeep } from './upkeep.js';
+
+// The shell loads both with one import.
+export { Upkeep } from './upkeep.js';
 
 /** The average pause between rounds, and so the time that another member has to save its own write. Source: guess. */
 const ROUND_MS = 2000;
@@ -42,10 +46,13 @@ export class DurableLog {
   #hasRoundFailed = false;
   /** The backend's wall clock minus our monotonic clock, at most. */
   #offsetMs = 0;
+  /** Ends an idle store's wait for its turn. */
+  #wake = () => {};
 
   constructor(
     private readonly host: Pick<ModuleHost<'savesFailed'>, 'clock' | 'closed' | 'failed' | 'log'>,
     private readonly logs: Logs,
+    private readonly upkeep: Upkeep,
     private readonly replica: Replica,
     apply: (input: Input) => void,
     private readonly sizes = SIZES,
@@ -75,6 +82,7 @@ export class DurableLog {
   /** Notes versions that must reach the log. Unless somebody saves them sooner, the round after the next one does. */
   track(entries: Iterable<Entry>): void {
     this.#reader.track(entries);
+    this.#wake();
   }
 
   lacks(id: string): boolean {
@@ -114,6 +122,7 @@ export class DurableLog {
 
   async close(): Promise<void> {
     this.#closed.abort();
+    this.#wake();
   }
 
   get #isClosed(): boolean {
@@ -130,9 +139,43 @@ export class DurableLog {
     return sleep(clock, ms, { signals: [closed, this.#closed.signal] });
   }
 
+  /** Whether a round would only poll. */
+  get #isIdle(): boolean {
+    const { unlogged, state } = this.#reader;
+    if (unlogged.size > 0 || state.compaction || state.trimBefore || this.#needsCompaction) return false;
+    return this.#claimsOf(this.#reader.checkpoint()).seen.length === 0;
+  }
+
+  get #needsCompaction(): boolean {
+    const { bytes, lacksStart, wasLost } = this.#reader.state;
+    // After a loss, only a compaction shows a replica that was away which of its entries are deleted.
+    return lacksStart || wasLost || bytes > 2 * this.replica.table.bytes + this.sizes.slackBytes;
+  }
+
+  get #needsErasure(): boolean {
+    const nowMs = this.host.clock.now();
+    const { compactedAtMs = nowMs } = this.#reader.state;
+    return nowMs - compactedAtMs >= this.replica.options.tombstoneMs && this.#reader.hasOldValues;
+  }
+
+  async #nextRound(): Promise<void> {
+    await this.#pause();
+    if (this.#isClosed || !this.#isIdle) return;
+    const isTurn = await new Promise<boolean>((resolve) => {
+      const cancel = this.upkeep.queue(() => resolve(true));
+      this.#wake = () => {
+        cancel();
+        resolve(false);
+      };
+    });
+    this.#wake = () => {};
+    // A round at once would delay the write that has woken the store.
+    if (!isTurn) await this.#pause();
+  }
+
   async #runRounds(): Promise<void> {
     const reader = this.#reader;
-    for (; !this.#isClosed; await this.#pause()) {
+    for (; !this.#isClosed; await this.#nextRound()) {
       try {
         await this.#read();
         await this.#saveCheckpoint();
@@ -169,14 +212,14 @@ export class DurableLog {
   async #compact(): Promise<void> {
     await this.#trim();
     const { state } = this.#reader;
-    const { compaction, bytes, lacksStart, wasLost } = state;
+    const { compaction, wasLost } = state;
     const by = this.replica.vectors.writer;
     const nowMs = this.host.clock.now();
-    // After a loss, only a compaction shows a replica that was away which of its entries are deleted.
+    if (nowMs < this.#compactAtMs) return;
     const isDue = compaction
       ? compaction.by === by || nowMs - compaction.atMs > STALE_MS
-      : lacksStart || wasLost || bytes > 2 * this.replica.table.bytes + this.sizes.slackBytes;
-    if (!isDue || nowMs < this.#compactAtMs) return;
+      : this.#needsCompaction || (this.#needsErasure && this.upkeep.takeErasure());
+    if (!isDue) return;
     // A failed call also interrupts locks and the relay, so it is not repeated in every round.
     this.#compactAtMs = nowMs + STALE_MS;
     if (compaction) compaction.by = by;
@@ -198,7 +241,8 @@ export class DurableLog {
     const isOurs = () => reader.state.compaction === compaction && compaction.by === by;
     for (const page of this.#pagesOf(uncopied.values())) {
       if (!isOurs()) return;
-      await this.#append({ entries: page.filter(({ id }) => uncopied.has(id)), by, of: start.id });
+      const entries = page.filter(({ id }) => uncopied.has(id)).map((entry) => this.#asHeld(entry));
+      await this.#append({ entries, by, of: start.id });
       await this.#read();
     }
     if (!isOurs()) return;
@@ -210,6 +254,12 @@ export class DurableLog {
     const seen = checkpoint.seen.map(([writer, through]): Claim => [writer, 0, through]);
     await this.#append({ entries: [], seen, floor: checkpoint.floor, by, of: start.id, end });
     await this.#read();
+  }
+
+  /** The table's copy of a version, whose value may have expired and been erased meanwhile. */
+  #asHeld(entry: Entry): Entry {
+    const held = this.replica.table.get(entry.id);
+    return held && compareEntries(held, entry) === 0 ? held : entry;
   }
 
   async #trim(): Promise<void> {

@@ -6,6 +6,7 @@
  */
 import type { LogItem, LogPage, LogPosition } from '../backend-logs.js';
 import { compareEntries, type Entry, removedEntry } from './entry.js';
+import { unixMsOf } from './hybrid-clock.js';
 import { type Claim, decodeItem, type Item } from './log-format.js';
 import type { Input } from './machine.js';
 import type { Replica } from './replica.js';
@@ -19,6 +20,7 @@ const RECENT_ITEMS = 16_384;
 export interface Compaction {
   readonly start: LogPosition;
   readonly bytesBefore: number;
+  readonly valuesBefore: number;
   /** The table at the start, without the entries that later items have. */
   readonly uncopied: Map<string, Entry>;
   /** The ids of the latest items, by their number modulo `RECENT_ITEMS`. */
@@ -40,6 +42,12 @@ class LogState {
   position: LogPosition | undefined;
   /** The size of the items, measured like the table. */
   bytes = 0;
+  /** How many entries of the items have a value. */
+  values = 0;
+  /** The time of their latest entry. */
+  latest = 0;
+  /** When the log was begun or last compacted, on the monotonic clock. */
+  compactedAtMs: number | undefined;
   readonly seen = new Seen();
   floor = 0;
   /** They wait for the end of the log or of a compaction, because older entries may still follow as copies. */
@@ -77,6 +85,12 @@ export class LogReader {
     return { missing: new Map(this.unlogged), seen: [...this.replica.seen], floor: this.replica.table.floor };
   }
 
+  /** Whether the log has more values than the table explains: deleted, overwritten, expired or repeated ones. */
+  get hasOldValues(): boolean {
+    const { table } = this.replica;
+    return this.state.values + countValues(this.unlogged.values()) > table.size - table.empty;
+  }
+
   /** Takes the page after `state.position`. @throws GossipError `ERR_STORAGE` */
   take({ continues, items, hasMore }: LogPage, nowMs: number): void {
     // The log was compacted, emptied, or restored from a backup.
@@ -100,9 +114,12 @@ export class LogReader {
     state.position = position;
     if (by && !of) {
       const uncopied = new Map(Array.from(this.replica.table.all(), (entry) => [entry.id, entry]));
-      state.compaction = { start: position, bytesBefore: state.bytes, uncopied, recent: new Map(), by, atMs: nowMs };
+      const before = { bytesBefore: state.bytes, valuesBefore: state.values };
+      state.compaction = { start: position, ...before, uncopied, recent: new Map(), by, atMs: nowMs };
     }
     state.bytes += entries.reduce((sum, { bytes }) => sum + bytes, ITEM_BYTES);
+    state.values += countValues(entries);
+    state.latest = entries.reduce((latest, { time }) => Math.max(latest, time), state.latest);
     const { compaction } = state;
     compaction?.recent.set(position.number % RECENT_ITEMS, position.id);
     // A late copy may hold entries whose tombstones are gone.
@@ -112,6 +129,11 @@ export class LogReader {
     if (by && compaction) Object.assign(compaction, { by, atMs: this.isLoading ? Number.NEGATIVE_INFINITY : nowMs });
     this.#merge(entries);
     state.floor = Math.max(state.floor, floor);
+    if (end || state.compactedAtMs === undefined) {
+      // Items have no time of their own, but none is older than the entries before it.
+      const ageMs = this.isLoading ? Math.max(0, this.replica.unixMs - unixMsOf(state.latest)) : 0;
+      state.compactedAtMs = nowMs - ageMs;
+    }
     if (end && compaction) this.#finish(compaction, item);
     else state.claims.push(...seen);
   }
@@ -131,7 +153,7 @@ export class LogReader {
   }
 
   /** An entry that the compacting replica has seen and has not copied was deleted, and its tombstone collected. */
-  #finish({ start, bytesBefore, uncopied }: Compaction, { seen = [], floor = 0 }: Item): void {
+  #finish({ start, bytesBefore, valuesBefore, uncopied }: Compaction, { seen = [], floor = 0 }: Item): void {
     const { state } = this;
     const theirs = new Seen();
     for (const [writer, , through] of seen) theirs.raise(through, writer);
@@ -143,6 +165,7 @@ export class LogReader {
     for (const { id } of gone) this.unlogged.delete(id);
     state.seen.merge(theirs);
     state.bytes -= bytesBefore;
+    state.values -= valuesBefore;
     state.compaction = undefined;
     state.lacksStart = false;
     if (bytesBefore > 0) state.trimBefore = start;
@@ -155,4 +178,10 @@ export class LogReader {
       if (seen.through(writer) >= from) seen.raise(through, writer);
     this.apply({ type: 'caughtUp', gone, seen, floor });
   }
+}
+
+function countValues(entries: Iterable<Entry>): number {
+  let count = 0;
+  for (const { value } of entries) if (value !== undefined) count++;
+  return count;
 }

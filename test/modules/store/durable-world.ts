@@ -2,7 +2,7 @@
 import { Driver } from '../../../src/base/drive.js';
 import { GossipError } from '../../../src/base/errors.js';
 import type { Logs } from '../../../src/modules/backend-logs.js';
-import { DurableLog } from '../../../src/modules/store/durable.js';
+import { DurableLog, Upkeep } from '../../../src/modules/store/durable.js';
 import type { Entry } from '../../../src/modules/store/entry.js';
 import { decodeItem, type Item } from '../../../src/modules/store/log-format.js';
 import type { Effect, Input, Write } from '../../../src/modules/store/machine.js';
@@ -28,6 +28,7 @@ export class DurableWorld {
   isCalm = true;
   downUntilMs = 0;
   compactions = 0;
+  limits = OPTIONS.limits;
   /** Runs when an append has taken effect. If it throws, the response is lost. */
   afterAppend: ((process: Process, item: Item) => void) | undefined;
   #started = 0;
@@ -125,7 +126,14 @@ export class Process {
     };
     this.#latencyMs = world.pick([1, 5, 60]);
     const awaitsSave = (entry: string) => this.#log?.lacks(entry) ?? false;
-    this.replica = new Replica({ ...OPTIONS, writer: id, durable, awaitsSave, random: () => world.random.unit() });
+    this.replica = new Replica({
+      ...OPTIONS,
+      limits: world.limits,
+      writer: id,
+      durable,
+      awaitsSave,
+      random: () => world.random.unit(),
+    });
     const failed = (error: unknown) => void world.errors.push(error);
     this.#driver = new Driver<Input, Effect>(
       {
@@ -143,7 +151,14 @@ export class Process {
       failed: (...args: unknown[]) => failed(args[2]),
     };
     if (durable)
-      this.#log = new DurableLog(host, this.#logs(), this.replica, (one) => this.#driver.dispatchOrThrow(one), SIZES);
+      this.#log = new DurableLog(
+        host,
+        this.#logs(),
+        new Upkeep(clock),
+        this.replica,
+        (one) => this.#driver.dispatchOrThrow(one),
+        SIZES,
+      );
     this.#writeBehind = this.#log && new WriteBehind(this.#log, clock.schedule);
     this.opened = Promise.resolve(this.#log?.open()).then(() => this.#watchMembers(), failed);
   }

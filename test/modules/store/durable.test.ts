@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { fnv1a } from '../../../src/base/hash.js';
-import { GossipError } from '../../../src/index.js';
+import { type Cluster, GossipError } from '../../../src/index.js';
 import { type LogItem, setLogs } from '../../../src/modules/backend-logs.js';
 import { setRecords } from '../../../src/modules/lock/record.js';
 import { decodeItem } from '../../../src/modules/store/log-format.js';
@@ -35,6 +35,21 @@ class Site extends Harness {
     const stores = [await this.open(), await this.open({}, 'm0'), await this.open({}, 'm0')] as const;
     await this.clock.advance(3000);
     return stores;
+  }
+
+  /** Opens more stores on a member, each with one key. */
+  async documents(member: Cluster, count: number, options: StoreOptions = {}) {
+    const open = (n: number) => createStore(member, { name: `document ${n}`, durable: true, ...options });
+    const stores = [];
+    for (let n = 0; n < count; n++) stores.push(await open(n));
+    await this.within(Promise.all(stores.map((store) => store.set('key', 'first'))), 1000);
+    return stores;
+  }
+
+  /** The values in all logs. */
+  get values(): unknown[] {
+    const entries = [...this.logs.items.values()].flat().flatMap((item) => decodeItem(item).entries);
+    return entries.flatMap(({ value }) => value ?? []).sort();
   }
 
   /** @returns a function that ends the outage. */
@@ -245,14 +260,15 @@ test('a stored log of format 1 opens whole', async () => {
   );
   const list = [null, true, -1.5, 2n ** 63n];
   const value = { text: 'grüß 🌍', bytes: new Uint8Array([0, 255]), date: new Date(86_400_000), list };
-  for (const registers of [{ value, expiring: 1 }, { value }]) {
+  // The first process finishes the compaction, and the second erases old values.
+  for (const registers of [{ value, expiring: 1 }, { value }, { value }]) {
     const store = await site.open();
     expect(Object.fromEntries(store.entries())).toEqual(registers);
     expect([store.map('map').get('field'), store.counter('count').value]).toEqual(['new', 3]);
     expect(new Set(store.setOf('set').values())).toEqual(new Set(['ada', 7]));
     await site.clock.advance(61_000);
+    expect([site.log[0]?.id === 'item-13', site.warnings]).toEqual(['expiring' in registers, []]);
   }
-  expect([site.log[0]?.id, site.warnings]).toEqual(['item-13', []]);
 });
 
 test('unusual values and restored snapshots survive a full stop', async () => {
@@ -278,4 +294,158 @@ test('a store that could use its backend warns once', async () => {
   expect(site.warnings).toEqual([expect.stringMatching(/^warn: .*store "notes": .* durable: true/)]);
   expect(member.health().reasons).toEqual([]);
   expect(member.shell.status.reasons([]).map(({ kind }) => kind)).toEqual(['advice']);
+});
+
+const SLOW = { limits: { writesPerS: 20 } };
+
+test.each([
+  { loops: 1, batch: 1 },
+  { loops: 20, batch: 1 },
+  { loops: 1, batch: 20 },
+  { loops: 2, batch: 5 },
+])('awaited writes slow down, outside their timeout: %j', async ({ loops, batch }) => {
+  const site = new Site();
+  const store = await site.open(SLOW);
+  const startMs = site.clock.now();
+  let count = 0;
+  const write = () => {
+    const saved = store.set(`key ${++count}`, count, { timeoutMs: 10 });
+    expect(store.get(`key ${count}`)).toBe(count);
+    return saved;
+  };
+  const loop = async () => {
+    while (count < 100) await Promise.all(Array.from({ length: batch }, write));
+  };
+  await site.within(Promise.all(Array.from({ length: loops }, loop)), 4500);
+  expect(site.clock.now() - startMs).toBeGreaterThanOrEqual(4000);
+  expect(site.values).toHaveLength(100);
+});
+
+test("an awaited loop can overwrite another writer's fields", async () => {
+  const site = new Site();
+  for (const value of ['old', 'new']) {
+    const map = (await site.open(SLOW)).map('map');
+    const loop = async () => {
+      for (let n = 0; n < 50; n++) await map.set(`${n}`, value);
+    };
+    await site.within(loop(), 4500);
+  }
+  expect((await site.open()).map('map').get('49')).toBe('new');
+});
+
+test.each([false, true])('an unawaited flood keeps its limit (outage: %s)', async (isDown) => {
+  const site = new Site();
+  const store = await site.open(SLOW);
+  if (isDown) site.fail('appendLog');
+  let count = 0;
+  const flood = () => {
+    for (; count < 1000; count++) void store.set('key', count, { timeoutMs: 10 });
+  };
+  expect(flood).toThrow('limits.writesPerS');
+  expect(count).toBe(20);
+  for (let n = 0; n < 50; n++) {
+    await site.clock.advance(100);
+    expect(flood).toThrow('limits.writesPerS');
+  }
+  // The burst, the overdraft, and five seconds.
+  expect(count).toBeLessThanOrEqual(20 + 20 + 5 * 20);
+});
+
+test('closing resolves a saved write that is delayed', async () => {
+  const site = new Site();
+  const store = await site.open({ limits: { writesPerS: 1 } });
+  await store.set('first', 1);
+  const delayed = store.set('second', 2);
+  await site.within(Promise.all([delayed, store.close()]), 100);
+  expect(site.values).toEqual([1, 2]);
+});
+
+test.each([false, true])('idle stores take turns at five polls a second (outage: %s)', async (isDown) => {
+  const site = new Site();
+  const stores = await site.documents((await site.open()).member, 99);
+  await site.clock.advance(10_000);
+  if (isDown) site.fail('readLog');
+  const reads = vi.spyOn(site.logs, 'readLog');
+  await site.clock.advance(22_000);
+  expect(reads.mock.calls.length).toBeLessThanOrEqual(111);
+  expect(new Set(reads.mock.calls.map(([name]) => name)).size).toBe(100);
+  await Promise.all(stores.map((store) => store.close()));
+  reads.mockClear();
+  await site.clock.advance(10_000);
+  expect(reads.mock.calls.length).toBeGreaterThanOrEqual(4);
+});
+
+test("a leaf's write is saved promptly among idle stores", async () => {
+  const site = new Site();
+  const { member } = await site.open();
+  const leaf = await createStore(await site.leafAt(member));
+  await site.documents(member, 100);
+  for (const value of ['one', 'two']) {
+    await site.clock.advance(12_000);
+    void leaf.set('key', value);
+    await site.clock.advance(5100);
+    expect(site.values).toContain(value);
+  }
+});
+
+test('seven stores notice lost data within one round', async () => {
+  const site = new Site();
+  await site.documents((await site.open()).member, 6);
+  await site.clock.advance(60_000);
+  site.logs.items.clear();
+  await site.clock.advance(2500);
+  expect(site.values).toHaveLength(6);
+});
+
+const SHORT_DAY = { tombstoneMs: 60_000, clockDriftMaxMs: 1000 };
+
+test.each([
+  { upMs: 180_000, downMs: 0 },
+  { upMs: 20_000, downMs: 0 },
+  { upMs: 100, downMs: 70_000 },
+])('old values leave the log, also with restarts: %j', async ({ upMs, downMs }) => {
+  const site = new Site();
+  let store = await site.open(SHORT_DAY);
+  await Promise.all([store.set('a', 'deleted'), store.set('b', 'overwritten'), store.map('map').set('c', 'field')]);
+  await Promise.all([store.delete('a'), store.set('b', 'kept'), store.map('map').clear()]);
+  for (let ms = 0; ms < 80_000; ms += upMs + downMs) {
+    if (ms > 0) store = await site.open(SHORT_DAY);
+    await store.set(`start ${ms}`, 'kept');
+    await site.clock.advance(upMs);
+    await store.member.close();
+    await site.clock.advance(downMs);
+  }
+  expect(new Set(site.values)).toEqual(new Set(['kept']));
+  expect((await site.open()).get('b')).toBe('kept');
+});
+
+test('erasing keeps tombstones, and happens once in tombstoneMs', async () => {
+  const site = new Site();
+  const store = await site.open(SHORT_DAY);
+  const trims = vi.spyOn(site.logs, 'trimLog');
+  await Promise.all([store.set('a', 1), store.set('b', 2)]);
+  await site.clock.advance(100_000);
+  expect(trims).not.toHaveBeenCalled();
+  await store.delete('a');
+  await site.clock.advance(3000);
+  expect(site.values).toEqual([2]);
+  expect(site.log.flatMap((item) => decodeItem(item).entries).find(({ key }) => key === 'a')?.removed).toBe(true);
+  await store.delete('b');
+  await store.member.close();
+  await site.open(SHORT_DAY);
+  await site.clock.advance(50_000);
+  expect(trims).toHaveBeenCalledTimes(1);
+  await site.clock.advance(150_000);
+  expect([site.values, trims.mock.calls.length]).toEqual([[], 2]);
+});
+
+test('many stores erase their values one after another', async () => {
+  const site = new Site();
+  const stores = await site.documents((await site.open()).member, 30, SHORT_DAY);
+  await site.clock.advance(70_000);
+  for (const store of stores) void store.delete('key');
+  await site.clock.advance(10_000);
+  expect(site.values.length).toBeGreaterThan(20);
+  await site.clock.advance(60_000);
+  expect(site.values).toEqual([]);
 });
