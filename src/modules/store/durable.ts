@@ -47,14 +47,14 @@ export class DurableLog {
   /** The backend's wall clock minus our monotonic clock, at most. */
   #offsetMs = 0;
   /** Ends an idle store's wait for its turn. */
-  #wake = () => {};
+  #wake: (() => void) | undefined;
 
   constructor(
     private readonly host: Pick<ModuleHost<'savesFailed'>, 'clock' | 'closed' | 'failed' | 'log'>,
     private readonly logs: Logs,
     private readonly upkeep: Upkeep,
     private readonly replica: Replica,
-    apply: (input: Input) => void,
+    private readonly apply: (input: Input) => void,
     private readonly sizes = SIZES,
   ) {
     this.#reader = new LogReader(replica, apply);
@@ -82,7 +82,12 @@ export class DurableLog {
   /** Notes versions that must reach the log. Unless somebody saves them sooner, the round after the next one does. */
   track(entries: Iterable<Entry>): void {
     this.#reader.track(entries);
-    this.#wake();
+    this.#wake?.();
+  }
+
+  /** A store that waits for its turn gets missed writes from the log, so it can do with fewer syncs. */
+  skipsSync(): boolean {
+    return this.#wake !== undefined && !this.upkeep.takeSync();
   }
 
   lacks(id: string): boolean {
@@ -122,7 +127,7 @@ export class DurableLog {
 
   async close(): Promise<void> {
     this.#closed.abort();
-    this.#wake();
+    this.#wake?.();
   }
 
   get #isClosed(): boolean {
@@ -168,7 +173,7 @@ export class DurableLog {
         resolve(false);
       };
     });
-    this.#wake = () => {};
+    this.#wake = undefined;
     // A round at once would delay the write that has woken the store.
     if (!isTurn) await this.#pause();
   }
@@ -334,7 +339,11 @@ export class DurableLog {
         this.#offsetMs = page.nowMs - startMs;
         this.#reader.take(page, clock.now());
         hasMore = page.hasMore;
-        if (!hasMore) this.#readAtMs = startMs;
+        if (hasMore) continue;
+        this.#readAtMs = startMs;
+        // The tick erases expired values before a new process can copy them in a compaction.
+        this.replica.confirmTime(page.nowMs);
+        this.apply({ type: 'tick' });
       }
     } catch (error) {
       // Nothing is appended to a log that cannot be read.

@@ -10,10 +10,13 @@ const POLLS_PER_S = 5;
 const POLLS_AT_ONCE = 7;
 /** Source: guess; the compaction of a small store takes seven calls. */
 const ERASURES_PER_S = 0.5;
+/** Source: guess; where the backend relays messages, each sync takes calls at both members. */
+const SYNCS_PER_S = 1;
 
 export class Upkeep {
   readonly #polls = new TokenBucket(POLLS_PER_S, POLLS_AT_ONCE);
   readonly #erasures = new TokenBucket(ERASURES_PER_S, 3);
+  readonly #syncs = new TokenBucket(SYNCS_PER_S, POLLS_AT_ONCE);
   /** The idle stores, in the order of their turns. */
   readonly #waiting = new Set<() => void>();
   #cancel: (() => void) | undefined;
@@ -36,6 +39,11 @@ export class Upkeep {
   /** Whether a compaction that only erases old values may start now. If so, it is counted. */
   takeErasure(): boolean {
     return this.#erasures.take(1, this.clock.now());
+  }
+
+  /** Whether a waiting store may make its periodic sync now. If so, it is counted. */
+  takeSync(): boolean {
+    return this.#syncs.take(1, this.clock.now());
   }
 
   #serve(): void {

@@ -388,6 +388,20 @@ test("a leaf's write is saved promptly among idle stores", async () => {
   }
 });
 
+test('idle stores share a budget for periodic syncs', async () => {
+  const site = new Site();
+  const [a, b] = [await site.open(), await site.open({}, 'm0')];
+  const stores = await site.documents(a.member, 60);
+  await site.documents(b.member, 60);
+  const syncs = () => stores.reduce((sum, store) => sum + (store.stats().comparisons ?? 0), 0);
+  await site.clock.advance(20_000);
+  const before = syncs();
+  await site.clock.advance(20_000);
+  // Without the budget, there are about 120.
+  expect(syncs() - before).toBeLessThan(60);
+  expect(syncs() - before).toBeGreaterThan(10);
+});
+
 test('seven stores notice lost data within one round', async () => {
   const site = new Site();
   await site.documents((await site.open()).member, 6);
@@ -408,6 +422,7 @@ test.each([
   let store = await site.open(SHORT_DAY);
   await Promise.all([store.set('a', 'deleted'), store.set('b', 'overwritten'), store.map('map').set('c', 'field')]);
   await Promise.all([store.delete('a'), store.set('b', 'kept'), store.map('map').clear()]);
+  await store.set('token', 'expired', { ttlMs: 5000 });
   for (let ms = 0; ms < 80_000; ms += upMs + downMs) {
     if (ms > 0) store = await site.open(SHORT_DAY);
     await store.set(`start ${ms}`, 'kept');
