@@ -585,3 +585,79 @@ describe('retained tombstones', () => {
     expect(isHeld()).toBe(false);
   });
 });
+
+describe('while a listed member is absent', () => {
+  /** Cuts off the last replica, which stays in the member lists. */
+  function cutOff(group: Group): void {
+    group.run(30_000);
+    group.sides[group.all.length - 1] = 1;
+  }
+  function churn(group: Group, minutes: number): void {
+    for (let n = 0; n < 6 * minutes; n++) {
+      group.set(0, `session ${group.nowMs}`, 1000);
+      group.run(10_000, 5000);
+    }
+  }
+  const hasValue = ({ table }: Replica, key: string) => table.field('register', key, '')[0]?.value !== undefined;
+
+  test.each(['register', 'map', 'set'] as const)('an unconfirmed delete in a %s goes last', (kind) => {
+    const group = new Group({ cellsMax: 16, tombstoneMs: 200_000 }, { cellsMax: 16 });
+    const [{ table }] = group.all as [Replica];
+    const place = { kind, key: 'k', field: kind === 'register' ? '' : 'sx' };
+    group.handle(0, { type: 'write', write: { type: 'put', ...place, value: true, ttlMs: 0 }, wanted: undefined });
+    group.delete(0, 'confirmed');
+    cutOff(group);
+    group.handle(0, { type: 'write', write: { type: 'remove', ...place }, wanted: undefined });
+    churn(group, 8);
+    group.run(70_000);
+    for (let n = 0; n < 15; n++) group.set(0, `live ${n}`);
+    expect([table.field(kind, 'k', place.field).length, group.warnings]).toEqual([1, []]);
+    group.set(0, 'last');
+    expect(group.warnings).toEqual([expect.stringContaining('has not confirmed')]);
+  });
+
+  test('its discarded keys do not keep it full afterwards', () => {
+    const group = new Group({ cellsMax: 1 }, { cellsMax: 1 });
+    group.set(0, 'old');
+    cutOff(group);
+    group.delete(0, 'old');
+    group.run(70_000);
+    group.set(0, 'new');
+    group.run(1000);
+    group.sides = [0, 0];
+    group.run(60_000);
+    expect([...group.get('old'), ...group.get('new')]).toEqual([undefined, undefined, 'new', 'new']);
+  });
+
+  test("a log's watermark does not shorten a tombstone's life", () => {
+    const group = new Group({}, {});
+    const [replica] = group.all as [Replica];
+    cutOff(group);
+    group.delete(0, 'k');
+    group.run(70_000);
+    replica.raiseFloor(timeAt(group.unixMs(0)));
+    expect(replica.table.size).toBe(1);
+  });
+
+  test('expired values are erased, and their entries stay', () => {
+    const group = new Group({}, {});
+    const [replica] = group.all as [Replica];
+    cutOff(group);
+    group.set(0, 'k', 1000);
+    group.run(80_000);
+    expect([hasValue(replica, 'k'), replica.table.size]).toEqual([false, 1]);
+  });
+
+  test.each(['replica', 'backend'])("a %s's time protects values from a fast clock", (second) => {
+    const options = { cellsMax: 1, tombstoneMs: 70_000 };
+    const group = second === 'replica' ? new Group(options, options) : new Group(options);
+    const [replica] = group.all as [Replica];
+    if (second === 'backend') replica.confirmTime(START_MS);
+    group.set(0, 'k', HOUR_MS);
+    cutOff(group);
+    group.wrongMs[0] = DAY_MS;
+    group.run(300_000);
+    expect(() => group.set(0, 'new')).toThrow('full');
+    expect(hasValue(replica, 'k')).toBe(true);
+  });
+});

@@ -1,0 +1,45 @@
+/** Deleted, overwritten and expired values leave a store's file and its snapshots. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import type { Cluster } from '../../../src/index.js';
+import { storeFile } from '../../../src/modules/store/file.node.js';
+import { Harness } from '../../support/cluster-harness.js';
+import { closeStores, storeOn } from './open-stores.js';
+
+closeStores();
+
+const TIMES = { tombstoneMs: 10_000, clockDriftMaxMs: 500, syncIntervalMs: 1000 };
+
+test.each([
+  { replicas: 1, restarts: false, left: ['value-kept'] },
+  { replicas: 2, restarts: true, left: ['value-kept'] },
+  { replicas: 1, restarts: true, left: ['value-expired', 'value-kept'] },
+])('$replicas replicas keep only $left (restarts: $restarts)', async ({ replicas, restarts, left }) => {
+  const folder = mkdtempSync(join(tmpdir(), 'isogossip-store-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'main.store');
+  const h = new Harness();
+  const [member, other] = await h.members(replicas);
+  if (other) await storeOn(h, other, TIMES);
+  const open = () => storeOn(h, member as Cluster, { ...TIMES, random: Math.random, storage: storeFile({ path }) });
+  let store = await open();
+  store.set('key', 'value-overwritten');
+  store.set('token', 'value-expired', { ttlMs: 1000 });
+  store.map('users').set('ada', 'value-deleted');
+  await store.flush();
+  store.set('key', 'value-kept');
+  store.map('users').delete('ada');
+  for (let run = 0; run < (restarts ? 1 : 3); run++) {
+    await h.clock.advance(9000);
+    await store.flush();
+  }
+  if (restarts) {
+    await store.close();
+    store = await open();
+    expect(JSON.stringify(store.snapshot())).toContain('ada');
+  }
+  for (const text of [readFileSync(path, 'latin1'), JSON.stringify(store.snapshot())])
+    expect(text.match(/value-(kept|expired|deleted|overwritten)/g)?.sort()).toEqual(left);
+});
