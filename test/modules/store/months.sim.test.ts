@@ -26,7 +26,7 @@ async function logBytes(member: Cluster, after?: LogPosition): Promise<number> {
 
 async function live(seed: number, durable: boolean): Promise<void> {
   const random = new Random(seed);
-  const cluster = await createTestCluster(2, { logger: {} });
+  const cluster = await createTestCluster(2, { logger: { debug() {}, info() {}, warn() {}, error() {} } });
   const open = async (member: Cluster) => {
     const options = { ...TIMES, durable, limits: { cellsMax: CELLS_MAX }, random: () => random.unit() };
     const store = await wait(createStore(member, options));
