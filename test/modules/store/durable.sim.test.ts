@@ -197,6 +197,40 @@ seeded(10)(
   3_600_000,
 );
 
+seeded(5)(
+  'a full store loses no key through crashes and absences',
+  20,
+  async (seed) => {
+    const world = new DurableWorld(seed);
+    world.limits = { ...world.limits, cellsMax: 64 };
+    const leaf = world.start(false);
+    const live: Extract<Write, { type: 'put' }>[] = [];
+    const servers = () => world.processes.filter(({ durable }) => durable);
+    world.isCalm = false;
+    for (let n = 0; n < 200; n++) {
+      if (n > 0 && world.fails(0.03)) for (const one of servers().slice(world.random.below(2))) one.kill();
+      while (servers().length < 2) world.start();
+      if (world.fails(0.03)) world.pick(world.processes).cutUntilMs = world.nowMs + world.random.below(40_000);
+      await world.pass(400);
+      const writer = world.pick(world.processes);
+      if (!writer.isOpen) continue;
+      const kind = world.pick(['register', 'map', 'set'] as const);
+      const write = { ...put(`key ${n}`, true), kind, field: kind === 'register' ? '' : 'sx' };
+      const stays = n % 15 === 0;
+      const ttlMs = stays || kind !== 'register' ? 0 : world.pick([0, 1000, 1000]);
+      const { saved } = writer.write({ ...write, ttlMs });
+      if (stays) void Promise.resolve(saved).then(() => live.push(write));
+      else if (ttlMs === 0) writer.write({ ...write, type: 'remove' });
+    }
+    world.isCalm = true;
+    await world.pass(80_000);
+    expect(live.length).toBeGreaterThan(0);
+    for (const { table } of [await world.load(), leaf.replica, ...servers().map(({ replica }) => replica)])
+      expect(live.filter(({ kind, key, field }) => !table.shown(kind, key, field))).toEqual([]);
+  },
+  3_600_000,
+);
+
 test('a seed replays exactly, and compacts the log', async () => {
   const [first, second] = [await new Run(1).run(), await new Run(1).run()];
   expect([second.story, second.log]).toEqual([first.story, first.log]);
