@@ -12,7 +12,7 @@ const STILL_SHARE = 1 / 4;
 
 /** Taken before a test replaces them. */
 const { setTimeout: setRealTimeout, clearTimeout: clearRealTimeout } = globalThis;
-const REAL_TIMERS: Pick<Clock, 'schedule'> = {
+export const REAL_TIMERS: Pick<Clock, 'schedule'> = {
   schedule(ms, run) {
     const timer = setRealTimeout(run, ms);
     return () => clearRealTimeout(timer);

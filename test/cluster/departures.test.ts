@@ -83,6 +83,20 @@ test.each([10, 20_000])('all leave promptly and silently after %i bytes', async 
   expect(warnings()).toBe(0);
 });
 
+test('steady large broadcasts delay leave() by about a second', async () => {
+  const { h, members } = await oldCluster(2);
+  const [a] = members;
+  const tick = () => {
+    if (a.status === 'closed') return;
+    void a.broadcast(note, 'x'.repeat(9000));
+    h.clock.schedule(8, tick);
+  };
+  await a.broadcast(note, 'graft');
+  await h.clock.advance(1000);
+  tick();
+  await h.within(a.leave(), 1200);
+});
+
 test('one frozen neighbor does not delay leave()', async () => {
   const { h, members, got, deaf, warnings } = await oldCluster(3);
   const [a, b, c] = members;
@@ -147,7 +161,7 @@ test("a leaf's confirmed broadcast survives its gateway's crash", async () => {
   await h.clock.advance(1000);
   expect(feedsOf(a).map(({ isEager }) => isEager)).toEqual([false]);
   await h.within(
-    leaf.broadcast(note, 'last').then(() => a.close()),
+    leaf.broadcast(note, 'last').then(() => void a.close()),
     100,
   );
   expect(got.get(b)).toEqual(['last']);

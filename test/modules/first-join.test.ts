@@ -1,10 +1,11 @@
 /** Scripts that start, make one call of a module, and leave. */
-import { describe, expect, test } from 'vitest';
-import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { type Cluster, createCluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createGroup } from '../../src/modules/group/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
 import { createStore } from '../../src/modules/store/store.js';
+import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { Harness, recorder } from '../support/cluster-harness.js';
 
 const note = defineMessage<number>('note');
@@ -77,6 +78,19 @@ test('new replicas that meet each other first have no gap', async () => {
   await old.publish('room', note, 1);
   await h.clock.advance(2000);
   expect(seen).toEqual([1, 1]);
+});
+
+test('a silent seed blocks no subscription under frozen timers', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const network = createMemoryNetwork();
+  const seed = await createCluster({ transport: network.transport({ address: 'seed' }) });
+  onTestFinished(() => seed.close());
+  const inner = network.transport({ address: 'new' });
+  const send: typeof inner.send = (...all) => (all[0] === 'silent' ? new Promise(() => {}) : inner.send(...all));
+  const member = await createCluster({ join: ['seed', 'silent'], transport: { ...inner, send } });
+  onTestFinished(() => member.close());
+  await expect(createChannels(member).subscribe('room')).resolves.toBeDefined();
 });
 
 test('a write arrives when its store closes first', async () => {

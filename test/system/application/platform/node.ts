@@ -14,6 +14,7 @@ import '../../../../src/cluster/create-leaf.js';
 import '../../../../src/compressor/deflate.js';
 import '../../../../src/compressor/snappy.js';
 import '../../../../src/modules/admin/agent.js';
+import { REAL_TIMERS } from '../../../../src/base/frozen-timers.js';
 import { Timer } from './event-loop.js';
 import type { Host, Socket, World } from './host.js';
 
@@ -49,6 +50,16 @@ export function replacePlatform(world: World): () => void {
       replace(owner, name, (_, timer?: Timer) => timer && Object.assign(timer, { isCleared: true }));
     }
   }
+  // A real timer would resume the code of a paused or killed process, inside another one.
+  replace(REAL_TIMERS, 'schedule', (host, ms: number, run: Callback) => {
+    const timer = new Timer(host, run, ms);
+    return () => Object.assign(timer, { isCleared: true });
+  });
+  replace(AbortSignal, 'timeout', (host, ms: number) => {
+    const controller = new AbortController();
+    new Timer(host, () => controller.abort(new DOMException('timed out', 'TimeoutError')), ms);
+    return controller.signal;
+  });
   // A getter may queue a microtask, which must run in its own process, and not while that is paused.
   replace(globalThis, 'queueMicrotask', (host, run: Callback) =>
     host.isInspected ? host.queue('immediates', run) : realQueueMicrotask(run),
