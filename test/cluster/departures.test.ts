@@ -2,6 +2,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../src/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
+import type { Leaf } from '../../src/protocol/leaf-host/gateway-context.js';
+import { Views } from '../../src/protocol/leaf-host/views.js';
 import type { Core } from '../../src/protocol/member.js';
 import { toRecord } from '../../src/protocol/membership/row.js';
 import { createTestCluster } from '../../src/testing/index.js';
@@ -260,4 +262,24 @@ test('leave() runs the handlers of broadcasts that wait', async () => {
   }
   const atEnd = b.leave().then(() => [...seen]);
   expect(await h.within(atEnd, 200)).toEqual(['gap', 'waiting']);
+});
+
+test.each(['before', 'during'])('a member answers for what it confirmed %s its hand-off', async (when) => {
+  const { h, members, got, deaf, warnings } = await oldCluster(3);
+  const [a, b, c] = members as [Cluster, Cluster, Cluster];
+  for (const feed of feedsOf(b)) feed.isEager = true;
+  if (when === 'during') void b.broadcast(note, 'own').then(() => b.leave());
+  await h.clock.advance(2);
+  await a.broadcast(note, 'last');
+  h.clock.schedule(4, () => deaf.add(c.address));
+  await h.within(a.leave(), 50);
+  await h.within(b.leave(), 1100);
+  expect([got.get(c)?.includes('last'), warnings()]).toEqual([false, 1]);
+});
+
+test.each([true, false])('a view admits only senders that its leaf sees (%s)', async (isVisible) => {
+  const member = await new Harness().member();
+  const leaf = { id: 'leaf', sees: () => isVisible } as unknown as Leaf;
+  const views = new Views(member.shell.core as Core, 'all');
+  expect([views.admit(leaf, member.id), views.knows(leaf, member.id)]).toEqual([isVisible, isVisible]);
 });
