@@ -27,12 +27,18 @@ export type BackendUrlProvider = () => string | undefined | PromiseLike<string |
 /** @internal The database has refused one call, and the connection still works. */
 export class RefusedError extends Error {}
 
+/** @internal What an adapter remembers from one connection of a member to the next. */
+export interface Hints {
+  skipsPreparing?: boolean;
+}
+
 /** @internal */
 export interface ConnectOptions {
   /** Separates the entries and records of clusters. Any string, also an empty one. */
   readonly clusterName: string;
   /** Closes all sockets when it aborts, also silent ones and those that are still connecting. */
   readonly signal: AbortSignal;
+  readonly hints?: Hints;
   /** Reports that a socket has failed or closed. */
   lost(error: Error): void;
 }
@@ -84,6 +90,11 @@ export interface Database {
   readLog(name: string, after: LogPosition | undefined): Promise<LogPage>;
   /** Deletes up to {@link TRIM_ITEMS} items. @returns whether more may be left to delete. */
   trimLog(name: string, before: LogPosition): Promise<boolean>;
+  /**
+   * Why the database can lose acknowledged writes, with the fix, if it tells. Never rejects, and delays no other call.
+   * @param stepMs - the timeout of each step.
+   */
+  checkSaving?(stepMs: number): Promise<string | undefined>;
   /**
    * Opens a second connection, which receives the messages for a name. Called at most once.
    * @param name - 32 hexadecimal digits.

@@ -6,7 +6,7 @@ import { errorMessage, GossipError, shorten } from '../base/errors.js';
 import { UNTRACED } from '../base/tracing.js';
 import type { LogPage, LogPosition, Logs } from '../modules/backend-logs.js';
 import type { BackendStats, Records } from '../modules/lock/record.js';
-import { type Backend, type Database, RefusedError, type Registration, type Stored } from './backend.js';
+import { type Backend, type Database, type Hints, RefusedError, type Registration, type Stored } from './backend.js';
 
 /** The timeout of a connect and of a call. Source: guess; a silent connection must be replaced within 10 s. */
 export const CALL_MS = 4000;
@@ -16,6 +16,8 @@ const SLOW_CONNECT_MS = 15_000;
 const RECONNECT_MS = 1000;
 /** A failure that lasts is logged again after this time. */
 const LOG_AGAIN_MS = 60_000;
+/** How soon advice ends after the database's settings were corrected. Source: guess. */
+const CHECK_AGAIN_MS = 60_000;
 
 interface Attempt {
   /** Aborts with the first failure. */
@@ -35,6 +37,9 @@ export class BackendConnection implements Records, Logs {
   /** Runs on each new connection, before any call. It must limit its steps, and a second connect to `connectMs`. */
   prepare: (database: Database, connectMs: number) => Promise<void> = async () => {};
   log: (problem: string) => void = () => {};
+  warn: (advice: string) => void = () => {};
+  /** Why the database may lose the writes of durable stores. */
+  advice: string | undefined;
   /** Wraps each call, with the connect and `prepare` that it causes. */
   tracer = UNTRACED;
   #attempt: Attempt | undefined;
@@ -49,7 +54,9 @@ export class BackendConnection implements Records, Logs {
   #slow: Dial | undefined;
   #connectAtMs = Number.NEGATIVE_INFINITY;
   #logged = { problem: '', atMs: 0 };
+  #checked: { database: Database; atMs: number } | undefined;
   #isClosed = false;
+  readonly #hints: Hints = {};
   readonly #counts = { calls: 0, errors: 0, totalMs: 0, latencyMs: 0 };
   /** The end of the latest connection on which a call has succeeded. */
   #working: AbortSignal | undefined;
@@ -142,7 +149,10 @@ export class BackendConnection implements Records, Logs {
   }
 
   async readLog(name: string, after: LogPosition | undefined): Promise<LogPage> {
-    const page = await this.use((database) => database.readLog(name, after));
+    const page = await this.use((database) => {
+      void this.#checkSaving(database);
+      return database.readLog(name, after);
+    });
     const first = after && page.continues ? after.number + 1 : (page.items[0]?.number ?? 0);
     const gap = page.items.findIndex(({ number, id }, at) => number !== first + at || !id);
     if (gap < 0) return page;
@@ -164,6 +174,21 @@ export class BackendConnection implements Records, Logs {
     this.#isClosed = true;
     this.#attempt?.ended.abort();
     this.#slow?.ended.abort();
+  }
+
+  /** Asks once for each connection, and again while there is advice. */
+  async #checkSaving(database: Database): Promise<void> {
+    const atMs = this.clock.now();
+    if (this.#checked?.database === database && (!this.advice || atMs - this.#checked.atMs < CHECK_AGAIN_MS)) return;
+    this.#checked = { database, atMs };
+    const { ended } = this;
+    const cause = await database.checkSaving?.(CALL_MS);
+    if (ended.aborted) return;
+    const advice =
+      cause &&
+      `the backend ${this.label} does not save every write, so a crash can lose data of durable stores: ${cause}`;
+    if (advice && advice !== this.advice) this.warn(advice);
+    this.advice = advice;
   }
 
   #connect(): Attempt {
@@ -189,7 +214,12 @@ export class BackendConnection implements Records, Logs {
   async #firstDial(signal: AbortSignal): Promise<Dial> {
     const { backend, clusterName, clock } = this;
     const ended = new AbortController();
-    const opened = backend.connect({ clusterName, signal: ended.signal, lost: (error) => ended.abort(error) });
+    const opened = backend.connect({
+      clusterName,
+      signal: ended.signal,
+      hints: this.#hints,
+      lost: (error) => ended.abort(error),
+    });
     const dials = [...(this.#slow ? [this.#slow] : []), { startMs: clock.now(), ended, opened }];
     this.#slow = undefined;
     let kept: Dial | undefined;

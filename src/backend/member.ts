@@ -33,6 +33,8 @@ export async function createBackendMember(
   const cluster = await create({ ...options, transport, join: [...readAddresses(options.join), BACKEND_SEED] });
   connection.tracer = cluster.shell.options.tracer;
   connection.log = (problem) => cluster.logger.error(`${problem}; retrying`);
+  connection.warn = (advice) => cluster.logger.warn(advice);
+  cluster.shell.status.include(() => (connection.advice ? [{ kind: 'advice', text: connection.advice }] : []));
   if (transport instanceof Relay) transport.onOffline = (forMs) => cluster.shell.input({ type: 'offline', forMs });
   setRecords(cluster, connection);
   setLogs(cluster, connection);

@@ -17,8 +17,9 @@ const hasPosition = (table: string) =>
 /**
  * The lock on the counter's row makes items commit in the order of their numbers. A sequence would not. Deleting a log
  * during an append removes the counter and leaves that item, so the count continues after the last item.
+ * @internal
  */
-const APPEND: Statement = (table, outdated) => `with counter as (
+export const APPEND: Statement = (table, outdated) => `with counter as (
     insert into ${table} as counted (cluster, kind, name, value) select $1::text, $2::text, '', (coalesce((
       select name from ${table} where ${IN_LOG} and name > '' order by name desc limit 1), '0')::bigint + 1)::text
     where not ${outdated} on conflict (cluster, kind, name)

@@ -1,13 +1,14 @@
 /**
  * The Postgres adapter. Entries, records and logs are rows of one table, a stored format. Each command is one
- * unnamed statement, and names the table's schema, so it works through a pooler in transaction mode.
+ * statement that names the table's schema. Only a direct connection prepares any, so a pooler in transaction mode works.
  */
 import { randomUUID } from 'node:crypto';
 import { codeOf, driverError, type Fix, oneAtATime, PASSWORD_FIX, storedName } from './adapter.node.js';
 import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX, RefusedError } from './backend.js';
 import { connectClient, type PostgresDriver } from './postgres-client.node.js';
-import { postgresLogs } from './postgres-log.node.js';
+import { APPEND, postgresLogs } from './postgres-log.node.js';
 import { channelOf, fromPayloads, toPayloads } from './postgres-notify.node.js';
+import { PLANNER_SETTINGS, preparing } from './postgres-prepared.node.js';
 import { type Choice, hidesRows, NOW_MS, type Row, type Statement, Tables, tableIn } from './postgres-table.node.js';
 import { reuseTails } from './record-tails.node.js';
 import type { ServerUrl } from './url.node.js';
@@ -54,14 +55,16 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
   const query = async (text: string, values?: unknown[]) => (await client.query<Row>(text, values)).rows;
 
   // A statement that waits for a lock outlives its client, so each retry would take one more of the server's
-  // connections. A pooler reports another process id, and would pass the setting on to the application's sessions.
+  // connections. A pooler reports another process id, and would pass the settings on to the application's sessions.
   const rows = await query(
     `select quote_ident(current_user) as role, current_setting('transaction_read_only') as readonly,
     to_regprocedure('pg_catalog.sha256(bytea)')::text as sha256,
-    case when pg_backend_pid()::text = $1 then set_config('lock_timeout', '3s', false) end`,
+    case when pg_backend_pid()::text = $1
+    then concat(set_config('lock_timeout', '3s', false), ${PLANNER_SETTINGS}) end as direct`,
     [(client as { processID?: number }).processID],
   ).catch(fail);
   if (rows[0]?.readonly === 'on') fail(new Error('the database is a standby, or read-only'));
+  const queryPrepared = rows[0]?.direct ? preparing(client, options.hints) : query;
   const tables = new Tables(query, cluster, String(rows[0]?.role), url.parameters.get('schema') || 'public');
   let choice: Choice | undefined;
 
@@ -75,7 +78,10 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     const isGuarded = needs === 'records' || (needs === 'logs' && !isExempt);
     if (isGuarded && isNew && conflict) throw new RefusedError(conflict);
     if (isGuarded && hasLeftovers) return void (await tables.removeLeftovers());
-    const found = await query(statement(tableIn(schema), isExempt ? 'false' : choice.outdated), [cluster, ...values]);
+    const text = statement(tableIn(schema), isExempt ? 'false' : choice.outdated);
+    // The others work on ranges of rows, for which a kept plan becomes slow as the table grows.
+    const isByKey = needs === 'records' || statement === APPEND;
+    const found = await (isByKey ? queryPrepared : query)(text, [cluster, ...values]);
     if (found[0]?.hidden === 'true') throw new Error(`row-level security hides the rows of ${tableIn(schema)}`);
     return found[0]?.outdated === 'true' && (isGuarded || !isNew) ? undefined : found;
   }
@@ -183,7 +189,7 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     },
     async publish(messages) {
       const text = 'select count(pg_notify(channel, payload)) from unnest($1::text[], $2::text[]) t(channel, payload)';
-      await inOrder(() => query(text, toPayloads(messages))).catch(fail);
+      await inOrder(() => queryPrepared(text, toPayloads(messages))).catch(fail);
     },
   };
 }

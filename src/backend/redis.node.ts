@@ -1,7 +1,7 @@
 /**
  * The Redis adapter. A cluster's entries are one hash, and each record or log is another: a stored format.
  * Commands are Lua scripts, which are atomic and read Redis's clock. Hosted servers often forbid `INFO`, `CONFIG`,
- * `CLIENT` and `KEYS`, so none is sent.
+ * `CLIENT` and `KEYS`, so none is needed.
  */
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
@@ -18,6 +18,7 @@ import {
   TRIM_ITEMS,
 } from './backend.js';
 import { reuseTails, type Tail } from './record-tails.node.js';
+import { checkSaving } from './redis-saving.node.js';
 import type { ServerUrl } from './url.node.js';
 
 /** @internal The default export of `ioredis`. */
@@ -222,6 +223,8 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
       return { nowMs, continues: continues === 1, items, hasMore: first + items.length <= last };
     },
     trimLog: async (name, { number, id }) => (await run(TRIM_LOG, logKey(name), number, id)) === 1,
+    checkSaving: (ms) =>
+      checkSaving(new Driver({ ...clientOptions(url), connectTimeout: ms, commandTimeout: ms }), signal),
     async listen(name, bytesMax, receive) {
       const listener = await open().catch(fail);
       listener.on('messageBuffer', (_channel, bytes) => bytes.length <= bytesMax && receive(new Uint8Array(bytes)));

@@ -50,3 +50,22 @@ test('every connect and command runs inside the tracing hook', async () => {
   const methods = ['connect', 'listen', 'publish', 'read', 'register', 'registered', 'write'];
   expect([...seen].sort()).toEqual(methods.map((method) => `${method} in backend`));
 });
+
+test('advice about saving is logged once, and ends when fixed', async () => {
+  const backend = world.backend.client();
+  const checkSaving = vi.fn(async (): Promise<string | undefined> => 'it only takes snapshots');
+  const connect: Backend['connect'] = async (options) => Object.assign(await backend.connect(options), { checkSaving });
+  vi.spyOn(world.backend, 'client').mockReturnValue({ ...backend, connect });
+  const warn = vi.fn();
+  const member = await world.start({ logger: { debug() {}, info() {}, warn, error() {} } });
+  const read = (waitMs: number) => Promise.all([logsOf(member)?.readLog('log', undefined), pass(waitMs)]);
+  await pass(1000);
+  expect(checkSaving).not.toHaveBeenCalled();
+  for (const waitMs of [1000, 60_000, 61_000]) await read(waitMs);
+  expect(warn.mock.calls.filter((call) => /snapshots/.test(call.join()))).toHaveLength(1);
+  expect(member.shell.status.reasons([])).toMatchObject([{ kind: 'advice' }]);
+  checkSaving.mockResolvedValue(undefined);
+  for (const waitMs of [61_000, 1000]) await read(waitMs);
+  expect(member.shell.status.reasons([])).toEqual([]);
+  expect(checkSaving).toHaveBeenCalledTimes(3);
+});

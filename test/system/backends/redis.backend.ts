@@ -1,10 +1,13 @@
 /** What is particular to Redis: rights, replicas, Redis Cluster, database numbers and TLS. */
 import { expect, onTestFinished, test } from 'vitest';
 import { RefusedError } from '../../../src/backend/backend.js';
+import { createStore } from '../../../src/modules/store/store.js';
 import { CERTIFICATE, PASSWORD, startRedis } from '../../support/io/databases.js';
+import { commandsOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
+import { Site } from './cli-site.js';
 import { connect, failure, useAll } from './kinds.js';
-import { echo, reasons, SOON, startPair } from './members.js';
+import { echo, log, reasons, SOON, start as startMember, startPair } from './members.js';
 
 async function start(options?: Parameters<typeof startRedis>[0]) {
   const server = await startRedis(options);
@@ -106,4 +109,45 @@ test('a member reconnects with the password from its function', async () => {
 test('an error that repeats the login omits the password', async () => {
   const server = await start({ args: ['--rename-command', 'AUTH', ''] });
   expect(await failure(connect(server.url))).toMatch(/unknown command|NOAUTH/);
+});
+
+test.each([
+  ['--appendonly no', '+@all', 'appendonly no'],
+  ['--appendonly no', '-config', 'appendonly no'],
+  ['--appendonly no', '-info', 'appendonly no'],
+  ['--appendonly no', '-@dangerous', undefined],
+  ['--appendonly yes', '+@all', 'appendfsync everysec'],
+  ['--appendonly yes', '-config', undefined],
+])('saving is checked with %s and %s', async (args, rights, setting) => {
+  const server = await start({ args: args.split(' ') });
+  await server.call('acl', 'setuser', 'default', rights);
+  const database = await connect(server.url);
+  expect(await database.checkSaving(4000)).toEqual(setting && expect.stringContaining(`Redis has ${setting}.`));
+  await database.appendLog('log', Uint8Array.of(1));
+  expect(database.losses).toEqual([]);
+});
+
+test("the guide's settings cause no warning, and survive a kill", async () => {
+  const command = commandsOf('docs/guide/backend.md').find((line) => line.startsWith('redis-server')) ?? '';
+  const server = await start({ args: command.split(' ').slice(1) });
+  const database = await connect(server.url, 'shop');
+  expect(await database.checkSaving(4000)).toBeUndefined();
+  await expect.poll(() => server.call('info', 'clients')).toContain('connected_clients:2\r');
+  for (let i = 0; i < 50; i++) await database.appendLog('log', Uint8Array.of(i));
+  await server.stop();
+  await server.start();
+  expect((await (await connect(server.url, 'shop')).readLog('log', undefined)).items).toHaveLength(50);
+});
+
+test('unsaved writes cause a warning, and doctor still passes', async () => {
+  const { url } = await start();
+  const site = new Site(url);
+  const member = await startMember(url, 'shop', { key: site.variables.ISOGOSSIP_KEY });
+  await createStore(member, { durable: true });
+  await expect.poll(() => log, SOON).toMatch(/does not save every write.*appendonly no/);
+  expect(await site.cli('doctor', { ISOGOSSIP_CLUSTER_NAME: 'shop' })).toEqual({
+    status: 0,
+    output: expect.stringMatching(/note: .*does not save every write/),
+  });
+  expect(reasons(member)).toBe('');
 });
