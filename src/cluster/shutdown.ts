@@ -13,7 +13,7 @@ export const LEAVE_MS = 25_000;
 export const STOP_MS = 5000;
 /** The limit of each wait for something that is normally quick, but may never end. Source: guess. */
 export const BRIEF_MS = 1000;
-/** The time for modules to close, and for a slow database write. Source: guesses. */
+/** The time for callbacks and modules after a long drain, and for a slow database write. Source: guesses. */
 const CLOSE_MS = 3000;
 const SAVE_MS = 2500;
 
@@ -104,7 +104,7 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   yield until(times.endMs, [catchUp()]);
 
   // 2. Abort: signals abort, and callbacks save.
-  const callbacksMs = deadline(Math.min(BRIEF_MS, timeoutMs / 2));
+  const callbacksMs = deadline(Math.min(CLOSE_MS, timeoutMs));
   const handlersMs = deadline(Math.min(BRIEF_MS, timeoutMs / 10));
   const saving = all((one) => one.abort?.());
   const cancelHandOver = clock.schedule(BRIEF_MS, () => all((one) => void one.handOver?.()));
@@ -119,7 +119,7 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   // 3. Close: all modules close together. Messages still arrive meanwhile.
   const closeMs = Math.max(timeoutMs, Math.min(now(), timeoutMs) + Math.min(CLOSE_MS, timeoutMs));
   const closing = all((one) => one.finish?.());
-  yield until(closeMs, closing);
+  yield until(Math.max(closeMs, deadline(Math.min(BRIEF_MS, timeoutMs / 2))), closing);
   yield waitForHandlers();
   const flushing = all((one) => one.flush?.());
   yield until(deadline(Math.min(BRIEF_MS, timeoutMs)), flushing);

@@ -2,6 +2,7 @@
 
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { defineStream } from '../../src/client/index.js';
+import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createElection } from '../../src/modules/election/index.js';
@@ -152,11 +153,11 @@ describe.each(['before', 'after'])('with a durable store opened %s the work', (o
 });
 
 describe('deadlines', () => {
-  test('a stuck job and leader end within the timeout', async () => {
+  test('a stuck job and leader end within 10 s', async () => {
     const { abortedMs, begin, leave } = await start();
     await begin('whileLeader', never);
     await begin('cron', never);
-    expect(await leave(8000)).toBeLessThanOrEqual(8000);
+    expect(await leave(8000)).toEqual(near(9800));
     expect(abortedMs).toEqual({ cron: near(5000), whileLeader: near(6800) });
   });
 
@@ -164,7 +165,7 @@ describe('deadlines', () => {
     const { abortedMs, begin, leave } = await start();
     const kinds = Object.keys(KINDS) as Kind[];
     for (const kind of kinds) await begin(kind, never);
-    expect(await leave(timeoutMs)).toBeLessThan(timeoutMs + 1100);
+    expect(await leave(timeoutMs)).toBeLessThan(timeoutMs + Math.min(timeoutMs, 3000) + 100);
     for (const kind of kinds) expect(abortedMs[kind], kind).toBeLessThan(timeoutMs);
   });
 
@@ -214,6 +215,71 @@ describe('deadlines', () => {
     ring.on('change', () => pause(8000).then(() => store.set('last', 1)));
     await leave();
     expect(await readSaved()).toBe(1);
+  });
+
+  test.each([5000, 8000])('a leader saves after a job used timeout %i', async (timeoutMs) => {
+    const { member, begin, leave } = await start();
+    const store = await openStore(member);
+    await begin('whileLeader', async (signal) => {
+      await aborted(signal);
+      await pause(2500);
+      await store.set('last', 1);
+    });
+    await begin('cron', never);
+    await leave(timeoutMs);
+    expect(await readSaved()).toBe(1);
+  });
+
+  test.each(['before', 'after'])("a ring's last handler uses busy locks opened %s", async (order) => {
+    const { member, leave } = await start();
+    const older = order === 'before' ? await createLocks(member) : undefined;
+    const ring = createRing(member, { tag: 'api' });
+    const locks = older ?? (await createLocks(member));
+    await done(locks.withLock('first', ignore));
+    const lead = async () => {
+      for (;;) await locks.withLock('leader', (_, signal) => aborted(signal));
+    };
+    const results: unknown[] = [];
+    lead().catch(({ code }) => results.push(code));
+    await pass(1000);
+    ring.on('change', () => locks.withLock('key', (_, signal) => pause(500).then(() => results.push(signal.aborted))));
+    await leave();
+    expect(results).toEqual(['ERR_CLOSED', false]);
+  });
+
+  test('a callback that starts late keeps its lock', async () => {
+    const { member, begin, leave } = await start();
+    const locks = await createLocks(member);
+    await done(locks.withLock('first', ignore));
+    let wasClosed: boolean | undefined;
+    await begin('message', async (signal) => {
+      await aborted(signal);
+      await locks.withLock('x', () => pause(4000).then(() => (wasClosed = locks.isClosed)));
+    });
+    await leave();
+    expect(wasClosed).toBe(false);
+  });
+
+  test("a gateway's listener saves when its browser disconnects", async () => {
+    const cluster = await createTestCluster(1, { logger: recorder() });
+    const [a] = cluster.members as [Cluster];
+    const gateway = await createGateway(a, {
+      url: 'ws://127.0.0.1/gossip',
+      authorize: () => ({ user: 'ada' }),
+      expose: [],
+    });
+    const store = await createStore(a);
+    const saved = vi.fn();
+    gateway.on('disconnected', () => pause(300).then(() => store.set('seen', 1).then(saved)));
+    const client = cluster.connect(gateway);
+    client.request(call, 1).catch(ignore);
+    await pass(500);
+    expect(client.status).toBe('connected');
+    const left = a.leave();
+    await done(client.close());
+    await done(left);
+    expect(saved).toHaveBeenCalledOnce();
+    await cluster.close();
   });
 
   test.each(['message', 'schema', 'channel'] as const)('a stuck %s handler is abandoned after 1 s', async (kind) => {

@@ -86,7 +86,7 @@ export class Clients {
     this.checkQueue = new CallbackQueue(this.clock, 'authorizeChannel', options.callbacksMax);
     this.snapshotQueue = new CallbackQueue(this.clock, 'snapshot', options.callbacksMax);
     this.stateQueue = new CallbackQueue(this.clock, 'sharedState', options.callbacksMax);
-    this.events = new Events((error, event, index) => shell.failed(error, event, index));
+    this.events = new Events((error, event, index) => shell.failed(error, event, index), shell.handlers);
     this.saves = port && onPublish && new Saves(this, port, onPublish, options.callbacksMax);
     this.leafTypes = {
       // Without `expose`, a leaf may use every type, as it may outside channels.
