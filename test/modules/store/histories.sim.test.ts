@@ -2,12 +2,14 @@
  * Store histories with faults of every kind, after which all replicas must converge. `SEED=n` runs one. `SEEDS=n` runs
  * that many, starting at `FROM=n`, and prints totals.
  */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Write } from '../../../src/modules/store/machine.js';
 import { tries } from '../../support/effort.js';
 import { runDays } from './days.js';
 import { runFull } from './full.js';
 import { type History, type HistoryOptions, type Place, runHistory, World } from './world.js';
+
+if (process.env.SEEDS) vi.setConfig({ testTimeout: 3_600_000 });
 
 /** Plays each seed. @returns the sums of the figures. */
 function play(

@@ -629,6 +629,21 @@ describe('while a listed member is absent', () => {
     expect([...group.get('old'), ...group.get('new')]).toEqual([undefined, undefined, 'new', 'new']);
   });
 
+  test('its writes arrive although 0.1.0 has joined since', () => {
+    const group = new Group({ cellsMax: 16 }, {});
+    cutOff(group);
+    group.set(1, 'offline');
+    churn(group, 4);
+    Object.assign((group.all[0] as Replica).options.limits, { cellsMax: 100 });
+    group.released.add(2);
+    group.add();
+    group.run(30_000);
+    group.sides = [0, 0, 0];
+    group.look();
+    group.run(60_000);
+    expect(group.get('offline')).toEqual(['offline', 'offline', 'offline']);
+  });
+
   test("a log's watermark does not shorten a tombstone's life", () => {
     const group = new Group({}, {});
     const [replica] = group.all as [Replica];

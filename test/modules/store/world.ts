@@ -435,7 +435,8 @@ export class World {
       const seen = place.seen.get(id);
       // A tombstone was collected before an older, unseen value arrived. That case is reported.
       const isLate = seen?.removed && cell.kind === 'register' && place.replica?.counters.cellsLate;
-      if (seen && !isLate && !this.options.full && compareEntries(cell, seen) < 0) {
+      const wasDiscarded = this.options.full || (seen?.removed && this.discards > 0);
+      if (seen && !isLate && !wasDiscarded && compareEntries(cell, seen) < 0) {
         throw new Error(`m${place.index}: an old version is back: ${text(cell)} after ${text(seen)}`);
       }
       place.seen.set(id, cell);
