@@ -1,4 +1,5 @@
 /** Histories of a full store in which one replica runs a release. */
+import { test } from 'vitest';
 import { runFull } from '../../modules/store/full.js';
 import { seeded } from '../../support/sim/seeded.js';
 import { releasedReplica } from './released-replica.js';
@@ -8,7 +9,9 @@ await describeReleases('a full store', ({ commit }) => {
   let released: ReturnType<typeof releasedReplica> | undefined;
   const run = (seed: number) => {
     released ??= releasedReplica(commit as string);
-    runFull({ seed, released });
+    // Beside the first release, a replica must not be away for longer than `tombstoneMs`.
+    runFull({ seed, released, ...(commit === '6565b9f' && { tombstoneMs: 86_400_000 }) });
   };
+  if (commit === '6565b9f') test.each([170, 245])('lasting differences starve no sync (seed %i)', run);
   seeded(6)('loses no live key beside a release', 12, run, 3_600_000);
 });
