@@ -104,6 +104,24 @@ test.each([0, 1])('gateway %i replays direct messages only to their user', async
   }
 });
 
+test.each(['its sender logs in', 'its receiver leaves'])('a message after a move arrives before %s', async (next) => {
+  const { w, leaf, route, logIn } = await start();
+  route.to = 1;
+  await w.wait(leaf.reconnect());
+  const { leaf: moved, route: movedRoute } = await openLeaf(w, async () => 'cyd');
+  await w.h.clock.advance(1000);
+  const users: unknown[] = [];
+  moved.on(chat, ({ from }) => users.push(from.user));
+  movedRoute.to = 1;
+  await w.wait(moved.reconnect());
+  await w.h.clock.advance(100);
+  await w.wait(leaf.send(moved.id, chat, 'from ada'));
+  await w.h.clock.advance(20);
+  await w.wait<unknown>(next === 'its sender logs in' ? logIn('ben') : moved.leave());
+  await w.h.clock.advance(1000);
+  expect(users).toEqual(['ada']);
+});
+
 /** Delays each frame by 5 ms, and keeps gateways from noticing closed sockets, as a slow proxy does. */
 function delaySockets({ h }: Awaited<ReturnType<typeof clientWorld>>): void {
   const { send } = PairSocket.prototype;

@@ -8,7 +8,7 @@ import type { Loss, Outcome, Simulation } from '../../src/testing/index.js';
 import { Attachments } from './attachments.js';
 import { V1_FROM } from './plan.js';
 
-/** A direct message keeps its place if it reaches a leaf's new gateway within this time. Source: the guarantees. */
+/** A direct message from a leaf that switches keeps its place if it arrives this soon. Source: simulation. */
 const SWITCH_MS = 500;
 /** How far back a gateway replays, and needs a complete record. Source: the guarantees. */
 const REPLAY_MS = 60_000;
@@ -124,7 +124,7 @@ export class Ledger {
     const hasSenderSwitched = attachments.hasSwitched(from, life, atMs, overtakenMs);
     if (to === undefined) return hasSenderSwitched || this.hasRestartedBehind(from, isBehind);
     const hasReceiverSwitched = attachments.of(to).some((one) => one.untilMs >= atMs && sim.id(one.gateway) !== via);
-    return (hasSenderSwitched || hasReceiverSwitched) && sim.nowMs - atMs > SWITCH_MS;
+    return hasReceiverSwitched || (hasSenderSwitched && sim.nowMs - atMs > SWITCH_MS);
   }
 
   /** A member calls `forget()`. A leaf then drops the broadcasts of that sender until it knows the sender again. */

@@ -1,6 +1,5 @@
 /** The limits of leaves' inboxes, for each leaf and for the whole gateway. */
 import { expect, test } from 'vitest';
-import { Hold } from '../../../src/protocol/leaf-host/hold.js';
 import { LeafInbox } from '../../../src/protocol/leaf-host/inbox.js';
 import { idOf, oneCore } from '../../support/one-core.js';
 
@@ -50,25 +49,25 @@ test('all inboxes share 64 MiB, freed by confirmation or expiry', () => {
 });
 
 test('holds newer messages during a transfer unless the inbox overflows', () => {
-  const { add, inboxes } = setUp();
+  const { core, add, inboxes } = setUp();
   const [inbox] = inboxes(1) as [LeafInbox];
-  inbox.hold = new Hold(idOf(2));
+  inbox.transfer = { comeMs: core.nowMs, lastReceivedMs: 0, bornId: undefined, holds: true };
   expect([add(inbox, 0), add(inbox, 0)]).toEqual([[], []]);
   expect(add(inbox, MIB).map(({ messageId }) => messageId)).toEqual([1n, 2n, 3n]);
 });
 
 test('recognizes messages for an earlier leaf with the same id', () => {
-  const { add, inboxes } = setUp();
+  const { core, add, inboxes } = setUp();
   const [inbox] = inboxes(1) as [LeafInbox];
   const packets = [...add(inbox, 0), ...add(inbox, 0)];
-  inbox.transfer = { lastReceivedMs: 0, bornId: 2n };
+  inbox.transfer = { comeMs: core.nowMs, lastReceivedMs: 0, bornId: 2n, holds: false };
   expect(packets.map((packet) => inbox.isForPredecessor(packet))).toEqual([true, false]);
 });
 
 test('a successor gets only responses to its own requests', () => {
   const [inbox] = setUp().inboxes(1) as [LeafInbox];
   inbox.welcomeId = 10n;
-  inbox.transfer = { lastReceivedMs: 0, bornId: 20n };
+  inbox.transfer = { comeMs: 0, lastReceivedMs: 0, bornId: 20n, holds: false };
   const packet = { from: idOf(2), to: idOf(1), messageType: 128, status: 'ok', payload: new Uint8Array() } as const;
   const filters = (type: 'reply' | 'message', messageId: bigint) =>
     inbox.isForPredecessor({ ...packet, type, messageId });

@@ -1,11 +1,14 @@
-/** Traffic for runs without a fault. It accepts no failed call, loss, duplicate, reordering or gap. */
+/** Traffic for runs without a fault. It accepts no failed call, loss, duplicate, gap or undocumented reordering. */
 import type { Subscription } from '../../../../src/client/index.js';
 import { defineMessage, defineRequest } from '../../../../src/index.js';
 import { createChannels } from '../../../../src/modules/channel/index.js';
 import { type Application, type Browser, Member, type Process, Server, type Workload } from '../application.js';
 import { Ledger, type Numbered } from './ledger.js';
 
-const note = defineMessage<Numbered & { kind: string }>('note');
+/** `via` is the gateway at which the sender of a direct message lists its receiver. */
+type Note = Numbered & { kind: string; via?: string };
+
+const note = defineMessage<Note>('note');
 const echo = defineRequest<string, string>('echo');
 
 /** A receiver must have a message if it stays for this long after the call. */
@@ -60,8 +63,11 @@ export class Lossless implements Workload {
       const members = ready.filter((one) => one instanceof Member);
       return this.#send('broadcast', from, members, (data) => cluster.broadcast(note, data));
     }
-    if (choice < 0.9 || !(to instanceof Server))
-      return this.#send(`message to ${to.name}`, from, [to], (data) => cluster.send(to.cluster.id, note, data));
+    if (choice < 0.9 || !(to instanceof Server)) {
+      const { id } = to.cluster;
+      const via = cluster.member(id)?.via ?? '';
+      return this.#send(`message to ${to.name}`, from, [to], (data) => cluster.send(id, note, { ...data, via }));
+    }
     if ((await cluster.request(to.cluster.id, echo, from.name)) !== from.name)
       this.app.fail(`${from.name} got a wrong response`);
   }
@@ -70,7 +76,7 @@ export class Lossless implements Workload {
     if (this.#checked === 0) this.app.fail('no delivery was checked');
   }
 
-  async #send(kind: string, from: Process, receivers: Process[], call: (data: Numbered & { kind: string }) => unknown) {
+  async #send(kind: string, from: Process, receivers: Process[], call: (data: Note) => unknown) {
     const { app } = this;
     const n = this.#next.get(kind + from.name) ?? 0;
     this.#next.set(kind + from.name, n + 1);
@@ -91,8 +97,9 @@ export class Lossless implements Workload {
     room.on('gap', () => this.app.fail(`${process.name} has a gap in the room`));
   }
 
-  #receive(data: Numbered & { kind: string }, to: Process): void {
-    this.#ledger(data.kind).receive(data, to);
+  #receive(data: Note, to: Process): void {
+    const isDetour = to instanceof Member && !!data.via && data.via !== to.cluster.self.via;
+    this.#ledger(data.kind).receive(data, to, !isDetour);
   }
 
   #ledger(kind: string): Ledger {

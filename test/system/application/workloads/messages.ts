@@ -3,7 +3,7 @@ import { defineMessage } from '../../../../src/index.js';
 import type { Application, Member, Workload } from '../application.js';
 import { Ledger, type Numbered } from './ledger.js';
 
-const note = defineMessage<Numbered & { atMs: number }>('note');
+const note = defineMessage<Numbered & { atMs: number; via: string }>('note');
 /** How long a leaf's new gateway holds back newer messages for those that the former gateway has. */
 const HOLD_MS = 500;
 
@@ -34,6 +34,7 @@ export class Messages implements Workload {
       from: from.name,
       n,
       atMs: from.nowMs,
+      via: from.cluster.member(to.cluster.id)?.via ?? '',
       padding: new Uint8Array(bytes),
     });
     pair.accepted.push(n);
@@ -63,7 +64,8 @@ export class Messages implements Workload {
         // A message that was reported as lost can still arrive out of order.
         const sender = this.app.memberOf(from.id) as Member;
         const hasSwitched = [sender, member].some((one) => (this.#gateways.get(one)?.size ?? 0) > 1);
-        const mayBeOvertaken = hasSwitched && member.nowMs - data.atMs > HOLD_MS;
+        const isDetour = data.via !== (cluster.self.via ?? '');
+        const mayBeOvertaken = hasSwitched && (isDetour || member.nowMs - data.atMs > HOLD_MS);
         this.#ledger.receive(data, member, this.#pair(sender, member).lost === 0 && !mayBeOvertaken);
       }),
     );
