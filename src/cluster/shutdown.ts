@@ -44,7 +44,8 @@ export function drainTimes(timeoutMs: number): DrainTimes {
   return {
     moveAllMs: timeoutMs * 0.6,
     movedMs: timeoutMs * 0.8,
-    jobsMs: Math.min(endMs, Math.max(STOP_MS, timeoutMs - LEAVE_MS)),
+    // A job may run until its signal aborts, so it always needs a deadline.
+    jobsMs: Number.isFinite(timeoutMs) ? Math.min(endMs, Math.max(STOP_MS, timeoutMs - LEAVE_MS)) : STOP_MS,
     streamsMs: savedMs - saveMs,
     saveMs,
     savedMs,
@@ -113,7 +114,7 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   const waitForHandlers = handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
   yield waitForHandlers();
   const resigning = all((one) => one.resign?.());
-  yield until(Math.min(callbacksMs, now() + BRIEF_MS), resigning);
+  yield until(callbacksMs, resigning);
   yield waitForHandlers();
 
   // 3. Close: all modules close together. Messages still arrive meanwhile.

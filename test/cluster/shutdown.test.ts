@@ -5,6 +5,7 @@ import { defineStream } from '../../src/client/index.js';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
+import { followGoLeader } from '../../src/modules/election/go.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { createQuorum } from '../../src/modules/quorum/index.js';
@@ -134,8 +135,9 @@ describe.each(['before', 'after'])('with a durable store opened %s the work', (o
     ['cron', 4000, 3960],
     ['cron', 25_000, 5000],
     ['cron', 60_000, 35_000],
+    ['cron', Number.POSITIVE_INFINITY, 5000],
     ...prompt.map((kind): [Kind, number, number] => [kind, 4000, 0]),
-  ])('%s with timeout %i aborts at %i, and saves', async (kind, timeoutMs, abortMs) => {
+  ])('%s with timeout %d aborts at %i, and saves', async (kind, timeoutMs, abortMs) => {
     const { member, logger, abortedMs, begin, leave } = await start();
     let store = order === 'before' ? await openStore(member) : undefined;
     let isSaved = false;
@@ -258,6 +260,45 @@ describe('deadlines', () => {
     });
     await leave();
     expect(wasClosed).toBe(false);
+  });
+
+  test("a worker's next withLock function can save", async () => {
+    const { member, leave } = await start();
+    const store = await openStore(member);
+    const locks = await createLocks(member);
+    await done(locks.withLock('first', ignore));
+    const items = { begun: 0, saved: 0 };
+    const process = async () => {
+      items.begun++;
+      await pause(3000);
+      await store.set('last', 1);
+      items.saved++;
+    };
+    const work = async (worker: string) => {
+      for (let item = 0; ; item++) await locks.withLock(`${worker}${item}`, process);
+    };
+    for (const worker of ['a', 'b']) {
+      work(worker).catch(ignore);
+      await pass(500);
+    }
+    await leave();
+    expect(items).toEqual({ begun: 3, saved: 3 });
+  });
+
+  test.each(['native', 'Go'])("a follower's handler still knows the %s leader", async (kind) => {
+    const cluster = await createTestCluster(2, { logger: recorder() });
+    const [a, b] = cluster.members as [Cluster, Cluster];
+    const join = async (member: Cluster) =>
+      kind === 'Go'
+        ? followGoLeader(member, { stand: member === a, eligible: ({ id }) => id === a.id })
+        : createElection(member, { name: 'e', voters: [a.id] });
+    const [, election] = await done(Promise.all([join(a), join(b)]));
+    await pass(10_000);
+    let leader: string | undefined;
+    await done(onMessage(b, () => pause(500).then(() => (leader = election.leader?.member?.id))));
+    await done(b.leave());
+    expect([leader, election.leader]).toEqual([a.id, undefined]);
+    await done(cluster.close());
   });
 
   test("a gateway's listener saves when its browser disconnects", async () => {

@@ -239,6 +239,18 @@ describe('options', () => {
     expect([times(), events]).toEqual([ran, [reported]]);
   });
 
+  test('a resumed schedule runs its first firing on time', async () => {
+    const { start, times, until } = await jobs(3);
+    await until(0.5);
+    const first = start(0, EACH_SECOND);
+    await until(2.5);
+    void first.close();
+    await until(5.5);
+    start(0, EACH_SECOND);
+    await until(6.5);
+    expect(times()).toEqual([1, 2, 6]);
+  });
+
   test('a reload looks back only to the last pause', async () => {
     const { start, times, until } = await jobs(3);
     const first = start(0, EACH_TEN);
