@@ -61,7 +61,7 @@ export class Seen {
     return time <= Math.max(this.through(writer), this.through(ANYBODY));
   }
 
-  through(writer: string): number {
+  through(writer = ANYBODY): number {
     return this.#through.get(writer) ?? 0;
   }
 

@@ -105,6 +105,12 @@ export class VersionVectors {
     for (const { sees } of this.#peers.values()) if (!sees) this.allSee = false;
   }
 
+  /** Whether a member has reported that it uses `Seen`. */
+  sees(member: string): boolean {
+    for (const peer of this.#peers.values()) if (peer.member === member) return peer.sees;
+    return false;
+  }
+
   /** The latest GC watermark of a member. */
   floorOf(member: string): number {
     for (const peer of this.#peers.values()) if (peer.member === member) return peer.floor;
