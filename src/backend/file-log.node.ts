@@ -64,7 +64,7 @@ export class FileLog {
 
   read(after: LogPosition | undefined): LogPage {
     const continues = this.#has(after);
-    const page = { nowMs: Date.now(), continues, items: [] as LogItem[], hasMore: false };
+    const page = { nowMs: Date.now(), isOwnClock: true, continues, items: [] as LogItem[], hasMore: false };
     const numbers = after && continues ? [after.number + 1] : numbersOf(list(this.folder));
     if (numbers[0] === undefined) return page;
     // A listing may also lack files that are created or deleted meanwhile.

@@ -18,6 +18,8 @@ export interface LogItem extends LogPosition {
 export interface LogPage {
   /** The backend's wall clock, in Unix milliseconds. */
   readonly nowMs: number;
+  /** That clock is this host's own, so it cannot confirm an expiry. */
+  readonly isOwnClock?: boolean;
   /** The log has the given position, and the items follow it. Otherwise they are its oldest ones. */
   readonly continues: boolean;
   readonly items: readonly LogItem[];

@@ -342,7 +342,7 @@ export class DurableLog {
         if (hasMore) continue;
         this.#readAtMs = startMs;
         // The tick erases expired values before a new process can copy them in a compaction.
-        this.replica.confirmTime(page.nowMs);
+        if (!page.isOwnClock) this.replica.confirmTime(page.nowMs);
         this.apply({ type: 'tick' });
       }
     } catch (error) {

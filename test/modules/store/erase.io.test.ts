@@ -2,9 +2,11 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { storeFile } from '../../../src/modules/store/file.node.js';
+import { createStore } from '../../../src/modules/store/store.js';
+import { startCluster } from '../../../src/server/server.node.js';
 import { Harness } from '../../support/cluster-harness.js';
 import { closeStores, storeOn } from './open-stores.js';
 
@@ -42,4 +44,24 @@ test.each([
   }
   for (const text of [readFileSync(path, 'latin1'), JSON.stringify(store.snapshot())])
     expect(text.match(/value-(kept|expired|deleted|overwritten)/g)?.sort()).toEqual(left);
+});
+
+test('a file backend does not confirm a wrong date', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'isogossip-store-'));
+  onTestFinished(() => {
+    vi.useRealTimers();
+    rmSync(folder, { recursive: true });
+  });
+  for (const isFirst of [true, false]) {
+    const cluster = await startCluster({ backend: `file:${folder}`, key: 'ab'.repeat(32), logger: {} });
+    try {
+      const store = await createStore(cluster, { durable: true });
+      if (isFirst) await store.set('token', 'value-live', { ttlMs: 3_600_000 });
+      else expect(store.get('token')).toBeUndefined();
+      expect(JSON.stringify(store.snapshot())).toContain('value-live');
+    } finally {
+      await cluster.leave();
+    }
+    vi.setSystemTime(Date.now() + 7 * 86_400_000);
+  }
 });

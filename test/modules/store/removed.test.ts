@@ -629,14 +629,16 @@ describe('while a listed member is absent', () => {
     expect([...group.get('old'), ...group.get('new')]).toEqual([undefined, undefined, 'new', 'new']);
   });
 
-  test('its writes arrive although 0.1.0 has joined since', () => {
-    const group = new Group({ cellsMax: 16 }, {});
+  test.each([DAY_MS, 70_000])('its writes arrive although 0.1.0 has joined since (%i)', (tombstoneMs) => {
+    const group = new Group({ cellsMax: 16, tombstoneMs }, { tombstoneMs });
     cutOff(group);
     group.set(1, 'offline');
     churn(group, 4);
     Object.assign((group.all[0] as Replica).options.limits, { cellsMax: 100 });
     group.released.add(2);
-    group.add();
+    group.add({ tombstoneMs });
+    for (const place of [0, 2])
+      group.handle(place, { type: 'members', alive: [`${2 - place}`], all: ['1', `${2 - place}`] });
     group.run(30_000);
     group.sides = [0, 0, 0];
     group.look();
@@ -674,5 +676,46 @@ describe('while a listed member is absent', () => {
     group.run(300_000);
     expect(() => group.set(0, 'new')).toThrow('full');
     expect(hasValue(replica, 'k')).toBe(true);
+  });
+});
+
+describe('a full replica without a second clock', () => {
+  /** Restarts a day later by its clock, with one key that had expired before and one that had an hour left. */
+  function restart(absent: string[]): Group {
+    const before = new Group({});
+    before.set(0, 'expired', HOUR_MS);
+    before.run(2 * HOUR_MS, HOUR_MS);
+    before.set(0, 'live', HOUR_MS);
+    const entries = encodeStored([...(before.all[0] as Replica).table.all()].map(storedEntry));
+    const group = new Group();
+    group.wrongMs[0] = DAY_MS;
+    group.add({ cellsMax: 2 });
+    group.handle(0, { type: 'restore', entries, drop: [], floor: 0, broadcasts: false });
+    group.handle(0, { type: 'members', alive: [], all: absent });
+    return group;
+  }
+
+  test.each([[[]], [['1']]])('discards what has certainly expired first (absent: %j)', (absent) => {
+    const group = restart(absent);
+    for (let n = 0; n < 5; n++) {
+      group.set(0, `k${n}`, 1000);
+      group.run(70_000);
+    }
+    group.wrongMs[0] = 2 * HOUR_MS;
+    expect([group.get('live'), group.warnings]).toEqual([['live'], []]);
+  });
+
+  test('waits out the TTL while another replica is listed', () => {
+    const group = restart(['1']);
+    group.set(0, 'a');
+    expect(() => group.set(0, 'b')).toThrow('full');
+    group.run(HOUR_MS + 60_000, 60_000);
+    group.set(0, 'b');
+  });
+
+  test('trusts its clock last and warns when alone', () => {
+    const group = restart([]);
+    for (const key of ['a', 'b']) group.set(0, key);
+    expect(group.warnings).toEqual([expect.stringContaining("this host's clock alone")]);
   });
 });

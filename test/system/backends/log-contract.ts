@@ -15,7 +15,7 @@ export function testLogs(server: () => Running, oddNames: readonly string[]): vo
     for (const [i, name] of oddNames.entries()) await database.appendLog(name, Buffer.from(`${i}`));
     for (const [i, name] of oddNames.entries()) expect((await itemsOf(database, name)).map(textOf)).toEqual([`${i}`]);
     const nowMs = expect.closeTo(Date.now(), -4.5);
-    expect(await other.readLog('a', undefined)).toEqual({ nowMs, continues: false, items: [], hasMore: false });
+    expect(await other.readLog('a', undefined)).toMatchObject({ nowMs, continues: false, items: [], hasMore: false });
   });
 
   test('a reader that trims misses no concurrent append', async () => {

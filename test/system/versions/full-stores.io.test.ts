@@ -9,9 +9,9 @@ await describeReleases('a full store', ({ commit }) => {
   let released: ReturnType<typeof releasedReplica> | undefined;
   const run = (seed: number) => {
     released ??= releasedReplica(commit as string);
-    // Beside the first release, a replica must not be away for longer than `tombstoneMs`.
-    runFull({ seed, released, ...(commit === '6565b9f' && { tombstoneMs: 86_400_000 }) });
+    runFull({ seed, released });
   };
   if (commit === '6565b9f') test.each([170, 245])('lasting differences starve no sync (seed %i)', run);
+  if (commit === '6565b9f') test.each([210, 216])('a long absence loses no key (seed %i)', run);
   seeded(6)('loses no live key beside a release', 12, run, 3_600_000);
 });
