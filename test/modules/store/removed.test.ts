@@ -646,6 +646,35 @@ describe('while a listed member is absent', () => {
     expect(group.get('offline')).toEqual(['offline', 'offline', 'offline']);
   });
 
+  test.each(['unsaved', 'recent', 'beside 0.1.0'])('an expired entry stays if it is %s', (why) => {
+    const group = new Group({ cellsMax: 1 }, {});
+    if (why === 'unsaved') Object.assign((group.all[0] as Replica).options, { awaitsSave: () => true });
+    if (why === 'beside 0.1.0') group.released.add(1);
+    cutOff(group);
+    group.set(0, 'k', 1000);
+    group.run(why === 'recent' ? 30_000 : 70_000);
+    expect(() => group.set(0, 'new')).toThrow('full');
+  });
+
+  test('a member that may run 0.1.0 gets no unproven watermark', () => {
+    const group = new Group({ cellsMax: 16 }, {});
+    const [{ antiEntropy }] = group.all as [Replica];
+    cutOff(group);
+    const cutAt = timeAt(group.unixMs(0));
+    churn(group, 4);
+    expect(['1', 'unknown'].map((member) => antiEntropy.comparison(member).f > cutAt)).toEqual([true, false]);
+  });
+
+  test("a leaf's slow clock does not stop a full store", () => {
+    const group = new Group({ cellsMax: 16 }, {});
+    const [replica] = group.all as [Replica];
+    cutOff(group);
+    group.handle(0, { type: 'members', alive: ['1'], all: ['1', 'leaf'], full: ['1'] });
+    const has = new Map([['w', timeAt(START_MS - DAY_MS)]]);
+    replica.onVersions('leaf', { writer: 'w', has, sees: true, floor: 0, believed: 0 }, [], []);
+    expect(() => churn(group, 4)).not.toThrow();
+  });
+
   test("a log's watermark does not shorten a tombstone's life", () => {
     const group = new Group({}, {});
     const [replica] = group.all as [Replica];
