@@ -402,6 +402,28 @@ test('idle stores share a budget for periodic syncs', async () => {
   expect(syncs() - before).toBeGreaterThan(10);
 });
 
+test('flush() counts another replica among idle stores', async () => {
+  const site = new Site();
+  const [a, b] = [await site.open(), await site.open({}, 'm0')];
+  const stores = (await site.documents(a.member, 60)).slice(0, 10);
+  await site.documents(b.member, 60);
+  await site.clock.advance(20_000);
+  await Promise.all(stores.map((store) => store.set('key', 'second').then(() => store.flush())));
+  await site.clock.advance(30_000);
+  for (const store of stores) expect(await store.flush()).toEqual({ members: 1 });
+});
+
+test('idle stores sync at once with a new member', async () => {
+  const site = new Site();
+  const stores = await site.documents((await site.open()).member, 40);
+  const other = await site.open();
+  await site.documents(other.member, 40);
+  await site.clock.advance(20_000);
+  await site.within(other.member.join('m0'), 5000);
+  await site.clock.advance(1000);
+  expect(stores.filter((store) => !store.stats().comparisons)).toHaveLength(0);
+});
+
 test('seven stores notice lost data within one round', async () => {
   const site = new Site();
   await site.documents((await site.open()).member, 6);
