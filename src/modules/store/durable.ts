@@ -30,6 +30,8 @@ const ROUND_MS = 2000;
 const STALE_MS = 10_000;
 /** The log is compacted when it exceeds twice the table by `slackBytes`. Source: guess, 2,000 small writes. */
 const SIZES = { slackBytes: 1024 * 1024, pageBytes: PAGE_BYTES };
+/** An erasure copies the whole store, so a short `tombstoneMs` needs a limit. Source: guess, two hours for 64 MiB. */
+const ERASURE_BYTES_PER_MS = 10;
 
 export class DurableLog {
   /** Why the log cannot be used although the backend responds. */
@@ -160,7 +162,9 @@ export class DurableLog {
   get #needsErasure(): boolean {
     const nowMs = this.host.clock.now();
     const { compactedAtMs = nowMs } = this.#reader.state;
-    return nowMs - compactedAtMs >= this.replica.options.tombstoneMs && this.#reader.hasOldValues;
+    const { options, table } = this.replica;
+    const intervalMs = Math.max(options.tombstoneMs, table.bytes / ERASURE_BYTES_PER_MS);
+    return nowMs - compactedAtMs >= intervalMs && this.#reader.hasOldValues;
   }
 
   async #nextRound(): Promise<void> {

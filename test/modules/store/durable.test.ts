@@ -476,6 +476,17 @@ test('erasing keeps tombstones, and happens once in tombstoneMs', async () => {
   expect([site.values, trims.mock.calls.length]).toEqual([[], 2]);
 });
 
+test('a large store is copied less often than tombstoneMs', async () => {
+  const site = new Site();
+  const store = await site.open({ tombstoneMs: 5000, clockDriftMaxMs: 1000 });
+  for (let n = 0; n < 50; n++) await store.set(`${n}`, new Uint8Array(10_000));
+  await store.delete('0');
+  await site.clock.advance(40_000);
+  expect(site.values.length).toBe(50);
+  await site.clock.advance(30_000);
+  expect(site.values.length).toBe(49);
+});
+
 test('many stores erase their values one after another', async () => {
   const site = new Site();
   const stores = await site.documents((await site.open()).member, 30, SHORT_DAY);
