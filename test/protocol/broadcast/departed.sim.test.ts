@@ -151,13 +151,17 @@ test('a forgotten member is heard although its history is evicted', () => {
 });
 
 test.each([
-  [10_000, true],
-  [3_600_000, false],
-])("a leaf's ids after a gateway %i ms ahead grow: %s", (clockAheadMs, grows) => {
+  [10_000, true, true],
+  [90_000, true, false],
+  // Servers with a lower tolerance than the leaf's have refused this gateway.
+  [30_000, false, false],
+  [3_600_000, false, false],
+])("a leaf's ids after a gateway %i ms ahead (joined: %s) grow: %s", (clockAheadMs, hasJoined, grows) => {
   const sim = createSimulation({ seed: 1, members: 1 });
   sim.gateway(sim.addMember({ clockAheadMs }));
+  if (hasJoined) sim.joinAll();
   const leaf = sim.addLeaf({ gateways: [1, 0] });
-  sim.run(5000);
+  sim.run(100_000);
   sim.gateway(0);
   const before = sim.at(leaf).core.mint();
   sim.leave(1);
