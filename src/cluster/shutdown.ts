@@ -66,6 +66,10 @@ export interface LeaveSteps {
   drainAgain?(): Work;
   /** Aborts the signals of the application's callbacks, and waits for those, but stays usable. */
   abort?(): Work;
+  /** Starts a ring's last handlers, beside the aborted callbacks, and waits for them. */
+  passKeys?(): Work;
+  /** Ends an election at its leader, which those handlers may need. This aborts the signal of the lease. */
+  stepDown?(): void;
   /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
   resign?(): Work;
   /** Closes modules, while the member can still send and receive. */
@@ -106,10 +110,13 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
 
   // 2. Abort: signals abort, and callbacks save.
   const callbacksMs = deadline(Math.min(CLOSE_MS, timeoutMs));
-  const handlersMs = deadline(Math.min(BRIEF_MS, timeoutMs / 10));
   const saving = all((one) => one.abort?.());
+  const passing = all((one) => one.passKeys?.());
   const cancelHandOver = clock.schedule(BRIEF_MS, () => all((one) => void one.handOver?.()));
-  yield until(callbacksMs, saving);
+  yield until(times.endMs, passing);
+  all((one) => void one.stepDown?.());
+  const handlersMs = deadline(Math.min(BRIEF_MS, timeoutMs / 10));
+  yield until(callbacksMs, [...saving, ...passing]);
   cancelHandOver();
   const waitForHandlers = handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
   yield waitForHandlers();

@@ -301,6 +301,43 @@ describe('deadlines', () => {
     await done(cluster.close());
   });
 
+  test.each(['native', 'Go'])("a %s leader leads during its ring's last handler", async (kind) => {
+    const { member, leave } = await start();
+    const election =
+      kind === 'Go'
+        ? followGoLeader(member, { stand: true })
+        : await done(createElection(member, { name: 'e', voters: [member.id] }));
+    const ring = createRing(member, { tag: 'api' });
+    await pass(10_000);
+    let leader: string | undefined;
+    ring.on('change', () => pause(7500).then(() => (leader = election.leader?.member?.id)));
+    await leave(8000);
+    expect([leader, election.leader]).toEqual([member.id, undefined]);
+  });
+
+  test.each([8000, 25_000])('a leader saves beside a stuck ring, timeout %i', async (timeoutMs) => {
+    const { member, abortedMs, begin, leave } = await start();
+    const store = await openStore(member);
+    await begin('election', async (signal) => {
+      await aborted(signal);
+      await pause(200);
+      await store.set('last', 1);
+    });
+    await begin('cron', never);
+    createRing(member, { tag: 'api' }).on('change', never);
+    await leave(timeoutMs);
+    expect([abortedMs.election, await readSaved()]).toEqual([near(timeoutMs - 50), 1]);
+  });
+
+  test("a withLock function may await its leader's signal", async () => {
+    const { member, begin, leave } = await start();
+    const locks = await createLocks(member);
+    await done(locks.withLock('first', ignore));
+    await begin('election', (signal) => locks.withLock('x', () => aborted(signal)));
+    await pass(1000);
+    expect(await leave()).toBeLessThan(500);
+  });
+
   test("a gateway's listener saves when its browser disconnects", async () => {
     const cluster = await createTestCluster(1, { logger: recorder() });
     const [a] = cluster.members as [Cluster];
