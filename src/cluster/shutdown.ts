@@ -68,8 +68,8 @@ export interface LeaveSteps {
   abort?(): Work;
   /** Starts a ring's last handlers, beside the aborted callbacks, and waits for them. */
   passKeys?(): Work;
-  /** Ends an election at its leader, which those handlers may need. This aborts the signal of the lease. */
-  stepDown?(): void;
+  /** Like `abort`, for what those handlers may need: the lease of an election, and locks older than their ring. */
+  stepDown?(): Work;
   /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
   resign?(): Work;
   /** Closes modules, while the member can still send and receive. */
@@ -109,14 +109,16 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   yield until(times.endMs, [catchUp()]);
 
   // 2. Abort: signals abort, and callbacks save.
-  const callbacksMs = deadline(Math.min(CLOSE_MS, timeoutMs));
+  const savingMs = deadline(Math.min(CLOSE_MS, timeoutMs));
   const saving = all((one) => one.abort?.());
   const passing = all((one) => one.passKeys?.());
   const cancelHandOver = clock.schedule(BRIEF_MS, () => all((one) => void one.handOver?.()));
   yield until(times.endMs, passing);
-  all((one) => void one.stepDown?.());
+  const stopping = all((one) => one.stepDown?.());
+  const callbacksMs = deadline(Math.min(CLOSE_MS, timeoutMs));
   const handlersMs = deadline(Math.min(BRIEF_MS, timeoutMs / 10));
-  yield until(callbacksMs, [...saving, ...passing]);
+  yield until(savingMs, [...saving, ...passing]);
+  yield until(callbacksMs, stopping);
   cancelHandOver();
   const waitForHandlers = handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
   yield waitForHandlers();

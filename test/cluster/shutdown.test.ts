@@ -246,7 +246,34 @@ describe('deadlines', () => {
     await pass(1000);
     ring.on('change', () => locks.withLock('key', (_, signal) => pause(500).then(() => results.push(signal.aborted))));
     await leave();
-    expect(results).toEqual(['ERR_CLOSED', false]);
+    expect(results).toEqual(older ? [false, 'ERR_CLOSED'] : ['ERR_CLOSED', false]);
+  });
+
+  test("a ring's last handler waits for a running function's lock", async () => {
+    const { member, leave } = await start();
+    const locks = await createLocks(member);
+    const ring = createRing(member, { tag: 'api' });
+    await done(locks.withLock('state', ignore));
+    void locks.withLock('state', () => pause(600));
+    await pass(300);
+    const saved = vi.fn();
+    ring.on('change', () => locks.withLock('state', saved));
+    await leave();
+    expect(saved).toHaveBeenCalledOnce();
+  });
+
+  test('a handler takes a lock beside an idle ring', async () => {
+    const { member, begin, leave } = await start();
+    const locks = await createLocks(member);
+    createRing(member, { tag: 'api' });
+    const held = await done(locks.acquire('state'));
+    const saved = vi.fn();
+    await begin('message', async (signal) => {
+      await aborted(signal);
+      await Promise.all([locks.withLock('state', saved), pause(200).then(() => held.release())]);
+    });
+    await leave();
+    expect(saved).toHaveBeenCalledOnce();
   });
 
   test('a callback that starts late keeps its lock', async () => {
@@ -315,18 +342,22 @@ describe('deadlines', () => {
     expect([leader, election.leader]).toEqual([member.id, undefined]);
   });
 
-  test.each([8000, 25_000])('a leader saves beside a stuck ring, timeout %i', async (timeoutMs) => {
+  test.each([
+    ['election', 8000, 200],
+    ['election', 25_000, 200],
+    ['withLock', 25_000, 2500],
+  ] as const)('%s saves beside a stuck ring, timeout %i', async (kind, timeoutMs, saveMs) => {
     const { member, abortedMs, begin, leave } = await start();
     const store = await openStore(member);
-    await begin('election', async (signal) => {
+    await begin(kind, async (signal) => {
       await aborted(signal);
-      await pause(200);
+      await pause(saveMs);
       await store.set('last', 1);
     });
     await begin('cron', never);
     createRing(member, { tag: 'api' }).on('change', never);
     await leave(timeoutMs);
-    expect([abortedMs.election, await readSaved()]).toEqual([near(timeoutMs - 50), 1]);
+    expect([abortedMs[kind], await readSaved()]).toEqual([near(timeoutMs - 50), 1]);
   });
 
   test("a withLock function may await its leader's signal", async () => {
