@@ -90,6 +90,7 @@ export interface Database {
   readLog(name: string, after: LogPosition | undefined): Promise<LogPage>;
   /** Deletes up to {@link TRIM_ITEMS} items. @returns whether more may be left to delete. */
   trimLog(name: string, before: LogPosition): Promise<boolean>;
+  hasRoom?(bytes: number): Promise<boolean>;
   /**
    * Why the database can lose acknowledged writes, with the fix, if it tells. Never rejects, and delays no other call.
    * @param stepMs - the timeout of each step.

@@ -165,6 +165,10 @@ export class BackendConnection implements Records, Logs {
     while (await this.use((database) => database.trimLog(name, before)));
   }
 
+  hasRoom(bytes: number): Promise<boolean> {
+    return this.use(async (database) => database.hasRoom?.(bytes) ?? true);
+  }
+
   /** Puts the timeout of one call on a step of the present connection. */
   limit<T>(work: Promise<T>, signal = this.ended, ms = CALL_MS): Promise<T> {
     return within(this.clock, ms, { work, signals: [signal] }, `no response in ${Math.round(ms / 1000)} s`);

@@ -92,6 +92,12 @@ for number = first, kept - 1 do redis.call('hdel', KEYS[1], number) end
 redis.call('hset', KEYS[1], 'first', kept)
 return kept < tonumber(ARGV[1])`;
 
+/** Assumes that there is room if `INFO` is forbidden. */
+const HAS_ROOM = `local info = tostring(redis.pcall('info', 'memory'))
+local function get(name) return tonumber(string.match(info, '%s' .. name .. ':(%d+)') or 0) end
+local used, max = get('used_memory'), get('maxmemory')
+return max == 0 or max - used >= math.min(used, tonumber(ARGV[1]))`;
+
 const logKey = (name: string) => `log:${storedName(name)}`;
 
 /** Redis refuses a pattern for a user who already has all keys or all channels. */
@@ -223,6 +229,7 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
       return { nowMs, continues: continues === 1, items, hasMore: first + items.length <= last };
     },
     trimLog: async (name, { number, id }) => (await run(TRIM_LOG, logKey(name), number, id)) === 1,
+    hasRoom: async (bytes) => (await run(HAS_ROOM, 'members', bytes)) === 1,
     checkSaving: (ms) =>
       checkSaving(new Driver({ ...clientOptions(url), connectTimeout: ms, commandTimeout: ms }), signal),
     async listen(name, bytesMax, receive) {

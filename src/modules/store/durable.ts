@@ -32,6 +32,8 @@ const STALE_MS = 10_000;
 const SIZES = { slackBytes: 1024 * 1024, pageBytes: PAGE_BYTES };
 /** An erasure copies the whole store, so a short `tombstoneMs` needs a limit. Source: guess, two hours for 64 MiB. */
 const ERASURE_BYTES_PER_MS = 10;
+/** The room for an erasure, in sizes of the table. Source: three may start at once, and a copy takes up to two. */
+const ERASURE_ROOM = 6;
 
 export class DurableLog {
   /** Why the log cannot be used although the backend responds. */
@@ -45,6 +47,7 @@ export class DurableLog {
   #readAtMs = Number.NEGATIVE_INFINITY;
   #reading: Promise<void> | undefined;
   #compactAtMs = 0;
+  #hadRoom = true;
   #hasRoundFailed = false;
   /** The backend's wall clock minus our monotonic clock, at most. */
   #offsetMs = 0;
@@ -167,6 +170,16 @@ export class DurableLog {
     return nowMs - compactedAtMs >= intervalMs && this.#reader.hasOldValues;
   }
 
+  /** A copy that does not fit is never finished or trimmed, so it would leave the backend full. */
+  async #hasRoomToErase(): Promise<boolean> {
+    const hasRoom = (await this.logs.hasRoom?.(ERASURE_ROOM * this.replica.table.bytes)) ?? true;
+    if (this.#hadRoom && !hasRoom) {
+      this.host.log('warn', 'deleted values are not erased until the backend has more room; raise its memory limit');
+    }
+    this.#hadRoom = hasRoom;
+    return hasRoom;
+  }
+
   async #nextRound(): Promise<void> {
     await this.#pause();
     if (this.#isClosed || !this.#isIdle) return;
@@ -227,7 +240,7 @@ export class DurableLog {
     if (nowMs < this.#compactAtMs) return;
     const isDue = compaction
       ? compaction.by === by || nowMs - compaction.atMs > STALE_MS
-      : this.#needsCompaction || (this.#needsErasure && this.upkeep.takeErasure());
+      : this.#needsCompaction || (this.#needsErasure && this.upkeep.takeErasure() && (await this.#hasRoomToErase()));
     if (!isDue) return;
     // A failed call also interrupts locks and the relay, so it is not repeated in every round.
     this.#compactAtMs = nowMs + STALE_MS;

@@ -487,6 +487,20 @@ test('a large store is copied less often than tombstoneMs', async () => {
   expect(site.values.length).toBe(49);
 });
 
+test('an erasure waits for room, and warns once', async () => {
+  const site = new Site();
+  let hasRoom = false;
+  Object.assign(site.logs, { hasRoom: async () => hasRoom });
+  const store = await site.open(SHORT_DAY);
+  await store.set('key', 'old');
+  await store.set('key', 'new');
+  await site.clock.advance(90_000);
+  expect([site.values, site.warnings]).toEqual([['new', 'old'], [expect.stringContaining('not erased')]]);
+  hasRoom = true;
+  await site.clock.advance(3000);
+  expect(site.values).toEqual(['new']);
+});
+
 test('many stores erase their values one after another', async () => {
   const site = new Site();
   const stores = await site.documents((await site.open()).member, 30, SHORT_DAY);

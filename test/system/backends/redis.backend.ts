@@ -94,6 +94,21 @@ test('a full Redis refuses records, and replicas still meet', async () => {
   await expect.poll(() => reasons(a), SOON).toBe('');
 });
 
+test('Redis has room unless it reports otherwise', async () => {
+  const server = await start();
+  const database = await connect(server.url);
+  await server.call('setrange', 'filler', '10000000', 'x');
+  const roomAt = async (maxmemory: string) => {
+    await server.call('config', 'set', 'maxmemory', maxmemory);
+    return [await database.hasRoom?.(1e6), await database.hasRoom?.(1e9)];
+  };
+  expect(await roomAt('0')).toEqual([true, true]);
+  expect(await roomAt('30mb')).toEqual([true, true]);
+  expect(await roomAt('16mb')).toEqual([true, false]);
+  await server.call('acl', 'setuser', 'default', '-info');
+  expect(await database.hasRoom?.(1e9)).toBe(true);
+});
+
 test('a member reconnects with the password from its function', async () => {
   const server = await start();
   let password = 'first';
