@@ -424,6 +424,20 @@ test('idle stores sync at once with a new member', async () => {
   expect(stores.filter((store) => !store.stats().comparisons)).toHaveLength(0);
 });
 
+test('idle stores never skip the retry of a sync', async () => {
+  const site = new Site();
+  const [a, b] = [await site.open(), await site.open({}, 'm0')];
+  await site.documents(b.member, 30);
+  const stores = await site.documents(a.member, 30);
+  await site.clock.advance(30_000);
+  vi.spyOn(a.member, 'request').mockRejectedValue(new GossipError('ERR_UNREACHABLE', 'down'));
+  await site.clock.advance(60_000);
+  const before = stores.map((store) => store.stats().comparisonsFailed);
+  await site.clock.advance(15_000);
+  const retried = stores.filter((store, n) => store.stats().comparisonsFailed !== before[n]);
+  expect(retried.length).toBe(30);
+});
+
 test('seven stores notice lost data within one round', async () => {
   const site = new Site();
   await site.documents((await site.open()).member, 6);
