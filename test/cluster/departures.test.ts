@@ -283,3 +283,15 @@ test.each([true, false])('a view admits only senders that its leaf sees (%s)', a
   const views = new Views(member.shell.core as Core, 'all');
   expect([views.admit(leaf, member.id), views.knows(leaf, member.id)]).toEqual([isVisible, isVisible]);
 });
+
+test('a prune during the hand-off loses no queued broadcast', async () => {
+  const { h, members, got, warnings } = await oldCluster(2);
+  const [a, b] = members;
+  for (let n = 0; n < 20; n++) await a.broadcast(note, 'x'.repeat(20_000));
+  const leaving = a.leave();
+  await h.clock.advance(1);
+  expect(feedsOf(a)[0]?.queuedBytes).toBeGreaterThan(0);
+  void a.shell.input({ type: 'packet', packet: { type: 'prune', from: b.id }, source: { reliable: true } });
+  await h.within(leaving, 1000);
+  expect([got.get(b)?.length, warnings()]).toEqual([20, 0]);
+});
