@@ -6,10 +6,17 @@ import type { Kind } from '../../../src/modules/store/entry.js';
 import { type History, type HistoryOptions, type Place, World } from './world.js';
 
 const BUSY_MS = 60_000;
+const LOOK_MS = 1000;
+const SKEW_MS = 1000;
 const KINDS = ['register', 'map', 'set'] as const;
 
+interface FullOptions extends HistoryOptions {
+  /** A key may be lost if, once it is `tombstoneMs` old, some replica still lacks it and does not list its writer. */
+  losesUnlisted?: boolean;
+}
+
 /** @throws Error: a rule was broken. */
-export function runFull(options: HistoryOptions): History {
+export function runFull({ losesUnlisted, ...options }: FullOptions): History {
   // Earlier releases refuse writes when they are full.
   const small = options.released !== undefined;
   const forgetMs = options.seed % 2 === 0 ? 5000 : Number.POSITIVE_INFINITY;
@@ -22,17 +29,25 @@ export function runFull(options: HistoryOptions): History {
   type Key = { kind: Kind; key: string; field: string };
   const has = (place: Place, { kind, key, field }: Key) =>
     place.replica?.table.visible(kind, key, field, world.clock(place)) !== undefined;
-  const live = new Set<Key>();
+  const live = new Map<Key, { writer: Place; atMs: number }>();
   const deleted: Key[] = [];
 
   network.change({ loss: random.below(2) * 0.1 });
   for (const place of places) {
-    place.usualSkewMs = random.below(1000);
+    place.usualSkewMs = random.below(SKEW_MS);
     world.at(place.index === 0 ? pick([0, random.below(BUSY_MS)]) : 0, () => world.start(place));
   }
+  const excuseUnlisted = () => {
+    for (const [key, { writer, atMs }] of live) {
+      if (world.nowMs + LOOK_MS + SKEW_MS < atMs + world.options.tombstoneMs) continue;
+      const lacking = places.filter((place) => place !== writer && place.replica && !has(place, key));
+      if (lacking.some(({ knows }) => !knows.has(writer.member))) live.delete(key);
+    }
+  };
   const looking = () => {
     for (const place of places) world.look(place);
-    world.at(1000, looking);
+    if (losesUnlisted) excuseUnlisted();
+    world.at(LOOK_MS, looking);
   };
   looking();
 
@@ -46,7 +61,7 @@ export function runFull(options: HistoryOptions): History {
       const key = kind === 'register' ? { kind, key: `k${n}`, field: '' } : { kind, key: kind, field: `s${n}` };
       world.write(writer, { type: 'put', ...key, value: true, ttlMs: expires ? 1000 : 0 });
       if (expires || !has(writer, key)) return;
-      live.add(key);
+      live.set(key, { writer, atMs: world.nowMs });
       if (stays) return;
       world.at(random.below(2000), () => {
         const holders = places.filter((place) => has(place, key));
@@ -76,8 +91,8 @@ export function runFull(options: HistoryOptions): History {
   world.run(20_000);
 
   const isKept = (key: Key) => places.every((place) => has(place, key));
-  world.run(60_000, () => [...live].every(isKept) && (small || world.agreed()));
-  const lost = [...live].find((key) => !isKept(key));
+  world.run(60_000, () => [...live.keys()].every(isKept) && (small || world.agreed()));
+  const lost = [...live.keys()].find((key) => !isKept(key));
   if (lost) throw new Error(`a live key is lost: ${JSON.stringify(lost)}`);
   if (small) return world.figures();
   world.judge();

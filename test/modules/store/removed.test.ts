@@ -742,6 +742,14 @@ describe('a full replica without a second clock', () => {
     group.set(0, 'b');
   });
 
+  test('stops waiting once a backend confirms the time', () => {
+    const group = restart(['1']);
+    group.set(0, 'a');
+    (group.all[0] as Replica).confirmTime(group.unixMs(0));
+    group.set(0, 'b');
+    expect([group.get('b'), group.warnings]).toEqual([['b'], []]);
+  });
+
   test('trusts its clock last and warns when alone', () => {
     const group = restart([]);
     for (const key of ['a', 'b']) group.set(0, key);

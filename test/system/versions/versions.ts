@@ -99,14 +99,19 @@ function fileOf(entry: Conditions): string {
   return typeof entry === 'string' ? entry : fileOf(entry.node ?? entry.default);
 }
 
+async function isInHistory(commit: Commit): Promise<boolean> {
+  try {
+    await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT });
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** @returns a release, or undefined if its commit is missing, as in a shallow clone. */
 async function load(commit: Commit): Promise<Version | undefined> {
   if (!existsSync(keptAt(commit))) {
-    try {
-      await run('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT });
-    } catch {
-      return undefined;
-    }
+    if (!(await isInHistory(commit))) return undefined;
     await mkdir(dirname(keptAt(commit)), { recursive: true });
     await exclusively(`${keptAt(commit)}.lock`, async () => {
       if (!existsSync(keptAt(commit))) await build(commit);
@@ -134,14 +139,22 @@ export async function describeReleases(
   declare: (released: Version) => void,
   commits: readonly Commit[] = RELEASES,
 ): Promise<void> {
-  for (const commit of selected(commits)) {
-    const released = await load(commit);
-    if (!released) console.log(`skipped: the history of this repository does not have commit ${commit}`);
-    describe(`${title} (${commit})`, () => {
-      if (released) declare(released);
-      else test('needs the git history', ({ skip }) => skip());
-    });
+  for (const commit of selected(commits)) describeRelease(title, commit, await load(commit), declare);
+}
+
+/** Like {@link describeReleases}, for tests that need only a release's source. It builds nothing. */
+export async function describeCommits(title: string, declare: (commit: Commit) => void): Promise<void> {
+  for (const commit of selected(RELEASES)) {
+    describeRelease(title, commit, (await isInHistory(commit)) ? commit : undefined, declare);
   }
+}
+
+function describeRelease<T>(title: string, commit: Commit, released: T | undefined, declare: (one: T) => void): void {
+  if (!released) console.log(`skipped: the history of this repository does not have commit ${commit}`);
+  describe(`${title} (${commit})`, () => {
+    if (released) declare(released);
+    else test('needs the git history', ({ skip }) => skip());
+  });
 }
 
 /** Whether a version is one of {@link BEFORE_0_2}. */
