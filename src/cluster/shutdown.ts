@@ -68,7 +68,7 @@ export interface LeaveSteps {
   abort?(): Work;
   /** Starts a ring's last handlers, beside the aborted callbacks, and waits for them. */
   passKeys?(): Work;
-  /** Like `abort`, for what those handlers may need: the lease of an election, and locks older than their ring. */
+  /** Like `abort`, for what those handlers may need: elections and locks that are older than their ring. */
   stepDown?(): Work;
   /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
   resign?(): Work;

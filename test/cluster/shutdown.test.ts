@@ -360,6 +360,21 @@ describe('deadlines', () => {
     expect([abortedMs[kind], await readSaved()]).toEqual([near(timeoutMs - 50), 1]);
   });
 
+  test.each(['native', 'Go'])("an older ring may await a %s leader's work", async (kind) => {
+    const { member, leave } = await start();
+    const ring = createRing(member, { tag: 'api' });
+    const election =
+      kind === 'Go'
+        ? followGoLeader(member, { stand: true })
+        : await done(createElection(member, { name: 'e', voters: [member.id] }));
+    await pass(10_000);
+    expect(election.leader).toBeDefined();
+    ring.on('change', async () => {
+      while (election.leader) await pause(100);
+    });
+    expect(await leave()).toBeLessThan(500);
+  });
+
   test("a withLock function may await its leader's signal", async () => {
     const { member, begin, leave } = await start();
     const locks = await createLocks(member);
