@@ -67,7 +67,21 @@ function openCluster(root: string): Database {
     appendLog: (name, bytes) => logOf(name).append(bytes).catch(fail),
     readLog: (name, after) => inNextTurn(() => logOf(name).read(after)),
     trimLog: (name, before) => inNextTurn(() => logOf(name).trim(before)),
+    hasRoom: async (bytes) => hasRoom(root, bytes),
   };
+}
+
+/** Assumes that there is room if the runtime or the file system does not tell. */
+function hasRoom(folder: string, bytes: number): boolean {
+  const { Deno } = globalThis as { Deno?: { permissions: { querySync(what: object): { state: string } } } };
+  try {
+    // Deno would block the process with a prompt.
+    if (Deno && Deno.permissions.querySync({ name: 'sys', kind: 'statfs' }).state !== 'granted') return true;
+    const { blocks, bavail, bsize } = fs.statfsSync(folder);
+    return blocks === 0 || bavail * bsize >= bytes;
+  } catch {
+    return true;
+  }
 }
 
 /** A loop of reads must not block the event loop. */

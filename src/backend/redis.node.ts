@@ -92,10 +92,13 @@ for number = first, kept - 1 do redis.call('hdel', KEYS[1], number) end
 redis.call('hset', KEYS[1], 'first', kept)
 return kept < tonumber(ARGV[1])`;
 
-/** Assumes that there is room if `INFO` is forbidden. */
+/** The free memory to assume if `INFO` is forbidden. Source: enough to erase 1 MiB, by which any log may grow. */
+const ASSUMED_ROOM_BYTES = 6 * 1024 * 1024;
+
 const HAS_ROOM = `local info = tostring(redis.pcall('info', 'memory'))
 local function get(name) return tonumber(string.match(info, '%s' .. name .. ':(%d+)') or 0) end
 local used, max = get('used_memory'), get('maxmemory')
+if used == 0 then return tonumber(ARGV[1]) <= ${ASSUMED_ROOM_BYTES} end
 return max == 0 or max - used >= math.min(used, tonumber(ARGV[1]))`;
 
 const logKey = (name: string) => `log:${storedName(name)}`;
@@ -103,7 +106,7 @@ const logKey = (name: string) => `log:${storedName(name)}`;
 /** Redis refuses a pattern for a user who already has all keys or all channels. */
 const RUN_ACL = 'Run this as an administrator, without the ~ or & pattern if the user has ~* or &*: ACL SETUSER';
 const RIGHTS =
-  '~isogossip:* &isogossip:* +select +del +eval +time +hget +hgetall +hset +hdel +pexpireat +publish +subscribe';
+  '~isogossip:* &isogossip:* +select +del +eval +time +info +hget +hgetall +hset +hdel +pexpireat +publish +subscribe';
 
 /** How a first command fails when only one side uses TLS. */
 const WRONG_SCHEME = /ECONNRESET|Connection is closed|Protocol error|wrong version number/;

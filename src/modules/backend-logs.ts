@@ -41,7 +41,7 @@ export interface Logs {
   readLog(name: string, after: LogPosition | undefined): Promise<LogPage>;
   /** Deletes the items before a position, oldest first and not atomically. Does nothing if the log lacks that position. */
   trimLog(name: string, before: LogPosition): Promise<void>;
-  /** False if the backend reports that it has room neither for `bytes` nor for a copy of all its data. */
+  /** False if copies of a log that take up to `bytes` could fill the backend. */
   hasRoom?(bytes: number): Promise<boolean>;
 }
 

@@ -174,7 +174,8 @@ export class DurableLog {
   async #hasRoomToErase(): Promise<boolean> {
     const hasRoom = (await this.logs.hasRoom?.(ERASURE_ROOM * this.replica.table.bytes)) ?? true;
     if (this.#hadRoom && !hasRoom) {
-      this.host.log('warn', 'deleted values are not erased until the backend has more room; raise its memory limit');
+      const fix = 'free disk space, or in Redis allow INFO and raise maxmemory';
+      this.host.log('warn', `deleted values are not erased until the backend reports more room; ${fix}`);
     }
     this.#hadRoom = hasRoom;
     return hasRoom;

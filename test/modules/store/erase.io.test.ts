@@ -3,6 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import type { ConnectOptions } from '../../../src/backend/backend.js';
+import { fileBackend } from '../../../src/backend/file.node.js';
 import type { Cluster } from '../../../src/index.js';
 import { storeFile } from '../../../src/modules/store/file.node.js';
 import { createStore } from '../../../src/modules/store/store.js';
@@ -64,4 +66,17 @@ test('a file backend does not confirm a wrong date', async () => {
     }
     vi.setSystemTime(Date.now() + 7 * 86_400_000);
   }
+});
+
+test('a file backend has room unless its disk reports otherwise', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'isogossip-store-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const database = await fileBackend(folder).connect({ clusterName: 'shop' } as ConnectOptions);
+  // The cluster's folder does not exist yet, so the query fails.
+  expect(await database.hasRoom?.(2 ** 70)).toBe(true);
+  await database.appendLog('plans', new Uint8Array(1));
+  expect([await database.hasRoom?.(1000), await database.hasRoom?.(2 ** 70)]).toEqual([true, false]);
+  vi.stubGlobal('Deno', { permissions: { querySync: () => ({ state: 'prompt' }) } });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  expect(await database.hasRoom?.(2 ** 70)).toBe(true);
 });

@@ -23,6 +23,7 @@ test.each(['-@all', '+@all', '+@all ~*', '+@all ~* &* -time'])('the command in t
   const words = (/: ACL (SETUSER.*)/.exec(message)?.[1] ?? expect.unreachable(message)).split(' ');
   await server.call('acl', ...words.filter((word) => !rights.includes(`${word[0]}*`)));
   await useAll(url);
+  expect(await (await connect(url)).hasRoom?.(1e9)).toBe(true);
 });
 
 test('Redis Cluster is refused, also with all slots on one server', async () => {
@@ -94,7 +95,7 @@ test('a full Redis refuses records, and replicas still meet', async () => {
   await expect.poll(() => reasons(a), SOON).toBe('');
 });
 
-test('Redis has room unless it reports otherwise', async () => {
+test('Redis must report room for a large copy', async () => {
   const server = await start();
   const database = await connect(server.url);
   await server.call('setrange', 'filler', '10000000', 'x');
@@ -106,7 +107,7 @@ test('Redis has room unless it reports otherwise', async () => {
   expect(await roomAt('30mb')).toEqual([true, true]);
   expect(await roomAt('16mb')).toEqual([true, false]);
   await server.call('acl', 'setuser', 'default', '-info');
-  expect(await database.hasRoom?.(1e9)).toBe(true);
+  expect(await roomAt('0')).toEqual([true, false]);
 });
 
 test('a member reconnects with the password from its function', async () => {
