@@ -68,7 +68,10 @@ export interface LeaveSteps {
   abort?(): Work;
   /** Starts a ring's last handlers, beside the aborted callbacks, and waits for them. */
   passKeys?(): Work;
-  /** Like `abort`, for what those handlers may need: elections and locks that are older than their ring. */
+  /**
+   * Like `abort`, for elections and locks. It waits for the handlers of newer rings, which may use them, but not for
+   * those of older rings, which may await their callbacks.
+   */
   stepDown?(): Work;
   /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
   resign?(): Work;
@@ -111,14 +114,21 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   // 2. Abort: signals abort, and callbacks save.
   const savingMs = deadline(Math.min(CLOSE_MS, timeoutMs));
   const saving = all((one) => one.abort?.());
-  const passing = all((one) => one.passKeys?.());
   const cancelHandOver = clock.schedule(BRIEF_MS, () => all((one) => void one.handOver?.()));
-  yield until(times.endMs, passing);
-  const stopping = all((one) => one.stepDown?.());
+  const passing: Work[] = [];
+  const late: Work[] = [];
+  const waiting: Work[] = [];
+  for (const one of closed.aborted ? [] : parts().reverse()) {
+    const newerRings = one.stepDown && until(times.endMs, passing);
+    if (newerRings) waiting.push(newerRings.then(() => closed.aborted || late.push(one.stepDown?.())));
+    else saving.push(one.stepDown?.());
+    passing.push(one.passKeys?.());
+  }
+  yield until(times.endMs, passing)?.then(() => Promise.allSettled(waiting));
   const callbacksMs = deadline(Math.min(CLOSE_MS, timeoutMs));
   const handlersMs = deadline(Math.min(BRIEF_MS, timeoutMs / 10));
   yield until(savingMs, [...saving, ...passing]);
-  yield until(callbacksMs, stopping);
+  yield until(callbacksMs, late);
   cancelHandOver();
   const waitForHandlers = handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
   yield waitForHandlers();

@@ -369,6 +369,7 @@ describe('deadlines', () => {
         : await done(createElection(member, { name: 'e', voters: [member.id] }));
     await pass(10_000);
     expect(election.leader).toBeDefined();
+    createRing(member, { tag: 'newer' });
     ring.on('change', async () => {
       while (election.leader) await pause(100);
     });
