@@ -295,3 +295,16 @@ test('a prune during the hand-off loses no queued broadcast', async () => {
   await h.within(leaving, 1000);
   expect([got.get(b)?.length, warnings()]).toEqual([20, 0]);
 });
+
+test('a receipt does not cover a broadcast that left the queue', async () => {
+  const { h, members, got, warnings } = await oldCluster(2);
+  const [a, b] = members;
+  for (let n = 0; n < 20; n++) await a.broadcast(note, 'x'.repeat(20_000));
+  const leaving = a.leave();
+  await h.clock.advance(1);
+  const [feed] = feedsOf(a);
+  const dropped = [...(feed?.owed ?? [])].at(-2);
+  expect(feed?.withdraw((held) => held === dropped)).toHaveLength(1);
+  await h.within(leaving, 1000);
+  expect([dropped?.isConfirmed, got.get(b)?.length, warnings()]).toEqual([true, 20, 0]);
+});

@@ -750,6 +750,19 @@ describe('a full replica without a second clock', () => {
     expect([group.get('b'), group.warnings]).toEqual([['b'], []]);
   });
 
+  test('does not wait once all replicas are past the expiry', () => {
+    const group = restart(['1']);
+    const [replica] = group.all as [Replica];
+    group.set(0, 'a');
+    group.nowMs += 1000;
+    const now = timeAt(group.unixMs(0));
+    const has = new Map(['w', replica.vectors.writer].map((writer) => [writer, now]));
+    replica.onVersions('1', { writer: 'w', has, sees: true, floor: 0, believed: 0 }, [], []);
+    replica.vectors.synced(has);
+    group.set(0, 'b');
+    expect([group.get('b'), group.warnings]).toEqual([['b'], []]);
+  });
+
   test('trusts its clock last and warns when alone', () => {
     const group = restart([]);
     for (const key of ['a', 'b']) group.set(0, key);
