@@ -35,6 +35,7 @@ const GIVEN = `
     var cluster: Cluster;
     var context: HibernationContext;
     var db: any;
+    var consumer: { stop(): Promise<void> };
     var election: Election;
     var gateway: gateways.Gateway;
     var locks: Locks;
