@@ -163,6 +163,10 @@ export class Process {
     this.opened = Promise.resolve(this.#log?.open()).then(() => this.#watchMembers(), failed);
   }
 
+  get unsaved(): number {
+    return this.#log?.unsaved().length ?? 0;
+  }
+
   kill(): void {
     this.isDead = true;
     this.world.processes = this.world.processes.filter((one) => one !== this);

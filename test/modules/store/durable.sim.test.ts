@@ -218,7 +218,15 @@ seeded(5)(
       const write = { ...put(`key ${n}`, true), kind, field: kind === 'register' ? '' : 'sx' };
       const stays = n % 15 === 0;
       const ttlMs = stays || kind !== 'register' ? 0 : world.pick([0, 1000, 1000]);
-      const { saved } = writer.write({ ...write, ttlMs });
+      let saved: Promise<unknown> | undefined;
+      try {
+        ({ saved } = writer.write({ ...write, ttlMs }));
+      } catch (error) {
+        // Unsaved entries are never discarded. A returning leaf can fill the store with them for two rounds.
+        if (writer.unsaved < 0.75 * world.limits.cellsMax) throw error;
+        await world.pass(5000);
+        ({ saved } = writer.write({ ...write, ttlMs }));
+      }
       if (stays) void Promise.resolve(saved).then(() => live.push(write));
       else if (ttlMs === 0) writer.write({ ...write, type: 'remove' });
     }

@@ -381,9 +381,10 @@ export class World {
     const reached = this.places.filter((one) => one === place || this.reaches(place, one));
     if (reached.every(({ sinceMs }) => sinceMs >= this.cutAtMs)) return;
     const id = idOf(cell);
-    const having = this.places.filter(({ held }) => {
-      const one = held.get(id);
-      return one && compareEntries(one, cell) >= 0;
+    const having = this.places.filter(({ held, seen }) => {
+      // A delete below the watermark drops the entry without saving a tombstone, which only `seen` records.
+      const versions = [held.get(id), cell.removed ? seen.get(id) : undefined];
+      return versions.some((one) => one && compareEntries(one, cell) >= 0);
     });
     if (having.length * 2 > this.places.length) return;
     throw new Error(`${having.length} of ${this.places.length} places are no majority: ${text(cell)}`);
