@@ -381,7 +381,9 @@ export class World {
     const reached = this.places.filter((one) => one === place || this.reaches(place, one));
     if (reached.every(({ sinceMs }) => sinceMs >= this.cutAtMs)) return;
     const id = idOf(cell);
-    const having = this.places.filter(({ held, seen }) => {
+    const having = this.places.filter(({ held, seen, replica }) => {
+      // It never had the entry, but already counts it as deleted.
+      if (cell.removed && replica && !replica.table.get(id) && replica.merge.wasHere(cell)) return true;
       // A delete below the watermark drops the entry without saving a tombstone, which only `seen` records.
       const versions = [held.get(id), cell.removed ? seen.get(id) : undefined];
       return versions.some((one) => one && compareEntries(one, cell) >= 0);
