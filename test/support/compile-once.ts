@@ -10,11 +10,11 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 /** vitest leaves files under `node_modules` to Node. */
 const CACHE = join(ROOT, 'node_modules/.cache');
 
-/** These folders may import only each other and packages. */
+/** These files may import only each other and packages. The simulator's command also imports from `bench/`. */
 const sources = new Set(
   ['src', 'tools/sim', 'tools/go-like']
     .flatMap((dir) => readdirSync(ROOT + dir, { recursive: true, encoding: 'utf8' }).map((file) => join(dir, file)))
-    .filter((file) => file.endsWith('.ts')),
+    .filter((file) => file.endsWith('.ts') && file !== join('tools/sim/main.ts')),
 );
 
 /** @returns a new folder, so that concurrent runs do not overwrite each other's files. */
