@@ -21,7 +21,7 @@ jobs:
           - processes runtime
           - contracts browsers
           - backends monitoring
-          - frameworks interop
+          - frameworks apps interop
           - sim plans slow
           - lint release size docs bundles
     # The browser tests use Debian's packages, which Ubuntu does not have.

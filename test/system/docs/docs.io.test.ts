@@ -192,7 +192,13 @@ describe('references', () => {
       [...textOf(page).matchAll(/npm (?:run )?(start|test|(?<=run )[\w:]+)/g)].map(([, name]) => `${page}: ${name}`),
     );
     expect(scripts.length).toBeGreaterThan(20);
-    expect(scripts.filter((one) => !((one.split(': ')[1] ?? '') in manifest.scripts))).toEqual([]);
+    const exists = (one: string) => {
+      const [page = '', name = ''] = one.split(': ');
+      // The pages of an application also name its own scripts.
+      const own = `examples/${/([^/]+?)(\/README)?\.md$/.exec(page)?.[1]}/package.json`;
+      return name in manifest.scripts || (existsSync(ROOT + own) && name in JSON.parse(textOf(own)).scripts);
+    };
+    expect(scripts.filter((one) => !exists(one))).toEqual([]);
     const imports = blocks.flatMap(({ code }) =>
       [...code.matchAll(/from 'isogossip(\/[\w/-]+)?'/g)].map(([, path]) => path),
     );

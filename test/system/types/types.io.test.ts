@@ -60,6 +60,8 @@ function programs(): Map<string, { code: string; title: string }> {
     if ((language !== 'ts' && language !== 'js') || usesFramework(code)) continue;
     // `npm run test:monitoring` installs that page's SDKs, and compiles it.
     if (page === MONITORING_PAGE) continue;
+    // These pages quote applications, which `npm run test:apps` compiles.
+    if (/^docs\/integrations\/(vite|sveltekit)\.md$/.test(page)) continue;
     const title = `${page}: ${section}`;
     const slug = title.replace(/\W+/g, '-');
     const name = file ? `${dirname(page).replaceAll('/', '-')}/${file}` : `${slug}.${language === 'ts' ? 'ts' : 'mjs'}`;
