@@ -1,7 +1,9 @@
 /** Test sites on loopback, whose servers can also take WebSockets, and the browsers that visit them. */
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type Plugin } from 'esbuild';
 import type { Browser, Page } from 'playwright';
@@ -22,6 +24,23 @@ const asInPages: Plugin = {
     onResolve({ filter: /\/src\/index\.js$/ }, () => ({ path: browser }));
   },
 };
+
+/** Resolves `isogossip` and its subpaths to a built package, or to today's source. */
+function byPackageName(folder: string | undefined): Plugin {
+  type Entry = string | { browser?: Entry; default: Entry };
+  const fileOf = (entry: Entry): string => (typeof entry === 'string' ? entry : fileOf(entry.browser ?? entry.default));
+  const root = folder ?? fileURLToPath(new URL('../../../', import.meta.url));
+  const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  return {
+    name: 'by package name',
+    setup({ onResolve }) {
+      onResolve({ filter: /^isogossip(\/|$)/ }, ({ path }) => {
+        const file = fileOf(exports[path.replace('isogossip', '.')]);
+        return { path: join(root, folder ? file : file.replace(/dist(.*)\.js$/, 'src$1.ts')) };
+      });
+    },
+  };
+}
 
 /** A name that both browsers resolve to loopback. Unlike `localhost`, it is not a secure context. */
 export const INSECURE_HOST = 'insecure.test';
@@ -79,14 +98,15 @@ export function openSite(): Promise<Site> {
 /**
  * A site with one page.
  * @param body - extra HTML before `#state`, where the page shows its state.
+ * @param release - from `packageOf`: the release that the page gets when it imports `isogossip` by name.
  */
-export function openPageSite(module: URL, body = ''): Promise<Site> {
+export function openPageSite(module: URL, body = '', release?: string): Promise<Site> {
   const html = `<!doctype html><title>page</title><script type="module" src="/page.js"></script>${body}
     <div role="status" id="state">not yet</div>`;
-  return serve(module, 'esm', html);
+  return serve(module, 'esm', html, release);
 }
 
-async function serve(program: URL, format: 'iife' | 'esm', html: string): Promise<Site> {
+async function serve(program: URL, format: 'iife' | 'esm', html: string, release?: string): Promise<Site> {
   const { outputFiles } = await build({
     entryPoints: [fileURLToPath(program)],
     bundle: true,
@@ -94,7 +114,7 @@ async function serve(program: URL, format: 'iife' | 'esm', html: string): Promis
     platform: 'browser',
     target: 'es2022',
     write: false,
-    plugins: [asInPages],
+    plugins: [asInPages, byPackageName(release)],
   });
   const script = outputFiles[0]?.text ?? '';
   const server = createServer(({ url }, response) => {

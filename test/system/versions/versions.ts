@@ -157,6 +157,11 @@ function describeRelease<T>(title: string, commit: Commit, released: T | undefin
   });
 }
 
+/** The folder of a release's built package. */
+export function packageOf({ commit }: Version): string | undefined {
+  return commit && keptAt(commit);
+}
+
 /** Whether a version is one of {@link BEFORE_0_2}. */
 export function isEarly({ commit }: Version): boolean {
   return BEFORE_0_2.some((early) => early === commit);
