@@ -4,6 +4,7 @@ import { abortError, GossipError } from '../../base/errors.js';
 import { type Encoded, loginGuard, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import { RequestError } from '../../index.js';
 import { NAMED } from '../../messages/message-types.js';
+import { FirstConnection } from '../first-connection.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
 import type { Owners } from './owners.js';
 import type { RingPeers } from './peers.js';
@@ -19,6 +20,7 @@ export class RingRouter {
   /** The number of requests that have not ended. */
   pending = 0;
   readonly #sleepers = new Set<() => void>();
+  readonly #firstConnection: FirstConnection;
   #isClosed = false;
 
   constructor(
@@ -27,7 +29,9 @@ export class RingRouter {
     private readonly owners: Owners,
     private readonly peers: RingPeers,
     private readonly wire: RingWire,
-  ) {}
+  ) {
+    this.#firstConnection = new FirstConnection(host);
+  }
 
   /** @returns the encoded response. */
   async request(
@@ -43,6 +47,10 @@ export class RingRouter {
     const request = (to: string) => ({ messageType, payload: tracer.addContext?.(to, payload, context) ?? payload });
     this.pending++;
     try {
+      if (this.host.isNewLeaf) {
+        const route = (_: null, restMs: number) => this.#route(slot, request, restMs, signal);
+        return await this.#firstConnection.defer(null, route, timeoutMs, signal);
+      }
       const { firstJoin } = this.host;
       if (!firstJoin?.isRunning) return await this.#route(slot, request, timeoutMs, signal);
       // The owners are not known yet.

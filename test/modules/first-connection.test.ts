@@ -1,0 +1,90 @@
+/** Calls to groups and rings that a page makes as it loads. */
+import { expect, test } from 'vitest';
+import { type ClusterOptions, defineMessage, defineRequest } from '../../src/index.js';
+import { type AskOptions, createGroup } from '../../src/modules/group/index.js';
+import { createRing } from '../../src/modules/ring/index.js';
+import { gatewayWorld } from '../gateway/world.js';
+import { code } from '../support/cluster-harness.js';
+
+const echo = defineRequest<number[], number[]>('echo');
+
+/** A leaf whose gateway takes 1 s to admit it. */
+async function load(options: Partial<ClusterOptions> = {}) {
+  const authorize = (): Promise<boolean> => new Promise((resolve) => w.h.clock.schedule(1000, () => resolve(true)));
+  const w = await gatewayWorld({ authorize }, { tags: ['api'], metadata: { zone: 'eu' } });
+  for (const server of [w.a, w.b]) server.handle(echo, ({ data }) => (data.length ? data : new Promise(() => {})));
+  const { leaf, link } = await w.leaf('', options);
+  const [group, ring] = [createGroup(leaf, { tag: 'api' }), createRing(leaf, { tag: 'api' })];
+  const callAll = (how: AskOptions = {}, data = [1]) =>
+    Promise.all(
+      [
+        group.requestAny(echo, data, how),
+        group.request(echo, data, how).then((all) => all[1]?.response),
+        ring.request('key', echo, data, how),
+      ].map((call) => call.catch((error) => error.code)),
+    );
+  return { ...w, leaf, link, group, ring, callAll, abort: new AbortController() };
+}
+
+test('requests wait for the first connection, with their data', async () => {
+  const { h, callAll } = await load();
+  const data = [1];
+  const results = callAll({}, data);
+  data.push(2);
+  expect(await h.within(results, 1500)).toEqual([[1], [1], [1]]);
+});
+
+test.each<[string, string, (page: Awaited<ReturnType<typeof load>>) => unknown]>([
+  ['the timeout', 'ERR_TIMEOUT', ({ h }) => h.clock.advance(500)],
+  ['a signal', 'ERR_ABORTED', ({ abort }) => abort.abort()],
+  ['closing the leaf', 'ERR_CLOSED', ({ leaf }) => leaf.close()],
+  ['closing the module', 'ERR_CLOSED', ({ group, ring }) => [group.close(), ring.close()]],
+])('%s ends the wait', async (_, expected, end) => {
+  const page = await load();
+  const results = page.callAll({ timeoutMs: 500, signal: page.abort.signal });
+  await end(page);
+  expect(await page.h.within(results, 100)).toEqual(Array(3).fill(expected));
+});
+
+test('the timeout includes the wait', async () => {
+  const { h, group, ring } = await load();
+  const how = { timeoutMs: 2000 };
+  const results = Promise.allSettled([group.request(echo, [], how), ring.request('key', echo, [], how)]);
+  const error = code('ERR_TIMEOUT');
+  expect(await h.within(results, 2200)).toMatchObject([{ value: [{ error }, { error }] }, { reason: error }]);
+});
+
+test('waiting requests do not go out after a login', async () => {
+  const { h, leaf, callAll } = await load();
+  const [before, , after] = await h.within(Promise.all([callAll(), leaf.reconnect(), callAll()]), 3000);
+  expect([before, after]).toEqual([Array(3).fill('ERR_REFUSED'), [[1], [1], [1]]]);
+});
+
+test('a wrong cluster name fails the waiting requests', async () => {
+  const { h, callAll } = await load({ clusterName: 'other' });
+  expect(await h.within(callAll(), 1500)).toEqual(Array(3).fill('ERR_REFUSED'));
+});
+
+test('up to 256 broadcasts of a group wait, in order', async () => {
+  const { h, b, leaf } = await load();
+  const note = defineMessage<number>('note');
+  const received: number[] = [];
+  b.on(note, ({ data }) => received.push(data));
+  b.setMetadata({ zone: 'us' });
+  const group = createGroup(leaf, { where: { zone: 'us' } });
+  const numbers = [...Array(256).keys()];
+  for (const n of numbers) void group.broadcast(note, n);
+  await expect(group.broadcast(note, 256)).rejects.toEqual(code('ERR_OVERLOADED'));
+  await h.clock.advance(5000);
+  expect(received).toEqual(numbers);
+});
+
+test('an empty group fails at once after the first connection', async () => {
+  const { h, leaf, link } = await load();
+  await h.within(leaf.join(), 1500);
+  link.to = undefined;
+  link.socket?.terminate();
+  await h.clock.advance(100);
+  const result = createGroup(leaf, { tag: 'none' }).requestAny(echo, [1]);
+  await expect(h.within(result, 100)).rejects.toEqual(code('ERR_UNKNOWN_MEMBER'));
+});
