@@ -24,7 +24,7 @@ export default {
   markdownItLoader: plainHeadings,
   searchInDocuments: true,
   searchGroupBoosts: { Properties: 0.2 },
-  highlightLanguages: [...OptionDefaults.highlightLanguages, 'go', 'nginx', 'sql', 'toml'],
+  highlightLanguages: [...OptionDefaults.highlightLanguages, 'go', 'ini', 'nginx', 'sql', 'toml'],
   out: fromRoot('docs/api'),
   tsconfig: fromRoot('tsconfig.build.json'),
   name: 'isogossip',

@@ -1,8 +1,12 @@
 /** Reads the documentation pages and their code blocks. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+/** Pages and TypeScript write paths with forward slashes, on Windows too. */
+export const withSlashes = (path: string): string => path.replaceAll(sep, '/');
+
+export const ROOT = withSlashes(fileURLToPath(new URL('../../../', import.meta.url)));
 
 /** README, CONTRIBUTING, SECURITY, and every page of docs/, examples/ and bench/, but for the generated reference of the API. */
 export const pages: readonly string[] = [
@@ -11,6 +15,7 @@ export const pages: readonly string[] = [
   'SECURITY.md',
   ...['docs', 'examples', 'bench'].flatMap((folder) =>
     readdirSync(`${ROOT}${folder}`, { recursive: true, encoding: 'utf8' })
+      .map(withSlashes)
       .filter((path) => path.endsWith('.md') && !/^api\/|node_modules/.test(path))
       .map((path) => `${folder}/${path}`)
       .sort(),

@@ -1,11 +1,12 @@
 /** Follows a page that has the reader save files and run commands. */
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { blocksOf, commandsOf, ROOT, textOf } from './docs.js';
 import { freePort } from './free-port.js';
 import { Program } from './program.js';
 
-const PORT = /\b80\d\d\b/g;
+const PORT = /\b[38]0\d\d\b/g;
+const ASSIGNMENT = /^\w+=/;
 
 /** Saves the page's files and a cluster key. Free ports replace the page's own. */
 export async function tutorial(page: string) {
@@ -15,6 +16,7 @@ export async function tutorial(page: string) {
 
   // Inside the repository, where `isogossip` is this package.
   const folder = `${ROOT}dist.guide/${page.replaceAll('/', '-')}/`;
+  rmSync(`${folder}.isogossip`, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
   writeFileSync(`${folder}cluster-key`, `${randomBytes(32).toString('hex')}\n`);
   for (const { file, code } of blocksOf(page)) if (file) writeFileSync(folder + file, withPorts(code));
@@ -23,8 +25,8 @@ export async function tutorial(page: string) {
   const start = (part: string, otherArgs?: readonly string[]) => {
     const command = withPorts(commandsOf(page).find((one) => one.includes(part)) ?? '');
     const words = command.replace('go run .', `${folder}hello`).split(' ');
-    const env = Object.fromEntries(words.filter((word) => word.includes('=')).map((word) => word.split('=')));
-    const [program = '', ...args] = words.filter((word) => !word.includes('='));
+    const env = Object.fromEntries(words.filter((word) => ASSIGNMENT.test(word)).map((word) => word.split('=')));
+    const [program = '', ...args] = words.filter((word) => !ASSIGNMENT.test(word));
     return new Program(program === 'node' ? process.execPath : program, otherArgs ?? args, env, folder);
   };
   return { folder, withPorts, start };

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { some } from '../../support/effort.js';
-import { blocksOf, commandsOf, pages, ROOT, textOf } from '../../support/io/docs.js';
+import { blocksOf, commandsOf, pages, ROOT, textOf, withSlashes } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { tutorial } from '../../support/io/tutorial.js';
@@ -30,6 +30,7 @@ describe('code', () => {
       js: 'compiled by test/system/types/types.io.test.ts',
       tsx: 'compiled by test/system/frameworks',
       bash: 'run below',
+      ini: 'environment files of the commands below',
       json: 'read below',
       sql: 'run by test/system/backends/postgres-table.backend.ts',
       text: 'compared below',
@@ -122,6 +123,23 @@ describe('commands', () => {
     await ada.prints(/Ben has left/);
     expect(await ben.ended).toBe(0);
   });
+
+  test("the server guide's replicas form one cluster", async () => {
+    const { start, folder } = await tutorial('docs/guide/server.md');
+    for (const file of ['a.env', 'b.env']) start(`${file} clock.mjs`);
+    const alive = async () => {
+      const cli = new Program(process.execPath, ['--env-file=a.env', `${ROOT}dist/cli/main.js`, 'members'], {}, folder);
+      await cli.ended;
+      return cli.printed;
+    };
+    await expect.poll(alive, { timeout: 40_000, interval: 500 }).toMatch(/alive.*\n.*alive/);
+  });
+
+  test.each(['docs/start.md', 'docs/guide/server.md'])('%s needs no particular shell', (page) => {
+    const lines = blocksOf(page).flatMap(({ language, code }) => (language === 'bash' ? code.trim().split('\n') : []));
+    // Only a key file may come from `>`, because it may be UTF-16.
+    expect(lines.filter((line) => !/^(node|npm|npx|bun) [\w ./:=-]+(> cluster-key)?$/.test(line))).toEqual([]);
+  });
 });
 
 describe('user pages', () => {
@@ -172,7 +190,9 @@ describe('references', () => {
 
   test('each file that is named is there', () => {
     const ours = ['src', 'test', 'tools', 'examples'].flatMap((folder) =>
-      readdirSync(ROOT + folder, { recursive: true, encoding: 'utf8' }).map((path) => `/${folder}/${path}`),
+      readdirSync(ROOT + folder, { recursive: true, encoding: 'utf8' }).map(
+        (path) => `/${folder}/${withSlashes(path)}`,
+      ),
     );
     ours.push(...readdirSync(ROOT).map((name) => `/${name}`));
     const named = pages.flatMap((page) =>
