@@ -68,6 +68,9 @@ function nameMistakes(variables: Environment): string[] {
   const warnings: string[] = [];
   const unknown: string[] = [];
   for (const [name, value] of Object.entries(variables)) {
+    // Of a UTF-16 file, Node keeps only the undecodable byte order mark and the first letter.
+    if (name.startsWith('\ufffd\ufffd'))
+      warnings.push('a file of --env-file is UTF-16, which Node ignores; save it as UTF-8 without BOM');
     // This also removes a byte order mark.
     const meant = name.trim().toUpperCase();
     if (!meant.startsWith('ISOGOSSIP_') || (variables[meant] === value && known.includes(meant))) continue;

@@ -11,6 +11,7 @@ test.each([
   [{ 'ISOGOSSIP_KEY ': 'secret' }, 'rename it to ISOGOSSIP_KEY'],
   [{ isogossip_seeds: 'secret' }, 'the valid variables'],
   [{ '\ufeffISOGOSSIP_JOIN': 'secret' }, 'ISOGOSSIP_JOIN, because a byte order mark'],
+  [{ '\ufffd\ufffdI': '' }, 'is UTF-16'],
   [{ ISOGOSSIP_BACKEND: 'file:"secret"' }, 'quotes or a comment'],
   [{ ISOGOSSIP_BACKEND: 'file:secret # for PM2' }, 'quotes or a comment'],
 ])('%j causes one warning without its value', (environment, text) => {
