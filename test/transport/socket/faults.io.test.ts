@@ -1,5 +1,6 @@
 /** Failures of the platform and of callbacks never escape from the socket transport. */
 import { createSocket, Socket } from 'node:dgram';
+import { Server } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Duplex } from 'node:stream';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -7,6 +8,7 @@ import { isRefused } from '../../../src/base/errors.js';
 import { dialableHost, followAddress, wildcardHost } from '../../../src/transport/interfaces.node.js';
 import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import { createFakeHost } from '../../support/contract/fake-host.js';
+import { freePort } from '../../support/io/free-port.js';
 import { BEST_EFFORT, cleanups, code, member, SHARED, within } from '../../support/io/peers.js';
 
 vi.mock('node:os', { spy: true });
@@ -166,4 +168,26 @@ test('a TCP-only transport leaves the UDP port free', async () => {
   await only.transport.send(a.address, FRAME, BEST_EFFORT);
   await a.host.frames(1);
   expect(a.host.received[0]?.source.reliable).toBe(true);
+});
+
+function denyBind(this: Socket): Socket {
+  process.nextTick(() => this.emit('error', errno('EACCES')));
+  return this;
+}
+
+test('port 0 jumps away from a reserved UDP port', async () => {
+  vi.spyOn(Socket.prototype, 'bind').mockImplementationOnce(denyBind);
+  const listen = vi.spyOn(Server.prototype, 'listen');
+  await member();
+  const [first, second] = listen.mock.calls.map(([options]) => options.port);
+  expect(first).toBe(0);
+  expect(second).toBeGreaterThanOrEqual(49_152);
+});
+
+test('a denied bind fails, at once for a chosen port', async () => {
+  const port = await freePort();
+  const bind = vi.spyOn(Socket.prototype, 'bind').mockImplementation(denyBind);
+  await expect(member({ bind: `127.0.0.1:${port}` })).rejects.toThrow(/EACCES/);
+  expect(bind).toHaveBeenCalledTimes(1);
+  await expect(member()).rejects.toThrow(/cannot bind/);
 });
