@@ -11,6 +11,7 @@ import { serveOnLoopback } from '../../src/dashboard/loopback.node.js';
 import type { View } from '../../src/dashboard/view.js';
 import { createCluster } from '../../src/index.node.js';
 import { socketTransport } from '../../src/transport/socket/socket.node.js';
+import { needsPosix } from '../support/posix.js';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const CLI = `${ROOT}dist/cli/main.js`;
@@ -41,6 +42,7 @@ test('the command shows a cluster without joining it', { timeout: 60_000 }, asyn
   };
   await expect.poll(names, { timeout: 20_000 }).toEqual(['Ada']);
   expect(cluster.members()).toHaveLength(1);
+  needsPosix('SIGINT');
   child.kill('SIGINT');
   expect(await once(child, 'exit')).toEqual([0, null]);
 });

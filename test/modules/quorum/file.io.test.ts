@@ -29,7 +29,8 @@ const stateOf = (state: unknown) => ({
 
 async function file(...names: string[]): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'isogossip-voter-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
+  // Windows may list a deleted file until the idle voter closes it.
+  onTestFinished(() => rm(folder, { recursive: true, maxRetries: 5 }));
   return join(folder, ...names, 'voter');
 }
 

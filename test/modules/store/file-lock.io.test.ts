@@ -31,7 +31,7 @@ async function open(): Promise<string> {
   return lock;
 }
 
-const refused = (why: RegExp) => expect(open()).rejects.toThrow(why);
+const refused = (why: RegExp | string) => expect(open()).rejects.toThrow(why);
 
 /** Another program; @param fd - a file that it has open. */
 function daemon(fd?: number): number {
@@ -59,7 +59,7 @@ test('a process that has the file keeps it until it is killed', async () => {
   cleanups.push(() => kill(child));
   const [outcome] = await once(child.stdout, 'data');
   expect(String(outcome)).toBe('open\n');
-  await refused(new RegExp(`process ${child.pid} seems to have the store open; if it does not, remove ${path}.lock`));
+  await refused(`process ${child.pid} seems to have the store open; if it does not, remove ${path}.lock`);
   // What a released version reads.
   expect(Number.parseInt(await readFile(`${path}.lock`, 'utf8'), 10)).toBe(child.pid);
   await kill(child);

@@ -237,6 +237,7 @@ describe('a disk that fails', () => {
   });
 
   test('after compaction loses no later changes', async () => {
+    needsPosix('fsync of a directory');
     const storage = fileStorage({ path });
     await storage.open(() => NOTHING);
     await storage.save(BIG);

@@ -23,7 +23,8 @@ test('keeps the order when the kernel takes only a part', async () => {
   const sent: Buffer[] = [];
   const send = () => writeDirectly(socket, fd, sent[sent.push(Buffer.alloc(15_001, sent.length)) - 1] as Buffer);
   send();
-  expect(socket.bytesWritten).toBe(0);
+  // On Windows a socket has no descriptor, so everything goes through its stream.
+  expect(socket.bytesWritten).toBe(process.platform === 'win32' ? 15_001 : 0);
   while (socket.writableLength < 1e6) send();
   const received = buffer(peer);
   // The kernel has capacity again while the stream still has a queue.
