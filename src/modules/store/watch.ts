@@ -1,6 +1,7 @@
 /** The watchers of a store: handlers, and iterators with a limited queue. */
 
 import { isolate } from '../../base/async-context.js';
+import type { Caller } from '../../base/hot-reload.js';
 import { checkKind, readOptions } from '../../base/read-options.js';
 import { AsyncQueue } from '../../base/subscribers.js';
 import { GossipError } from '../../index.js';
@@ -28,14 +29,21 @@ export type Watched = string | { readonly prefix: string };
 /** The longest queue of an iterator. Source: `limits.eventQueueMax` of a cluster. */
 const BEHIND_MAX = 10_000;
 
-interface Watcher {
+/** What ends a watcher, and who learns of it. */
+interface Lifetime {
+  signal?: AbortSignal | undefined;
+  onClosed?: (() => void) | undefined;
+  /** The application's function that has added it. Without one, no hot reload removes it. */
+  caller?: Caller | undefined;
+}
+
+interface Watcher extends Lifetime {
   /** Handlers run in the order of these numbers. */
   readonly number: number;
   readonly what: Watched;
   readonly kind: Kind | undefined;
   readonly handler: (change: StoreChange, bytes: number) => unknown;
   stop(): void;
-  onClosed: (() => void) | undefined;
 }
 
 export class Watchers {
@@ -43,6 +51,8 @@ export class Watchers {
   /** The same by key, because a gateway has one for each browser. Those of prefixes are under `undefined`. */
   readonly #byKey = new Map<string | undefined, Set<Watcher>>();
   #added = 0;
+  /** The latest hot reload. Watchers with a number below `added` are older. */
+  #reload: { readonly added: number; isCurrent(): boolean } | undefined;
   #closed = false;
   dropped = 0;
 
@@ -60,15 +70,10 @@ export class Watchers {
   }
 
   /** @throws GossipError `ERR_CLOSED` */
-  add(
-    what: Watched,
-    kind: Kind | undefined,
-    handler: Watcher['handler'],
-    signal?: AbortSignal,
-    onClosed?: () => void,
-  ): () => void {
+  add(what: Watched, kind: Kind | undefined, handler: Watcher['handler'], lifetime: Lifetime = {}): () => void {
     if (this.#closed) throw closed();
     if (typeof what !== 'string') checkKind('prefix', readOptions(what, { prefix: 'text' }).prefix, 'text');
+    const { signal } = lifetime;
     const key = typeof what === 'string' ? what : undefined;
     const same = this.#byKey.get(key) ?? new Set();
     const stop = () => {
@@ -77,13 +82,35 @@ export class Watchers {
       signal?.removeEventListener('abort', stop);
     };
     const copy = typeof what === 'string' ? what : { prefix: what.prefix };
-    const watcher: Watcher = { number: this.#added++, what: copy, kind, handler, stop, onClosed };
+    const watcher: Watcher = { number: this.#added++, what: copy, kind, handler, stop, ...lifetime };
     if (signal?.aborted) return stop;
     this.#watchers.add(watcher);
     this.#byKey.set(key, same.add(watcher));
     signal?.addEventListener('abort', stop);
+    this.#replaceOlder(watcher, same);
     // For a gateway's shared state, which knows only this function.
-    return Object.assign(stop, { onStoreClosed: (listener: () => void) => (watcher.onClosed = listener) });
+    const onStoreClosed = (onClosed: () => void) => Object.assign(watcher, { onClosed, caller: undefined });
+    return Object.assign(stop, { onStoreClosed });
+  }
+
+  /**
+   * Removes the watchers of the function that opens the store again after a hot reload.
+   * @param isCurrent - whether other code that adds a watcher still counts as reloaded.
+   */
+  reload(opener: Caller, isCurrent: () => boolean): void {
+    this.#reload = { added: this.#added, isCurrent };
+    for (const one of this.#watchers) removeIfFrom(opener, one);
+  }
+
+  /** Other code may not run again, so its watcher stays until it watches the same keys once more. */
+  #replaceOlder({ what, kind, caller }: Watcher, candidates: Iterable<Watcher>): void {
+    if (!caller || !this.#reload?.isCurrent()) return;
+    for (const one of candidates) {
+      if (one.number >= this.#reload.added) return;
+      // One with a signal may belong to a request that is still running.
+      if (!one.signal && one.kind === kind && JSON.stringify(one.what) === JSON.stringify(what))
+        removeIfFrom(caller, one);
+    }
   }
 
   notify(given: Change): void {
@@ -116,7 +143,7 @@ export class Watchers {
    * Iterates over changes until the signal fires or the store closes. An iterator that is too far behind loses the
    * oldest changes.
    */
-  iterate(what: Watched, signal?: AbortSignal): AsyncIterableIterator<StoreChange> {
+  iterate(what: Watched, signal?: AbortSignal, caller?: Caller): AsyncIterableIterator<StoreChange> {
     let stop = () => {};
     const queue = new AsyncQueue<StoreChange>(
       BEHIND_MAX,
@@ -133,7 +160,7 @@ export class Watchers {
       end();
       return queue;
     }
-    stop = this.add(what, undefined, (change, bytes) => queue.push(change, bytes), undefined, end);
+    stop = this.add(what, undefined, (change, bytes) => queue.push(change, bytes), { signal, caller, onClosed: end });
     signal?.addEventListener('abort', end);
     return queue;
   }
@@ -145,6 +172,13 @@ export class Watchers {
       onClosed?.();
     }
   }
+}
+
+function removeIfFrom(caller: Caller, watcher: Watcher): void {
+  const from = watcher.caller?.();
+  if (from === undefined || from !== caller()) return;
+  watcher.stop();
+  watcher.onClosed?.();
 }
 
 /** The error of every call on a closed store. */
