@@ -267,3 +267,29 @@ test('calls that wait for the first join keep their contexts', async () => {
 test('a misspelled hook is refused with a suggestion', async () => {
   await expect(createTestCluster(1, { tracing: { arround() {} } as Tracing })).rejects.toThrow('did you mean around');
 });
+
+test('a result that cannot be encoded fails inside around', async () => {
+  const seen: string[] = [];
+  const around: Tracing['around'] = async ({ name, user }, run) => {
+    try {
+      const result = await run();
+      if (name === 'save') seen.push(`returned ${result}`);
+    } catch (thrown) {
+      seen.push(`${name} ${user} ${(thrown as { code: string }).code}`);
+      throw thrown;
+    }
+  };
+  const { a, client, streams } = await start({ tracing: { around } }, { snapshot: async () => new Map() });
+  a.handle(save, ({ data }) => [new Map(), Promise.resolve(new Map()), 'fine'][data as number]);
+  streams[0].handle(tokens, async function* () {
+    yield [new Map()];
+  });
+  for (const at of [0, 1])
+    await finish(expect(client.request(save, at)).rejects.toMatchObject({ code: 'ERR_HANDLER' }));
+  expect(await finish(client.request(save, 2))).toBe('fine');
+  await finish(expect(readAll(clientStreams(client).open(tokens, 1))).rejects.toMatchObject({ code: 'ERR_CODEC' }));
+  await finish((await finish(client.subscribe('room'))).on('snapshot', () => {}));
+  const failed = (name: string) => `${name} ada ERR_CODEC`;
+  expect(seen).toEqual([failed('save'), failed('save'), 'returned fine', failed('tokens'), failed('snapshot')]);
+  expect(a.stats().handlersFailed).toBe(3);
+});

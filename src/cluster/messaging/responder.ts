@@ -6,6 +6,7 @@
 import type { CounterName } from '../../base/core-metrics.js';
 import { errorMessage, GossipError, memberClosed } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
+import { andThen } from '../../base/now-or-later.js';
 import { checkKind } from '../../base/read-options.js';
 import type { RunningHandlers } from '../../base/running-handlers.js';
 import type { Contexts } from '../../base/tracing.js';
@@ -204,7 +205,14 @@ export class Responder {
       if (deadline.reason) throw deadline.reason;
       refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
       if (refused) throw new Error('the handler was removed');
-      const run = () => entry.handler(new LazyRequest(data, from, deadline));
+      const handle = () => entry.handler(new LazyRequest(data, from, deadline));
+      let encoded: Uint8Array | undefined;
+      const encode = (result: unknown) => {
+        if (!deadline.reason) encoded = owner.encode(result);
+        return result;
+      };
+      // `tracing.around` must see a response that cannot be encoded.
+      const run = ofApplication && options.tracer.isWrapping ? () => andThen(handle(), encode) : handle;
       let response = ofApplication ? options.tracer.run('request', type, run, { user: from.user, ...contexts }) : run();
       if (typeof (response as PromiseLike<unknown>)?.then === 'function') {
         pending = Promise.resolve(response);
@@ -212,7 +220,7 @@ export class Responder {
       }
       // The handler may have closed this member.
       if (deadline.reason) throw deadline.reason;
-      payload = owner.encode(response);
+      payload = encoded ?? owner.encode(response);
     } catch (error) {
       if (this.#closed && error === this.#closed) return;
       status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';

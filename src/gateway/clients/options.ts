@@ -89,8 +89,8 @@ export type PublishEventOf<Entry> = [Publishable<Entry>] extends [never] ? Publi
 
 /**
  * Sees each message from a browser before it is delivered. The sender's next message waits for it. Throw to
- * reject the message; only a `RequestError` is shown to the sender. The result is ignored. Once it has
- * returned, the message is delivered even if its sender is gone, or subscribers get a `gap`.
+ * reject the message; only a `RequestError` is shown to the sender. The result is ignored, and `false` logs one
+ * warning. Once it has returned, the message is delivered even if its sender is gone, or subscribers get a `gap`.
  */
 export type OnPublish<Event = PublishEvent> = (message: Event) => unknown;
 
@@ -162,7 +162,6 @@ export function readChannelOptions(cluster: Cluster, options: ChannelOptions, ex
   return {
     ...options,
     ...(authorizeChannel && { authorizeChannel: traced('authorizeChannel', authorizeChannel) }),
-    ...(snapshot && { snapshot: traced('snapshot', snapshot) }),
     ...(sharedState && { sharedState: traced('sharedState', sharedState) }),
     port: channels?.port,
     exposure: exposure ?? new Exposure([]),

@@ -122,7 +122,14 @@ export class Snapshots {
       if (clients.largeSnapshot?.channel === channel) bytes = clients.largeSnapshot.bytes;
       if (mustWait(bytes)) return undefined;
       session.send(subscription, this.#encode(request));
-      return andThen(load(session.from, channel), (data) => account.timed(() => encode(data)));
+      let frame: Frame | undefined;
+      // The tracer sees the callback's result, and a failure to encode it.
+      const run = () =>
+        andThen(load(session.from, channel), (data) => {
+          frame = account.timed(() => encode(data));
+          return data;
+        });
+      return andThen(clients.shell.options.tracer.run('gateway', 'snapshot', run, session.from), () => frame);
     });
     request.cancel = () => {
       call.abort();

@@ -234,6 +234,15 @@ export class Producer {
     };
     let stopped: Promise<unknown> | undefined;
     let hasIterated = false;
+    let chunkError: unknown;
+    const add = (chunk: unknown) => {
+      try {
+        return run.add(host.encode(chunk))?.then(() => host.turns.yield());
+      } catch (error) {
+        chunkError = error;
+        return void run.end(this.#chunkRefused(type, error));
+      }
+    };
     // Calling a generator runs none of it, so the tracer wraps the whole iteration.
     const iterate = async () => {
       const chunks = iteratorOf(await start(signal), signal);
@@ -246,11 +255,12 @@ export class Producer {
       while (!run.isEnded) {
         const { done, value } = await chunks.next();
         if (done) run.end();
-        else if (!run.isEnded) await (this.#addChunk(type, run, value) ?? host.turns.yield());
+        else if (!run.isEnded) await (add(value) ?? host.turns.yield());
       }
       hasIterated = true;
-      // Only so that the tracer sees an exception of the cleanup. `stopped` reports it.
+      // Only so that the tracer sees these exceptions, which are reported elsewhere.
       if (signal.aborted) await cleanup;
+      if (chunkError) throw chunkError;
     };
     const traced = () => iterate().catch((error) => (isAbort(error) ? undefined : Promise.reject(error)));
     await settingsOf(host.cluster)
@@ -259,16 +269,12 @@ export class Producer {
     if (signal.aborted) await stopped;
   }
 
-  #addChunk(type: TypeKey, run: Run, chunk: unknown): Promise<unknown> | undefined {
-    try {
-      return run.add(this.host.encode(chunk))?.then(() => this.host.turns.yield());
-    } catch (error) {
-      const { code } = error as GossipError;
-      this.host.failed('chunksRefused', `stream ${type} was cut short`, error, 'warn');
-      const why = code === 'ERR_CODEC' ? 'a chunk cannot be encoded; see the log of the server' : errorMessage(error);
-      run.end(new GossipError(code, `the stream was cut short: ${why}`));
-      return undefined;
-    }
+  /** @returns the error for the reader. */
+  #chunkRefused(type: TypeKey, error: unknown): GossipError {
+    const { code } = error as GossipError;
+    this.host.failed('chunksRefused', `stream ${type} was cut short`, error, 'warn');
+    const why = code === 'ERR_CODEC' ? 'a chunk cannot be encoded; see the log of the server' : errorMessage(error);
+    return new GossipError(code, `the stream was cut short: ${why}`);
   }
 
   /** @returns the error for the reader, which does not show the exception. */
