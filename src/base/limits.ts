@@ -2,6 +2,7 @@
  * The `limits` option. Data from the network or from a caller never grows a queue or table beyond
  * these limits. Each refusal has its own counter in `cluster.stats()`.
  */
+import { FRAME_BYTES_MAX, STRING_BYTES_MAX } from './default-sizes.js';
 
 /** The limits of one member. Sizes are in bytes, ages in milliseconds, and everything else is a count. */
 export interface Limits {
@@ -64,7 +65,7 @@ export interface Limits {
 
 /** The default value of each of the {@link Limits}. */
 export const DEFAULT_LIMITS = {
-  frameBytesMax: 4 * 1024 * 1024,
+  frameBytesMax: FRAME_BYTES_MAX,
   datagramBytesMax: 1232,
   decompressedBytesMax: 4 * 1024 * 1024,
   depthMax: 64,
@@ -75,7 +76,7 @@ export const DEFAULT_LIMITS = {
   incomingRequestsMax: 1_000,
   metadataBytesMax: 64 * 1024,
   tagsMax: 64,
-  stringBytesMax: 1024,
+  stringBytesMax: STRING_BYTES_MAX,
   historyMax: 100_000,
   historyAgeMs: 120_000,
   broadcastCacheBytesMax: 16 * 1024 * 1024,

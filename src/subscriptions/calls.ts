@@ -7,7 +7,7 @@
 import { CallWindow } from '../base/call-window.js';
 import type { Clock } from '../base/clock.js';
 import { GossipError, type GossipErrorCode } from '../base/errors.js';
-import { supports } from '../base/features.js';
+import { INBOXES_REVISION, LEAF_INBOXES_REVISION } from '../base/features.js';
 import { OTHER, type Reason } from '../base/reasons.js';
 import { MAY_HAVE_RUN_TEXT } from '../base/reconnect.js';
 import { reasonOfOldOverload } from '../base/released-texts.js';
@@ -44,7 +44,7 @@ export interface WaitOptions {
 export interface Line {
   readonly terms: Terms;
   readonly user: string | undefined;
-  /** The gateway's revision. Check `supports(line, feature)` when sending: the next gateway may be older. */
+  /** The gateway's revision. Check it when sending: the next gateway may be older. */
   readonly revision?: number | undefined;
   readonly isOfLeaf?: boolean;
   /** @param isUrgent - it may overtake packets that wait for a slow link. */
@@ -256,7 +256,7 @@ export class Calls {
         } else if (
           packet.kind === 'subscribe' &&
           !packet.channel &&
-          !supports(line, line.isOfLeaf ? 'leafInboxes' : 'inboxes')
+          (line.revision ?? 0) < (line.isOfLeaf ? LEAF_INBOXES_REVISION : INBOXES_REVISION)
         ) {
           const message = 'the gateway does not support sendToUser; upgrade isogossip on the server';
           this.cancel(call, new GossipError('ERR_REFUSED', message));

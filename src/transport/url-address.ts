@@ -1,8 +1,9 @@
 /**
  * Parses URL addresses, the only kind that the HTTP and WebSocket transports accept. Like `address.ts`, it does no I/O.
  */
+
+import { STRING_BYTES_MAX } from '../base/default-sizes.js';
 import { GossipError } from '../base/errors.js';
-import { DEFAULT_LIMITS } from '../base/limits.js';
 
 /** `https://host:port/path`, `srv+https://name/path`; `ws` and `wss` alike. */
 export interface UrlAddress {
@@ -76,7 +77,7 @@ export function readPath(text: string): string {
 }
 
 /** @throws {GossipError} `ERR_ADDRESS` if an address is too long. */
-export function checkLength(text: string, bytesMax: number = DEFAULT_LIMITS.stringBytesMax): void {
+export function checkLength(text: string, bytesMax: number = STRING_BYTES_MAX): void {
   // A UTF-16 unit is at least one byte of UTF-8, so that the encoder never sees a text much above the limit.
   if (text.length > bytesMax || new TextEncoder().encode(text).length > bytesMax) {
     throw invalid(`${text.slice(0, 40)}…`, `it is longer than ${bytesMax} bytes`);

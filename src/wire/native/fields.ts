@@ -23,10 +23,10 @@ function primitive<K extends 'u8' | 'u32' | 'u64' | 'varint' | 'id'>(kind: K): F
 
 /** Primitives, as the table of `docs/internals/protocol/packets.md` names them. */
 export const u8 = primitive('u8');
-export const u32 = primitive('u32');
+export const u32 = /* @__PURE__ */ primitive('u32');
 export const varint = primitive('varint');
-export const hlc = primitive('u64');
-export const id = primitive('id');
+export const hlc = /* @__PURE__ */ primitive('u64');
+export const id = /* @__PURE__ */ primitive('id');
 export const bool: Field<boolean> = { write: (w, value) => w.u8(value ? 1 : 0), read: (r) => r.u8() === 1 };
 /** A UTF-8 string of at most `limits.stringBytesMax` bytes. */
 export const string: Field<string> = {
@@ -36,7 +36,7 @@ export const string: Field<string> = {
 /** The rest of the packet. Valid only as the last field. */
 export const payload: Field<Uint8Array> = { write: (w, value) => w.raw(value), read: (r) => r.rest() };
 /** The type of an application's message. */
-export const messageType: Field<number> = { write: varint.write, read: (r) => checkType(r.varint()) };
+export const messageType: Field<number> = { write: (w, value) => w.varint(value), read: (r) => checkType(r.varint()) };
 
 /** Returns a valid message type, and throws for any other number. */
 export function checkType(type: number): number {
