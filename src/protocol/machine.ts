@@ -194,11 +194,10 @@ export abstract class Machine {
     /** The length of that pause. Source: guess, longer than the intervals of periodic packets. */
     const OVER_MS = 30 * 60_000;
     if (this.nowMs - (this.#droppedMs.get(name) ?? Number.NEGATIVE_INFINITY) > OVER_MS) {
-      const message = `dropped: ${name} (logged once, counted in stats)`;
       this.emit({
         type: 'log',
         level: EVERYDAY.includes(name) ? 'info' : 'warn',
-        message,
+        message: `dropped: ${name}`,
         fields: { counter: name, detail: shorten(detail) },
       });
     }

@@ -95,6 +95,8 @@ export interface ChannelPort {
   ): void;
   /** The number of subscribers that a channel has at this hub. */
   subscribers(channel: string): number;
+  /** Whether this server's own application is one of them. */
+  hasServerSubscriber(channel: string): boolean;
   /** The position of all subscribers that are ready. */
   position(): Position;
   /** Tells `isOnline` which users are connected. @returns a function that removes the gateway. */

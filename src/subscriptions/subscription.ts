@@ -9,11 +9,11 @@ import type { Clock } from '../base/clock.js';
 import { within } from '../base/deadline.js';
 import { GossipError } from '../base/errors.js';
 import { isThenable } from '../base/now-or-later.js';
-import { checkKind, checkKnown } from '../base/read-options.js';
+import { checkKind } from '../base/read-options.js';
 import type { RunningHandlers } from '../base/running-handlers.js';
 import { Subscribers } from '../base/subscribers.js';
 import type { Tracer } from '../base/tracing.js';
-import { applySchema, checkType, type MessageType, type Schema } from '../messages/message.js';
+import { applySchema, checkEvent, checkType, type MessageType, type Schema } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
 import type { StateRound } from '../wire/client-packets.js';
 import { type ChannelMessage, isSamePresence, LINGER_MS, type Position, type PresenceChange } from './port.js';
@@ -118,6 +118,8 @@ export interface SubscriptionOwner {
   abandonSnapshot?(): void;
   /** A handler of `state` was added, or the last one was removed. */
   followState?(): void;
+  /** A message has arrived, and the subscription has never had any handler. */
+  unhandled?(type: string | number): void;
 }
 
 type Received = Omit<ChannelMessage, 'channel'>;
@@ -302,6 +304,10 @@ export class SubscriptionState {
       this.#push({ event: 'state', value: piece ?? { isFirst: true, isLast: true, entries: [] } });
   }
 
+  hasHadHandler(type: string | number): boolean {
+    return this.#listeners.has(type);
+  }
+
   get wantsState(): boolean {
     return this.#events.has('state');
   }
@@ -360,7 +366,7 @@ export class SubscriptionState {
   #on(what: MessageType<unknown> | string, handler: Listener['handler']): () => void {
     checkKind('handler', handler, 'function');
     if (typeof what === 'string') {
-      checkKnown(`event ${what}`, what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1 });
+      checkEvent(what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1 });
       if (what !== 'snapshot' && what !== 'state') return this.#events.add(what, handler);
       if (!this.#owner.loadSnapshot)
         throw new GossipError('ERR_OPTION', `a server's subscription has no ${what}; load the data directly`);
@@ -458,6 +464,7 @@ export class SubscriptionState {
         }
         const { type, payload, sender, seq, user } = item;
         this.#queuedBytes -= payload.length + ENTRY_BYTES;
+        if (this.#listeners.size === 0 && this.#events.size === 0) this.#owner.unhandled?.(type);
         const listeners = this.#listeners.get(type) ?? new Set();
         for (const [index, listener] of [...listeners].entries()) {
           try {

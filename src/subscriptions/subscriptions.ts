@@ -47,6 +47,7 @@ export interface Host {
   /** Absent at a client. */
   readonly handlers?: RunningHandlers;
   failed(error: unknown, what: string): void;
+  log(level: 'warn', message: string): void;
   random(): number;
 }
 
@@ -64,6 +65,7 @@ export class Subscriptions {
   readonly #publishers: Publishers;
   readonly #snapshots: Snapshots;
   #last = 0;
+  #hasWarned = false;
   /** When a refusal last failed the waiting messages. */
   #refusedMs = Number.NEGATIVE_INFINITY;
   /** The subscription that the gateway's packets are about. */
@@ -294,6 +296,7 @@ export class Subscriptions {
         unsubscribe: () => this.#unsubscribe(entry),
         loadSnapshot: () => this.#entries.has(entry.number) && this.#snapshots.load(entry),
         followState: () => this.#followState(entry),
+        unhandled: (type) => this.#checkHandlers(type),
         abandonSnapshot: () => this.#snapshots.abandon(entry),
       }),
       presence: this.#encodePresence(presence),
@@ -308,6 +311,14 @@ export class Subscriptions {
     };
     this.#entries.set(entry.number, entry);
     return entry;
+  }
+
+  /** Warns once if the only handlers of a channel's message are those for messages to the user. */
+  #checkHandlers(type: TypeKey): void {
+    const [first, second] = [...this.#entries.values()].filter(({ state }) => state.hasHadHandler(type));
+    if (this.#hasWarned || first?.channel !== '' || second) return;
+    this.#hasWarned = true;
+    this.host.log('warn', `a message of type ${type} in a channel has no handler; call on() of the subscription`);
   }
 
   #subscribe(entry: Entry, timeoutMs?: number): void {

@@ -166,7 +166,7 @@ describe('a member', () => {
     a.shell.input({ type: 'tick' });
     expect(logger.lines.at(-1)).toBe('info: isogossip: behind it');
     a.shell.input({ type: 'tick' });
-    expect(logger.lines.at(-1)).toBe('warn: isogossip: dropped: effectsFailed (logged once, counted in stats)');
+    expect(logger.lines.at(-1)).toBe('warn: isogossip: dropped: effectsFailed');
     expect(logger.fields.at(-1)).toEqual({ counter: 'effectsFailed', detail: 'disconnect: a carrier of our own' });
     expect(a.stats().effectsFailed).toBe(1);
     const heard: string[] = [];
@@ -196,7 +196,7 @@ describe('a member', () => {
     a.send(b.id, note, (() => {}) as never);
     await settled();
     expect(a.stats().messagesNotSent).toBe(2);
-    const line = 'info: isogossip: dropped: messagesNotSent (logged once, counted in stats)';
+    const line = 'info: isogossip: dropped: messagesNotSent';
     expect(logger.lines.filter((one) => one.includes('messagesNotSent'))).toEqual([line]);
     await a.close();
     a.send(b.id, note, 'far too late');

@@ -16,6 +16,10 @@ export class Definitions {
     private readonly owner: { readonly logger: Logger },
   ) {}
 
+  wasSent(type: TypeKey): boolean {
+    return this.#uses.get(type)?.[1] !== undefined;
+  }
+
   /** Records a definition used to receive (0) or send (1). @throws GossipError `ERR_OPTION` if it has no type. */
   use(definition: Definition, how: 0 | 1): void {
     const key = keyOf(definition);

@@ -6,7 +6,6 @@
 import { isolate } from '../../base/async-context.js';
 import type { Clock } from '../../base/clock.js';
 import type { Shell } from '../../cluster/shell.js';
-import { APPLICATION_TYPE_MIN, type TypeKey } from '../../messages/message-types.js';
 import { Random } from '../../protocol/random.js';
 import { type ChannelMessage, type PresenceChange, RUN_MESSAGES, RUN_PAYLOAD_BYTES } from '../../subscriptions/port.js';
 import { encodeForClient, type ToClient } from '../../wire/client-packets.js';
@@ -15,6 +14,7 @@ import { Events } from '../events.js';
 import type { Exposure } from '../exposure.js';
 import { CallbackQueue } from '../limits/callback-queue.js';
 import type { Frame } from '../limits/shared-frames.js';
+import { isOfApplication, Mistakes } from '../mistakes.js';
 import { Bans } from './bans.js';
 import { ChannelChecks } from './checks.js';
 import type { Caller, ClientsOptions, Identity } from './options.js';
@@ -37,15 +37,11 @@ const POSITION_DELAY_MS = 100;
 /** The size of the frame cache, which holds interleaved runs of several channels. */
 const KEPT_BYTES_MAX = 8 * RUN_MESSAGES * RUN_PAYLOAD_BYTES;
 
-/** Message types that get a warning because `expose` drops them. Source: guess. */
-const WARNED_TYPES_MAX = 100;
-
-const isOfApplication = (type: TypeKey) => typeof type === 'string' || type >= APPLICATION_TYPE_MIN;
-
 export class Clients {
   readonly clock: Clock;
   readonly leafTypes: Types;
   readonly bans: Bans;
+  readonly mistakes: Mistakes;
   /** The calls of `authorizeChannel`. */
   readonly checkQueue: CallbackQueue;
   readonly snapshotQueue: CallbackQueue;
@@ -65,7 +61,6 @@ export class Clients {
   readonly #sessions = new Set<RegisteredSession>();
   readonly #latest = new Map<string, RegisteredSession>();
   readonly #checks = new Map<Identity, ChannelChecks>();
-  readonly #warnedTypes = new Set<TypeKey>();
   readonly #writer = new Writer();
   /** The latest frames, by the object that the hub passes to all subscribers. */
   readonly #frames = new Map<object, Frame>();
@@ -82,6 +77,7 @@ export class Clients {
     const { exposure, hasExpose, port, onPublish } = options;
     this.clock = shell.options.clock;
     this.random = new Random(shell.options.seed);
+    this.mistakes = new Mistakes(shell, options);
     this.bans = new Bans(port);
     this.checkQueue = new CallbackQueue(this.clock, 'authorizeChannel', options.callbacksMax);
     this.snapshotQueue = new CallbackQueue(this.clock, 'snapshot', options.callbacksMax);
@@ -131,15 +127,6 @@ export class Clients {
   handOver(): void {
     this.isHandingOver = true;
     for (const session of this.#sessions) if (session.isOfLeaf) session.handOver();
-  }
-
-  /** Warns once for each type that a browser does not get because `expose` omits it. */
-  warnOfUnexposed(type: TypeKey): void {
-    const warned = this.#warnedTypes;
-    if (warned.has(type) || warned.size >= WARNED_TYPES_MAX || !isOfApplication(type)) return;
-    warned.add(type);
-    const fix = "if they should, add { message, receiveOnly: true } to the gateway's option expose";
-    this.shell.logger.warn(`browsers do not receive messages of type ${JSON.stringify(type)}; ${fix}`);
   }
 
   encode(packet: ToClient): Frame {

@@ -61,5 +61,9 @@ export async function runRequest(
     : shell.responder.call(NAMED, withName(type, payload, shell.payloads), from, context));
   if (response.status === 'ok') return response.payload;
   const [code, why] = FAILURES[response.status];
+  if (response.status === 'no-handler') {
+    const fix = 'a client reaches only its gateway, so call cluster.handle() there, and forward to other services';
+    return new GossipError(code, `the gateway ${why} (${JSON.stringify(type)}); ${fix}`);
+  }
   return readFailure(response.payload, shell.options) ?? new GossipError(code, `the gateway ${why}`);
 }

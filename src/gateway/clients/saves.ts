@@ -11,6 +11,7 @@ import type { Shell } from '../../cluster/shell.js';
 import { RequestError } from '../../messages/request-error.js';
 import { type ChannelPort, GAP_TYPE, type Subscriber } from '../../subscriptions/port.js';
 import { ABANDON_MS, CALLBACK_MS, CallbackQueue } from '../limits/callback-queue.js';
+import type { Mistakes } from '../mistakes.js';
 import type { Bans } from './bans.js';
 import type { Caller, OnPublish, PublishEvent } from './options.js';
 
@@ -45,7 +46,7 @@ export class Saves {
   readonly #gaps = new Set<string>();
 
   constructor(
-    private readonly clients: { readonly shell: Shell; readonly clock: Clock; readonly bans: Bans },
+    private readonly clients: Readonly<{ shell: Shell; clock: Clock; bans: Bans; mistakes: Mistakes }>,
     private readonly port: ChannelPort,
     private readonly onPublish: OnPublish,
     callbacksMax: number | undefined,
@@ -80,7 +81,7 @@ export class Saves {
   ): void | Promise<void> {
     const from = { channel, sender, user };
     const { onPublish } = this;
-    const { bans, clock, shell } = this.clients;
+    const { bans, clock, mistakes, shell } = this.clients;
     message.checkOpen();
     let ban: GossipError | undefined;
     let isAbandoned = false;
@@ -90,8 +91,9 @@ export class Saves {
     const origin = { user: caller.from.user, browserContext: message.browserContext };
     const saved = settle(
       () => shell.options.tracer.run('gateway', 'onPublish', () => onPublish(event), origin),
-      () => {
+      (result) => {
         unwatch();
+        if (result === false) mistakes.onPublishReturnedFalse();
         try {
           if (ban) throw ban;
           // Bans were no longer watched, but one would have ended the subscription.

@@ -265,7 +265,7 @@ export class ChannelSession implements SubscriberSession {
 
   mayReceive(type: TypeKey): boolean {
     if (this.#types.mayReceive(type)) return this.#limits.receiveTypes?.includes(type) !== false;
-    this.clients.warnOfUnexposed(type);
+    this.clients.mistakes.unexposed(type);
     return false;
   }
 

@@ -176,7 +176,10 @@ export class ClientSubscriber implements Subscriber, Applicant {
       checkOpen();
       publish();
     };
-    if (!saves) return void settle(() => andThen(read(), pass), hooks.passed, hooks.failed);
+    if (!saves) {
+      session.clients.mistakes.published(packet.type, this.channel);
+      return void settle(() => andThen(read(), pass), hooks.passed, hooks.failed);
+    }
     let isEnded = false;
     const ended = (error?: unknown) => {
       isEnded = true;

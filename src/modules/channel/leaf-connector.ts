@@ -31,6 +31,7 @@ export class LeafConnector {
       codec,
       handlers: host.handlers,
       failed: (error, what) => host.handlerFailed(what, error),
+      log: (level, message) => host.log(level, message),
       random: Math.random,
     });
     this.#sendFrame = host.shareConnection(

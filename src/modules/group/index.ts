@@ -2,6 +2,7 @@
  * `isogossip/group`: selects cluster members by tag or metadata, so that you can list them and send
  * them messages and requests.
  */
+import { checkCluster } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
 import type { GroupCriteria } from './criteria.js';
 import { DataGroup, type DataGroupOptions } from './data-group.js';
@@ -26,6 +27,7 @@ export { DataGroup, type DataGroupOptions, Group };
  * ```
  */
 export function createGroup(cluster: Cluster, criteria: GroupCriteria = {}): Group {
+  checkCluster('createGroup', cluster);
   return new Group(cluster, criteria);
 }
 
@@ -41,5 +43,6 @@ export function createGroup(cluster: Cluster, criteria: GroupCriteria = {}): Gro
  * ```
  */
 export function createDataGroup<T>(cluster: Cluster, options: DataGroupOptions<T>): DataGroup<T> {
+  checkCluster('createDataGroup', cluster);
   return new DataGroup(cluster, options);
 }

@@ -1,8 +1,9 @@
 /** `createQuorum`, and the application's calls, which go to the leader from any member. */
+
 import { within } from '../../base/deadline.js';
 import { GossipError } from '../../base/errors.js';
 import { checkKind } from '../../base/read-options.js';
-import { BRIEF_MS } from '../../cluster/module-host.js';
+import { BRIEF_MS, checkCluster } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
 import type { ProposeOptions, Quorum } from './api.js';
 import type { QuorumHost } from './host.js';
@@ -43,6 +44,7 @@ export async function createQuorum<C, R, Q = never, A = never>(
   cluster: Cluster,
   given: QuorumOptions<C, R, Q, A>,
 ): Promise<Quorum<C, R, Q, A>> {
+  checkCluster('createQuorum', cluster);
   const quorum = await startQuorum(cluster, given);
   quorum.host.duringLeave({ resign: () => quorum.host.within(quorum.close(), BRIEF_MS) });
   return quorum;

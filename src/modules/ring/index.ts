@@ -1,6 +1,8 @@
 /** `isogossip/ring`: gives each key an owner among the members with a tag, and sends requests to it. */
+
 import { GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
+import { checkCluster } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
 import { Ring } from './ring.js';
 
@@ -27,6 +29,7 @@ export interface RingOptions {
  * ```
  */
 export function createRing(cluster: Cluster, options: RingOptions): Ring {
+  checkCluster('createRing', cluster);
   const { tag } = readOptions(options, { tag: 'text' });
   if (!tag) throw new GossipError('ERR_OPTION', 'option tag is required: the members with this tag own the keys');
   return new Ring(cluster, tag);

@@ -1,6 +1,7 @@
 /** `isogossip/streams`: responses of any size, which a browser can resume after a reload. */
+
 import { GossipError } from '../../base/errors.js';
-import { isLeaf, perMember } from '../../cluster/module-host.js';
+import { checkCluster, isLeaf, perMember } from '../../cluster/module-host.js';
 import type { Cluster, Member, MemberId } from '../../index.js';
 import type { StreamType } from '../../messages/message.js';
 import { throughGateway } from '../../streams/browser.js';
@@ -59,8 +60,7 @@ export interface Streams extends StreamCalls<StreamUserOptions, StreamMemberOpti
  * ```
  */
 export function createStreams(cluster: Cluster): Streams {
-  if (!cluster?.closed)
-    throw new GossipError('ERR_OPTION', 'createStreams needs a cluster; await createCluster() first');
+  checkCluster('createStreams', cluster);
   if (cluster.closed.aborted) throw new GossipError('ERR_CLOSED', 'this member is closed');
   if (!isLeaf(cluster)) {
     const { producer, send } = perMember(cluster, STREAM_PORT, () => new StreamRouter(cluster));

@@ -198,7 +198,7 @@ describe('schemas', () => {
       expect(unchecked).toEqual(['text', 1, null, 2]);
       expect(c.stats().messagesInvalid).toBe(2);
       const told = logger.lines.filter((line) => line.includes('messagesInvalid'));
-      expect(told).toEqual(['warn: isogossip: dropped: messagesInvalid (logged once, counted in stats)']);
+      expect(told).toEqual(['warn: isogossip: dropped: messagesInvalid']);
       expect(logger.fields[logger.lines.indexOf(told[0] as string)]).toEqual({
         counter: 'messagesInvalid',
         detail: 'type 300: string is no number',
