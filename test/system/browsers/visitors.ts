@@ -21,8 +21,6 @@ export interface Visitor {
   write(field: string, text: string): Promise<void>;
   /** Clicks a section's title, so that keyboard navigation starts there. */
   point(title: string): Promise<void>;
-  /** Moves the pointer to a place in the window, in CSS pixels. */
-  move(x: number, y: number): Promise<void>;
   /** Presses a key. @returns the focused element's name, and whether its focus outline is visible. */
   key(name: 'Tab' | 'Enter'): Promise<{ name: string; visible: boolean }>;
   close(): Promise<void>;
@@ -59,7 +57,6 @@ async function playwrightVisitor(browser: Browser, url: string): Promise<Visitor
     press: (name) => page.getByRole('button', { name, exact: true }).click(),
     write: (field, text) => page.getByRole('textbox', { name: field, exact: true }).fill(text),
     point: (title) => page.getByRole('heading', { name: title }).click(),
-    move: (x, y) => page.mouse.move(x, y),
     async key(name) {
       await page.keyboard.press(name);
       return page.evaluate(focused);
@@ -124,10 +121,6 @@ async function webKitVisitor(url: string): Promise<Visitor> {
       await session('POST', `${at}/value`, { text });
     },
     point: async (name) => void (await session('POST', `${await element(TITLE, name)}/click`, {})),
-    async move(x, y) {
-      const actions = [{ type: 'pointerMove', duration: 0, origin: 'viewport', x, y }];
-      await session('POST', '/actions', { actions: [{ type: 'pointer', id: 'mouse', actions }] });
-    },
     async key(name) {
       const value = { Tab: '\ue004', Enter: '\ue007' }[name];
       const actions = ['keyDown', 'keyUp'].map((type) => ({ type, value }));
