@@ -146,6 +146,11 @@ export class Status {
     if (oldest !== undefined && this.#warnings.size > WARNINGS_MAX) this.#warnings.delete(oldest);
   }
 
+  /** Removes the warnings about a problem that is over. */
+  resolved(pattern: RegExp): void {
+    for (const text of this.#warnings.keys()) if (pattern.test(text)) this.#warnings.delete(text);
+  }
+
   /** Records that a join has begun, succeeded or failed. Failed seeds are retried. */
   joining(outcome: 'asked' | 'answered' | Error): void {
     this.seeking = outcome !== 'answered';

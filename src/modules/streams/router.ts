@@ -107,7 +107,7 @@ export class StreamRouter implements StreamPort<Member> {
     // The handler gets what it would get from another member.
     const run = await (to === this.cluster.id
       ? this.call(host.decode(host.encode(call)) as StreamCall, withUser(this.cluster.self, owner), owner)
-      : this.#openAt(to, call, owner));
+      : this.#openAt(member as Member | MemberId, call, owner));
     const connection: StreamConnection = {
       clock: host.clock,
       turns: host.turns,
@@ -213,7 +213,7 @@ export class StreamRouter implements StreamPort<Member> {
   }
 
   /** @returns `undefined` if the member has no streams. */
-  async #request(to: MemberId, call: StreamCall, owner: string, timeoutMs: number) {
+  async #request(to: Member | MemberId, call: StreamCall, owner: string, timeoutMs: number) {
     const data = { ...call, n: this.#host.sharedName, owner };
     const response = await this.cluster.request(to, CALL, data, { timeoutMs }).catch((error: GossipError) => {
       if (error.code !== 'ERR_NO_HANDLER') throw error;
@@ -222,12 +222,12 @@ export class StreamRouter implements StreamPort<Member> {
     return response ?? undefined;
   }
 
-  async #openAt(to: MemberId, call: StreamCall, owner: string): Promise<string> {
+  async #openAt(to: Member | MemberId, call: StreamCall, owner: string): Promise<string> {
     const response = await this.#request(to, call, owner, CALL_MS);
     if (response?.run) return response.run;
     throw new GossipError(
       'ERR_NO_HANDLER',
-      `${to} has no streams; it needs createStreams() of isogossip 0.4.0 or newer`,
+      `${typeof to === 'string' ? to : to.id} has no streams; it needs createStreams() of isogossip 0.4.0 or newer`,
     );
   }
 

@@ -1,0 +1,117 @@
+/** After a login, nothing that is for or from a leaf's former user is taken for the next one's. */
+import { expect, test } from 'vitest';
+import type { Member } from '../../src/index.js';
+import { createGroup } from '../../src/modules/group/index.js';
+import { createStreams, defineStream } from '../../src/modules/streams/index.js';
+import { openLeaf } from '../client/both-kinds.js';
+import { ask, chat, clientWorld } from '../client/world.js';
+import { code } from '../support/cluster-harness.js';
+
+const CHANGED = code('ERR_UNREACHABLE', /user .* has changed/);
+
+/** Ada's leaf and Cyd's, both at the first server. */
+async function start() {
+  const authorize = ({ ticket }: { ticket: string }) =>
+    ticket ? ticket === 'guest' || { user: ticket } : 'please log in';
+  const w = await clientWorld(2, { expose: undefined, authorize });
+  let user = 'ada';
+  const { leaf } = await openLeaf(w, async () => user);
+  const cyd = await openLeaf(w, async () => 'cyd');
+  await w.h.clock.advance(1000);
+  const seen: string[] = [];
+  leaf.on(chat, ({ data }) => seen.push(`${data}`));
+  leaf.handle(ask, ({ data }) => seen.push(`${data}`));
+  cyd.leaf.on(chat, ({ data, from }) => seen.push(`${data} as ${from.user}`));
+  const logIn = async (next: string) => {
+    user = next;
+    await w.wait(leaf.reconnect());
+    await w.h.clock.advance(300);
+  };
+  return { w, leaf, cyd, seen, logIn, ada: leaf.self, callers: [...w.servers.map(({ cluster }) => cluster), cyd.leaf] };
+}
+
+test.each(['ben', 'guest'])("calls to Ada's member reject once it is %s", async (next) => {
+  const { w, leaf, ada, callers, logIn, seen } = await start();
+  await logIn(next);
+  for (const caller of [...callers, leaf]) {
+    await expect(w.wait(caller.send(ada, chat, 1))).rejects.toEqual(CHANGED);
+    await expect(w.wait(caller.request(ada, ask, 2))).rejects.toEqual(CHANGED);
+  }
+  const { cluster, gateway } = w.servers[1];
+  await expect(w.wait(createStreams(cluster).open(defineStream('s'), 3, { member: ada }))).rejects.toEqual(CHANGED);
+  await expect(w.wait(gateway.disconnect(ada))).rejects.toEqual(CHANGED);
+  expect([seen, leaf.status]).toEqual([[], 'connected']);
+  cluster.forget(ada);
+});
+
+test('a call that waits for the first join checks the user', async () => {
+  const { w, ada, logIn } = await start();
+  await logIn('ben');
+  const late = await w.h.member({ join: [w.servers[0].cluster.address] });
+  const results = await w.wait(Promise.allSettled([late.send(ada, chat, 1), late.request(ada, ask, 2)]));
+  expect(results).toMatchObject([{ reason: CHANGED }, { reason: CHANGED }]);
+});
+
+test('ids, groups, guests and a returning user are still reached', async () => {
+  const { w, leaf, ada, callers, logIn, seen } = await start();
+  await logIn('guest');
+  const guest = leaf.self;
+  await logIn('ben');
+  const groups = callers.map((caller) => createGroup(caller));
+  await logIn('ada');
+  const [{ cluster }, other] = w.servers;
+  for (const to of [leaf.id, guest, ada]) await w.wait(cluster.request(to, ask, 'direct'));
+  for (const group of groups) await w.wait(group.request(ask, 'group'));
+  expect(seen).toEqual([...Array(3).fill('direct'), ...Array(3).fill('group')]);
+  const serverForUser: Member = { ...other.cluster.self, user: 'ada' };
+  await w.wait(cluster.send(serverForUser, chat, 1));
+});
+
+test.each([
+  ['send', 0],
+  ['send', 1],
+  ['broadcast', 0],
+  ['broadcast', 1],
+])("a missed %s never names its sender's next user, at gateway %i", async (kind, to) => {
+  const { w, leaf, cyd, logIn, seen } = await start();
+  const say = (text: string) =>
+    w.wait(kind === 'send' ? leaf.send(cyd.leaf.id, chat, text) : leaf.broadcast(chat, text));
+  let missedMs = 0;
+  cyd.leaf.on('resumed', (event) => (missedMs += event.missedMs));
+  cyd.route.to = undefined;
+  cyd.route.socket.terminate();
+  await w.h.clock.advance(100);
+  await say('ada');
+  await w.h.clock.advance(100);
+  await logIn('ben');
+  await say('ben');
+  cyd.route.to = to;
+  await w.wait(cyd.leaf.join());
+  await w.h.clock.advance(1000);
+  expect(seen).toEqual(['ben as ben']);
+  expect(missedMs).toBeGreaterThan(0);
+});
+
+test("a message held during a move never names its sender's next user", async () => {
+  const { w, leaf, cyd, logIn, seen } = await start();
+  cyd.route.to = 1;
+  await w.wait(cyd.reconnect());
+  await w.h.clock.advance(1000);
+  // No inbox comes from a crashed gateway, so the next one holds messages back.
+  await w.kill(w.servers[1]);
+  await w.wait(cyd.reconnect());
+  await w.h.clock.advance(20);
+  cyd.leaf.on('resumed', ({ missedMs }) => missedMs > 0 && seen.push('missed'));
+  await w.wait(leaf.send(cyd.leaf.id, chat, 'ada'));
+  await logIn('ben');
+  await w.h.clock.advance(1000);
+  expect(seen).toEqual(['missed']);
+});
+
+test('health forgets a refusal after the login', async () => {
+  const { leaf, logIn } = await start();
+  await Promise.allSettled([logIn(''), leaf.broadcast(chat, 1)]);
+  expect(leaf.health().reasons.join()).toContain('please log in');
+  await logIn('ben');
+  expect(leaf.health().reasons).toEqual([]);
+});
