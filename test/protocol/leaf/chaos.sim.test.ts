@@ -86,17 +86,20 @@ const LEAF_FAULTS: readonly Fault[] = [
   },
 ];
 
-/** A sleeping page cannot move, so it is declared dead if its gateway goes. This fault is only combined with `pause`. */
-const sleep: Fault = (sim, random, leaves) => {
-  const leaf = oneOf(random, leaves);
-  sim.page(leaf, 'asleep');
-  return () => sim.page(leaf, 'visible');
-};
-
-test('no leaf is declared dead under random faults', 8, (seed) => {
+test('no running leaf is declared dead under random faults', 8, (seed) => {
   const { sim, leaves } = world(seed, { members: MEMBERS, gateways: GATEWAYS, leaves: LEAVES });
   const random = new Random(seed);
   sim.network.change({ jitterMs: 20, loss: 0.02 });
+  // A page in the back-forward cache dies, and the others need a moment to learn that it is back.
+  const absences: { leaf: number; fromMs: number; untilMs: number }[] = [];
+  const sleep: Fault = () => {
+    const [leaf, fromMs] = [oneOf(random, leaves), sim.nowMs];
+    sim.page(leaf, 'asleep');
+    return () => {
+      sim.page(leaf, 'visible');
+      absences.push({ leaf, fromMs, untilMs: sim.nowMs + 5000 });
+    };
+  };
   for (let round = 0; round < 8; round++) {
     const gatewayFault = oneOf(random, GATEWAY_FAULTS);
     const leafFaults = gatewayFault === pause ? [...LEAF_FAULTS, sleep, sleep] : LEAF_FAULTS;
@@ -111,7 +114,11 @@ test('no leaf is declared dead under random faults', 8, (seed) => {
     endGateway();
     sim.run(5000 + random.below(20_000));
   }
-  const dead = sim.events.filter((e) => leaves.includes(e.about) && e.state === 'dead');
+  const dead = sim.events
+    .filter((e) => leaves.includes(e.about) && e.state === 'dead')
+    .filter(
+      (e) => !absences.some(({ leaf, fromMs, untilMs }) => e.about === leaf && e.atMs > fromMs && e.atMs < untilMs),
+    );
   expect(dead.map(({ atMs, at, about }) => `${Math.round(atMs)} ms: ${about} at ${at}`)).toEqual([]);
   until(sim, () => sim.converged(), 60_000);
   sim.run(60_000);

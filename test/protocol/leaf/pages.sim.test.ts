@@ -81,7 +81,7 @@ test('a page in the back-forward cache disconnects until shown', 4, (seed) => {
   sim.page(leaf, 'asleep');
   sim.run(60_000);
   expect(sim.stats(leaf)).toMatchObject({ attachAttempts: 1, attachedNow: 0 });
-  expect(seen(sim, leaf).filter((what) => !what.endsWith('alive'))).toEqual([]);
+  expect(sim.state(0, leaf)).toBe('dead');
   const shownMs = sim.nowMs;
   sim.page(leaf, 'visible');
   until(sim, () => sim.gatewayOf(leaf) !== undefined, 2000);
@@ -145,10 +145,13 @@ test('a paused gateway does not reclaim a leaf from stale metadata', 3, (seed) =
   expect(seen(sim, leaf, backMs).filter((what) => /^[^0] (suspect|dead)/.test(what))).toEqual([]);
 });
 
-test('a sleeping page survives a pause of its gateway', 3, (seed) => {
+test('a frozen page survives a pause of its gateway', 3, (seed) => {
   const { sim, leaves } = world(seed, { gateways: 1 });
   const [leaf = 0] = leaves;
-  sim.page(leaf, 'asleep');
+  sim.page(leaf, 'hidden');
+  sim.run(100);
+  sim.suspend(leaf, 70_000);
+  sim.disconnect(leaf);
   sim.run(1000);
   sim.suspend(0, 8000);
   sim.run(60_000);
