@@ -24,6 +24,18 @@ export class StoreOutbox {
     this.atMs = Math.min(this.atMs, nowMs + SEND_AFTER_MS);
   }
 
+  /** Replaces each unsent entry with its re-dated version. */
+  replace(current: (entry: Entry) => Entry): void {
+    for (const [id, entry] of this.#entries) this.#entries.set(id, current(entry));
+  }
+
+  /** Limits the entries of a paused leaf, by dropping those that the table has collected. */
+  trim(): void {
+    const { table } = this.replica;
+    if (this.#entries.size <= 2 * table.size) return;
+    for (const id of this.#entries.keys()) if (!table.get(id)) this.#entries.delete(id);
+  }
+
   tick(nowMs: number): void {
     if (nowMs < this.atMs) return;
     const { replica } = this;

@@ -52,3 +52,15 @@ export interface StorePersistence {
   /** Closes the storage. Called after the last `save` has settled. */
   close(): Promise<void>;
 }
+
+/** Applies saved changes in order. A merge by version would undo the re-dating of a leaf's entries. */
+export function combined(changes: Iterable<StoredChange>): StoredChange {
+  const put = new Map<string, StoredCell>();
+  let floor = 0;
+  for (const change of changes) {
+    for (const [id, cell] of change.put) put.set(id, cell);
+    for (const id of change.drop) put.delete(id);
+    floor = change.floor;
+  }
+  return { put, drop: [], floor };
+}

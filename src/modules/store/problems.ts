@@ -8,7 +8,10 @@ const REFUSAL_MS = 60_000;
 
 /** @param unixMs - the wall clock. */
 export function problemsOf(replica: Replica, unixMs: number): string[] {
-  return [capacityProblem(replica, unixMs), replica.acks.majorityProblem()].filter((one) => one !== undefined);
+  const ofClock = replica.leafClock?.problems() ?? [];
+  return [capacityProblem(replica, unixMs), replica.acks.majorityProblem(), ...ofClock].filter(
+    (one) => one !== undefined,
+  );
 }
 
 function capacityProblem(replica: Replica, unixMs: number): string | undefined {

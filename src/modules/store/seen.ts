@@ -78,6 +78,12 @@ export class Seen {
     this.#unsaved.delete(oldest);
   }
 
+  /** Like {@link raise}, but the time may fall, because the writer's entries were re-dated. */
+  reset(time: number, writer: string): void {
+    this.#through.delete(writer);
+    this.raise(time, writer);
+  }
+
   /** Takes over what another replica has seen. Call it when this one has all of its entries. */
   merge(theirs: Iterable<readonly [string, number]>): void {
     for (const [writer, time] of theirs) this.raise(time, writer);

@@ -1,0 +1,25 @@
+/** The time that a leaf has from its gateway, for modules that cannot rely on a visitor's clock. */
+import type { LeafCore } from '../protocol/leaf/leaf-core.js';
+import type { Cluster } from './cluster.js';
+
+/** A wall clock that moves by more than this was set, or the machine has slept. Source: guess, far above jitter. */
+export const CLOCK_JUMP_MS = 1000;
+
+export interface GatewayTime {
+  /** The gateway's Unix milliseconds at monotonic zero. Before the first connection, the leaf's own. */
+  readonly epochMs: number;
+  /** The leaf is connected, and has not slept since it got this time. */
+  readonly isConfirmed: boolean;
+}
+
+export function gatewayTimeOf(leaf: Cluster): GatewayTime {
+  const core = leaf.shell.core as LeafCore;
+  // The core notices a sleep only at its next input.
+  const hasJumped = leaf.shell.options.clock.epochMs - core.wall.epochMs > CLOCK_JUMP_MS;
+  return { epochMs: core.hlc.epochMs, isConfirmed: core.hasGatewayTime && !hasJumped };
+}
+
+/** Lets a leaf notice a jump of its wall clock now, and ping its gateway. */
+export function confirmGatewayTime(leaf: Cluster): void {
+  void leaf.shell.input({ type: 'tick' });
+}

@@ -1,0 +1,155 @@
+/**
+ * The time of a leaf's store: the wall clock plus an offset, which is 0 unless the gateway's time differs too much.
+ *
+ * The replica is *paused* from its start, and whenever its time differs from the gateway's, until a gateway has
+ * confirmed the time. It then exchanges nothing. So no other replica has the writes of a pause, the *drafts*, and
+ * `redate.ts` may move them. They are saved with their offset, because the pause may end in a later page.
+ */
+import { CLOCK_JUMP_MS, type GatewayTime } from '../../cluster/module-host.js';
+import type { EntryData } from './entry.js';
+import { unixMsOf } from './hybrid-clock.js';
+import type { Write } from './machine.js';
+import { type Drafts, Redating, type RedatingReplica } from './redate.js';
+import { markOf, memberOf } from './seen.js';
+
+/** Precedes the offset in a mark of drafts. Earlier releases take it for an unknown member's id. */
+const DRAFTS = '@';
+
+interface LeafReplica extends RedatingReplica {
+  readonly antiEntropy: { met(members: readonly string[], nowMs: number): void };
+  unixMs: number;
+}
+
+export class LeafClock {
+  readonly redating: Redating;
+  isPaused = true;
+  /** The latest time before the pause, or undefined while the store is loading. */
+  #pausedAfter: number | undefined;
+  /** By writer. */
+  readonly #drafts = new Map<string, Drafts>();
+  #offsetMs = 0;
+  /** The wall clock minus the monotonic clock, at the last input. */
+  #epochMs: number | undefined;
+  /** A server's store agrees with our wall clock, although the gateway's time does not. */
+  #isWallRight = false;
+  /** The last server that responded, if its store's time differs from ours. */
+  #differing: string | undefined;
+
+  constructor(private readonly replica: LeafReplica) {
+    this.redating = new Redating(replica);
+  }
+
+  /** What to add to the wall clock. Time continues when that is set back. A jump forward may be a sleep, so it counts. */
+  offsetMs(epochMs: number): number {
+    const backMs = Math.round((this.#epochMs ?? epochMs) - epochMs);
+    const usesWall = !this.isPaused && this.#offsetMs === 0 && this.#isNear(backMs);
+    return this.#offsetMs + (backMs > CLOCK_JUMP_MS && !usesWall ? backMs : 0);
+  }
+
+  hasJumped(epochMs: number): boolean {
+    return Math.abs(epochMs - (this.#epochMs ?? epochMs)) > CLOCK_JUMP_MS;
+  }
+
+  /** Starts or ends a pause. Call it before each input, once the store has loaded. @returns the store's time. */
+  follow(gateway: GatewayTime, nowMs: number, epochMs: number): number {
+    const { replica } = this;
+    this.#followWall(epochMs);
+    const wallMs = nowMs + epochMs;
+    const wantedMs = this.#isWallRight ? 0 : Math.round(gateway.epochMs - epochMs);
+    replica.unixMs = wallMs + this.#offsetMs;
+    const isInDoubt = !this.#isNear(wantedMs - this.#offsetMs) || replica.aheadMs(replica.clock.last) > 0;
+    this.isPaused ||= isInDoubt || this.#drafts.size > 0;
+    if (!this.isPaused) return replica.unixMs;
+    this.#pausedAfter ??= replica.clock.last;
+    if (gateway.isConfirmed) {
+      this.#offsetMs = this.#isNear(wantedMs) ? 0 : wantedMs;
+      replica.unixMs = wallMs + this.#offsetMs;
+      this.#resume(this.#pausedAfter, nowMs);
+    } else {
+      // The saved data is from a later time than a slow clock shows.
+      const behindMs = Math.ceil(unixMsOf(replica.clock.last) - replica.unixMs);
+      if (behindMs > Math.min(CLOCK_JUMP_MS, replica.options.clockDriftMaxMs)) this.#offsetMs += behindMs;
+    }
+    return wallMs + this.#offsetMs;
+  }
+
+  #followWall(epochMs: number): void {
+    const backMs = this.offsetMs(epochMs) - this.#offsetMs;
+    if (this.hasJumped(epochMs)) this.#isWallRight = false;
+    this.#epochMs = epochMs;
+    this.#offsetMs += backMs;
+    if (backMs === 0 || this.#drafts.size === 0) return;
+    const outdated = this.marks();
+    for (const drafts of this.#drafts.values()) drafts.offsetMs += backMs;
+    this.replica.save(this.marks(), outdated);
+  }
+
+  #resume(pausedAfter: number, nowMs: number): void {
+    const { replica } = this;
+    const hadFuture = this.redating.problem() !== undefined;
+    this.redating.run(this.#drafts, this.#offsetMs, pausedAfter);
+    if (!hadFuture) this.#warn(this.redating.problem());
+    if (this.#drafts.size > 0) replica.save([], this.marks());
+    this.#drafts.clear();
+    this.isPaused = false;
+    this.#pausedAfter = undefined;
+    replica.antiEntropy.met(replica.alive, nowMs);
+  }
+
+  /** Call it before a write gets its time. */
+  beforeWrite(write: Write): void {
+    const { replica } = this;
+    const { writer } = replica.vectors;
+    if (this.isPaused && !this.#drafts.has(writer)) {
+      this.#drafts.set(writer, { after: this.#pausedAfter ?? 0, offsetMs: this.#offsetMs });
+      replica.save(this.marks(), []);
+    }
+    // An entry from the future may have come within reach.
+    const [held] = replica.table.field('register', write.key, '');
+    if (held && replica.aheadMs(held.time) <= 0) replica.clock.observe(held.time);
+  }
+
+  /** The entries that save which writes are drafts. */
+  marks(): EntryData[] {
+    return Array.from(this.#drafts, ([writer, { after, offsetMs }]) => markOf(DRAFTS + offsetMs, writer, after));
+  }
+
+  /** Takes a saved mark. @returns whether it is one of {@link marks}. */
+  load(mark: EntryData): boolean {
+    const text = memberOf(mark);
+    const offsetMs = Number(text.slice(DRAFTS.length));
+    if (!text.startsWith(DRAFTS) || !Number.isSafeInteger(offsetMs)) return false;
+    this.#drafts.set(mark.writer, { after: mark.time, offsetMs });
+    return true;
+  }
+
+  /** Takes the time of a server's store. After a server's clock was set, its time as a gateway follows only slowly. */
+  onServerTime(member: string, time: number): void {
+    const leadMs = unixMsOf(time) - this.replica.unixMs;
+    // Its hybrid clock may be ahead of its wall clock by the limit.
+    const differs = !this.#isNear(leadMs / 2);
+    this.#isWallRight = this.#isNear(leadMs + this.#offsetMs) && (this.#isWallRight || !this.#isNear(leadMs));
+    const wasKnown = this.#differing !== undefined;
+    if (differs && !this.#isWallRight) this.#differing = member;
+    else if (!this.#serverProblem() || this.#differing === member) this.#differing = undefined;
+    if (!wasKnown) this.#warn(this.#serverProblem());
+  }
+
+  /** What could not be repaired. */
+  problems(): (string | undefined)[] {
+    return [this.redating.problem(), this.#serverProblem()];
+  }
+
+  #serverProblem(): string | undefined {
+    if (!this.#differing || !this.replica.alive.includes(this.#differing)) return undefined;
+    return `the clock of ${this.#differing} differs from the gateway's time, so writes may not sync; check the servers' clocks`;
+  }
+
+  #warn(message: string | undefined): void {
+    if (message) this.replica.effects.push({ type: 'warn', message });
+  }
+
+  #isNear(differenceMs: number): boolean {
+    return Math.abs(differenceMs) <= this.replica.options.clockDriftMaxMs;
+  }
+}

@@ -1,0 +1,162 @@
+/** The store of a leaf whose wall clock is wrong. */
+import { describe, expect, test } from 'vitest';
+import { DAY, HOUR, MINUTE, visitor } from './visitor.js';
+
+describe.each([3 * MINUTE, -3 * MINUTE, 5 * HOUR, -5 * HOUR, 40 * DAY, -4000 * DAY])(
+  'a clock off by %i ms',
+  (errorMs) => {
+    test('reads, writes and expiry work, also after a correction', async () => {
+      const { h, server, wall, load, warnings } = await visitor(errorMs);
+      server.set('theirs', 1, { ttlMs: 10_000 });
+      const { store, leaf, connect } = await load();
+      const acked = store.set('offline', 1, { ttlMs: 10_000, acks: 1 });
+      await connect();
+      await h.within(Promise.all([acked, store.whenReady()]), 100);
+      store.set('online', 1, { ttlMs: 8000 });
+      wall.epochMs -= errorMs;
+      store.set('corrected', 1, { ttlMs: 8000 });
+      await h.clock.advance(500);
+      for (const one of [store, server])
+        expect(one.keys().sort()).toEqual(['corrected', 'offline', 'online', 'theirs']);
+      await h.clock.advance(8000);
+      expect([store.keys(), server.keys(), warnings(), leaf.health().reasons]).toEqual([[], [], [], []]);
+    });
+
+    test('offline writes of earlier pages keep their real order', async () => {
+      const { h, server, load } = await visitor(errorMs);
+      for (const isOnline of [true, false, false]) {
+        const page = await load();
+        if (isOnline) await page.connect();
+        server.set('before', 'server');
+        await h.clock.advance(2000);
+        for (const key of ['before', 'after']) page.store.set(key, 'leaf');
+        page.store.counter('n').increment();
+        await page.close();
+      }
+      await h.clock.advance(2000);
+      server.set('after', 'server');
+      for (let visit = 0; visit < 2; visit++) {
+        const { store, connect, close } = await load();
+        await connect();
+        for (const one of [store, server]) {
+          expect([one.get('before'), one.get('after'), one.counter('n').value]).toEqual(['leaf', 'server', 3]);
+        }
+        await close();
+      }
+    });
+
+    test('data that was saved without an offset arrives', async () => {
+      const { h, server, load } = await visitor(Math.max(errorMs, -DAY));
+      const old = await load(true);
+      for (const key of ['kept', 'after']) old.store.set(key, 'leaf');
+      old.store.counter('n').increment();
+      await old.close();
+      await h.clock.advance(2000);
+      server.set('after', 'server');
+      const { store, connect } = await load();
+      store.counter('n').increment();
+      await connect();
+      for (const one of [store, server]) {
+        expect([one.get('kept'), one.get('after'), one.counter('n').value]).toEqual(['leaf', 'server', 2]);
+      }
+    });
+  },
+);
+
+test('a re-dated counter outranks its version at the server', async () => {
+  const { h, server, load } = await visitor(3 * MINUTE);
+  const old = await load(true);
+  await old.connect();
+  old.store.counter('n').increment();
+  await h.clock.advance(140_000);
+  old.store.counter('n').increment();
+  await old.close();
+  expect(server.counter('n').value).toBe(1);
+  const { store, connect } = await load();
+  await connect();
+  await h.clock.advance(20_000);
+  expect([store.counter('n').value, server.counter('n').value]).toEqual([2, 2]);
+});
+
+test('unexplained future entries are reported, and block no write', async () => {
+  const { h, server, wall, load, warnings } = await visitor(DAY);
+  const old = await load();
+  old.store.set('k', 'old');
+  old.store.map('m').set('f', 'old');
+  await old.close();
+  wall.epochMs -= DAY;
+  const { store, leaf, connect } = await load();
+  store.set('offline', 1);
+  await connect();
+  const report = [expect.stringContaining('dated 2 entries up to 2026-01-02')];
+  expect([warnings(), leaf.health().reasons, store.get('k'), server.keys()]).toEqual([
+    report,
+    report,
+    'old',
+    ['offline'],
+  ]);
+  store.map('m').set('f', 'new');
+  store.set('k', 'new');
+  await h.clock.advance(1000);
+  for (const one of [store, server]) expect([one.get('k'), one.map('m').get('f')]).toEqual(['new', 'new']);
+  expect(leaf.health().reasons).toEqual([]);
+});
+
+test('a fast clock that is corrected offline loses nothing', async () => {
+  const { server, wall, load } = await visitor(DAY);
+  const { store, connect } = await load();
+  store.set('a', 1, { ttlMs: MINUTE });
+  wall.epochMs -= DAY;
+  store.set('b', 1, { ttlMs: MINUTE });
+  await connect();
+  expect(server.keys().sort()).toEqual(['a', 'b']);
+});
+
+test.each([0, DAY, -DAY])('a write after a sleep is current, %i ms off', async (errorMs) => {
+  const { h, server, load, sleep } = await visitor(errorMs);
+  const { store, connect } = await load();
+  await connect();
+  sleep(HOUR);
+  store.set('k', 1, { ttlMs: MINUTE });
+  await h.clock.advance(30_000);
+  expect([store.get('k'), server.get('k')]).toEqual([1, 1]);
+});
+
+test('a clock that jumps ahead erases no value or tombstone', async () => {
+  const { h, server, wall, load } = await visitor(0);
+  server.set('ttl', 1, { ttlMs: HOUR });
+  server.set('deleted', 1);
+  const first = await load();
+  await first.connect();
+  await first.close();
+  wall.epochMs += 3 * DAY;
+  const { store, connect } = await load();
+  store.delete('deleted');
+  await h.clock.advance(MINUTE);
+  await connect();
+  await h.clock.advance(MINUTE);
+  for (const one of [store, server]) expect([one.keys(), one.stats().cellsEmpty]).toEqual([['ttl'], 1]);
+});
+
+test.each([HOUR, -HOUR])("a server's clock that was set by %i ms is followed or reported", async (byMs) => {
+  const { h, server, serverWall, wall, load, warnings } = await visitor(0);
+  serverWall.epochMs += byMs;
+  const { store, leaf, connect } = await load();
+  await connect();
+  const report = [expect.stringContaining("check the servers' clocks")];
+  expect([warnings(), leaf.health().reasons]).toEqual([report, report]);
+  wall.epochMs += byMs;
+  await h.clock.advance(30_000);
+  store.set('k', 1, { ttlMs: MINUTE });
+  await h.clock.advance(1000);
+  expect([server.get('k'), leaf.health().reasons]).toEqual([1, []]);
+});
+
+test('a store that closes before it connects still sends', async () => {
+  const { server, load } = await visitor(0);
+  const { store, connect } = await load();
+  store.set('k', 1);
+  await store.close();
+  await connect();
+  expect(server.get('k')).toBe(1);
+});

@@ -1,0 +1,68 @@
+/** A server with a store, and a visitor's computer with its own clock, disk and connection, in virtual time. */
+import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
+import type { Clock } from '../../../src/index.js';
+import type { StoredChange, StorePersistence } from '../../../src/modules/store/persistence.js';
+import { createStore } from '../../../src/modules/store/store.js';
+import { Harness, recorder } from '../../support/cluster-harness.js';
+
+export const MINUTE = 60_000;
+export const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
+const URL = 'wss://a/';
+
+export async function visitor(errorMs: number) {
+  const h = new Harness();
+  let sleptMs = 0;
+  const clockAt = (offMs: number, now = () => h.clock.now()): Clock & { epochMs: number } => ({
+    epochMs: h.clock.epochMs + offMs,
+    now,
+    schedule: (delayMs, run) => h.clock.schedule(delayMs, run),
+  });
+  const serverWall = clockAt(0);
+  const wall = clockAt(errorMs, () => h.clock.now() - sleptMs);
+  const member = await h.member({ preset: 'wan' });
+  const server = await createStore(member, { clock: serverWall });
+  const gateway = await createGateway(member, { url: URL, expose: [{ store: 'default', write: true }] });
+  const saved: StoredChange[] = [];
+  const storage: StorePersistence = {
+    open: async () => [...saved],
+    save: async (change) => void saved.push(change),
+    close: async () => {},
+  };
+  const logger = recorder();
+
+  /** Loads a page, offline. @param isEarlier - its store uses the wall clock, as up to 0.5.0. */
+  async function load(isEarlier = false) {
+    const gateways = new Map([[URL, undefined as unknown as Gateway]]);
+    const leaf = await h.leaf(gateways, { clock: wall, logger });
+    const store = await createStore(leaf, { storage, ...(isEarlier && { clock: { ...wall } }) });
+    return {
+      leaf,
+      store,
+      async connect() {
+        gateways.set(URL, gateway);
+        await h.within(leaf.join(), 5000);
+        await h.clock.advance(2000);
+      },
+      async close() {
+        await h.within(leaf.leave(), 30_000);
+        await store.close();
+      },
+    };
+  }
+
+  return {
+    h,
+    server,
+    serverWall,
+    wall,
+    load,
+    warnings: () => logger.lines.filter((line) => /^(warn|error).*store "/.test(line)),
+    /** The visitor's monotonic clock stops. */
+    sleep(ms: number) {
+      h.clock.block(ms);
+      sleptMs += ms;
+      wall.epochMs += ms;
+    },
+  };
+}

@@ -1,0 +1,95 @@
+/** The guide's IndexedDB recipe, for visitors with a wrong clock or a second tab. */
+import type { Browser, Page } from 'playwright';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { blocksOf } from '../../support/io/docs.js';
+import { describeReleases, packageOf, SINCE_0_5, today, type Version } from '../versions/versions.js';
+import { browsers, openPageSite } from './site.js';
+
+/** A generous timeout, for a busy machine. */
+const SOON = { timeout: 40_000 };
+const HOUR = 3_600_000;
+const RECIPE = blocksOf('docs/guide/store.md')
+  .find(({ section }) => section === 'Persistence in a browser')
+  ?.code.replace(/^import .*$/gm, '');
+
+/** A server with a store, and a site whose pages all have one origin, whichever version they are. */
+async function deploy(browser: Browser, version: Version) {
+  const listen = () => version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
+  const transport = version['./transport/websocket'].webSocketTransport({ listen: listen() });
+  const cluster = await version['.'].createCluster({ transport });
+  onTestFinished(() => cluster.close());
+  const store = await version['./store'].createStore(cluster, { syncIntervalMs: 1000 });
+  const expose = [{ store: 'default', write: true }];
+  const gateway = await version['./gateway'].createGateway(cluster, { listen: listen(), origins: '*', expose });
+  const siteOf = async (of: Version) => {
+    const opened = await openPageSite(new URL('store-visitor-page.ts', import.meta.url), '', packageOf(of));
+    onTestFinished(opened.close);
+    return opened;
+  };
+  const site = await siteOf(today);
+  const context = await browser.newContext();
+  onTestFinished(() => context.close());
+
+  /** Serves the page of another version from now on. */
+  async function serve(of: Version): Promise<void> {
+    const { server } = await siteOf(of);
+    site.server.removeAllListeners('request').on('request', (...args) => server.emit('request', ...args));
+  }
+
+  /** Runs the recipe. @returns whether the tab saves. */
+  async function visit(page: Page, errorMs: number, isOnline = true): Promise<boolean> {
+    // The site itself accepts no WebSocket.
+    const url = isOnline ? gateway.url : site.url.replace('http', 'ws');
+    await page.goto(`${site.url}?${new URLSearchParams({ errorMs: String(errorMs), gateway: url })}`);
+    await expect.poll(() => page.evaluate(`'visitor' in globalThis`), SOON).toBe(true);
+    return page.evaluate(`(async () => { ${RECIPE}\n globalThis.store = store; return saves; })()`);
+  }
+
+  return { store, context, serve, visit };
+}
+
+await describeReleases(
+  'a store in a page',
+  (released) =>
+    describe.each(['chromium', 'firefox'] as const)('in %s', { timeout: 150_000 }, (name) => {
+      let browser: Browser;
+      beforeAll(async () => {
+        browser = await browsers[name]();
+      }, 90_000);
+      afterAll(() => browser?.close());
+
+      test.each([
+        { gateway: today, errorMs: -48 * HOUR },
+        { gateway: released, errorMs: 5 * HOUR },
+      ])('syncs $errorMs ms off, with gateway $gateway.name', async ({ gateway, errorMs }) => {
+        const { store, context, serve, visit } = await deploy(browser, gateway);
+        const page = await context.newPage();
+        for (const version of [released, today]) {
+          await serve(version);
+          await visit(page, errorMs, false);
+          await page.evaluate(`store.set('${version.name}', 1); store.counter('n').increment(); store.flush()`);
+        }
+        await page.evaluate(`store.set('ttl', 1, { ttlMs: ${HOUR} }); store.flush()`);
+        store.set('server', 1, { ttlMs: HOUR });
+        await visit(page, errorMs);
+        await page.evaluate('store.whenReady()');
+        await page.evaluate(`visitor.errorMs = 0; store.set('corrected', 1, { ttlMs: ${HOUR}, acks: 1 })`);
+        const all = [['corrected', 'draft', 'released', 'server', 'today', 'ttl'], 2];
+        await expect.poll(() => [store.keys().sort(), store.counter('n').value], SOON).toEqual(all);
+        expect(await page.evaluate(`[store.keys().sort(), store.counter('n').value]`)).toEqual(all);
+        expect(await page.evaluate('cluster.health().reasons')).toEqual([]);
+      });
+
+      test('the first of two tabs saves for both', async () => {
+        const { context, visit } = await deploy(browser, today);
+        const [first, second] = [await context.newPage(), await context.newPage()];
+        expect([await visit(first, 180_000), await visit(second, 180_000)]).toEqual([true, false]);
+        await second.evaluate(`store.set('second', 1)`);
+        await expect.poll(() => first.evaluate(`store.get('second')`), SOON).toBe(1);
+        await first.evaluate('store.close()');
+        expect(await visit(second, 180_000, false)).toBe(true);
+        expect(await second.evaluate(`store.get('second')`)).toBe(1);
+      });
+    }),
+  SINCE_0_5,
+);
