@@ -42,6 +42,12 @@ export class Mistakes {
     this.shell.logger.warn(`onPublish returned false, which does not stop the message; ${fix}`);
   }
 
+  replacedLate(type: TypeKey): void {
+    if (!this.#isFirst('replaced', type)) return;
+    const problem = `message.replace() was called after onPublish had ended for type ${JSON.stringify(type)}`;
+    this.shell.logger.warn(`${problem}, and has no effect; await the work that calls it`);
+  }
+
   /** This member broadcasts while it has clients, and knows no other member. */
   broadcastAlone({ messageType, payload }: TypedMessage): void {
     const type = readNamed(messageType, payload)?.key ?? '';

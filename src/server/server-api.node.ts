@@ -1,26 +1,34 @@
 /** The options and the result of `startServer`. */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { WithPartialLogger } from '../base/logger.js';
-import type { Exposed, Gateway, GatewayInput, GatewayOptions, OnPublish, PublishEventOf } from '../gateway/gateway.js';
-import type { Cluster } from '../index.js';
+import type {
+  AuthorizeInput,
+  Exposed,
+  Gateway,
+  GatewayInput,
+  GatewayOptions,
+  LoginOf,
+  OnPublishOf,
+} from '../gateway/gateway.js';
+import type { Cluster, Member, RequestHandler, RequestType } from '../index.js';
 import type { Channels, ChannelsOptions } from '../modules/channel/index.js';
 import type { Schedule, ScheduledRun, ScheduleOptions } from '../modules/schedule/index.js';
-import type { Streams } from '../modules/streams/index.js';
+import type { StreamHandler, Streams, StreamType } from '../modules/streams/index.js';
 import type { BunWebSocketHandlers } from '../transport/websocket/bun.js';
 import type { LeaderRun, WhileLeaderOptions } from './jobs.js';
 import type { Loose, StartClusterOptions } from './start-cluster.node.js';
 
 /** The options of {@link startServer}: those of `startCluster`, `createGateway` and `createChannels`, and these. */
-export interface StartServerOptions<Entry extends Exposed = Exposed>
+export interface StartServerOptions<Entry extends Exposed = Exposed, Check = AuthorizeInput>
   extends WithPartialLogger<StartClusterOptions>,
-    Loose<Omit<GatewayInput, 'listen' | 'channels' | 'limits' | 'onPublish'>>,
+    Loose<Omit<GatewayInput<Check>, 'listen' | 'channels' | 'limits' | 'onPublish'>>,
     Loose<ChannelsOptions> {
   /** The URL path at which browsers connect. The probes `live` and `ready` are below it. Default: `/gossip`. */
   path?: string | undefined;
   /** Lists what browsers may use, as in `createGateway`. Default: nothing. */
   expose?: (readonly Exposed[] & readonly Entry[]) | undefined;
   /** As in `createGateway`, but `data` has the types of the messages in `expose`, and `type` narrows it. */
-  onPublish?: OnPublish<PublishEventOf<Entry>> | undefined;
+  onPublish?: OnPublishOf<Entry, LoginOf<Check>> | undefined;
   /** The URL that appears in the addresses of leaves. Nobody connects to it. Default: a placeholder. */
   url?: string | undefined;
   /** The option `limits` of `createGateway`. Here `limits` is the cluster's. */
@@ -45,6 +53,26 @@ export interface HttpServerLike {
   listen(): unknown;
   emit(event: string, ...values: unknown[]): boolean;
 }
+
+/** The parts of a {@link Server} that know the type of `from.session`. In a call from elsewhere, it is absent. */
+export interface LoginHandlers<Login> {
+  readonly cluster: {
+    handle<Q, A, QInput = Q, AInput = A>(
+      request: RequestType<Q, A, QInput, AInput>,
+      handler: RequestHandler<Q, NoInfer<AInput>, Member & Partial<Login>>,
+    ): () => void;
+  };
+  readonly streams: {
+    handle<Q, A, QInput = Q, AInput = A>(
+      stream: StreamType<Q, A, QInput, AInput>,
+      handler: StreamHandler<Q, NoInfer<AInput>, Member & Partial<Login>>,
+    ): () => void;
+  };
+  readonly gateway: Gateway<Login>;
+}
+
+/** A {@link Server} whose `authorize` may return a session. */
+export type ServerWith<Login> = (unknown extends Login ? unknown : LoginHandlers<Login>) & Server;
 
 /** A running server. Created by {@link startServer}. Its functions need no `this`. */
 export interface Server extends AsyncDisposable {

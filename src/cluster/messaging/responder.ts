@@ -27,7 +27,11 @@ import { Deadline, type IncomingRequest, LazyRequest } from './incoming-request.
  * after the `requestTimeoutMs` of this member, or when this member closes. It does not abort when
  * the caller gives up.
  */
-export type RequestHandler<Q, A> = (request: { data: Q; from: Member; signal: AbortSignal }) => A | Promise<A>;
+export type RequestHandler<Q, A, From = Member> = (request: {
+  data: Q;
+  from: From;
+  signal: AbortSignal;
+}) => A | Promise<A>;
 
 interface ResponderOwner {
   readonly logger: Logger;
@@ -61,6 +65,11 @@ export class Responder {
   readonly #handlers = new Map<TypeKey, Entry>();
   /** Modules that receive the requests of a type still encoded, and send the reply themselves. */
   readonly interceptors = new Map<number, (effect: Incoming, from: Member) => void>();
+  /**
+   * At a gateway: the connection of a leaf's request, if that has a session. The key is the payload, because the leaf's
+   * id may belong to another login when the handler starts.
+   */
+  readonly connections = new WeakMap<Uint8Array, { withLogin(leaf: Member): Member }>();
   /** The deadlines of running handlers, by the exchange that waits for the response. */
   #working = new Map<number, Deadline>();
   /** How many of those belong to the application and not to modules. */
@@ -168,7 +177,8 @@ export class Responder {
       this.#reply(exchange, 'no-handler');
     } else {
       try {
-        void this.#run(exchange, type, entry, decodeValue(data, this.options), from, { context, browserContext });
+        const sender = this.connections.get(effect.payload)?.withLogin(from) ?? from;
+        void this.#run(exchange, type, entry, decodeValue(data, this.options), sender, { context, browserContext });
       } catch (error) {
         this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${errorMessage(error)}`);
         this.#reply(exchange, 'failed');

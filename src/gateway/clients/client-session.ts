@@ -92,8 +92,8 @@ export class ClientSession implements GatewaySession {
       claim: () => ({ id: idOfProof(secret), tags: [], metadata: NO_METADATA, applicationVersion: '', ticket }),
       tags: [],
       connectionsMax: CONNECTIONS_PER_USER_MAX,
-      start: ({ id, user, tags, policy, account }) => {
-        const identity = { from: { id, user, tags }, name: user ?? id };
+      start: ({ id, user, tags, policy, account, admission }) => {
+        const identity = { from: { id, user, tags, session: admission.session }, name: user ?? id };
         this.#channels = new ChannelSession(clients, connection, account, identity, hello, this, policy);
         return undefined;
       },

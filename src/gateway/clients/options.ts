@@ -4,7 +4,7 @@ import type { MemberId } from '../../base/member-id.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { MessageType, Schema } from '../../messages/message.js';
 import type { ChannelPort } from '../../subscriptions/port.js';
-import { readRules } from '../admission.js';
+import { type GatewayCallback, readRules } from '../admission.js';
 import { Exposure } from '../exposure.js';
 import type { Account } from '../limits/accounts.js';
 
@@ -25,6 +25,8 @@ export interface ChannelUser {
   readonly user: string | undefined;
   /** The `tags` that `authorize` returned. */
   readonly tags: readonly string[];
+  /** The `session` that `authorize` returned for this connection. It is not enumerable. */
+  readonly session?: unknown;
 }
 
 /** The first argument of `authorizeChannel`. It is the same object in all calls for one connection. */
@@ -61,8 +63,8 @@ export interface ChannelAccess {
  * browser treats that as temporary.
  */
 // biome-ignore lint/suspicious/noExplicitAny: callers written for 0.2.0 pass a user without a signal
-export type AuthorizeChannel = <From extends ConnectedUser = any>(
-  from: NoInfer<From>,
+export type AuthorizeChannel<Login = unknown> = <From extends ConnectedUser = any>(
+  from: NoInfer<From> & Login,
   channel: string,
 ) => ChannelAccess | boolean | undefined | Promise<ChannelAccess | boolean | undefined>;
 
@@ -73,32 +75,60 @@ export interface PublishEvent<Data = unknown, Type = string | number> {
   readonly channel: string;
   /** The name or number given to `defineMessage`. */
   readonly type: Type;
-  /** The data, validated by the schema of the exposed type. Subscribers receive it as it was sent. */
+  /** The data, validated by the schema of the exposed type. Subscribers receive it as sent, unless it is replaced. */
   readonly data: Data;
   readonly from: ChannelUser;
 }
 
-type EventOf<Message> = Message extends MessageType<infer Data, unknown, infer Type> ? PublishEvent<Data, Type> : never;
+/** What the gateway adds to a {@link PublishEvent}. */
+export interface Replaceable<Input = unknown, Login = unknown> {
+  readonly from: ChannelUser & Login;
+  /**
+   * Delivers this data instead, with the same sender. Call it before `onPublish` ends. It is not enumerable.
+   * @throws GossipError if the data fails the schema or a limit. The message is then rejected, even if you catch this.
+   */
+  readonly replace: (data: Input) => void;
+}
 
 type Publishable<Entry> = Entry extends { answerSchema: unknown } | { chunkSchema: unknown } | { receiveOnly: true }
   ? never
-  : EventOf<Entry extends { message: infer Message } ? Message : Entry>;
+  : Entry extends { message: infer Message }
+    ? Message
+    : Entry;
 
-/** The argument of `onPublish` for these entries of `expose`: a union that `type` narrows. */
-export type PublishEventOf<Entry> = [Publishable<Entry>] extends [never] ? PublishEvent : Publishable<Entry>;
+type EventOf<Message> = Message extends MessageType<infer Data, unknown, infer Type> ? PublishEvent<Data, Type> : never;
+
+type ReplaceableOf<Message, Login> =
+  Message extends MessageType<infer Data, infer Input, infer Type>
+    ? PublishEvent<Data, Type> & Replaceable<Input, Login>
+    : never;
+
+type Or<Type, Fallback> = [Type] extends [never] ? Fallback : Type;
+
+/** The messages that these entries of `expose` let browsers publish: a union that `type` narrows. */
+export type PublishEventOf<Entry> = Or<EventOf<Publishable<Entry>>, PublishEvent>;
+
+/** The option `onPublish` for these entries of `expose`. `type` narrows both `data` and `replace`. */
+export type OnPublishOf<Entry, Login = unknown> = GatewayCallback<
+  Or<ReplaceableOf<Publishable<Entry>, Login>, PublishEvent & Replaceable<unknown, Login>>,
+  unknown
+>;
 
 /**
  * Sees each message from a browser before it is delivered. The sender's next message waits for it. Throw to
  * reject the message; only a `RequestError` is shown to the sender. The result is ignored, and `false` logs one
  * warning. Once it has returned, the message is delivered even if its sender is gone, or subscribers get a `gap`.
  */
-export type OnPublish<Event = PublishEvent> = (message: Event) => unknown;
+export type OnPublish<Event = PublishEvent, Login = unknown> = GatewayCallback<
+  Event & Replaceable<unknown, Login>,
+  unknown
+>;
 
 /**
  * Loads the state of a channel for a browser that may read it. The result may be anything that the codec can encode,
  * or a promise of it. A `RequestError` ends the subscription. After any other exception, the browser retries.
  */
-export type LoadSnapshot = (from: ConnectedUser, channel: string) => unknown;
+export type LoadSnapshot<Login = unknown> = (from: ConnectedUser & Login, channel: string) => unknown;
 
 /** What browsers can follow as shared state, such as `store.map(name)`. */
 export interface SharedStateSource {
@@ -111,8 +141,8 @@ export interface SharedStateSource {
  * Returns the shared state of a channel for a browser that may read it. A `RequestError` or `undefined` ends the
  * subscription. After any other exception, the browser retries.
  */
-export type LoadSharedState = (
-  from: ConnectedUser,
+export type LoadSharedState<Login = unknown> = (
+  from: ConnectedUser & Login,
   channel: string,
 ) => SharedStateSource | undefined | Promise<SharedStateSource | undefined>;
 

@@ -9,11 +9,12 @@ import { FAILURES } from '../../protocol/requests/requests.js';
 import type { CallPacket } from '../../wire/client-packets.js';
 import type { LeafPolicy } from '../admission.js';
 import { isGranted } from '../leaves/access.js';
+import { withSession } from '../login-session.js';
 import type { Clients } from './clients.js';
 import type { ChannelUser } from './options.js';
 
-export function asMember({ shell }: Clients, { id, user, tags }: ChannelUser): Member {
-  return Object.freeze({
+export function asMember({ shell }: Clients, { id, user, tags, session }: ChannelUser): Member {
+  const member: Member = {
     id,
     address: '',
     via: shell.core.self.id,
@@ -23,7 +24,8 @@ export function asMember({ shell }: Clients, { id, user, tags }: ChannelUser): M
     metadata: NO_METADATA,
     applicationVersion: '',
     protocol: 'native',
-  });
+  };
+  return Object.freeze(withSession(member, session));
 }
 
 /** Applies `policy.send`, which a user could otherwise bypass by connecting as a client. */

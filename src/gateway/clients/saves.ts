@@ -14,6 +14,7 @@ import { ABANDON_MS, CALLBACK_MS, CallbackQueue } from '../limits/callback-queue
 import type { Mistakes } from '../mistakes.js';
 import type { Bans } from './bans.js';
 import type { Caller, OnPublish, PublishEvent } from './options.js';
+import type { Replacement } from './replacement.js';
 
 /** The pause before a gap is offered again to a hub that is overloaded. */
 const RETRY_MS = 1000;
@@ -29,8 +30,10 @@ export interface Unsaved {
   read(): PublishEvent | Promise<PublishEvent>;
   /** @throws GossipError if `onPublish` must no longer start. */
   checkOpen(): void;
-  /** Passes it to the hub. @throws GossipError */
-  publish(): void;
+  /** Called at the first `replace`. */
+  createReplacement(): Replacement;
+  /** Passes it to the hub, by default with its own payload. @throws GossipError */
+  publish(payload?: Uint8Array): void;
   /** The sender stops waiting. The call continues. */
   timedOut(error: GossipError): void;
   /** The hub has it, or its call has failed, was dropped or is abandoned. @param error - meant for the sender. */
@@ -89,25 +92,40 @@ export class Saves {
       if (!ban || !isLate) ban = new GossipError('ERR_REFUSED', 'access was revoked', { temporary: isLate });
     });
     const origin = { user: caller.from.user, browserContext: message.browserContext };
+    let replacement: Replacement | undefined;
+    let hasEnded = false;
+    const replace = (data: unknown) => {
+      if (hasEnded) return mistakes.replacedLate(event.type);
+      replacement ??= message.createReplacement();
+      replacement.set(data);
+    };
+    const deliver = (payload?: Uint8Array) => {
+      unwatch();
+      try {
+        if (ban) throw ban;
+        // Bans were no longer watched, but one would have ended the subscription.
+        if (isAbandoned) message.checkOpen();
+        message.publish(payload);
+      } catch (error) {
+        this.#reportGap(from);
+        throw error;
+      }
+    };
+    const reject = (error: unknown) => {
+      hasEnded = true;
+      unwatch();
+      const isForSender = error instanceof RequestError || (error && error === replacement?.failure);
+      throw isForSender ? error : this.#failure(error);
+    };
+    Object.defineProperty(event, 'replace', { value: replace, writable: true, configurable: true });
     const saved = settle(
       () => shell.options.tracer.run('gateway', 'onPublish', () => onPublish(event), origin),
       (result) => {
-        unwatch();
+        hasEnded = true;
         if (result === false) mistakes.onPublishReturnedFalse();
-        try {
-          if (ban) throw ban;
-          // Bans were no longer watched, but one would have ended the subscription.
-          if (isAbandoned) message.checkOpen();
-          message.publish();
-        } catch (error) {
-          this.#reportGap(from);
-          throw error;
-        }
+        return replacement ? settle(() => replacement?.result(), deliver, reject) : deliver();
       },
-      (error) => {
-        unwatch();
-        throw error instanceof RequestError ? error : this.#failure(error);
-      },
+      reject,
     );
     if (!isThenable(saved)) return;
     const abandon = () => {

@@ -149,6 +149,10 @@ export class ChannelSession implements SubscriberSession {
     return this.#streams;
   }
 
+  get limits(): GatewayConnection['limits'] {
+    return this.#limits;
+  }
+
   get isOfLeaf(): boolean {
     return !this.client;
   }

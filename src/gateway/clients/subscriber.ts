@@ -19,11 +19,13 @@ import {
 } from '../../subscriptions/port.js';
 import type { CallPacket, ToClient } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
+import type { ConnectionLimits } from '../admission.js';
 import { CALLBACK_MS } from '../limits/callback-queue.js';
 import type { Frame } from '../limits/shared-frames.js';
 import type { Applicant, ChannelChecks } from './checks.js';
 import type { Clients } from './clients.js';
 import type { Caller, ChannelAccess, PublishEvent } from './options.js';
+import { isSchemaFailure, Replacement } from './replacement.js';
 import type { Resume } from './resume.js';
 
 type Subscribe = Extract<CallPacket, { kind: 'subscribe' }>;
@@ -34,6 +36,7 @@ export interface SubscriberSession extends Caller {
   readonly clients: Clients;
   readonly revision: number | undefined;
   readonly resume: Resume;
+  readonly limits: ConnectionLimits;
   /** Sends a frame that is about a subscription. */
   send(subscription: number, frame: Frame): void;
   /** The same for live messages and presence, which may wait for one tick. */
@@ -164,8 +167,8 @@ export class ClientSubscriber implements Subscriber, Applicant {
     const { saves } = session.clients;
     const read = () => this.#read(packet);
     const browserContext = session.clients.shell.options.tracing && validContext(packet.context);
-    const publish = () =>
-      this.port.publish(this, packet.seq, packet.type, packet.payload, hooks.confirmed, browserContext);
+    const publish = (payload = packet.payload) =>
+      this.port.publish(this, packet.seq, packet.type, payload, hooks.confirmed, browserContext);
     const checkOpen = () => {
       hooks.checkSession();
       if (this.#isEnded) throw notActive();
@@ -181,17 +184,30 @@ export class ClientSubscriber implements Subscriber, Applicant {
       return void settle(() => andThen(read(), pass), hooks.passed, hooks.failed);
     }
     let isEnded = false;
+    let release: (() => void) | undefined;
+    const createReplacement = () =>
+      new Replacement(session.clients.shell, {
+        limits: session.limits,
+        validate: (payload) => this.#validate(packet.type, payload),
+        charge: ({ length }) => {
+          release?.();
+          release = session.account.replaced(packet.payload.length, length, this.port.subscribers(this.channel));
+          if (isEnded) release();
+        },
+      });
     const ended = (error?: unknown) => {
       isEnded = true;
       if (this.#unsaved?.packet === packet) this.#unsaved = undefined;
       if (error) hooks.failed(error);
       else hooks.passed();
+      release?.();
       hooks.release();
     };
     hooks.hold();
     const { drop } = saves.add(session, this, {
       read,
       checkOpen,
+      createReplacement,
       publish,
       timedOut: hooks.failed,
       ended,
@@ -200,24 +216,28 @@ export class ClientSubscriber implements Subscriber, Applicant {
     if (!isEnded) this.#unsaved = { packet, drop };
   }
 
+  /** @returns the schema's output, or a promise of it. */
+  #validate(type: TypeKey, payload: Uint8Array): unknown {
+    const { shell, options, clock } = this.session.clients;
+    const decoded = decodeValue(payload, shell.options);
+    const schema = options.exposure.message(type)?.definition.schema;
+    const data = schema ? applySchema(schema, decoded) : decoded;
+    if (!isThenable(data)) return data;
+    return within(clock, CALLBACK_MS, { work: data }, `the schema took longer than ${CALLBACK_MS} ms`);
+  }
+
   #read({ seq, type, payload }: Publish): PublishEvent | Promise<PublishEvent> {
     const { clients, from } = this.session;
-    const { shell, options, clock } = clients;
+    const { shell } = clients;
     return settle(
-      () => {
-        const decoded = decodeValue(payload, shell.options);
-        const schema = options.exposure.message(type)?.definition.schema;
-        const data = schema ? applySchema(schema, decoded) : decoded;
-        if (!isThenable(data)) return data;
-        return within(clock, CALLBACK_MS, { work: data }, `the schema took longer than ${CALLBACK_MS} ms`);
-      },
+      this.#validate.bind(this, type, payload),
       (data): PublishEvent => ({ id: `${this.sender}:${seq}`, channel: this.channel, type, data, from }),
       (error) => {
-        const { cause, code } = error as GossipError;
+        const { cause } = error as GossipError;
         shell.invalid('messagesInvalid', type, error, `type ${type} from client ${from.id}`);
         // An exception of the schema (`cause`) stays private.
         const reason = cause === undefined ? `: ${errorMessage(error)}` : '';
-        const temporary = code === 'ERR_TIMEOUT' || (code === 'ERR_INVALID_DATA' && cause !== undefined);
+        const temporary = isSchemaFailure(error as GossipError);
         throw new GossipError('ERR_INVALID_DATA', `the gateway rejected the data${reason}`, { temporary });
       },
     );

@@ -2,7 +2,9 @@
  * The `from` of a connection, which is the same object in all its callbacks. Its signal is created when it is first
  * read, since most applications never do.
  */
+
 import { GossipError } from '../../base/errors.js';
+import { withSession } from '../login-session.js';
 import type { ChannelUser, ConnectedUser } from './options.js';
 
 const controllers = new WeakMap<ChannelUser, AbortController>();
@@ -18,8 +20,8 @@ const SIGNAL = {
 };
 
 /** Returns a frozen copy, with a `signal` that is not enumerable. */
-export function connectUser({ id, user, tags }: ChannelUser): ConnectedUser {
-  const from = { id, user, tags: Object.freeze([...tags]) };
+export function connectUser({ id, user, tags, session }: ChannelUser): ConnectedUser {
+  const from = withSession({ id, user, tags: Object.freeze([...tags]) }, session);
   return Object.freeze(Object.defineProperty(from, 'signal', SIGNAL)) as ConnectedUser;
 }
 

@@ -341,6 +341,12 @@ export class Account {
     this.#deliveries.spend((1000 * deliveries) / this.limits.deliveriesPerS, this.all.options.clock.now());
   }
 
+  /** Counts the payload that replaces a message's own. @returns a function that releases its memory. */
+  replaced(ownBytes: number, bytes: number, receivers: number): () => void {
+    this.spend((receivers * Math.max(0, bytes - ownBytes)) / DELIVERY_BYTES);
+    return this.#hold(bytes, 'message');
+  }
+
   /** Counts a replay afterwards, since its size is not known before. */
   replayed(bytes: number): void {
     const nowMs = this.all.options.clock.now();

@@ -20,9 +20,9 @@ import { Run, type TakePage } from './run.js';
  * short by a shutdown. For a stream without an id, it also aborts when the reader has gone. Its reason is a
  * `GossipError` with the name `AbortError`.
  */
-export type StreamHandler<Q, A> = (request: {
+export type StreamHandler<Q, A, From = Member> = (request: {
   data: Q;
-  from: Member;
+  from: From;
   signal: AbortSignal;
 }) => AsyncIterable<A> | ReadableStream<A> | Promise<AsyncIterable<A> | ReadableStream<A>>;
 

@@ -1,13 +1,13 @@
-/** Builds the history runner with one of the product's guards removed. */
+/** Builds a module of this folder with one of the product's guards removed. */
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
-import type { play } from './history.js';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+const VITEST = pathToFileURL(`${ROOT}node_modules/vitest/dist/index.js`).href;
 
 /** A piece of a source file, and its replacement without the guard. */
 export interface Guard {
@@ -17,14 +17,14 @@ export interface Guard {
 }
 
 /** @throws Error unless the text occurs exactly once. */
-export async function broken({ file, text, without }: Guard): Promise<typeof play> {
+export async function broken<Module>(entry: string, { file, text, without }: Guard): Promise<Module> {
   const source = readFileSync(`${ROOT}src/${file}`, 'utf8');
   if (source.split(text).length !== 2) throw new Error(`src/${file} does not have this once: ${text}`);
   const folder = await mkdtemp(join(tmpdir(), 'isogossip-broken-'));
-  const outfile = join(folder, 'history.mjs');
+  const outfile = join(folder, 'broken.mjs');
   try {
     await build({
-      entryPoints: [`${ROOT}test/system/hostile/history.ts`],
+      entryPoints: [`${ROOT}test/system/hostile/${entry}`],
       bundle: true,
       platform: 'node',
       format: 'esm',
@@ -37,6 +37,7 @@ export async function broken({ file, text, without }: Guard): Promise<typeof pla
         {
           name: 'without a guard',
           setup(setup) {
+            setup.onResolve({ filter: /^vitest$/ }, () => ({ path: VITEST, external: true }));
             setup.onLoad({ filter: /\.ts$/ }, ({ path }) =>
               path === `${ROOT}src/${file}`
                 ? { contents: source.replace(text, () => without), loader: 'ts' }
@@ -46,7 +47,7 @@ export async function broken({ file, text, without }: Guard): Promise<typeof pla
         },
       ],
     });
-    return (await import(/* @vite-ignore */ pathToFileURL(outfile).href)).play;
+    return await import(/* @vite-ignore */ pathToFileURL(outfile).href);
   } finally {
     await rm(folder, { recursive: true });
   }

@@ -74,7 +74,7 @@ test('gateway code for 0.2.0 still compiles', () => {
   const options: GatewayOptions = { authorize, onPublish, expose };
   void createGateway(cluster, options);
   void createGateway(cluster, { ...options, expose: [note, move] });
-  void createGateway(cluster, { expose, onPublish: (event) => expectTypeOf(event).toEqualTypeOf<PublishEvent>() });
+  void createGateway(cluster, { expose, onPublish: (event) => event satisfies PublishEvent });
   void createGateway(cluster, { expose: [], onPublish: ({ data }) => expectTypeOf(data).toBeUnknown() });
   void createGateway(cluster, { expose: [note, move], onPublish: ({ data }) => (data as { text: string }).text });
 
