@@ -9,6 +9,6 @@ export function welcome(request: IncomingMessage, response: ServerResponse): voi
 }
 
 /** The cookie is a secret and users appear in logs, so the user is its hash. */
-export function userOf({ assistant }: Record<string, string | undefined>): string | undefined {
-  return assistant?.length === 36 ? createHash('sha256').update(assistant).digest('hex') : undefined;
+export function userOf(secret: string | undefined): string | undefined {
+  return secret?.length === 36 ? createHash('sha256').update(secret).digest('hex') : undefined;
 }

@@ -9,8 +9,8 @@ export async function startAssistant(origins: string[]): Promise<Server> {
   const server: Server = await startServer({
     origins,
     expose: [answer],
-    authorize({ cookies }) {
-      const user = userOf(cookies);
+    authorize({ cookie }) {
+      const user = userOf(cookie('assistant'));
       return user ? { user } : 'allow cookies, and reload this page';
     },
     // All users subscribe to one name, and each gets a map of their own.

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { appendFile, mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { LINES_MAX, type Line, type Overview, type Room, type Said, tenantOf } from './messages.js';
+import { LINES_MAX, type Line, type Overview, type Room, tenantOf } from './messages.js';
 import { ADMINS, USERS } from './users.js';
 
 const FOLDER = process.env.CHAT_DATA || 'dist.chat';
@@ -75,7 +75,6 @@ export const isBanned = async (user: string) => (await read('bans')).get(user) =
 export const setBanned = (user: string, isBanned: boolean) => append('bans', user, isBanned);
 
 /** In SQL: `INSERT … ON CONFLICT (id) DO NOTHING`. */
-export const saveOnce = (id: string, room: string, user: string, { key, text }: Said) =>
-  append(`messages/${room}`, id, { key, text, user, at: Date.now() } satisfies Line);
+export const saveOnce = (id: string, room: string, line: Line) => append(`messages/${room}`, id, line);
 export const history = async (room: string) =>
   [...(await read<Line>(`messages/${room}`, 'first')).values()].slice(-LINES_MAX);

@@ -10,11 +10,13 @@ import { defineMessage, defineRequest } from 'isogossip/client';
 export interface Said {
   key: string;
   text: string;
+  /** The server sets these two, whatever the page has sent. */
+  name?: string;
+  at?: number;
 }
 
 export interface Line extends Said {
   user: string;
-  at: number;
 }
 
 export interface Room {
@@ -44,6 +46,7 @@ export const tenantOf = (user: string): string => user.slice(user.indexOf('@') +
 
 const string = (max: number) => (value: unknown) => typeof value === 'string' && !!value.trim() && value.length <= max;
 const boolean = (value: unknown) => typeof value === 'boolean';
+const optional = (check: (value: unknown) => boolean) => (value: unknown) => value === undefined || check(value);
 const id = string(100);
 
 /** A minimal Standard Schema. Your application can pass those of Zod, Valibot or ArkType. */
@@ -61,7 +64,10 @@ function object<T>(fields: Record<keyof NoInfer<T>, (value: unknown) => boolean>
 type Invitation = { room: string; guest: string; isInvited: boolean };
 type Ban = { target: string; isBanned: boolean };
 
-export const chat = defineMessage('chat', object<Said>({ key: id, text: string(TEXT_MAX) }));
+export const chat = defineMessage(
+  'chat',
+  object<Said>({ key: id, text: string(TEXT_MAX), name: optional(string(100)), at: optional(Number.isFinite) }),
+);
 /** The rooms or people of a tenant have changed. */
 export const changed = defineMessage<null>('changed');
 

@@ -4,6 +4,7 @@ import { type Server, startServer } from 'isogossip/server';
 import * as db from './database.js';
 import { logIn } from './login.js';
 import { ban, changed, chat, createRoom, invite, tenantOf } from './messages.js';
+import { nameOf } from './users.js';
 
 function allow(isAllowed: boolean): void {
   if (!isAllowed) throw new RequestError('FORBIDDEN', 'You are not allowed to do that.');
@@ -15,13 +16,17 @@ export async function startChat(): Promise<Server> {
     async authorize(request) {
       const user = logIn(request);
       if (!user) return 'Please log in.';
-      return (await db.isBanned(user)) ? 'You have been banned.' : { user };
+      return (await db.isBanned(user)) ? 'You have been banned.' : { user, session: { name: nameOf(user) } };
     },
     authorizeChannel: ({ user = '' }, name) =>
       name === tenantOf(user) ? { read: true, presence: true } : db.isMember(user, name),
     snapshot: ({ user = '' }, name) => (name === tenantOf(user) ? db.overview(user) : db.history(name)),
     // After a failover, this may run again with the same id.
-    onPublish: ({ id, channel, data, from: { user = '' } }) => db.saveOnce(id, channel, user, data),
+    async onPublish({ id, channel, data, from: { user = '', session }, replace }) {
+      const stamped = { ...data, name: session.name, at: Date.now() };
+      replace(stamped);
+      await db.saveOnce(id, channel, { ...stamped, user });
+    },
   });
   const { cluster, channels } = server;
   const refresh = (user: string) => channels.publish(tenantOf(user), changed, null);

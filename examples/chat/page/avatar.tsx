@@ -1,6 +1,4 @@
-import { USERS } from '../users.js';
-
-export const nameOf = (user: string): string => user.charAt(0).toUpperCase() + user.slice(1).split('@')[0];
+import { nameOf, USERS } from '../users.js';
 
 export function Avatar({ user }: { user: string }) {
   return (

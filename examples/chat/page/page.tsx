@@ -2,8 +2,8 @@ import { GossipProvider, useChannel, useMessage, useSnapshot, useStatus } from '
 import { StrictMode, type SubmitEvent, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
 import { changed, createRoom, NAME_MAX, type Overview, tenantOf } from '../messages.js';
-import { ADMINS, USERS } from '../users.js';
-import { Avatar, nameOf } from './avatar.js';
+import { ADMINS, nameOf, USERS } from '../users.js';
+import { Avatar } from './avatar.js';
 import { People } from './people.js';
 import { RoomView } from './room.js';
 import { client, me } from './session.js';

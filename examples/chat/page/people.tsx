@@ -1,6 +1,7 @@
 import { usePresence } from 'isogossip/react';
 import { ban, invite, type Person, type Room, tenantOf } from '../messages.js';
-import { Avatar, nameOf } from './avatar.js';
+import { nameOf } from '../users.js';
+import { Avatar } from './avatar.js';
 import { client, me } from './session.js';
 
 interface Props {

@@ -1,7 +1,8 @@
 import { useChannel, useMessage, usePresence, useSnapshot } from 'isogossip/react';
 import { memo, type SubmitEvent, useEffect, useState } from 'react';
 import { chat, LINES_MAX, type Line, type Room, TEXT_MAX } from '../messages.js';
-import { Avatar, nameOf } from './avatar.js';
+import { nameOf } from '../users.js';
+import { Avatar } from './avatar.js';
 import { client, me } from './session.js';
 
 /** `note` is set until the user's own message has come back from the server. */
@@ -15,7 +16,7 @@ const merge = (lines: Shown[], more: Shown[]) =>
 export function RoomView({ room }: { room: Room }) {
   const { status, error, gaps, retry } = useChannel(room.id);
   const [lines, setLines] = useState<Shown[]>([]);
-  const show = (line: Omit<Shown, 'at'>) => setLines((old) => merge(old, [{ ...line, at: Date.now() }]));
+  const show = (line: Shown) => setLines((old) => merge(old, [line]));
 
   // The history replaces everything but the user's messages that are not saved yet.
   useSnapshot<Line[]>(room.id, (saved) =>
@@ -72,7 +73,7 @@ const LineView = memo(({ line }: { line: Shown }) => (
   <li className={line.note && 'unconfirmed'}>
     <Avatar user={line.user} />
     <div>
-      <b>{nameOf(line.user)}</b> <small>{line.note ?? TIME.format(line.at)}</small>
+      <b>{line.name ?? nameOf(line.user)}</b> <small>{line.note ?? TIME.format(line.at)}</small>
       <p dir="auto">{line.text}</p>
     </div>
   </li>

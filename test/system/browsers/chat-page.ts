@@ -37,6 +37,15 @@ const observer = {
     codeOf(client.request({ ban, invite }[name] as typeof ban, data as never)),
   roomIds: async () => (await snapshotOf<Overview>(tenantOf(user))).rooms.map(({ id }) => id),
   history: async (room: string) => (await snapshotOf<Line[]>(room)).map(({ text }) => text),
+  /** Publishes with a false name and time. @returns the message as it is delivered, and as it is saved. */
+  async forge(room: string) {
+    const subscription = await client.subscribe(room);
+    const delivered = new Promise((resolve) => subscription.on(chat, ({ data }) => resolve(data)));
+    await client.publish(room, chat, { key: 'forged', text: 'forged', name: 'The boss', at: 1 });
+    const copies = [await delivered, (await snapshotOf<Line[]>(room)).at(-1)];
+    await subscription.unsubscribe();
+    return copies;
+  },
   /** Sends numbered messages through the example's own form. */
   startSending() {
     sent.length = 0;

@@ -99,6 +99,11 @@ test('shows presence, typing, and markup as text', async () => {
   await lacks(ada, 'main', 'typing');
 });
 
+test('the server stamps the name and the time', async () => {
+  const stamped = { text: 'forged', name: 'Ada', at: expect.closeTo(Date.now(), -5) };
+  expect(await ada.evaluate(() => chatObserver.forge('acme/general'))).toMatchObject([stamped, stamped]);
+});
+
 test('another tenant can neither read nor manage anything', async () => {
   const outcomes = await gus.evaluate(() =>
     Promise.all([
