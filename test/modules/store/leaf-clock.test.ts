@@ -25,6 +25,7 @@ describe.each([3 * MINUTE, -3 * MINUTE, 5 * HOUR, -5 * HOUR, 40 * DAY, -4000 * D
     test('offline writes of earlier pages keep their real order', async () => {
       const { h, server, load } = await visitor(errorMs);
       for (const isOnline of [true, false, false]) {
+        await h.clock.advance(10_000);
         const page = await load();
         if (isOnline) await page.connect();
         server.set('before', 'server');
