@@ -1,10 +1,22 @@
 /** The steps of replacing a file durably, for stores and voters. */
-import { open, readlink, realpath, rename } from 'node:fs/promises';
+import { fdatasync, fsync } from 'node:fs';
+import { type FileHandle, open as openHandle, readlink, realpath, rename } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 
 /** Delays between attempts to rename. Windows refuses while a virus scanner reads the file. */
 const RENAME_DELAYS_MS = [10, 40, 150];
+
+/** Opens a file that can be flushed. Yarn PnP replaces Node's handles with its own, which implement neither flush. */
+export async function open(path: string, flags: string, mode?: number): Promise<FileHandle> {
+  const file = await openHandle(path, flags, mode);
+  if (process.versions.pnp) {
+    file.sync = () => promisify(fsync)(file.fd);
+    file.datasync = () => promisify(fdatasync)(file.fd);
+  }
+  return file;
+}
 
 /** Resolves symbolic links, including one whose target does not exist yet. */
 export async function followLinks(path: string): Promise<string> {

@@ -127,6 +127,22 @@ test('a save fails if its flush fails, and the next one works', async () => {
   expect(await fileStorage({ path }).load()).toEqual(stateOf(3));
 });
 
+test('saves under Yarn PnP, whose handles cannot flush', async () => {
+  const path = await file();
+  const handle = await open(`${path}.other`, 'w');
+  await handle.close();
+  for (const name of ['sync', 'datasync'])
+    vi.spyOn(Object.getPrototypeOf(handle), name).mockRejectedValue(new Error('Method not implemented.'));
+  process.versions.pnp = '3';
+  onTestFinished(() => {
+    delete process.versions.pnp;
+    vi.restoreAllMocks();
+  });
+  const storage = fileStorage({ path });
+  for (const value of [1, 2]) await storage.save(stateOf(value));
+  expect(await fileStorage({ path }).load()).toEqual(stateOf(2));
+});
+
 test.skipIf(process.platform === 'win32').each([1, 2])(
   'a file replaced after %i saves is written again',
   async (saves) => {
