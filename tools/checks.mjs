@@ -43,10 +43,48 @@ async function run(name, [command, ...args], cwd, timeoutMs) {
     collect(child.killed ? `did not end within ${timeoutMs} ms` : error.message),
   ]);
   const result = code === 0 ? 'ok' : child.killed ? 'KILLED' : 'FAILED';
+  report(name, result, startedMs, output);
+  return result;
+}
+
+/**
+ * Runs a check in this process.
+ * @param {string} name
+ * @param {() => string[]} findProblems
+ */
+export function checkHere(name, findProblems) {
+  const startedMs = performance.now();
+  const problems = findProblems();
+  if (problems.length > 0) process.exitCode = 1;
+  report(name, problems.length > 0 ? 'FAILED' : 'ok', startedMs, problems.join('\n'));
+}
+
+/** The exit code of a command that could not run its check, as in Automake. */
+export const EXIT_SKIPPED = 77;
+
+/** @type {string[]} The names of the checks that could not run. */
+export const skipped = [];
+
+/**
+ * Reports a check that cannot run on this machine. It neither passes nor fails.
+ * @param {string} name
+ * @param {string} reason
+ */
+export function skip(name, reason) {
+  skipped.push(name);
+  console.log(`skipped: ${name}, because ${reason}`);
+}
+
+/**
+ * @param {string} name
+ * @param {string} result
+ * @param {number} startedMs
+ * @param {string} output
+ */
+function report(name, result, startedMs, output) {
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
   console.log(`${result.padEnd(6)} ${name.padEnd(32)} ${seconds.padStart(5)} s`);
   if (result !== 'ok') console.log(output.replace(/^/gm, '       | ').trimEnd());
-  return result;
 }
 
 /** Builds `dist/`, unless the command line has `--built`. */

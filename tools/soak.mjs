@@ -7,6 +7,7 @@ import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
+import { EXIT_SKIPPED } from './checks.mjs';
 
 const [minutes = '5', ...extra] = process.argv.slice(2);
 // Only the steps that name it get `FROM`, so that a repeated soak is the same.
@@ -25,6 +26,7 @@ const steps = [
   { env: {}, command: 'npx vitest run --project guards' },
   { env: { FROM: seed }, command: 'npm run test:field' },
   // `test:field` has built `dist/`.
+  { env: {}, command: 'node tools/wine/main.mjs' },
   { env: EVERY_VERSION, command: 'npx vitest run --project versions' },
   { env: EVERY_VERSION, command: 'npx vitest run --project backends' },
   { env: EVERY_VERSION, command: 'npm run test:contracts' },
@@ -49,24 +51,28 @@ function split(env) {
 
 const replays = [];
 
-/** @returns whether the command passed. */
+/** @returns {Promise<'done' | 'skipped' | 'FAILED'>} */
 async function run(command, env) {
   const line = [...Object.entries(env).map((entry) => entry.join('=')), command].join(' ');
   console.log(`\n=== ${line}`);
   const child = spawn(command, { shell: true, stdio: 'inherit', env: { ...inherited, ...env } });
   const [status, signal] = await once(child, 'exit');
   if (signal) process.exit(1);
+  if (status === EXIT_SKIPPED) return 'skipped';
   if (status !== 0) replays.push(line);
-  return status === 0;
+  return status === 0 ? 'done' : 'FAILED';
 }
 
 let failed = 0;
+let skipped = 0;
 for (const { env, command } of steps) {
   const startedMs = performance.now();
-  const passed = (await Promise.all(split(env).map((part) => run(command, part)))).every(Boolean);
-  if (!passed) failed++;
-  console.log(`=== ${passed ? 'done' : 'FAILED'} in ${Math.round((performance.now() - startedMs) / 1000)} s`);
+  const results = await Promise.all(split(env).map((part) => run(command, part)));
+  const result = results.includes('FAILED') ? 'FAILED' : results[0];
+  if (result === 'FAILED') failed++;
+  if (result === 'skipped') skipped++;
+  console.log(`=== ${result} in ${Math.round((performance.now() - startedMs) / 1000)} s`);
 }
-console.log(`\nsoak with seed ${seed}: ${failed} of ${steps.length} steps failed`);
+console.log(`\nsoak with seed ${seed}: ${failed} of ${steps.length} steps failed, ${skipped} skipped`);
 for (const line of replays) console.log(`replay: ${line}`);
 process.exitCode = failed === 0 ? 0 : 1;

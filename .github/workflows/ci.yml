@@ -47,3 +47,24 @@ jobs:
           name: logs-${{ strategy.job-index }}
           path: .ci/out
           include-hidden-files: true
+
+  # .ci/run needs Debian, so these systems run the main tests and the smoke test.
+  systems:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      # This also builds dist/.
+      - run: npm ci
+      - run: node tools/smoke.mjs
+      - run: npm test
+      - run: npx vitest run --project processes test/dashboard test/modules/store/file.io

@@ -11,6 +11,9 @@ const PACKAGES = {
   Xvfb: 'xvfb',
 };
 
+/** apt waits for ever for a server that sends slowly. */
+const INSTALL_MS_MAX = 1_200_000;
+
 const find = (name) =>
   (process.env.PATH ?? '')
     .split(delimiter)
@@ -48,7 +51,8 @@ export function install(packages) {
   const missing = Object.keys(packages).filter((name) => !find(name));
   if (missing.length === 0) return true;
   const command = `apt-get install -y --no-install-recommends ${[...new Set(missing.map((name) => packages[name]))].join(' ')}`;
-  const shell = (line) => spawnSync('sh', ['-c', line], { stdio: ['ignore', 'ignore', 'inherit'] }).status === 0;
+  const shell = (line) =>
+    spawnSync('sh', ['-c', line], { stdio: ['ignore', 'ignore', 'inherit'], timeout: INSTALL_MS_MAX }).status === 0;
   const isRoot = process.getuid?.() === 0;
   if (isRoot || shell('sudo -n true 2>/dev/null')) {
     const sudo = isRoot ? '' : 'sudo -n ';
