@@ -76,6 +76,14 @@ export const REPLACE_CASES = {
     ]);
   },
 
+  async 'a publish by name shows its sender the replacement'(kind: Kind) {
+    const { w, client, room } = await start(kind, ({ replace }) => replace('stamped'));
+    const own = record(room);
+    await w.wait(client.publish('room', chat, 'hi'));
+    await w.h.clock.advance(100);
+    expect(own).toEqual(['stamped']);
+  },
+
   'an invalid replacement rejects the publish': (kind: Kind) => expectRejection(kind, 5, 'ERR_INVALID_DATA'),
   'an asynchronous schema can reject a replacement': (kind: Kind) =>
     expectRejection(kind, ['slow'], 'ERR_INVALID_DATA'),

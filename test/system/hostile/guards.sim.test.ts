@@ -17,6 +17,9 @@ test.each(GUARDS)('$role detects a missing guard in $file', async ({ role, topic
   expect.fail('nobody found out');
 });
 
+// Each build has its own harness, which listens for unhandled rejections.
+process.setMaxListeners(process.getMaxListeners() + GATEWAY_GUARDS.length);
+
 const gatewayCases = async (guard: Guard) => (await broken<{ CASES: typeof CASES }>('gateway-guards.ts', guard)).CASES;
 
 test('the gateway cases pass with all guards', async () => {
