@@ -3,8 +3,8 @@
 /** The calls of `startCluster` and `startServer` that have returned one member. */
 export interface Starts {
   count: number;
-  /** The count at the latest call with options. Routes call without options, also in production. */
-  withOptions: number;
+  /** The count at the latest repeated call with options, outside production. Other calls may come from routes. */
+  reloadedAt: number;
 }
 
 /** The key of a member's {@link Starts}. A member of `createCluster` has none. */

@@ -84,6 +84,39 @@ test('a call without options never removes a watcher', async () => {
   expect(store.stats().watchers).toBe(4);
 });
 
+test('routes that open the store first share it and keep their watchers', async () => {
+  async function route() {
+    const store = await createStore((await startServer()).cluster);
+    store.watch('k', () => {});
+    return store;
+  }
+  await reload();
+  await Promise.all([route(), route(), route()]);
+  await reload();
+  expect((await route()).stats().watchers).toBe(4);
+});
+
+test.each([
+  { name: 'in production', env: { NODE_ENV: 'production' }, options: {} },
+  { name: 'that have a signal', env: {}, options: { signal: new AbortController().signal } },
+])('a route with options keeps watchers $name', async ({ env, options }) => {
+  async function route() {
+    const store = await createStore(await reload({ env }));
+    store.watch('k', () => {}, options);
+    return store;
+  }
+  await route();
+  expect((await route()).stats().watchers).toBe(2);
+});
+
+test('a reload keeps watchers whose caller is unknown', async () => {
+  const { stackTraceLimit } = Error;
+  onTestFinished(() => void Object.assign(Error, { stackTraceLimit }));
+  Error.stackTraceLimit = 0;
+  (await open()).watch('k', () => {});
+  expect((await open()).stats().watchers).toBe(1);
+});
+
 test('opening a store twice without a reload throws', async () => {
   for (let run = 0; run < 2; run++) {
     const cluster = await reload();

@@ -9,8 +9,6 @@ import type { StoreShell } from './shell.js';
 export class Reopenable<Store> {
   /** Each call of those functions allows one opening. This many are used. */
   #used: number;
-  /** The value of `starts.withOptions` at the store's latest reload. */
-  #reloadedAt: number;
 
   constructor(
     private readonly storeShell: StoreShell,
@@ -19,8 +17,7 @@ export class Reopenable<Store> {
     private readonly options: StoreOptions,
     private readonly opener: Caller,
   ) {
-    this.#used = starts.count;
-    this.#reloadedAt = starts.withOptions;
+    this.#used = Math.max(1, starts.reloadedAt);
   }
 
   get canReopen(): boolean {
@@ -29,7 +26,7 @@ export class Reopenable<Store> {
 
   /** @throws GossipError `ERR_OPTION`, with nothing changed: the options do not fit the running store. */
   reopen(options: StoreOptions, caller: Caller, logger: Cluster['logger']): Promise<Store> {
-    const { count, withOptions } = this.starts;
+    const { count, reloadedAt } = this.starts;
     const isOpener = caller() !== undefined && caller() === this.opener();
     const [old, now] = [resolveStoreOptions(this.options), resolveStoreOptions(options)];
     const refused = Object.entries({
@@ -50,12 +47,9 @@ export class Reopenable<Store> {
       this.options.members = options.members;
       this.storeShell.setMembers(now.members);
     }
-    this.#used = Math.max(this.#used + 1, withOptions);
-    // A route may have run between the edited module's two calls.
-    if (withOptions > this.#reloadedAt && (isOpener || withOptions === count)) {
-      this.#reloadedAt = withOptions;
-      this.storeShell.watchers.reload(caller, () => this.starts.count === count);
-    }
+    this.#used = Math.max(this.#used + 1, reloadedAt);
+    // After any later call, the caller may be a route.
+    if (reloadedAt === count) this.storeShell.watchers.reload(caller, () => this.starts.count === count);
     return this.store;
   }
 }

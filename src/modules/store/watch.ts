@@ -107,9 +107,7 @@ export class Watchers {
     if (!caller || !this.#reload?.isCurrent()) return;
     for (const one of candidates) {
       if (one.number >= this.#reload.added) return;
-      // One with a signal may belong to a request that is still running.
-      if (!one.signal && one.kind === kind && JSON.stringify(one.what) === JSON.stringify(what))
-        removeIfFrom(caller, one);
+      if (one.kind === kind && JSON.stringify(one.what) === JSON.stringify(what)) removeIfFrom(caller, one);
     }
   }
 
@@ -175,6 +173,8 @@ export class Watchers {
 }
 
 function removeIfFrom(caller: Caller, watcher: Watcher): void {
+  // It may belong to a request that is still running.
+  if (watcher.signal) return;
   const from = watcher.caller?.();
   if (from === undefined || from !== caller()) return;
   watcher.stop();
