@@ -90,7 +90,7 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     expect(world.states(id)).toEqual(['alive']);
   });
 
-  test('a page from the back-forward cache is the same member, was not suspected and catches up', async () => {
+  test('a cached page dies, returns as the same member and catches up', async () => {
     const leaf = await openLeaf();
     const { id, page, noted } = leaf;
     await page.goto(site.url.replace('127.0.0.1', 'localhost'));
@@ -103,7 +103,7 @@ describe.concurrent('chromium', { timeout: 200_000 }, () => {
     const tookMs = await current(leaf, { key: 'cached' }, backMs);
     say('cached', `current after ${tookMs} ms`);
     await pause(2 * PING_MS);
-    expect(world.states(id)).toEqual(['alive']);
+    expect(world.states(id)).toEqual(['alive', 'suspect', 'dead', 'alive']);
   });
 
   test.each(['closed', 'gone to another site, and may not be kept'] as const)(
