@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { broken, type Guard } from './broken.js';
 import { type CASES, GATEWAY_GUARDS } from './gateway-guards.js';
 import { GUARDS } from './guards.js';
+import { LOGIN_GUARDS } from './login-guards.js';
 
 /** Each history detects a missing guard with a probability of at least 10%. */
 const SEEDS_MAX = 60;
@@ -31,4 +32,9 @@ test('the gateway cases pass with all guards', async () => {
 test.each(GATEWAY_GUARDS)('the gateway case $name needs its guard', async ({ name, ...guard }) => {
   const cases = await gatewayCases(guard);
   await expect(cases[name]('leaf')).rejects.toThrow();
+});
+
+test.each(LOGIN_GUARDS)('a login leaks $leak without its guard', async ({ leak, ...guard }) => {
+  const { leaks } = await broken<typeof import('./login-guards.js')>('login-guards.ts', guard);
+  expect(await leaks()).toEqual([leak]);
 });

@@ -1,0 +1,49 @@
+/** The guards that keep a leaf's users apart, each with what leaks without it. */
+import { openLeaf } from '../../client/both-kinds.js';
+import { ask, chat, clientWorld } from '../../client/world.js';
+import type { Guard } from './broken.js';
+
+export const LOGIN_GUARDS: readonly (Guard & { leak: string })[] = [
+  { leak: 'message to Ada', file: 'cluster/cluster.ts', text: 'checkUser(to, shell.member(id))', without: '' },
+  { leak: 'request to Ada', file: 'cluster/cluster.ts', text: 'checkUser(given, shell.member(to))', without: '' },
+  { leak: 'disconnect', file: 'gateway/gateway-peers.ts', text: 'checkUser(Object(who), member)', without: '' },
+  {
+    leak: 'message as ben',
+    file: 'protocol/leaf-host/gateway-rules.ts',
+    text: 'this.#transfer.dropFrom(id)',
+    without: '',
+  },
+  {
+    leak: 'broadcast as ben',
+    file: 'protocol/leaf-host/missed.ts',
+    text: 'logins.hasChanged(sender, atMs)',
+    without: 'false',
+  },
+];
+
+/** Ben logs in on Ada's page while Cyd is away. @returns what was taken for his. */
+export async function leaks(): Promise<unknown[]> {
+  const w = await clientWorld(2, { expose: undefined });
+  let user = 'ada';
+  const [{ leaf }, cyd] = [await openLeaf(w, async () => user), await openLeaf(w, async () => 'cyd')];
+  await w.h.clock.advance(1000);
+  const ada = leaf.self;
+  const found: unknown[] = [];
+  leaf.on(chat, ({ data }) => found.push(data));
+  leaf.handle(ask, ({ data }) => found.push(data));
+  cyd.leaf.on(chat, ({ data, from }) => found.push(`${data} as ${from.user}`));
+  const step = async (...calls: Promise<unknown>[]) => {
+    await w.wait(Promise.allSettled(calls));
+    await w.h.clock.advance(500);
+  };
+  cyd.route.to = undefined;
+  cyd.route.socket.terminate();
+  await step(leaf.send(cyd.leaf.id, chat, 'message'), leaf.broadcast(chat, 'broadcast'));
+  user = 'ben';
+  await step(leaf.reconnect());
+  cyd.route.to = 1;
+  const { cluster, gateway } = w.servers[0];
+  await step(cyd.leaf.join(), cluster.send(ada, chat, 'message to Ada'), cluster.request(ada, ask, 'request to Ada'));
+  await step(gateway.disconnect(ada).then(() => found.push('disconnect')));
+  return found;
+}
