@@ -8,7 +8,7 @@ export const CLOCK_JUMP_MS = 1000;
 export interface GatewayTime {
   /** The gateway's Unix milliseconds at monotonic zero. Before the first connection, the leaf's own. */
   readonly epochMs: number;
-  /** The leaf is connected, and has not slept since it got this time. */
+  /** The leaf is connected, knows the members, and has not slept since it got this time. */
   readonly isConfirmed: boolean;
 }
 
@@ -16,7 +16,7 @@ export function gatewayTimeOf(leaf: Cluster): GatewayTime {
   const core = leaf.shell.core as LeafCore;
   // The core notices a sleep only at its next input.
   const hasJumped = leaf.shell.options.clock.epochMs - core.wall.epochMs > CLOCK_JUMP_MS;
-  return { epochMs: core.hlc.epochMs, isConfirmed: core.hasGatewayTime && !hasJumped };
+  return { epochMs: core.hlc.epochMs, isConfirmed: core.hasGatewayTime && !core.isNew && !hasJumped };
 }
 
 /** Lets a leaf notice a jump of its wall clock now, and ping its gateway. */

@@ -11,6 +11,7 @@ import { unixMsOf } from './hybrid-clock.js';
 import type { Write } from './machine.js';
 import { type Drafts, Redating, type RedatingReplica } from './redate.js';
 import { markOf, memberOf } from './seen.js';
+import { TimeQuery } from './time-query.js';
 
 /** Precedes the offset in a mark of drafts. Earlier releases take it for an unknown member's id. */
 const DRAFTS = '@';
@@ -30,8 +31,11 @@ export class LeafClock {
   #offsetMs = 0;
   /** The wall clock minus the monotonic clock, at the last input. */
   #epochMs: number | undefined;
-  /** A server's store agrees with our wall clock, although the gateway's time does not. */
-  #isWallRight = false;
+  /** The gateway's time minus the wall clock, at the last input. */
+  #gatewayLeadMs = 0;
+  /** A server whose store agrees with our wall clock, although the gateway's time does not. */
+  #agreeing: string | undefined;
+  #query: TimeQuery | undefined;
   /** The last server that responded, if its store's time differs from ours. */
   #differing: string | undefined;
 
@@ -50,18 +54,25 @@ export class LeafClock {
     return Math.abs(epochMs - (this.#epochMs ?? epochMs)) > CLOCK_JUMP_MS;
   }
 
-  /** Starts or ends a pause. Call it before each input, once the store has loaded. @returns the store's time. */
-  follow(gateway: GatewayTime, nowMs: number, epochMs: number): number {
+  /**
+   * Starts or ends a pause. Call it before each input, once the store has loaded.
+   * @param servers - lists those to ask for their time. Omit it if there is no time to wait.
+   * @returns the store's time.
+   */
+  follow(gateway: GatewayTime, nowMs: number, epochMs: number, servers?: () => string[]): number {
     const { replica } = this;
     this.#followWall(epochMs);
     const wallMs = nowMs + epochMs;
-    const wantedMs = this.#isWallRight ? 0 : Math.round(gateway.epochMs - epochMs);
+    this.#gatewayLeadMs = Math.round(gateway.epochMs - epochMs);
+    const wantedMs = this.#agreeing ? 0 : this.#gatewayLeadMs;
     replica.unixMs = wallMs + this.#offsetMs;
     const isInDoubt = !this.#isNear(wantedMs - this.#offsetMs) || replica.aheadMs(replica.clock.last) > 0;
     this.isPaused ||= isInDoubt || this.#drafts.size > 0;
     if (!this.isPaused) return replica.unixMs;
     this.#pausedAfter ??= replica.clock.last;
-    if (gateway.isConfirmed) {
+    const mustAsk = servers && gateway.isConfirmed && !this.#isNear(wantedMs);
+    this.#query = mustAsk ? (this.#query ?? new TimeQuery(replica, servers())) : undefined;
+    if (gateway.isConfirmed && (!this.#query || this.#query.isDone)) {
       this.#offsetMs = this.#isNear(wantedMs) ? 0 : wantedMs;
       replica.unixMs = wallMs + this.#offsetMs;
       this.#resume(this.#pausedAfter, nowMs);
@@ -75,7 +86,7 @@ export class LeafClock {
 
   #followWall(epochMs: number): void {
     const backMs = this.offsetMs(epochMs) - this.#offsetMs;
-    if (this.hasJumped(epochMs)) this.#isWallRight = false;
+    if (this.hasJumped(epochMs)) this.#agreeing = this.#query = undefined;
     this.#epochMs = epochMs;
     this.#offsetMs += backMs;
     if (backMs === 0 || this.#drafts.size === 0) return;
@@ -92,7 +103,7 @@ export class LeafClock {
     if (this.#drafts.size > 0) replica.save([], this.marks());
     this.#drafts.clear();
     this.isPaused = false;
-    this.#pausedAfter = undefined;
+    this.#pausedAfter = this.#query = undefined;
     replica.antiEntropy.met(replica.alive, nowMs);
   }
 
@@ -123,16 +134,28 @@ export class LeafClock {
     return true;
   }
 
-  /** Takes the time of a server's store. After a server's clock was set, its time as a gateway follows only slowly. */
-  onServerTime(member: string, time: number): void {
-    const leadMs = unixMsOf(time) - this.replica.unixMs;
+  /** Takes the time of a server's store from its response to a comparison. */
+  onResponse(member: string, message: unknown, ref: number): void {
+    const time = (message as { k?: unknown[] } | null | undefined)?.k?.[0];
+    const hasTime = typeof time === 'number';
+    const counts = this.isPaused
+      ? this.#query?.onResponse(ref, hasTime)
+      : this.replica.replicaSet.present().includes(member);
+    if (!counts || !hasTime) return;
+    const leadMs = unixMsOf(time) - (this.replica.unixMs - this.#offsetMs);
+    if (this.#isNear(leadMs) && !this.#isNear(leadMs - this.#gatewayLeadMs)) this.#agreeing = member;
+    else if (!this.#isNear(leadMs) && !this.#doesAnotherAgree(member)) this.#agreeing = undefined;
+    if (this.isPaused) return;
     // Its hybrid clock may be ahead of its wall clock by the limit.
-    const differs = !this.#isNear(leadMs / 2);
-    this.#isWallRight = this.#isNear(leadMs + this.#offsetMs) && (this.#isWallRight || !this.#isNear(leadMs));
+    const differs = !this.#isNear((leadMs - this.#gatewayLeadMs) / 2);
     const wasKnown = this.#differing !== undefined;
-    if (differs && !this.#isWallRight) this.#differing = member;
+    if (differs && !this.#agreeing) this.#differing = member;
     else if (!this.#serverProblem() || this.#differing === member) this.#differing = undefined;
     if (!wasKnown) this.#warn(this.#serverProblem());
+  }
+
+  #doesAnotherAgree(member: string): boolean {
+    return this.replica.alive.some((one) => one === this.#agreeing && one !== member);
   }
 
   /** What could not be repaired. */

@@ -73,6 +73,10 @@ export class Redating {
     replica.acks.replace(current);
     this.#resetClock(sentThrough);
     if (wrong.length === 0) return;
+    if (!wrong.every(draftsOf)) {
+      const message = `saved entries were ahead of the gateway's time, and were dated back by ${Math.round(-offsetMs / 1000)} s; if this device's clock is right, check the servers' clocks`;
+      replica.effects.push({ type: 'warn', message });
+    }
     replica.writtenThrough = replica.clock.last;
     replica.save(seen.marks(), []);
   }

@@ -65,7 +65,7 @@ describe.each([3 * MINUTE, -3 * MINUTE, 5 * HOUR, -5 * HOUR, 40 * DAY, -4000 * D
 );
 
 test('a re-dated counter outranks its version at the server', async () => {
-  const { h, server, load } = await visitor(3 * MINUTE);
+  const { h, server, load, warnings } = await visitor(3 * MINUTE);
   const old = await load(true);
   await old.connect();
   old.store.counter('n').increment();
@@ -77,6 +77,7 @@ test('a re-dated counter outranks its version at the server', async () => {
   await connect();
   await h.clock.advance(20_000);
   expect([store.counter('n').value, server.counter('n').value]).toEqual([2, 2]);
+  expect(warnings()).toEqual([expect.stringContaining('dated back by 180 s')]);
 });
 
 test('unexplained future entries are reported, and block no write', async () => {
@@ -159,5 +160,39 @@ test('a store that closes before it connects still sends', async () => {
   store.set('k', 1);
   await store.close();
   await connect();
+  expect(server.get('k')).toBe(1);
+});
+
+test.each([0, HOUR])('an early close warns only of a wrong clock, %i ms off', async (errorMs) => {
+  const { load, warnings } = await visitor(errorMs);
+  const { store, connect } = await load();
+  store.set('k', 1);
+  await store.close();
+  await connect();
+  expect(warnings()).toEqual(errorMs ? [expect.stringContaining('the clock is 3600 s off')] : []);
+});
+
+test.each([true, false])("a right clock outranks a gateway's outdated time, online: %s", async (isOnline) => {
+  const { h, server, serverWall, wall, load, warnings } = await visitor(0);
+  const { store, connect } = await load();
+  if (isOnline) await connect();
+  for (const clock of [serverWall, wall]) clock.epochMs += HOUR;
+  server.set('k', 'server');
+  h.clock.block(10);
+  store.set('k', 'leaf');
+  store.set('ttl', 1, { ttlMs: MINUTE });
+  await connect();
+  expect([server.get('k'), server.get('ttl'), warnings()]).toEqual(['leaf', 1, []]);
+});
+
+test.each([
+  ['close', 0],
+  ['leave', HOUR],
+] as const)('a write survives %s() right after connecting', async (end, errorMs) => {
+  const { h, server, load } = await visitor(errorMs);
+  const { leaf, store, connect } = await load();
+  store.set('k', 1);
+  await h.clock.advance(100);
+  await Promise.all([connect(), leaf.join().then(() => leaf[end]())]);
   expect(server.get('k')).toBe(1);
 });
