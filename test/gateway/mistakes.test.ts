@@ -113,6 +113,13 @@ test.each([
   expect(warnings(w.log)).toEqual(expected);
 });
 
+test('one kind of mistake warns of at most 100 types', async () => {
+  const w = await start();
+  await w.wait(w.client.subscribe('room'));
+  await w.thrice(() => Promise.all(range(101).map((at) => w.channels.publish('room', defineMessage(`type${at}`), 1))));
+  expect(warnings(w.log)).toHaveLength(100);
+});
+
 test('names that a leaf invents share one log line', async () => {
   const w = await start();
   const leaf = await w.leaf();

@@ -28,6 +28,8 @@ test('the board survives five edits under bun --hot', { timeout: 120_000 }, asyn
       `${'\n'.repeat(edit)}${printed('board.ts').replace('data.key, data.text', `data.key, ${edit}`)}
 store.map('plans').watch(() => console.log('watcher ${edit}'));
 console.log('loaded ${edit}');`,
+      // Truncating is a change of its own, so Bun could reload twice. Each edit makes the file longer.
+      { flag: edit === 0 ? 'w' : 'r+' },
     );
   await save(0);
   const env = { PORT: `${port}`, BOARD_USERS: '{"secret":"ada"}' };
