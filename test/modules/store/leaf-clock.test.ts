@@ -1,5 +1,5 @@
 /** The store of a leaf whose wall clock is wrong. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { DAY, HOUR, MINUTE, visitor } from './visitor.js';
 
 describe.each([3 * MINUTE, -3 * MINUTE, 5 * HOUR, -5 * HOUR, 40 * DAY, -4000 * DAY])(
@@ -194,5 +194,33 @@ test.each([
   store.set('k', 1);
   await h.clock.advance(100);
   await Promise.all([connect(), leaf.join().then(() => leaf[end]())]);
+  expect(server.get('k')).toBe(1);
+});
+
+test('a later page does not re-date a write again', async () => {
+  const { h, server, load } = await visitor(-1.5 * MINUTE);
+  const first = await load();
+  first.store.set('ttl', 1, { ttlMs: MINUTE });
+  await first.connect();
+  await first.close();
+  await h.clock.advance(MINUTE);
+  await (await load()).connect();
+  expect(server.get('ttl')).toBeUndefined();
+});
+
+test('no write leaves while the time is in doubt', async () => {
+  const { h, server, load } = await visitor(-HOUR);
+  const { leaf, store, connect } = await load();
+  const request = leaf.request.bind(leaf);
+  // The first request asks for the time.
+  vi.spyOn(leaf, 'request').mockImplementationOnce(async (...args) => {
+    await new Promise<void>((resolve) => h.clock.schedule(20_000, resolve));
+    return request(...args);
+  });
+  const acked = store.set('k', 1, { acks: 1, timeoutMs: MINUTE });
+  await connect();
+  await h.clock.advance(15_000);
+  expect(server.get('k')).toBeUndefined();
+  await h.within(acked, 10_000);
   expect(server.get('k')).toBe(1);
 });
