@@ -37,11 +37,20 @@ test.each(['ben', 'guest'])("calls to Ada's member reject once it is %s", async 
     await expect(w.wait(caller.send(ada, chat, 1))).rejects.toEqual(CHANGED);
     await expect(w.wait(caller.request(ada, ask, 2))).rejects.toEqual(CHANGED);
   }
-  const { cluster, gateway } = w.servers[1];
+  const { cluster } = w.servers[1];
   await expect(w.wait(createStreams(cluster).open(defineStream('s'), 3, { member: ada }))).rejects.toEqual(CHANGED);
-  await expect(w.wait(gateway.disconnect(ada))).rejects.toEqual(CHANGED);
   expect([seen, leaf.status]).toEqual([[], 'connected']);
   cluster.forget(ada);
+});
+
+test('logging out does not save a tab from disconnect', async () => {
+  const { w, leaf, ada, logIn } = await start();
+  await logIn('guest');
+  let resumes = 0;
+  leaf.on('resumed', () => resumes++);
+  await w.wait(w.servers[1].gateway.disconnect(ada));
+  await w.h.clock.advance(3000);
+  expect(resumes).toBe(1);
 });
 
 test('a call that waits for the first join checks the user', async () => {
@@ -90,6 +99,29 @@ test.each([
   await w.h.clock.advance(1000);
   expect(seen).toEqual(['ben as ben']);
   expect(missedMs).toBeGreaterThan(0);
+});
+
+test('a dropped message that was in flight is reported once', async () => {
+  const { w, leaf, cyd, logIn, seen } = await start();
+  const { clock } = w.h;
+  await clock.advance(11_000);
+  cyd.leaf.on('gap', () => seen.push('gap'));
+  const { socket } = cyd.route;
+  const send = socket.send.bind(socket);
+  socket.send = (data) => void clock.schedule(150, send.bind(socket, data.slice()));
+  // The first arrives after the gateway has sent the second.
+  for (const text of ['first', 'second']) {
+    void leaf.send(cyd.leaf.id, chat, text);
+    await clock.advance(100);
+  }
+  cyd.route.to = undefined;
+  socket.terminate();
+  await logIn('ben');
+  cyd.route.to = 0;
+  await clock.advance(20_000);
+  cyd.route.socket.terminate();
+  await clock.advance(3000);
+  expect(seen).toEqual(['first as ada', 'gap']);
 });
 
 test("a message held during a move never names its sender's next user", async () => {

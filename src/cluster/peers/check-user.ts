@@ -6,7 +6,7 @@ import type { Member } from '../events.js';
  * @param current - the member with the id of `to`, as it is known now.
  * @throws GossipError `ERR_UNREACHABLE`, as if that user had closed the page.
  */
-export function checkUser(to: Partial<Member>, current: Member | undefined): void {
+export function checkUser(to: Member, current: Member | undefined): void {
   // A server that opens a stream for a user is a sender with a `user` too.
   if (to.user && current?.via && current.user !== to.user)
     throw new GossipError('ERR_UNREACHABLE', `the user of leaf ${current.id} has changed`);

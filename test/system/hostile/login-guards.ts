@@ -6,7 +6,6 @@ import type { Guard } from './broken.js';
 export const LOGIN_GUARDS: readonly (Guard & { leak: string })[] = [
   { leak: 'message to Ada', file: 'cluster/cluster.ts', text: 'checkUser(to, shell.member(id))', without: '' },
   { leak: 'request to Ada', file: 'cluster/cluster.ts', text: 'checkUser(given, shell.member(to))', without: '' },
-  { leak: 'disconnect', file: 'gateway/gateway-peers.ts', text: 'checkUser(Object(who), member)', without: '' },
   {
     leak: 'message as ben',
     file: 'protocol/leaf-host/gateway-rules.ts',
@@ -42,8 +41,7 @@ export async function leaks(): Promise<unknown[]> {
   user = 'ben';
   await step(leaf.reconnect());
   cyd.route.to = 1;
-  const { cluster, gateway } = w.servers[0];
+  const { cluster } = w.servers[0];
   await step(cyd.leaf.join(), cluster.send(ada, chat, 'message to Ada'), cluster.request(ada, ask, 'request to Ada'));
-  await step(gateway.disconnect(ada).then(() => found.push('disconnect')));
   return found;
 }
