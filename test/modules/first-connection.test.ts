@@ -7,6 +7,8 @@ import { gatewayWorld } from '../gateway/world.js';
 import { code } from '../support/cluster-harness.js';
 
 const echo = defineRequest<number[], number[]>('echo');
+const note = defineMessage<number>('note');
+const REFUSED = ['ERR_REFUSED', 'nobody', 'ERR_REFUSED'];
 
 /** A leaf whose gateway takes 1 s to admit it. */
 async function load(options: Partial<ClusterOptions> = {}) {
@@ -19,7 +21,7 @@ async function load(options: Partial<ClusterOptions> = {}) {
     Promise.all(
       [
         group.requestAny(echo, data, how),
-        group.request(echo, data, how).then((all) => all[1]?.response),
+        group.request(echo, data, how).then((all) => (all.length ? all[1]?.response : 'nobody')),
         ring.request('key', echo, data, how),
       ].map((call) => call.catch((error) => error.code)),
     );
@@ -43,7 +45,11 @@ test.each<[string, string, (page: Awaited<ReturnType<typeof load>>) => unknown]>
   const page = await load();
   const results = page.callAll({ timeoutMs: 500, signal: page.abort.signal });
   await end(page);
-  expect(await page.h.within(results, 100)).toEqual(Array(3).fill(expected));
+  expect(await page.h.within(results, 100)).toEqual([
+    expected,
+    expected === 'ERR_TIMEOUT' ? 'nobody' : expected,
+    expected,
+  ]);
 });
 
 test('the timeout includes the wait', async () => {
@@ -57,26 +63,39 @@ test('the timeout includes the wait', async () => {
 test('waiting requests do not go out after a login', async () => {
   const { h, leaf, callAll } = await load();
   const [before, , after] = await h.within(Promise.all([callAll(), leaf.reconnect(), callAll()]), 3000);
-  expect([before, after]).toEqual([Array(3).fill('ERR_REFUSED'), [[1], [1], [1]]]);
+  expect([before, after]).toEqual([REFUSED, [[1], [1], [1]]]);
 });
 
 test('a wrong cluster name fails the waiting requests', async () => {
   const { h, callAll } = await load({ clusterName: 'other' });
-  expect(await h.within(callAll(), 1500)).toEqual(Array(3).fill('ERR_REFUSED'));
+  expect(await h.within(callAll(), 1500)).toEqual(REFUSED);
 });
 
 test('up to 256 broadcasts of a group wait, in order', async () => {
   const { h, b, leaf } = await load();
-  const note = defineMessage<number>('note');
   const received: number[] = [];
   b.on(note, ({ data }) => received.push(data));
   b.setMetadata({ zone: 'us' });
   const group = createGroup(leaf, { where: { zone: 'us' } });
   const numbers = [...Array(256).keys()];
   for (const n of numbers) void group.broadcast(note, n);
-  await expect(group.broadcast(note, 256)).rejects.toEqual(code('ERR_OVERLOADED'));
+  await h.within(group.broadcast(note, 256), 100);
+  expect(group.stats().sendsFailed).toBe(1);
   await h.clock.advance(5000);
   expect(received).toEqual(numbers);
+});
+
+test('a broadcast resolves while offline, and arrives later', async () => {
+  const { h, b, leaf, link } = await load();
+  const { to } = link;
+  link.to = undefined;
+  link.socket?.terminate();
+  const received: number[] = [];
+  b.on(note, ({ data }) => received.push(data));
+  await h.within(createGroup(leaf, { where: { zone: 'eu' } }).broadcast(note, 1), 1100);
+  link.to = to;
+  await h.clock.advance(10_000);
+  expect(received).toEqual([1]);
 });
 
 test('an empty group fails at once after the first connection', async () => {
