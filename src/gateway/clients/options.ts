@@ -4,7 +4,7 @@ import type { MemberId } from '../../base/member-id.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { MessageType, Schema } from '../../messages/message.js';
 import type { ChannelPort } from '../../subscriptions/port.js';
-import { type GatewayCallback, readRules } from '../admission.js';
+import { readRules, type Supplied } from '../admission.js';
 import { Exposure } from '../exposure.js';
 import type { Account } from '../limits/accounts.js';
 
@@ -81,8 +81,7 @@ export interface PublishEvent<Data = unknown, Type = string | number> {
 }
 
 /** What the gateway adds to a {@link PublishEvent}. */
-export interface Replaceable<Input = unknown, Login = unknown> {
-  readonly from: ChannelUser & Login;
+export interface Replaceable<Input = unknown> {
   /**
    * Delivers this data instead, with the same sender. Call it before `onPublish` ends. It is not enumerable.
    * @throws GossipError if the data fails the schema or a limit. The message is then rejected, even if you catch this.
@@ -98,9 +97,12 @@ type Publishable<Entry> = Entry extends { answerSchema: unknown } | { chunkSchem
 
 type EventOf<Message> = Message extends MessageType<infer Data, unknown, infer Type> ? PublishEvent<Data, Type> : never;
 
-type ReplaceableOf<Message, Login> =
+type Additions<Input, Login, Call> = Supplied<Replaceable<Input>, Call> &
+  (unknown extends Login ? unknown : { readonly from: Login });
+
+type ReplaceableOf<Message, Login, Call> =
   Message extends MessageType<infer Data, infer Input, infer Type>
-    ? PublishEvent<Data, Type> & Replaceable<Input, Login>
+    ? PublishEvent<Data, Type> & Additions<Input, Login, Call>
     : never;
 
 type Or<Type, Fallback> = [Type] extends [never] ? Fallback : Type;
@@ -109,20 +111,19 @@ type Or<Type, Fallback> = [Type] extends [never] ? Fallback : Type;
 export type PublishEventOf<Entry> = Or<EventOf<Publishable<Entry>>, PublishEvent>;
 
 /** The option `onPublish` for these entries of `expose`. `type` narrows both `data` and `replace`. */
-export type OnPublishOf<Entry, Login = unknown> = GatewayCallback<
-  Or<ReplaceableOf<Publishable<Entry>, Login>, PublishEvent & Replaceable<unknown, Login>>,
-  unknown
->;
+export type OnPublishOf<Entry, Login = unknown> = <Call>(
+  message: Or<ReplaceableOf<Publishable<Entry>, Login, Call>, PublishEvent & Additions<unknown, Login, Call>>,
+) => unknown;
 
 /**
  * Sees each message from a browser before it is delivered. The sender's next message waits for it. Throw to
  * reject the message; only a `RequestError` is shown to the sender. The result is ignored, and `false` logs one
  * warning. Once it has returned, the message is delivered even if its sender is gone, or subscribers get a `gap`.
  */
-export type OnPublish<Event = PublishEvent, Login = unknown> = GatewayCallback<
-  Event & Replaceable<unknown, Login>,
-  unknown
->;
+export type OnPublish<Event = PublishEvent, Login = unknown> = <Call>(
+  // biome-ignore lint/suspicious/noExplicitAny: it must fit the `replace` of every exposed type
+  message: Event & Additions<any, Login, Call>,
+) => unknown;
 
 /**
  * Loads the state of a channel for a browser that may read it. The result may be anything that the codec can encode,

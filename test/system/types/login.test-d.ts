@@ -3,6 +3,7 @@ import { type Cluster, defineMessage, defineRequest, type Member } from 'isogoss
 import {
   type Authorize,
   type AuthorizeInput,
+  type AuthorizeRequest,
   type ConnectedUser,
   type ConnectionRequest,
   createGateway,
@@ -126,4 +127,37 @@ test('callbacks that ignore an argument disturb no inference', () => {
   void startServer({ onPublish: (_message) => {}, authorize: (_request) => true, snapshot: (from) => from.id });
   void startServer({ authorizeChannel: (_from) => true, authorize: ({ ticket }) => ({ user: ticket, session: 1 }) });
   void createGateway(cluster, { authorizeChannel: (_from) => true, snapshot: (_from, name) => name });
+});
+
+test('arguments typed through Parameters need no new member', () => {
+  type Options = Required<StartServerOptions<typeof count>>;
+  void ((request: ConnectionRequest): Parameters<Authorize>[0] => request);
+  void ((request: ConnectionRequest, signal: AbortSignal): Parameters<AuthorizeInput>[0] => ({ ...request, signal }));
+  void ((event: PublishEvent): Parameters<OnPublish>[0] => event);
+  void ((event: PublishEventOf<typeof count>): Parameters<NonNullable<Options['onPublish']>>[0] => event);
+  void ((authorize: Authorize, request: ConnectionRequest) => authorize.call(null, request));
+  void ((onPublish: OnPublish, event: PublishEvent) => onPublish.apply(null, [event]));
+  expectTypeOf<Parameters<AuthorizeInput>[0]['signal']>().toEqualTypeOf<AbortSignal>();
+  // @ts-expect-error
+  void ((authorize: Authorize) => authorize({}));
+});
+
+test('type narrows the rest of a message', () => {
+  const onPublish: OnPublish<PublishEventOf<typeof day | typeof count>> = ({ from, ...rest }) =>
+    rest.type === 'count' ? rest.data + 1 : from;
+  void startServer({ expose: [day, count], onPublish });
+  void startServer({
+    expose: [day, count],
+    onPublish(message) {
+      const { from, ...rest } = message;
+      return rest.type === 'count' ? rest.data + 1 : from;
+    },
+  });
+});
+
+test('annotated callbacks get cookie and replace', () => {
+  const authorize: Authorize = ({ cookie }) => !!expectTypeOf(cookie('id')).toEqualTypeOf<string | undefined>();
+  const onPublish: OnPublish = ({ replace }) => replace(1);
+  void startServer({ authorize, onPublish });
+  void startServer({ authorize: ({ cookie }: AuthorizeRequest) => !!cookie('id') });
 });
