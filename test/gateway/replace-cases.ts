@@ -10,6 +10,7 @@ import type { Kind } from './session-cases.js';
 /** Ada publishes, and Ben listens. The schema takes strings, and needs a second for a value that contains `slow`. */
 async function start(kind: Kind, onPublish: OnPublish, limits: GatewayInput['limits'] = {}) {
   const validate = (value: unknown) => {
+    if (value === 'broken') throw new Error('the database is away');
     const result = typeof value === 'string' ? { value: value.toUpperCase() } : { issues: [{ message: 'private' }] };
     if (!String(value).includes('slow')) return result;
     return new Promise<typeof result>((resolve) => void w.h.clock.schedule(1000, () => resolve(result)));
@@ -131,6 +132,28 @@ export const REPLACE_CASES = {
     await publish('hi');
     expect(heard).toEqual(['hi']);
     expect(log.lines).toContainEqual(expect.stringMatching(/^warn: isogossip: message.replace\(\) was called after/));
+  },
+
+  async 'a replacement after onPublish has thrown warns too'(kind: Kind) {
+    const { publish, log } = await start(kind, ({ replace }) => {
+      queueMicrotask(() => replace('late'));
+      throw new Error('it failed');
+    });
+    await expect(publish('hi')).rejects.toEqual(code('ERR_REFUSED'));
+    expect(log.lines).toContainEqual(expect.stringContaining('message.replace() was called after'));
+  },
+
+  async 'a schema that throws fails a replacement temporarily'(kind: Kind) {
+    const { publish } = await start(kind, ({ replace }) => replace('broken'));
+    await expect(publish('hi')).rejects.toMatchObject({ code: 'ERR_INVALID_DATA', temporary: true });
+  },
+
+  async 'a second replacement releases the memory of the first'(kind: Kind) {
+    const onPublish: OnPublish = ({ replace }) => [replace('x'.repeat(200_000)), replace('small')];
+    const { publish, heard } = await start(kind, onPublish, { memoryBytesPerUserMax: 100_000 });
+    await publish('first');
+    await publish('second');
+    expect(heard).toEqual(['small', 'small']);
   },
 
   async 'results are ignored, and false warns once'(kind: Kind) {

@@ -17,3 +17,15 @@ test('a handler on another server gets no session', async () => {
   expect(await w.wait(Promise.all(responses))).toEqual(['ada admin', 'ada undefined']);
   expect(leaf.self.via).toBe(w.servers[0].cluster.id);
 });
+
+test('a leaf with a session shows its current metadata', async () => {
+  const w = await clientWorld(1, { authorize: ({ ticket }) => ({ user: ticket, session: 'admin' }) });
+  const { leaf } = await w.leaf('ada');
+  const { cluster } = w.servers[0];
+  cluster.handle(ask, ({ from }) => [from.session, from.metadata.page]);
+  for (const page of ['home', 'cart']) {
+    leaf.setMetadata({ page });
+    await w.h.clock.advance(2000);
+    expect(await w.wait(leaf.request(cluster.id, ask, null))).toEqual(['admin', page]);
+  }
+});

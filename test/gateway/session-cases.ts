@@ -161,7 +161,7 @@ export const SESSION_CASES = {
       authorize: ({ ticket }) => ({ user: ticket, session: `of ${ticket}` }),
     });
     const calls: unknown[] = [];
-    cluster.handle(ask, ({ data, from }) => calls.push([data, from.user, from.session]));
+    cluster.handle(ask, ({ data, from }) => calls.push([data, from.user, from.session, from.tags]));
     await w.wait(client.whenReady());
     // The handler starts after the next login, with the member as it is listed then.
     const { responder } = cluster.shell;
@@ -173,8 +173,8 @@ export const SESSION_CASES = {
     await w.wait(logIn('ben'));
     await w.wait(client.request(ask, 2));
     expect(calls).toEqual([
-      [1, 'ada', 'of ada'],
-      [2, 'ben', 'of ben'],
+      [1, 'ada', 'of ada', ['user=ada']],
+      [2, 'ben', 'of ben', ['user=ben']],
     ]);
   },
 };
