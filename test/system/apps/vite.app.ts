@@ -142,7 +142,7 @@ test('five edits on each side leave no extra member', async () => {
 test('the production build serves only visitors who log in', async () => {
   await app.run('build');
   const settings = `TEAM_PASSWORD=tea\nSESSION_SECRET=${SECRET}\nISOGOSSIP_KEY=${'0123456789abcdef'.repeat(4)}\n`;
-  await writeFile(join(app.folder, 'production.env'), settings);
+  await writeFile(join(app.folder, '.env.production'), settings);
   const { script, url, ada, ben } = await start('start', httpPort);
 
   await setToken(ben, 'another secret', 3600);
