@@ -293,3 +293,19 @@ test('a result that cannot be encoded fails inside around', async () => {
   expect(seen).toEqual([failed('save'), failed('save'), 'returned fine', failed('tokens'), failed('snapshot')]);
   expect(a.stats().handlersFailed).toBe(3);
 });
+
+test.each([
+  ['a value', () => ({ name: 'ada', secret: 1 })],
+  ['a promise', async () => ({ name: 'ada', secret: 1 })],
+])('fields that around deletes from %s stay hidden', async (_, load) => {
+  const hide = (result: unknown) => Reflect.deleteProperty(Object(result), 'secret');
+  const around: Tracing['around'] = (_call, run) => {
+    const result = run();
+    return result instanceof Promise ? result.then(hide) : hide(result);
+  };
+  const { a, client } = await start({ tracing: { around } }, { snapshot: load });
+  a.handle(save, load);
+  const seen = [await finish(client.request(save, 0))];
+  await finish((await finish(client.subscribe('room'))).on('snapshot', (data) => seen.push(data)));
+  expect(seen).toEqual([{ name: 'ada' }, { name: 'ada' }]);
+});

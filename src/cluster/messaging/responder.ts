@@ -216,13 +216,12 @@ export class Responder {
       refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
       if (refused) throw new Error('the handler was removed');
       const handle = () => entry.handler(new LazyRequest(data, from, deadline));
-      let encoded: Uint8Array | undefined;
-      const encode = (result: unknown) => {
-        if (!deadline.reason) encoded = owner.encode(result);
+      const check = (result: unknown) => {
+        if (!deadline.reason) owner.encode(result);
         return result;
       };
-      // `tracing.around` must see a response that cannot be encoded.
-      const run = ofApplication && options.tracer.isWrapping ? () => andThen(handle(), encode) : handle;
+      // `tracing.around` must see a response that cannot be encoded, and may still remove fields from one that can.
+      const run = ofApplication && options.tracer.isWrapping ? () => andThen(handle(), check) : handle;
       let response = ofApplication ? options.tracer.run('request', type, run, { user: from.user, ...contexts }) : run();
       if (typeof (response as PromiseLike<unknown>)?.then === 'function') {
         pending = Promise.resolve(response);
@@ -230,7 +229,7 @@ export class Responder {
       }
       // The handler may have closed this member.
       if (deadline.reason) throw deadline.reason;
-      payload = encoded ?? owner.encode(response);
+      payload = owner.encode(response);
     } catch (error) {
       if (this.#closed && error === this.#closed) return;
       status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';

@@ -122,14 +122,14 @@ export class Snapshots {
       if (clients.largeSnapshot?.channel === channel) bytes = clients.largeSnapshot.bytes;
       if (mustWait(bytes)) return undefined;
       session.send(subscription, this.#encode(request));
-      let frame: Frame | undefined;
-      // The tracer sees the callback's result, and a failure to encode it.
+      const { tracer } = clients.shell.options;
+      // `tracing.around` must see a result that cannot be encoded, and may still remove fields from one that can.
       const run = () =>
         andThen(load(session.from, channel), (data) => {
-          frame = account.timed(() => encode(data));
+          if (tracer.isWrapping) account.timed(() => encode(data));
           return data;
         });
-      return andThen(clients.shell.options.tracer.run('gateway', 'snapshot', run, session.from), () => frame);
+      return andThen(tracer.run('gateway', 'snapshot', run, session.from), (data) => account.timed(() => encode(data)));
     });
     request.cancel = () => {
       call.abort();
