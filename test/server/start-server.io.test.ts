@@ -407,11 +407,12 @@ describe('a second call', () => {
     expect(await start({ path: '/internal', bind })).not.toBe(server);
   });
 
-  test('with options warns that it replaces the gateway', async () => {
+  test('with options warns once that it replaces the gateway', async () => {
     const warn = vi.fn();
     await start({ logger: { ...quiet, warn } });
     await startServer();
     expect(warn).not.toHaveBeenCalled();
+    await start();
     await start();
     expect(warn.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining('replace the gateway')]);
   });

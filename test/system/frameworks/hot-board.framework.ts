@@ -1,4 +1,4 @@
-/** The server guide's board as printed, with a watcher, through five edits under `bun --hot`. */
+/** The server guide's board as printed: stopped early, and through five edits under `bun --hot`. */
 import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,17 +11,30 @@ import { endAll, Program } from '../../support/io/program.js';
 
 const printed = (name: string) => blocksOf('docs/guide/server.md').find(({ file }) => file === name)?.code ?? '';
 
-test('the board survives five edits under bun --hot', { timeout: 120_000 }, async () => {
-  const [binaries, port] = await Promise.all([install('bun-deno'), freePort()]);
+async function createProject(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'isogossip-'));
-  const client = connect({ gateways: `ws://127.0.0.1:${port}/gossip`, ticket: 'secret' });
-  onTestFinished(async () => {
-    await Promise.all([client.close(), endAll()]);
-    await rm(folder, { recursive: true, force: true });
-  });
+  onTestFinished(() => endAll().then(() => rm(folder, { recursive: true, force: true })));
   await mkdir(join(folder, 'node_modules'));
   await symlink(ROOT, join(folder, 'node_modules/isogossip'));
   await writeFile(join(folder, 'board-types.ts'), printed('board-types.ts'));
+  return folder;
+}
+
+test('the board stops cleanly while it awaits its backend', { timeout: 120_000 }, async () => {
+  const [binaries, port, folder] = await Promise.all([install('bun-deno'), freePort(), createProject()]);
+  await writeFile(join(folder, 'board.ts'), printed('board.ts').replace('const store', "console.log('waiting');\n$&"));
+  const env = { ISOGOSSIP_KEY: 'ab'.repeat(32), ISOGOSSIP_BACKEND: `redis://127.0.0.1:${port}` };
+  const board = new Program(join(binaries, 'bun/bin/bun.exe'), ['board.ts'], env, folder);
+  await board.prints(/waiting/);
+  board.kill('SIGTERM');
+  expect(await board.ended, board.printed).toBe(0);
+});
+
+test('the board survives five edits under bun --hot', { timeout: 120_000 }, async () => {
+  const [binaries, port] = await Promise.all([install('bun-deno'), freePort()]);
+  const folder = await createProject();
+  const client = connect({ gateways: `ws://127.0.0.1:${port}/gossip`, ticket: 'secret' });
+  onTestFinished(() => client.close());
   const save = (edit: number) =>
     writeFile(
       join(folder, 'board.ts'),
