@@ -101,6 +101,23 @@ test.each([
   expect(missedMs).toBeGreaterThan(0);
 });
 
+test.each([0, 1])("only a guest's missed messages survive a login, at gateway %i", async (to) => {
+  const { w, leaf, cyd, logIn, seen } = await start();
+  cyd.route.to = undefined;
+  cyd.route.socket.terminate();
+  for (const next of ['guest', 'ben']) {
+    const name = leaf.self.user ?? 'guest';
+    await w.wait(leaf.send(cyd.leaf.id, chat, `${name} sends`));
+    await w.wait(leaf.broadcast(chat, `${name} broadcasts`));
+    await w.h.clock.advance(100);
+    await logIn(next);
+  }
+  cyd.route.to = to;
+  await w.wait(cyd.leaf.join());
+  await w.h.clock.advance(1000);
+  expect(seen.sort()).toEqual(['guest broadcasts as ben', 'guest sends as ben']);
+});
+
 test('a dropped message that was in flight is reported once', async () => {
   const { w, leaf, cyd, logIn, seen } = await start();
   const { clock } = w.h;

@@ -1,6 +1,7 @@
 /**
  * Tracks when the leaves of the cluster change their user. A packet names only its sender's id, so one that a gateway
- * has held since before that change would appear to come from the next user.
+ * has held since before that change would appear to come from the next user. A guest who logs in has no former
+ * user to keep apart, so that is not counted as a change.
  */
 import { isModuleType } from '../../messages/message-types.js';
 import type { NativePacket } from '../../wire/packet.js';
@@ -23,14 +24,15 @@ export class Logins {
     for (const row of rows) this.update(row);
   }
 
-  /** @returns whether the member has another user than before. */
+  /** @returns whether the member had a user, and no longer has that one. */
   update(row: MemberRow | undefined): boolean {
     if (!row?.via) return false;
     const known = this.#users.get(row);
     const user = userOf(row.tags);
     if (known && known.user === user) return false;
-    this.#users.set(row, { user, sinceMs: known ? this.core.nowMs : Number.NEGATIVE_INFINITY });
-    return known !== undefined;
+    const hadUser = known?.user !== undefined;
+    this.#users.set(row, { user, sinceMs: hadUser ? this.core.nowMs : (known?.sinceMs ?? Number.NEGATIVE_INFINITY) });
+    return hadUser;
   }
 
   /** Whether the member's user has changed after this time. */
