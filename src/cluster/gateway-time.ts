@@ -19,6 +19,20 @@ export function gatewayTimeOf(leaf: Cluster): GatewayTime {
   return { epochMs: core.hlc.epochMs, isConfirmed: core.hasGatewayTime && !core.isNew && !hasJumped };
 }
 
+/** Queues a module's message whose dates may prove wrong. It keeps its place among the leaf's other calls. */
+export async function sendUnless(
+  isWrong: (time: GatewayTime) => boolean,
+  leaf: Cluster,
+  target: { to: string } | { tag: string },
+  messageType: number,
+  data: unknown,
+): Promise<void> {
+  const { shell } = leaf;
+  const call = { messageType, payload: shell.encode(data), isWithdrawn: () => isWrong(gatewayTimeOf(leaf)) };
+  if ('to' in target) await shell.call((ref) => ({ type: 'send', ...call, ...target, reliable: true, ref }));
+  else await shell.broadcast({ type: 'broadcast', ...call, ...target, reliable: false });
+}
+
 /** Lets a leaf notice a jump of its wall clock now, and ping its gateway. */
 export function confirmGatewayTime(leaf: Cluster): void {
   void leaf.shell.input({ type: 'tick' });

@@ -21,6 +21,8 @@ export type Packet = (({ dialect?: undefined } & NativePacket) | V1Packet) & {
 export interface Outgoing {
   messageType: number;
   payload: Uint8Array;
+  /** A leaf asks this before it sends a queued message. A withdrawn one settles without an error. */
+  isWithdrawn?: () => boolean;
 }
 
 /**

@@ -2,15 +2,16 @@
  * The time of a leaf's store: the wall clock plus an offset, which is 0 unless the gateway's time differs too much.
  *
  * The replica is *paused* from its start, and whenever its time differs from the gateway's, until a gateway has
- * confirmed the time. It then exchanges nothing. So no other replica has the writes of a pause, the *drafts*, and
- * `redate.ts` may move them. They are saved with their offset, because the pause may end in a later page.
+ * confirmed the time. It then does not sync. The writes of a pause, the *drafts*, wait in the leaf's queue, and are
+ * withdrawn if their dates prove wrong. So no other replica has those, and `redate.ts` may move them. Drafts are saved
+ * with their offset, because the pause may end in a later page.
  */
 import { CLOCK_JUMP_MS, type GatewayTime } from '../../cluster/module-host.js';
-import type { EntryData } from './entry.js';
+import type { Entry, EntryData } from './entry.js';
 import { unixMsOf } from './hybrid-clock.js';
-import type { Write } from './machine.js';
-import { type Drafts, Redating, type RedatingReplica } from './redate.js';
-import { markOf, memberOf } from './seen.js';
+import type { Drafts, Write } from './machine.js';
+import { Redating, type RedatingReplica } from './redate.js';
+import { isMark, markOf, memberOf } from './seen.js';
 import { TimeQuery } from './time-query.js';
 
 /** Precedes the offset in a mark of drafts. Earlier releases take it for an unknown member's id. */
@@ -27,7 +28,7 @@ export class LeafClock {
   /** The latest time before the pause, or undefined while the store is loading. */
   #pausedAfter: number | undefined;
   /** By writer. */
-  readonly #drafts = new Map<string, Drafts>();
+  readonly drafts = new Map<string, Drafts>();
   #offsetMs = 0;
   /** The wall clock minus the monotonic clock, at the last input. */
   #epochMs: number | undefined;
@@ -67,7 +68,7 @@ export class LeafClock {
     const wantedMs = this.#agreeing ? 0 : this.#gatewayLeadMs;
     replica.unixMs = wallMs + this.#offsetMs;
     const isInDoubt = !this.#isNear(wantedMs - this.#offsetMs) || replica.aheadMs(replica.clock.last) > 0;
-    this.isPaused ||= isInDoubt || this.#drafts.size > 0;
+    this.isPaused ||= isInDoubt || this.drafts.size > 0;
     if (!this.isPaused) return replica.unixMs;
     this.#pausedAfter ??= replica.clock.last;
     const mustAsk = servers && gateway.isConfirmed && !this.#isNear(wantedMs);
@@ -75,7 +76,7 @@ export class LeafClock {
     if (gateway.isConfirmed && (!this.#query || this.#query.isDone)) {
       this.#offsetMs = this.#isNear(wantedMs) ? 0 : wantedMs;
       replica.unixMs = wallMs + this.#offsetMs;
-      this.#resume(this.#pausedAfter, nowMs);
+      this.#resume(this.#pausedAfter, wantedMs, nowMs);
     } else {
       // The saved data is from a later time than a slow clock shows.
       const behindMs = Math.ceil(unixMsOf(replica.clock.last) - replica.unixMs);
@@ -89,19 +90,38 @@ export class LeafClock {
     if (this.hasJumped(epochMs)) this.#agreeing = this.#query = undefined;
     this.#epochMs = epochMs;
     this.#offsetMs += backMs;
-    if (backMs === 0 || this.#drafts.size === 0) return;
+    if (backMs === 0 || this.drafts.size === 0) return;
     const outdated = this.marks();
-    for (const drafts of this.#drafts.values()) drafts.offsetMs += backMs;
+    for (const drafts of this.drafts.values()) drafts.offsetMs += backMs;
     this.replica.save(this.marks(), outdated);
   }
 
-  #resume(pausedAfter: number, nowMs: number): void {
+  /** Whether queued drafts must not be sent, because they were or may be re-dated. */
+  areWrong(drafts: readonly Drafts[], gateway: GatewayTime, epochMs: number): boolean {
+    const backMs = this.offsetMs(epochMs) - this.#offsetMs;
+    const leadMs = Math.round(gateway.epochMs - epochMs);
+    // A sleep leaves the gateway's time behind. If the clock was set forward instead, replicas reject the drafts.
+    const wantedMs = gateway.isConfirmed ? leadMs : Math.max(0, leadMs);
+    return drafts.some((one) => one.wereMoved ?? !this.#keepsDates(one.offsetMs + backMs, wantedMs));
+  }
+
+  /** Whether the wall clock, the time of drafts and the right time all agree. */
+  #keepsDates(offsetMs: number, wantedMs: number): boolean {
+    return [offsetMs, wantedMs, wantedMs - offsetMs].every((ms) => this.#isNear(ms));
+  }
+
+  #resume(pausedAfter: number, wantedMs: number, nowMs: number): void {
     const { replica } = this;
+    const marks = this.marks();
+    for (const drafts of this.drafts.values()) {
+      if (this.#keepsDates(drafts.offsetMs, wantedMs)) drafts.offsetMs = 0;
+      drafts.wereMoved = drafts.offsetMs !== this.#offsetMs;
+    }
     const hadFuture = this.redating.problem() !== undefined;
-    this.redating.run(this.#drafts, this.#offsetMs, pausedAfter);
+    this.redating.run(this.drafts, this.#offsetMs, pausedAfter);
     if (!hadFuture) this.#warn(this.redating.problem());
-    if (this.#drafts.size > 0) replica.save([], this.marks());
-    this.#drafts.clear();
+    if (marks.length > 0) replica.save([], marks);
+    this.drafts.clear();
     this.isPaused = false;
     this.#pausedAfter = this.#query = undefined;
     replica.antiEntropy.met(replica.alive, nowMs);
@@ -110,9 +130,12 @@ export class LeafClock {
   /** Call it before a write gets its time. */
   beforeWrite(write: Write): void {
     const { replica } = this;
+    const own = this.drafts.get(replica.vectors.writer);
+    // The drafts of a writer share one offset and one saved mark.
+    if (own && (own.settled || own.offsetMs !== this.#offsetMs)) replica.changeWriter(replica.clock.last);
     const { writer } = replica.vectors;
-    if (this.isPaused && !this.#drafts.has(writer)) {
-      this.#drafts.set(writer, { after: this.#pausedAfter ?? 0, offsetMs: this.#offsetMs });
+    if (this.isPaused && !this.drafts.has(writer)) {
+      this.drafts.set(writer, { after: this.#pausedAfter ?? 0, offsetMs: this.#offsetMs });
       replica.save(this.marks(), []);
     }
     // An entry from the future may have come within reach.
@@ -122,7 +145,9 @@ export class LeafClock {
 
   /** The entries that save which writes are drafts. */
   marks(): EntryData[] {
-    return Array.from(this.#drafts, ([writer, { after, offsetMs }]) => markOf(DRAFTS + offsetMs, writer, after));
+    return [...this.drafts]
+      .filter(([, { settled }]) => !settled)
+      .map(([writer, { after, offsetMs }]) => markOf(DRAFTS + offsetMs, writer, after));
   }
 
   /** Takes a saved mark. @returns whether it is one of {@link marks}. */
@@ -130,8 +155,32 @@ export class LeafClock {
     const text = memberOf(mark);
     const offsetMs = Number(text.slice(DRAFTS.length));
     if (!text.startsWith(DRAFTS) || !Number.isSafeInteger(offsetMs)) return false;
-    this.#drafts.set(mark.writer, { after: mark.time, offsetMs });
+    // Queued messages refer to the known ones.
+    if (!this.drafts.has(mark.writer)) this.drafts.set(mark.writer, { after: mark.time, offsetMs });
     return true;
+  }
+
+  /**
+   * Takes over the dates that another page gave to our drafts while this one was cached. It has removed their mark.
+   * @returns the saved entries, without those that this page has overwritten since.
+   */
+  adopt(saved: readonly Entry[]): Entry[] {
+    const { table, merge, seen, options } = this.replica;
+    const marked = new Set(
+      saved.filter((one) => isMark(one) && memberOf(one).startsWith(DRAFTS)).map((one) => one.writer),
+    );
+    return saved.filter((entry) => {
+      const { id, writer, time } = entry;
+      const drafts = this.drafts.get(writer);
+      if (!drafts || marked.has(writer)) return true;
+      drafts.settled ??= new Map();
+      if (options.isUnsaved?.(id)) return false;
+      drafts.settled.set(id, time);
+      const held = table.get(id);
+      if (held?.writer === writer && held.time !== time) merge.replace(held, entry);
+      if (isMark(entry) && !memberOf(entry)) seen.reset(time, writer);
+      return true;
+    });
   }
 
   /** Takes the time of a server's store from its response to a comparison. */

@@ -7,16 +7,9 @@ import type { Acks } from './acks.js';
 import type { ReplicaContext } from './context.js';
 import { compareEntries, type Entry, renewedEntry } from './entry.js';
 import { earlier, unixMsOf } from './hybrid-clock.js';
+import type { Drafts } from './machine.js';
 import type { Merge } from './merge.js';
 import type { StoreOutbox } from './outbox.js';
-
-/** The writes of one writer that were never sent. */
-export interface Drafts {
-  /** They are later than this time, and all that the writer had seen is not. */
-  readonly after: number;
-  /** How far their times are ahead of the wall clock. */
-  offsetMs: number;
-}
 
 export interface RedatingReplica extends ReplicaContext {
   readonly merge: Merge;
@@ -46,9 +39,9 @@ export class Redating {
     // Later on, entries in the future are from a gateway with another time, whose replicas have them.
     const isFirst = !this.#hasRun;
     this.#hasRun = true;
-    const draftsOf = ({ writer, time }: Entry) => {
+    const draftsOf = ({ id, writer, time }: Entry) => {
       const own = drafts.get(writer);
-      return own && time > own.after ? own : undefined;
+      return own && time > own.after && own.settled?.get(id) !== time ? own : undefined;
     };
     const shiftMsOf = (entry: Entry) => {
       const own = draftsOf(entry);
@@ -69,6 +62,7 @@ export class Redating {
     }
     const current = (entry: Entry) =>
       shiftMsOf(entry) === 0 ? entry : (table.get(entry.id) ?? shifted(entry, shiftMsOf(entry), 0));
+    replica.outbox.resendDrafts();
     replica.outbox.replace(current);
     replica.acks.replace(current);
     this.#resetClock(sentThrough);

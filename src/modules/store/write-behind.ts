@@ -25,6 +25,7 @@ export class WriteBehind {
   #floor = 0;
   /** Changes that are being saved. */
   #underWay = 0;
+  #putUnderWay: ReadonlyMap<string, StoredCell> | undefined;
   readonly #waiting = new Set<Waiter>();
   #running: Promise<void> | undefined;
   /** Cancels the retry delay. */
@@ -47,6 +48,11 @@ export class WriteBehind {
   /** Changes that are not saved yet. */
   get unsaved(): number {
     return this.#put.size + this.#drop.size + this.#underWay;
+  }
+
+  /** Whether an entry waits to be saved. */
+  has(id: string): boolean {
+    return this.#put.has(id) || (this.#putUnderWay?.has(id) ?? false);
   }
 
   save(put: readonly EntryData[], drop: readonly EntryData[], floor: number): void {
@@ -113,12 +119,14 @@ export class WriteBehind {
       const [put, drop, waiting, dropBytes] = [this.#put, this.#drop, [...this.#waiting], this.dropBytes];
       this.#put = new Map();
       this.#drop = new Set();
+      this.#putUnderWay = put;
       this.#underWay = put.size + drop.size;
       try {
         try {
           await this.place.save({ put, drop: [...drop], floor: this.#floor });
         } finally {
           this.#underWay = 0;
+          this.#putUnderWay = undefined;
         }
         this.saves++;
         this.#isFailing = false;

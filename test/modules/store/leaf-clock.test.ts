@@ -2,6 +2,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import { DAY, HOUR, MINUTE, visitor } from './visitor.js';
 
+type Visitor = Awaited<ReturnType<typeof visitor>>;
+
 describe.each([3 * MINUTE, -3 * MINUTE, 5 * HOUR, -5 * HOUR, 40 * DAY, -4000 * DAY])(
   'a clock off by %i ms',
   (errorMs) => {
@@ -223,4 +225,101 @@ test('no write leaves while the time is in doubt', async () => {
   expect(server.get('k')).toBeUndefined();
   await h.within(acked, 10_000);
   expect(server.get('k')).toBe(1);
+});
+
+describe('a request arrives after an earlier write', () => {
+  async function writeAndRead({ h }: Visitor, { store, read, connect }: Awaited<ReturnType<Visitor['load']>>) {
+    store.set('k', 1);
+    await h.clock.advance(6);
+    const response = read('k');
+    await connect();
+    return h.within(response, 30_000);
+  }
+
+  test.each([0, -30_000])('before the first connection, %i ms off', async (errorMs) => {
+    const visit = await visitor(errorMs);
+    visit.server.set('saved', 1);
+    const first = await visit.load();
+    await first.connect();
+    await first.close();
+    expect(await writeAndRead(visit, await visit.load())).toBe(1);
+  });
+
+  test.each([{}, { members: () => true }])('after a sleep, with options %o', async (options) => {
+    const visit = await visitor(0);
+    const page = await visit.load(false, options);
+    await visit.h.clock.advance(100);
+    await page.connect();
+    visit.sleep(1.5 * MINUTE);
+    expect(await writeAndRead(visit, page)).toBe(1);
+  });
+});
+
+test.each([3 * MINUTE, -3 * MINUTE])('queued writes with wrong dates are withdrawn, %i ms off', async (errorMs) => {
+  const { h, server, load } = await visitor(errorMs);
+  const { store, read, connect } = await load();
+  store.set('k', 1);
+  await h.clock.advance(3 * MINUTE);
+  const response = read('k');
+  await connect();
+  expect([await response, server.get('k')]).toEqual([null, 1]);
+});
+
+test('a queued increment does not outrank the next one', async () => {
+  const { h, server, wall, load } = await visitor(30_000);
+  const { store, leaf, connect } = await load();
+  store.counter('n').increment();
+  wall.epochMs -= 30_000;
+  await h.clock.advance(100);
+  await Promise.all([connect(), leaf.join().then(() => store.counter('n').increment())]);
+  expect(server.counter('n').value).toBe(2);
+});
+
+test('an early close leaves wrong dates to the next page', async () => {
+  const { server, load } = await visitor(-HOUR);
+  const first = await load();
+  first.store.set('k', 1);
+  await first.store.close();
+  await first.connect();
+  expect(server.get('k')).toBeUndefined();
+  await (await load()).connect();
+  expect(server.get('k')).toBe(1);
+});
+
+test('an early close without storage sends wrong dates', async () => {
+  const { h, server, load, warnings } = await visitor(-HOUR);
+  const { store, connect } = await load(false, {});
+  store.set('k', 1);
+  await h.clock.advance(100);
+  await store.close();
+  await connect();
+  expect([server.get('k'), warnings()]).toEqual([1, [expect.stringContaining('may be lost')]]);
+});
+
+test.each([0, 3 * MINUTE, -3 * MINUTE])('Back re-dates no write twice, %i ms off', async (errorMs) => {
+  const { h, server, wall, load, warnings } = await visitor(errorMs);
+  const cached = await load();
+  cached.store.set('k', 'leaf');
+  cached.store.map('m').set('f', 1);
+  cached.store.counter('n').increment();
+  await h.clock.advance(1000);
+  const next = await load();
+  await next.connect();
+  await next.close();
+  server.set('k', 'server');
+  server.map('m').delete('f');
+  // Each page measures a slightly different error.
+  wall.epochMs -= 50;
+  cached.store.counter('n').increment();
+  cached.back();
+  cached.store.set('later', 'leaf');
+  await h.clock.advance(10_000);
+  server.set('later', 'server');
+  await h.clock.advance(4 * MINUTE);
+  await cached.connect();
+  for (const one of [cached.store, server]) {
+    const values = [one.get('k'), one.get('later'), one.map('m').get('f'), one.counter('n').value];
+    expect(values).toEqual(['server', 'server', undefined, 2]);
+  }
+  expect(warnings()).toEqual([]);
 });

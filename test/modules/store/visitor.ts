@@ -1,13 +1,21 @@
 /** A server with a store, and a visitor's computer with its own clock, disk and connection, in virtual time. */
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import type { Clock } from '../../../src/index.js';
-import type { StoredChange, StorePersistence } from '../../../src/modules/store/persistence.js';
-import { createStore } from '../../../src/modules/store/store.js';
+import { defineRequest } from '../../../src/index.js';
+import {
+  combined,
+  type StoredChange,
+  type StoreOwner,
+  type StorePersistence,
+} from '../../../src/modules/store/persistence.js';
+import { createStore, type StoreOptions } from '../../../src/modules/store/store.js';
 import { Harness, recorder } from '../../support/cluster-harness.js';
 
 export const MINUTE = 60_000;
 export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
+/** Reads a key of the server's store. */
+const READ = defineRequest<string, unknown>('read');
 const URL = 'wss://a/';
 
 export async function visitor(errorMs: number) {
@@ -22,23 +30,32 @@ export async function visitor(errorMs: number) {
   const wall = clockAt(errorMs, () => h.clock.now() - sleptMs);
   const member = await h.member({ preset: 'wan' });
   const server = await createStore(member, { clock: serverWall });
-  const gateway = await createGateway(member, { url: URL, expose: [{ store: 'default', write: true }] });
+  const gateway = await createGateway(member, { url: URL, expose: [READ, { store: 'default', write: true }] });
+  member.handle(READ, ({ data }) => server.get(data) ?? null);
   const saved: StoredChange[] = [];
+  const owners: (StoreOwner | undefined)[] = [];
   const storage: StorePersistence = {
-    open: async () => [...saved],
-    save: async (change) => void saved.push(change),
+    async open(_, owner) {
+      owners.push(owner);
+      return [...saved];
+    },
+    save: (change) => Promise.resolve().then(() => void saved.push(change)),
     close: async () => {},
   };
   const logger = recorder();
 
   /** Loads a page, offline. @param isEarlier - its store uses the wall clock, as up to 0.5.0. */
-  async function load(isEarlier = false) {
+  async function load(isEarlier = false, options: StoreOptions = { storage }) {
     const gateways = new Map([[URL, undefined as unknown as Gateway]]);
     const leaf = await h.leaf(gateways, { clock: wall, logger });
-    const store = await createStore(leaf, { storage, ...(isEarlier && { clock: { ...wall } }) });
+    const store = await createStore(leaf, { ...options, ...(isEarlier && { clock: { ...wall } }) });
+    const owner = owners.at(-1);
     return {
       leaf,
       store,
+      read: (key: string) => leaf.request(member.id, READ, key, { timeoutMs: 20_000 }),
+      /** The page returns from the back-forward cache, and reads the disk again. */
+      back: () => owner?.found(combined(saved)),
       async connect() {
         gateways.set(URL, gateway);
         await h.within(leaf.join(), 5000);
