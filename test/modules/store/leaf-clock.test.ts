@@ -245,6 +245,17 @@ describe('a request arrives after an earlier write', () => {
     expect(await writeAndRead(visit, await visit.load())).toBe(1);
   });
 
+  test.each([true, false])('after both machines slept, if members returns %s', async (isChosen) => {
+    const visit = await visitor(0);
+    const members = vi.fn(() => true);
+    const page = await visit.load(false, { members });
+    await visit.h.clock.advance(100);
+    await page.connect();
+    members.mockReturnValue(isChosen);
+    for (const clock of [visit.serverWall, visit.wall]) clock.epochMs += HOUR;
+    expect(await writeAndRead(visit, page)).toBe(isChosen ? 1 : null);
+  });
+
   test.each([{}, { members: () => true }])('after a sleep, with options %o', async (options) => {
     const visit = await visitor(0);
     const page = await visit.load(false, options);
@@ -263,6 +274,17 @@ test.each([3 * MINUTE, -3 * MINUTE])('queued writes with wrong dates are withdra
   const response = read('k');
   await connect();
   expect([await response, server.get('k')]).toEqual([null, 1]);
+});
+
+test('a re-dated write stays withdrawn after a correction', async () => {
+  const { h, wall, load } = await visitor(-HOUR);
+  const { leaf, store, connect } = await load();
+  const broadcast = vi.spyOn(leaf.shell, 'broadcast');
+  store.set('k', 1);
+  await h.clock.advance(100);
+  await connect();
+  wall.epochMs += HOUR;
+  expect(broadcast.mock.calls[0]?.[0].isWithdrawn?.()).toBe(true);
 });
 
 test('a queued increment does not outrank the next one', async () => {
