@@ -25,6 +25,8 @@ export interface StoreOwner {
   warn(text: string): void;
   /** Merges entries that another process has saved since `open`. */
   found(change: StoredChange): void;
+  /** Announces a read that may call `found`. A leaf waits briefly for it before it re-dates its offline writes. */
+  rereading?(done: Promise<unknown>): void;
 }
 
 /** A storage backend for a store. Implement it to save a store somewhere else. */

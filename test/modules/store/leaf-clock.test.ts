@@ -345,3 +345,30 @@ test.each([0, 3 * MINUTE, -3 * MINUTE])('Back re-dates no write twice, %i ms off
   }
   expect(warnings()).toEqual([]);
 });
+
+test.each([3 * MINUTE, -3 * MINUTE])('Back waits for a slow disk, %i ms off', async (errorMs) => {
+  const { h, server, wall, load } = await visitor(errorMs);
+  const cached = await load();
+  cached.store.map('m').set('f', 1);
+  await h.clock.advance(1000);
+  const next = await load();
+  await next.connect();
+  await next.close();
+  server.map('m').delete('f');
+  wall.epochMs -= 50;
+  cached.backSlowly(5000);
+  cached.store.set('k', 1);
+  await cached.connect();
+  await h.clock.advance(4000);
+  for (const one of [cached.store, server]) expect([one.map('m').get('f'), one.get('k')]).toEqual([undefined, 1]);
+});
+
+test('a disk that hangs after Back only delays the sync', async () => {
+  const { h, server, load } = await visitor(HOUR);
+  const { store, backSlowly, connect } = await load();
+  store.set('k', 1);
+  backSlowly(DAY);
+  await connect();
+  await h.clock.advance(10_000);
+  expect(server.get('k')).toBe(1);
+});

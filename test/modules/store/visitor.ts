@@ -56,6 +56,12 @@ export async function visitor(errorMs: number) {
       read: (key: string) => leaf.request(member.id, READ, key, { timeoutMs: 20_000 }),
       /** The page returns from the back-forward cache, and reads the disk again. */
       back: () => owner?.found(combined(saved)),
+      /** The same, with a disk that takes this long. */
+      backSlowly(readMs: number) {
+        const change = combined(saved);
+        const done = new Promise<void>((resolve) => h.clock.schedule(readMs, resolve)).then(() => owner?.found(change));
+        owner?.rereading?.(done);
+      },
       async connect() {
         gateways.set(URL, gateway);
         await h.within(leaf.join(), 5000);

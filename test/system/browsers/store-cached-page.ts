@@ -1,6 +1,6 @@
 /** A page that saves store entries in IndexedDB. The test moves it into the back-forward cache and restores it. */
 import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
-import type { StoredChange } from '../../../src/modules/store/persistence.js';
+import type { StoredChange, StoreOwner } from '../../../src/modules/store/persistence.js';
 
 const storage = indexedDbStorage({ name: 'cached' });
 const there = new Set<string>();
@@ -13,6 +13,11 @@ const put = (keys: string[]): StoredChange => ({
 const take = (change: StoredChange) => {
   for (const key of change.put.keys()) there.add(key);
 };
+const owner: StoreOwner = {
+  warn: (text) => told.push(text),
+  found: take,
+  rereading: (done) => void done.then(() => told.push('reread')),
+};
 let restored = 0;
 addEventListener('pageshow', ({ persisted }) => {
   restored += Number(persisted);
@@ -21,8 +26,7 @@ addEventListener('pageshow', ({ persisted }) => {
 Object.assign(globalThis, {
   kept: {
     open: async () => {
-      for (const change of await storage.open(() => put([...there]), { warn: (text) => told.push(text), found: take }))
-        take(change);
+      for (const change of await storage.open(() => put([...there]), owner)) take(change);
     },
     /** @returns `saved` or the error. */
     save: (key: string) => {
