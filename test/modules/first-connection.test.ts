@@ -4,7 +4,7 @@ import { type ClusterOptions, defineMessage, defineRequest } from '../../src/ind
 import { type AskOptions, createGroup } from '../../src/modules/group/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
 import { gatewayWorld } from '../gateway/world.js';
-import { code } from '../support/cluster-harness.js';
+import { code, recorder } from '../support/cluster-harness.js';
 
 const echo = defineRequest<number[], number[]>('echo');
 const note = defineMessage<number>('note');
@@ -106,4 +106,20 @@ test('an empty group fails at once after the first connection', async () => {
   await h.clock.advance(100);
   const result = createGroup(leaf, { tag: 'none' }).requestAny(echo, [1]);
   await expect(h.within(result, 100)).rejects.toEqual(code('ERR_UNKNOWN_MEMBER'));
+});
+
+test('a waiting broadcast rejects data that cannot be encoded', async () => {
+  const { h, leaf } = await load();
+  const sent = createGroup(leaf, { where: { zone: 'eu' } }).broadcast(defineMessage<unknown>('any'), Symbol());
+  await expect(h.within(sent, 100)).rejects.toEqual(code('ERR_CODEC'));
+});
+
+test('closing a group warns about its waiting broadcast', async () => {
+  const logger = recorder();
+  const { h, leaf } = await load({ logger });
+  const group = createGroup(leaf, { where: { zone: 'eu' } });
+  const sent = group.broadcast(note, 1);
+  group.close();
+  await h.within(sent, 100);
+  expect(logger.lines).toContainEqual(expect.stringMatching(/^warn: .*broadcast\(\) failed/));
 });
