@@ -96,8 +96,16 @@ test('routes that open the store first share it and keep their watchers', async 
   expect((await route()).stats().watchers).toBe(4);
 });
 
+/** As under Deno's `--allow-env=LIST`. */
+const restricted = Object.defineProperty({}, 'NODE_ENV', {
+  get() {
+    throw new Error('Requires env access');
+  },
+});
+
 test.each([
   { name: 'in production', env: { NODE_ENV: 'production' }, options: {} },
+  { name: 'if NODE_ENV is unreadable', env: restricted, options: {} },
   { name: 'that have a signal', env: {}, options: { signal: new AbortController().signal } },
 ])('a route with options keeps watchers $name', async ({ env, options }) => {
   async function route() {
