@@ -4,6 +4,11 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
+    inputs:
+      versions:
+        description: With `all`, tests every release and Node version.
+        type: string
 
 permissions:
   contents: read
@@ -41,6 +46,8 @@ jobs:
       # The checkout belongs to another user than the container's.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.jobs }}
+        env:
+          VERSIONS: ${{ inputs.versions }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
