@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { broken, type Guard } from './broken.js';
 import { type CASES, GATEWAY_GUARDS } from './gateway-guards.js';
 import { GUARDS } from './guards.js';
-import { LOGIN_GUARDS } from './login-guards.js';
+import { LOGIN_GUARDS, leaks } from './login-guards.js';
 
 /** Each history detects a missing guard with a probability of at least 10%. */
 const SEEDS_MAX = 60;
@@ -34,7 +34,11 @@ test.each(GATEWAY_GUARDS)('the gateway case $name needs its guard', async ({ nam
   await expect(cases[name]('leaf')).rejects.toThrow();
 });
 
+test('a login leaks nothing with all guards', async () => {
+  expect(await leaks()).toEqual([]);
+});
+
 test.each(LOGIN_GUARDS)('a login leaks $leak without its guard', async ({ leak, ...guard }) => {
-  const { leaks } = await broken<typeof import('./login-guards.js')>('login-guards.ts', guard);
-  expect(await leaks()).toEqual([leak]);
+  const unguarded = await broken<typeof import('./login-guards.js')>('login-guards.ts', guard);
+  expect(await unguarded.leaks()).toEqual([leak]);
 });
