@@ -146,7 +146,8 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
       void release();
       // Reads at once what another page has saved meanwhile. If that page still has the database, the next save reports
       // it.
-      const reading = connected().catch(() => {});
+      const reading = connected();
+      reading.catch(() => {});
       void awake.then(() => owner?.rereading?.(reading));
     };
     listen?.('pagehide', away as (event: Event) => void, { signal });

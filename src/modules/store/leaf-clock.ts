@@ -29,6 +29,8 @@ export class LeafClock {
   #pausedAfter: number | undefined;
   /** By writer. */
   readonly drafts = new Map<string, Drafts>();
+  /** Drafts that another page may have re-dated, as long as the storage has not been read again. */
+  #unchecked: Drafts[] = [];
   #offsetMs = 0;
   /** The wall clock minus the monotonic clock, at the last input. */
   #epochMs: number | undefined;
@@ -117,6 +119,9 @@ export class LeafClock {
       if (this.#keepsDates(drafts.offsetMs, wantedMs)) drafts.offsetMs = 0;
       drafts.wereMoved = drafts.offsetMs !== this.#offsetMs;
     }
+    if (this.#unchecked.splice(0).some((one) => one.wereMoved && !one.settled)) {
+      this.#warn('offline writes were re-dated while the storage was unavailable, which may undo later changes');
+    }
     const hadFuture = this.redating.problem() !== undefined;
     this.redating.run(this.drafts, this.#offsetMs, pausedAfter);
     if (!hadFuture) this.#warn(this.redating.problem());
@@ -158,6 +163,14 @@ export class LeafClock {
     // Queued messages refer to the known ones.
     if (!this.drafts.has(mark.writer)) this.drafts.set(mark.writer, { after: mark.time, offsetMs });
     return true;
+  }
+
+  /** @returns a function to call once the storage has been read again. */
+  startReread(): () => void {
+    this.#unchecked = [...this.drafts.values()];
+    return () => {
+      this.#unchecked = [];
+    };
   }
 
   /**

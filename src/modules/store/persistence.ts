@@ -25,7 +25,7 @@ export interface StoreOwner {
   warn(text: string): void;
   /** Merges entries that another process has saved since `open`. */
   found(change: StoredChange): void;
-  /** Announces a read that may call `found`. A leaf waits briefly for it before it re-dates its offline writes. */
+  /** Announces a read that may call `found`, or reject. A leaf waits briefly for it before it re-dates its writes. */
   rereading?(done: Promise<unknown>): void;
 }
 

@@ -372,3 +372,35 @@ test('a disk that hangs after Back only delays the sync', async () => {
   await h.clock.advance(10_000);
   expect(server.get('k')).toBe(1);
 });
+
+test.each([
+  ['locked', HOUR, 1],
+  ['hung', -HOUR, 1],
+  ['working', HOUR, 0],
+  ['locked', 0, 0],
+])('Back with a %s disk, %i ms off, warns %i times', async (disk, errorMs, count) => {
+  const { h, server, load, warnings } = await visitor(errorMs);
+  const page = await load();
+  page.store.set('k', 1);
+  if (disk === 'locked') page.backLocked();
+  else page.backSlowly(disk === 'hung' ? DAY : 100);
+  await page.connect();
+  if (disk === 'hung') await h.clock.advance(10_000);
+  expect(server.get('k')).toBe(1);
+  expect(warnings()).toEqual(Array(count).fill(expect.stringContaining('may undo later changes')));
+});
+
+test('a hung disk after Back delays no right-clock write', async () => {
+  const { h, server, load } = await visitor(0);
+  const { store, backSlowly, connect, close } = await load();
+  store.set('a', 1);
+  backSlowly(DAY);
+  await connect();
+  store.set('b', 2);
+  await h.clock.advance(500);
+  expect([server.get('a'), server.get('b')]).toEqual([1, 2]);
+  store.set('c', 3);
+  await close();
+  await h.clock.advance(500);
+  expect(server.get('c')).toBe(3);
+});

@@ -62,6 +62,8 @@ export async function visitor(errorMs: number) {
         const done = new Promise<void>((resolve) => h.clock.schedule(readMs, resolve)).then(() => owner?.found(change));
         owner?.rereading?.(done);
       },
+      /** The same, while another tab has the disk. */
+      backLocked: () => owner?.rereading?.(Promise.reject(new Error('locked'))),
       async connect() {
         gateways.set(URL, gateway);
         await h.within(leaf.join(), 5000);

@@ -16,7 +16,7 @@ const take = (change: StoredChange) => {
 const owner: StoreOwner = {
   warn: (text) => told.push(text),
   found: take,
-  rereading: (done) => void done.then(() => told.push('reread')),
+  rereading: (done) => void done.catch(() => told.push('unread')),
 };
 let restored = 0;
 addEventListener('pageshow', ({ persisted }) => {

@@ -185,7 +185,7 @@ test('a cached page releases its database, and catches up on return', async () =
   expect(await page.run(`kept.save('c')`)).toMatch(/another tab has the store/);
   await other.run('kept.close()');
   expect(await page.run(`kept.save('c')`)).toBe('saved');
-  expect(await page.run('kept.state()')).toBe('1;a b c;reread');
+  expect(await page.run('kept.state()')).toBe('1;a b c;unread');
   await page.run('kept.close()');
   await other.goto(site.url);
   await other.run('kept.open()');
