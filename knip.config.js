@@ -48,5 +48,16 @@ export default {
     'workerd',
     'yjs',
   ],
-  ignoreBinaries: ['apt-get', 'dpkg-deb', 'go', 'openssl', 'promtool', 'taskset', 'unshare', 'WebKitWebDriver', 'Xvfb'],
+  ignoreBinaries: [
+    'apt-get',
+    'chrt',
+    'dpkg-deb',
+    'go',
+    'openssl',
+    'promtool',
+    'taskset',
+    'unshare',
+    'WebKitWebDriver',
+    'Xvfb',
+  ],
 };

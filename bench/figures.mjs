@@ -1,9 +1,8 @@
 // The figures of docs/performance.md are kept in figures.json. A run replaces the parts that it has measured.
 import { readFileSync, writeFileSync } from 'node:fs';
+import { PARTS } from './parts.mjs';
 
 const FILE = new URL('figures.json', import.meta.url);
-/** The lists in a report that are not kept. */
-const NO_FIGURES = ['kinds', 'skipped', 'leaves', 'compression', 'durable'];
 
 export const readFigures = () => JSON.parse(readFileSync(FILE, 'utf8'));
 export const writeFigures = (figures) => writeFileSync(FILE, `${JSON.stringify(figures, null, 2)}\n`);
@@ -24,7 +23,7 @@ export function renew(figures, report) {
 
   const renewed = { ...figures, kinds, origins: { ...figures.origins } };
   for (const [part, rows] of Object.entries(report)) {
-    if (!Array.isArray(rows) || NO_FIGURES.includes(part)) continue;
+    if (!Array.isArray(rows) || !(part in PARTS) || PARTS[part].isOptional) continue;
     const failed = rows.filter((row) => row.error);
     if (failed.length > 0)
       throw new Error(`not measured: ${failed.map((row) => `${row.kind ?? part}: ${row.error}`).join('; ')}`);

@@ -10,12 +10,13 @@ import { machine } from './machine.mjs';
 import { PARTS, selectParts } from './parts.mjs';
 import { findKinds, installNpm, openNamespace, root } from './processes.mjs';
 
-const USAGE = `usage: npm run bench -- [--only PART,...] [--save | --quick] [--json] [--beside DIST ...]
-  --only    ${Object.keys(PARTS).join(', ')}; or capacity, for those of channels and locks
+const USAGE = `usage: npm run bench -- [--only PART,...] [--save | --quick] [--json] [--beside DIST ...] [--gossip PROGRAM]
+  --only    ${Object.keys(PARTS).join(', ')}; or the groups timed and counts
   --save    merge each part into bench/figures.json as it ends, and then write docs/performance.md
   --quick   small sizes and short windows, to check that a part runs
   --json    one JSON object on standard output instead of tables
-  --beside  the dist folder of another build, to compare with in capacity and requests; its rows are not saved
+  --beside  the dist folder of another build, to compare with in rooms, requests and functions; its rows are not saved
+  --gossip  a built bench/peers/gossip, for a machine on which Go cannot fetch that library
 `;
 
 /** Each returns the reason why a part that needs it cannot run, or nothing. */
@@ -43,13 +44,19 @@ async function take(part, options) {
     return [];
   }
   try {
-    return await measure({ ...options, part });
+    const { runs = 1 } = options;
+    const rows = [];
+    for (let run = 1; run <= runs; run++) {
+      onProgress(`${part}: run ${run} of ${runs}`);
+      rows.push(...(await measure({ ...options, part })).map((row) => ({ ...row, run })));
+    }
+    return rows;
   } catch (error) {
     return [{ error: error.message }];
   }
 }
 
-async function run(parts, { quick, json, save, beside }) {
+async function run(parts, { quick, json, save, beside, gossip }) {
   const scratch = mkdtempSync(join(tmpdir(), 'isogossip-bench-'));
   process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130));
@@ -64,7 +71,7 @@ async function run(parts, { quick, json, save, beside }) {
   };
   let kinds;
   const libraries = () => {
-    kinds ??= findKinds({ scratch, skipped, onProgress });
+    kinds ??= findKinds({ scratch, gossip, skipped, onProgress });
     for (const { name, version } of kinds) versions[name] = version;
     return kinds;
   };
@@ -82,7 +89,7 @@ async function run(parts, { quick, json, save, beside }) {
     if (rows.length > errors.length) print(PARTS[part].table(rows));
     onProgress(`${part} took ${((performance.now() - startMs) / 1000).toFixed(0)} s, load ${loadavg()[0].toFixed(1)}`);
   }
-  for (const reason of skipped) print(`skipped: ${reason}`);
+  for (const reason of new Set(skipped)) print(`skipped: ${reason}`);
   if (json) process.stdout.write(`${JSON.stringify({ ...report(results), skipped }, null, 2)}\n`);
   if (save) execFileSync(process.execPath, [join(root, 'bench/page.mjs')], { stdio: 'inherit' });
 }
@@ -92,9 +99,18 @@ function parse() {
   const list = { type: 'string', multiple: true, default: [] };
   try {
     const { values } = parseArgs({
-      options: { quick: flag, json: flag, save: flag, help: flag, only: list, beside: list },
+      options: {
+        quick: flag,
+        json: flag,
+        save: flag,
+        help: flag,
+        only: list,
+        beside: list,
+        gossip: { type: 'string' },
+      },
     });
     if (values.save && values.quick) throw new Error('--save excludes --quick');
+    if (values.gossip && !existsSync(values.gossip)) throw new Error(`--gossip: ${values.gossip} does not exist`);
     const unbuilt = values.beside.find((dist) => !existsSync(join(dist, 'index.js')));
     if (unbuilt) throw new Error(`--beside: ${unbuilt} has no index.js; name the dist folder of a built checkout`);
     return { ...values, parts: selectParts(values.only.flatMap((names) => names.split(','))) };

@@ -1,84 +1,69 @@
-// Channels in docs/performance.md: what one core carries, what a message costs, and the relay.
-import {
-  distinct,
-  flagged,
-  list,
-  marked,
-  number,
-  paragraphs,
-  ratio,
-  section,
-  significant,
-  table,
-} from './page-format.mjs';
+// Channels in docs/performance.md: what a message costs, how many servers it takes, and the relay.
+import { distinct, number, paragraphs, section, significant, table } from './page-format.mjs';
+import { ratioTable } from './page-ratios.mjs';
 
-const PARTS = ['chat', 'cursors', 'presence', 'runtimes', 'largeRoom', 'quiet', 'locks'];
-const PEERS = ['Socket.IO', 'NATS', 'Centrifuge'];
+const ESTIMATE = `## How many servers
 
-const loadOf = ({ what }) => what.split(': ')[0];
-const groups = (rows) => distinct(rows.map(({ what }) => what)).map((what) => rows.filter((row) => row.what === what));
+A message's CPU time depends on your machine, handlers and rooms, so measure it there. Add this to a server, and run a load test at a steady rate:
 
-/** Makes `text` bold if the other system is better. Comparisons of isogossip with itself do not count. */
-function boldIfLost(text, { ours, theirs, isHigherBetter, isBaseline }) {
-  const isWorse = Number((isHigherBetter ? theirs / ours : ours / theirs).toFixed(2)) > 1;
-  return isWorse && !isBaseline ? `**${text}**` : text;
-}
+\`\`\`ts
+const messagesPerSecond = 500; // What your load test publishes, in the whole cluster.
+let before = process.cpuUsage();
+setInterval(() => {
+  const { user, system } = process.cpuUsage(before);
+  before = process.cpuUsage();
+  const cpuUs = (user + system) / (10 * messagesPerSecond);
+  console.log({ cpuUs, rateAtHalfCore: 500_000 / cpuUs });
+}, 10_000).unref();
+\`\`\`
 
-function rates(rows) {
-  const body = groups(rows).map((group) => {
-    const cell = (name) => {
-      const row = group.find(({ peer }) => peer === name);
-      return row ? boldIfLost(number(row.theirs), row) : '–';
-    };
-    return [marked(loadOf(group[0]), group), number(group[0].ours), ...PEERS.map(cell)];
-  });
+Ignore the first 12,000 messages, during which Node compiles the code. Then plan for half a core in each server process. For example, if the busiest server takes 1,000 µs for a message, plan for 500 messages per second in the cluster. Busy servers batch their work, so repeat the test at that rate. Without an application, \`npm run bench -- --only chat\` prints the µs of a chat message, summed over two servers, so halve it.
+
+A message costs time on every server that has a subscriber. So more servers help most if your load balancer sends a room's browsers to one server.
+
+Sharded Socket.IO scales further than isogossip from about 16 servers. An isogossip server encrypts a message for every other server with subscribers, and tracks each acknowledgement so that it can replay the message. Socket.IO writes it to Redis once.
+
+Keep the [calls that reach every server](reference/limits.md#calls-that-reach-every-server), such as \`count\` and \`isOnline\`, out of code that runs for each message.`;
+
+/** The README has this too. */
+export function chatTable(rows) {
   return paragraphs(
-    'In the message loads of this section and the next three, two real servers and their broker share a single core, so compare these rates only with each other. Each is one search for the published messages per second up to which the median latency stays below 25 ms, and runs on this machine have differed by up to a factor of five, which can change the order of the systems. Live cursors are rooms of 20 in which everyone sends 30 messages per second. Socket.IO, with its classic adapter, and Centrifuge use Redis. Only isogossip encrypts between servers and replays missed messages, and NATS does not validate them. The adapter rows run a Socket.IO application on our adapter.',
-    table(['load', 'isogossip', ...PEERS], body),
+    "The next table divides isogossip's CPU time for a message by that of another system, including its Redis. Below 1 isogossip wins, and bold marks where it loses. Chat runs on two servers, in rooms of ten. A quiet server gets messages one at a time, and a busy one many at once.",
+    ratioTable(rows),
   );
 }
 
-function cpu(rows) {
-  const body = groups(rows).flatMap((group) =>
-    group.map((row, i) => [
-      ...(i === 0 ? [marked(loadOf(row), group), number(row.ours)] : ['', '']),
-      row.peer,
-      boldIfLost(ratio(row.ours / row.theirs, row.interval), row),
-      row.cores?.map((used) => number(used, 2)).join('/') ?? '–',
-    ]),
-  );
-  const method = rows.some(({ interval }) => interval)
-    ? ' The systems run at once and take short turns in random order. Brackets hold the 95 % interval over those turns, but two instances of one build have differed by 17 %.'
-    : '';
+function cpu(rows, further) {
   return paragraphs(
-    `CPU time is the sum over all servers and the broker, at the rate that the row names.${method} Above 0.6 cores, queues batch the work, and ratios tend toward 1.`,
-    table(['load', 'isogossip, µs', 'compared with', 'isogossip ÷ other', 'cores, ours/theirs'], body),
+    chatTable(rows),
+    'A chat message has 100 bytes and is confirmed. A cursor has 30 bytes, in a room of 20 where everyone sends. Only isogossip encrypts between servers and replays missed messages, and NATS does not validate them.',
+    further.length > 0 &&
+      'Below, Socket.IO has its classic Redis adapter. For presence, it only emits an event to the room.',
+    further.length > 0 && ratioTable(further),
   );
 }
 
 /** A table of measurements with different units. */
 export function comparisons(rows) {
-  const body = groups(rows).map((group) => {
-    const [{ what, unit, ours }] = group;
-    const amount = (value) => (unit === 'functions' ? number(value) : `${significant(value)} ${unit}`);
-    return [
-      marked(what, group),
-      amount(ours),
-      group.map((row) => `${row.peer}: ${boldIfLost(amount(row.theirs), row)}`).join(', '),
-    ];
+  const body = rows.map(({ what, unit, ours, theirs, peer }) => {
+    const amount = (value) => `${significant(value)} ${unit}`;
+    const isLost = theirs < ours && peer === 'Socket.IO';
+    return [what, amount(ours), `${peer}: ${isLost ? `**${amount(theirs)}**` : amount(theirs)}`];
   });
+  return table(['measurement', 'isogossip', 'other'], body);
+}
+
+function idleClients(rows) {
   return paragraphs(
-    table(['measurement', 'isogossip', 'other'], body),
-    rows.some(({ what }) => what.includes('idle clients')) &&
-      'Gateways ping idle clients more often than Socket.IO, to notice a dead connection sooner.',
+    'Gateways ping idle clients more often than Socket.IO, to notice a dead connection sooner. Each ping carries the position to resume from.',
+    comparisons(rows),
   );
 }
 
 function relayed(rows) {
   return paragraphs(
-    "With a backend and no address of their own, servers send their frames through the database. The table compares that with Socket.IO's adapter for the same database, in the same run as the chat above. A real network adds two hops. The highest rates are single searches, and Socket.IO won both in another run of the same code.",
-    comparisons(rows),
-    flagged(rows),
+    "With a backend and no address of their own, servers send their frames through the database. The table compares a message's CPU time, including the database, with Socket.IO's adapter for the same database. A real network adds two hops.",
+    ratioTable(rows.map((row) => ({ ...row, peer: 'Socket.IO' }))),
   );
 }
 
@@ -96,25 +81,13 @@ function idleCommands(rows) {
   );
 }
 
-/** The README's comparison of CPU time. */
-export function chatSummary(rows) {
-  const times = rows.filter(({ what, unit }) => what.startsWith('chat, ') && unit === 'µs');
-  const ratios = times.map(({ ours, theirs, peer }) => `${significant(ours / theirs)} times that of ${peer}`);
-  return times.length > 0 && `At a low rate on two servers, the CPU time of a chat message is ${list(ratios)}.`;
-}
-
 /** @returns the sections that have figures. */
 export function capacity(figures) {
-  const { backendIdle = [] } = figures;
-  const all = PARTS.flatMap((part) => figures[part] ?? []);
-  const [relay, rows] = [all.filter(({ isRelay }) => isRelay), all.filter(({ isRelay }) => !isRelay)];
-  const [highest, times] = ['messages/s', 'µs'].map((unit) => rows.filter((row) => row.unit === unit));
-  const rest = rows.filter((row) => !highest.includes(row) && !times.includes(row));
-  const withNotes = (write) => (some) => paragraphs(write(some), flagged(some));
+  const { chat = [], cursors = [], presence = [], adapter = [], relay = [], backendIdle = [] } = figures;
   return paragraphs(
-    section('Highest rate', highest, withNotes(rates)),
-    section('CPU per message', times, withNotes(cpu)),
-    section('Other costs', rest, withNotes(comparisons)),
+    section('CPU per message', [...chat, ...cursors], (rows) => cpu(rows, [...presence, ...adapter])),
+    ESTIMATE,
+    section('Idle clients', figures.quiet, idleClients),
     section('Relay', [...relay, ...backendIdle], () =>
       paragraphs(relay.length > 0 && relayed(relay), backendIdle.length > 0 && idleCommands(backendIdle)),
     ),

@@ -1,5 +1,7 @@
-// The second half of docs/performance.md: membership, and messages between members.
-import { distinct, number, paragraphs, section, significant, table } from './page-format.mjs';
+// Membership, and messages between members, in docs/performance.md.
+import { distinct, list, number, paragraphs, range, section, significant, table } from './page-format.mjs';
+import { ratioTable } from './page-ratios.mjs';
+import { median } from './statistics.mjs';
 
 const OWN = 'isogossip';
 
@@ -7,18 +9,15 @@ const bold = (text, isBetter) => (isBetter ? `**${text}**` : text);
 const percent = (share) => number(100 * share, share > 0.9995 ? 0 : 1);
 
 /**
- * A table with a column for each library.
- * @param lines - `[label, rows, value, { show, isHigherBetter }]`. `value` reads a row, and `show` gets it and the row.
+ * A table with a column for each library, whose cells cover all runs. Lower is better.
+ * @param lines - `[label, rows, value, show?]`, where `value` reads a row.
  */
 function byLibrary(lines) {
   const kinds = distinct([OWN, ...lines.flatMap(([, rows]) => rows.map(({ kind }) => kind))]);
-  const body = lines.map(([label, rows, value, { show = significant, isHigherBetter = false } = {}]) => {
-    const ours = value(rows.find(({ kind }) => kind === OWN));
-    const cell = (name) => {
-      const row = rows.find(({ kind }) => kind === name);
-      return row ? bold(show(value(row), row), isHigherBetter ? value(row) > ours : value(row) < ours) : '–';
-    };
-    return [label, ...kinds.map(cell)];
+  const body = lines.map(([label, rows, value, show]) => {
+    const of = (name) => rows.filter(({ kind }) => kind === name).map(value);
+    const cell = (values) => (values.length > 0 ? bold(range(values, show), median(values) < median(of(OWN))) : '–');
+    return [label, ...kinds.map(of).map(cell)];
   });
   return table(['', ...kinds], body);
 }
@@ -26,43 +25,34 @@ function byLibrary(lines) {
 const ofSize = (rows, size) => rows.filter(({ members }) => members === size);
 const sizes = (rows) => distinct(rows.map(({ members }) => members)).sort((a, b) => a - b);
 
-const FAULTS = { crash: 'killed', freeze: 'paused' };
-const showSeconds = (seconds, { capS }) => (seconds === undefined ? `>${capS}` : significant(seconds));
-
-function detection(rows) {
+/** The README has this too. */
+export function detection(rows) {
   const lines = sizes(rows).flatMap((size) =>
-    Object.entries(FAULTS).map(([fault, label]) => [
-      `${size} members, ${label}`,
+    distinct(rows.map(({ fault }) => fault)).map((fault) => [
+      `${size} members, one ${fault}`,
       ofSize(rows, size).filter((row) => row.fault === fault),
-      ({ allS }) => allS,
-      { show: showSeconds },
+      ({ allS }) => allS ?? Infinity,
+      (seconds) => (seconds === Infinity ? `over ${rows[0].capS}` : significant(seconds)),
     ]),
   );
-  const wrong = rows.reduce((sum, row) => sum + row.wrong, 0);
+  const mistaken = distinct(rows.filter(({ wrong }) => wrong > 0).map(({ kind }) => kind));
   return paragraphs(
-    `The table gives the seconds until all members detect a failed one, as medians of ${rows[0].rounds} rounds. ${wrong || 'No'} healthy members were declared dead.`,
+    `The table gives the seconds until all members detect a failed process, and bold is faster than isogossip. "gossip" is the Go library github.com/paularlott/gossip, and memberlist is HashiCorp's. ${list(mistaken) || 'No library'} ended with a healthy member marked dead.`,
     byLibrary(lines),
   );
 }
 
-function broadcasts(all) {
-  const rows = all.filter(({ mode }) => mode !== 'reliable');
-  const largest = sizes(rows).at(-1);
-  const flooded = rows.filter(({ flood }) => flood);
-  const share = { show: percent, isHigherBetter: true };
+function broadcasts(rows) {
+  const large = rows.filter(({ kind }) => kind);
+  const shares = (name) => large.filter(({ kind }) => kind === name).map(({ share }) => share);
+  const delivered = distinct(large.map(({ kind }) => kind)).map(
+    (name) => `${range(shares(name), percent)} % with ${name}`,
+  );
   return paragraphs(
-    'One member sends 20 best-effort broadcasts of 100 bytes per second. In a flood, one of three sends as fast as its library accepts them.',
-    byLibrary([
-      ...sizes(rows).map((size) => [`${size} members: p50, ms`, ofSize(rows, size), ({ p50Ms }) => p50Ms]),
-      [`${largest} members: delivered, %`, ofSize(rows, largest), (row) => row.share, share],
-      [
-        'flood: messages/s',
-        flooded,
-        ({ flood }) => flood.perSecond,
-        { show: (rate) => number(rate), isHigherBetter: true },
-      ],
-      ['flood: delivered, %', flooded, ({ flood }) => flood.share, share],
-    ]),
+    'One member sends 20 best-effort broadcasts of 100 bytes per second. The table compares the median latency at the slowest member. Clusters of 30 run one after another, and their latency includes waiting for a core.',
+    ratioTable(rows.filter(({ peer }) => peer)),
+    `Among ${large[0].members} members, the share that arrives is ${list(delivered)}.`,
+    "Members forward a broadcast along a tree. It takes up to ten hops among 30 members, and each hop adds your network's delay. Just after a member has gone, a broadcast can wait 0.6 s while the tree is repaired.",
   );
 }
 
@@ -79,57 +69,16 @@ function idleCost(rows) {
 }
 
 function requests(rows) {
-  const [single, many] = [rows.filter(({ atOnce }) => atOnce === 1), rows.filter(({ atOnce }) => atOnce > 1)];
   return paragraphs(
-    'One process echoes three short fields to another. `net` is only `node:net` with msgpack.',
-    byLibrary([
-      ['one at a time: p50, ms', single, ({ p50Ms }) => p50Ms],
-      [`${many[0].atOnce} at once: requests/s`, many, ({ perSecond }) => perSecond, { isHigherBetter: true }],
-    ]),
+    'One process echoes three short fields to another. `net` is only `node:net` with msgpack, and the CPU time of NATS includes its server. The other systems do not encrypt.',
+    ratioTable(rows),
   );
 }
 
-function brokers(rows) {
-  const body = rows.map(({ what, ours, theirs, peer }) => [
-    what,
-    significant(ours),
-    `${peer.split(' ')[0]}: ${bold(significant(theirs), theirs < ours)}`,
-  ]);
+function locks(rows) {
   return paragraphs(
-    'The table gives the µs of CPU time for 100 bytes between servers, including the broker. isogossip encrypts with AES-GCM, and the brokers use TLS.',
-    table(['message', OWN, 'broker'], body),
-  );
-}
-
-function longLink(rows) {
-  const lossOf = ({ what }) => what.split(', ')[1];
-  const body = distinct(rows.map(lossOf)).map((loss) => {
-    const some = rows.filter((row) => lossOf(row) === loss);
-    const [{ theirs }] = some;
-    return [
-      loss,
-      ...some.map(({ ours }) => number(ours)),
-      bold(
-        number(theirs),
-        some.some(({ ours }) => theirs > ours),
-      ),
-    ];
-  });
-  return paragraphs(
-    'The table gives the kB/s of 16 kB messages, over 100 Mbit/s with 100 ms of round trip. TCP is bold if it beats any of the three calls.',
-    table(['link', ...distinct(rows.map(({ what }) => `\`${what.split(', ')[0]}\``)), rows[0].peer], body),
-  );
-}
-
-function streams(rows) {
-  const tokens = rows.at(-1);
-  const body = rows
-    .slice(0, -1)
-    .map(({ what, ours, theirs }) => [what, number(ours), number(theirs), number(ours / theirs, 2)]);
-  return paragraphs(
-    'The table gives the kB/s of 16 kB chunks between two members.',
-    table(['link', 'stream', '`send()`', 'ratio'], body),
-    `At one gateway on one core, the ${tokens.what} is ${number(tokens.ours)} ms. The gateway uses ${number(tokens.cores[0], 2)} cores, and the one process with all clients ${number(tokens.cores[1], 2)}, so the figure includes their waiting for each other.`,
+    'One process acquires a free lock from three voters with `voterFile`, or from three etcd servers on the same disk.',
+    ratioTable(rows),
   );
 }
 
@@ -159,51 +108,13 @@ function growth(rows) {
   );
 }
 
-export function largeTables(rows) {
-  const cost = ({ what, large }) => what.replace(/, (\S+)$/, (_, unit) => ` ${significant(large.value)} ${unit}`);
-  const body = distinct(rows.map(({ of }) => of)).map((name) => {
-    const some = rows.filter(({ of }) => of === name);
-    return `- ${name}, ${number(some[0].large.size)} entries: ${some.map(cost).join('; ')}.`;
-  });
-  return paragraphs('Large data structures take this much heap and CPU time:', body.join('\n'));
-}
-
-/** The README's table of the main figures. */
-export function membersSummary(figures) {
-  const { detect = [], idle = [], broadcast = [] } = figures;
-  const ours = (rows) => rows.filter(({ kind }) => kind === OWN);
-  const largest = (rows) => ofSize(ours(rows), sizes(rows).at(-1));
-  return table(
-    ['measurement', 'result'],
-    [
-      ...largest(detect).map((row) => [
-        `Time until all of ${row.members} members detect a ${FAULTS[row.fault]} process`,
-        `${showSeconds(row.allS, row)} s`,
-      ]),
-      ...largest(idle).map(({ bytes }) => [
-        'Traffic that an idle member sends',
-        `${significant(bytes)} bytes per second`,
-      ]),
-      ...ours(broadcast)
-        .filter(({ flood, mode }) => flood && mode !== 'reliable')
-        .map(({ flood }) => [
-          'Maximum broadcast rate in a cluster of three',
-          `${number(flood.perSecond)} messages per second`,
-        ]),
-    ],
-  );
-}
-
 /** @returns the sections that have figures. */
 export function members(figures) {
   return paragraphs(
-    section('Failure detection', figures.detect, detection),
     section('Broadcasts', figures.broadcast, broadcasts),
     section('Idle members', figures.idle, idleCost),
     section('Requests', figures.requests, requests),
-    section('Beside Redis and NATS', figures.servers, brokers),
-    section('A long link', figures.longLink, longLink),
-    section('Streamed responses', figures.streams, streams),
+    section('Locks', figures.locks, locks),
     section('One user against the others', figures.oneUser, oneUser),
     section('Scale', figures.growth, growth),
   );

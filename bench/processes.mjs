@@ -24,37 +24,33 @@ process.once('exit', () => {
 
 /**
  * Every kind of member that this machine can run, ours first.
- * @returns `{ name, version, command, modes, meshed, slow }[]`. `modes` are its ways to broadcast, `meshed`
+ * @returns `{ name, version, command, meshed, slow }[]`. `meshed`
  *   members are told of all others at their start, the rest of one; `slow` ones cannot carry 400 broadcasts a second, or not
  *   on a busy machine; each library that is missing is added to `skipped`, with the reason.
  * @throws when a program does not compile.
  */
-export function findKinds({ scratch, skipped, onProgress }) {
+export function findKinds({ scratch, gossip, skipped, onProgress }) {
   const kinds = [];
-  const both = ['best effort', 'reliable'];
-  const add = (name, version, command, { modes = [''], meshed = false, slow = false } = {}) =>
-    kinds.push({ name, version, command, modes, meshed, slow });
+  const add = (name, version, command, { meshed = false, slow = false } = {}) =>
+    kinds.push({ name, version, command, meshed, slow });
   const ours = join(root, 'bench/member.mjs');
   if (existsSync(join(root, 'dist/index.js'))) {
-    add('isogossip', readJson(join(root, 'package.json')).version, [process.execPath, '--expose-gc', ours], {
-      modes: both,
-    });
+    add('isogossip', readJson(join(root, 'package.json')).version, [process.execPath, '--expose-gc', ours]);
   } else skipped.push('isogossip itself: run `npm run build` first');
 
-  const go = (name, options) => {
+  const go = (name, { built, ...options }) => {
     const folder = join(root, 'bench/peers', name);
-    const reason = missingForGo(folder);
+    const reason = !built && missingForGo(folder);
     if (reason) {
       skipped.push(`${name}: ${reason}`);
       return;
     }
-    onProgress(`building ${name}`);
-    const program = join(scratch, name);
-    goBuild(program, ['.'], folder);
+    const program = built ? resolve(built) : join(scratch, name);
+    if (!built) goBuild(program, ['.'], folder);
     const [, version] = readFileSync(join(folder, 'go.mod'), 'utf8').match(new RegExp(`/${name} v(\\S+)`));
     add(name, version, [program], options);
   };
-  go('gossip', { modes: both });
+  go('gossip', { built: gossip });
   go('memberlist', { slow: true });
 
   onProgress('installing the npm peers');
@@ -207,5 +203,17 @@ export async function startCluster(kind, size) {
   } catch (error) {
     close();
     throw new Error(`${kind.name}, ${size} members: ${error.message}`);
+  }
+}
+
+/** Starts a cluster for each `[kind, size]`, and calls `use` while all run. */
+export async function withClusters(wanted, use) {
+  const starts = await Promise.allSettled(wanted.map(([kind, size]) => startCluster(kind, size)));
+  try {
+    const failed = starts.find(({ reason }) => reason);
+    if (failed) throw failed.reason;
+    return await use(starts.map(({ value }) => value));
+  } finally {
+    for (const { value } of starts) value?.close();
   }
 }

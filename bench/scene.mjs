@@ -27,7 +27,8 @@ export function createCertificate(folder) {
 }
 
 function brokerArguments(kind, tls) {
-  if (kind === 'nats') return ['-a', HOST, '-p', BROKER_PORT, '--tls', '--tlscert', tls.cert, '--tlskey', tls.key];
+  if (kind === 'nats')
+    return ['-a', HOST, '-p', BROKER_PORT, ...(tls ? ['--tls', '--tlscert', tls.cert, '--tlskey', tls.key] : [])];
   const common = ['--bind', HOST, '--save', '', '--logfile', '/dev/null'];
   if (!tls) return [...common, '--port', BROKER_PORT];
   const files = ['--tls-cert-file', tls.cert, '--tls-key-file', tls.key];
@@ -50,8 +51,8 @@ function starters(run) {
       await Promise.race([sleep(BROKER_START_MS), program.gone]);
       return program;
     },
-    /** The same functions, for processes that may use only one core. */
-    onCore: (core) => starters((...command) => run('taskset', '-c', core, ...command)),
+    /** The same functions, for processes that may use only one core. A process that wakes there does not interrupt another. */
+    onCore: (core) => starters((...command) => run('taskset', '-c', core, 'chrt', '-b', 0, ...command)),
   };
 }
 

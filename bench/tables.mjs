@@ -1,4 +1,5 @@
 // The figures as tables for people.
+import { judge } from './ratios.mjs';
 
 function table(head, rows) {
   const widths = head.map((_, i) => Math.max(...[head, ...rows].map((row) => row[i].length)));
@@ -8,66 +9,21 @@ function table(head, rows) {
 
 const whole = (value) => Math.round(value).toLocaleString('en-US');
 const fixed = (value, digits) => (value === undefined ? '–' : value.toFixed(digits));
-const ratio = (value, interval) =>
-  `${fixed(value, 2)}×${interval ? ` (${interval.map((end) => fixed(end, 2)).join('–')})` : ''}`;
 
-const seconds = (value) => (value === undefined ? '–' : `${fixed(value, value < 1 ? 3 : 1)} s`);
-const share = (value) => `${fixed(value * 100, value < 0.9995 ? 1 : 0)} %`;
-
-/** Seconds until a dead member was given up. `capS`: how long was waited. */
+/** Seconds until all members have given up a failed one. */
 export function detectionTable(rows) {
-  const [{ capS }] = rows;
-  const body = rows.map((row) => {
-    if (row.error) return [row.kind, String(row.members), row.fault, row.error, '', '', ''];
-    const all = row.allS === undefined ? `> ${capS} s` : seconds(row.allS);
-    return [
-      row.kind,
-      String(row.members),
-      row.fault,
-      seconds(row.firstS),
-      all,
-      row.over > 0 ? `${row.over} of ${row.rounds} > ${capS} s` : seconds(row.worstS),
-      String(row.wrong),
-    ];
-  });
-  const head = ['members', 'N', 'fault', 'first knows', 'all know', 'worst round', 'others given up'];
-  return `Until a member that was killed (crash) or stopped (freeze) was given up; medians over the rounds\n${table(head, body)}`;
+  const body = rows.map(({ kind, members, fault, run, allS, capS, wrong }) =>
+    [kind, members, fault, run, allS === undefined ? `> ${capS}` : fixed(allS, 3), wrong].map(String),
+  );
+  return table(['library', 'members', 'fault', 'run', 'seconds', 'others given up'], body);
 }
 
-/** Broadcasts of 100 bytes, quietly and as fast as they go. */
+/** The latency of broadcasts, and how many arrive. */
 export function broadcastTable(rows) {
-  const body = rows.map((row) => {
-    if (row.error) return [row.kind, String(row.members), row.error, '', '', '', '', '', '', ''];
-    const { brisk, flood } = row;
-    return [
-      `${row.kind} ${row.mode}`.trim(),
-      String(row.members),
-      share(row.share),
-      fixed(row.duplicates, 2),
-      `${fixed(row.p50Ms, 1)} ms`,
-      `${fixed(row.p99Ms, 1)} ms`,
-      brisk ? `${fixed(brisk.p50Ms, 2)} ms` : '–',
-      flood ? whole(flood.perSecond) : '–',
-      flood ? share(flood.share) : '–',
-    ];
-  });
-  const head = ['members', 'N', 'delivered', 'duplicates', 'p50', 'p99', 'p50 at 400/s', 'at most/s', 'of these'];
-  return `Broadcasts of 100 B: to whom they came, how often more than once, how soon; and as many as go, at the slowest receiver\n${table(head, body)}`;
-}
-
-/** Requests of one process to another; ratios are to plain `net` in the same turn, above 1 is faster. */
-export function requestsTable(rows) {
-  const body = rows.map(({ kind, atOnce, perSecond, ratio, p50Ms, p99Ms, cpuUs }) => [
-    kind,
-    String(atOnce),
-    whole(perSecond),
-    `${fixed(ratio, 2)}×`,
-    `${fixed(p50Ms, 2)} ms`,
-    `${fixed(p99Ms, 2)} ms`,
-    `${fixed(cpuUs, 0)} µs`,
-  ]);
-  const head = ['requests', 'at once', 'a second', '÷ net', 'p50', 'p99', 'CPU each'];
-  return `Requests of one process to another; ÷ net = to plain net with msgpack, above 1 is faster\n${table(head, body)}`;
+  const shares = rows
+    .filter(({ kind }) => kind)
+    .map(({ kind, members, run, share }) => [kind, members, run, fixed(100 * share, 1)].map(String));
+  return `${comparisonTable(rows.filter(({ peer }) => peer))}\n\n${table(['library', 'members', 'run', 'delivered, %'], shares)}`;
 }
 
 /** Idle packets, bytes, processor time and memory; ratios are ours ÷ theirs, below 1 is cheaper. */
@@ -147,24 +103,16 @@ export function durableTable(rows) {
 export function comparisonTable(rows) {
   const amount = (value, unit) =>
     value === undefined ? '–' : `${value < 100 ? fixed(value, 2) : whole(value)} ${unit}`;
-  const body = rows.map(({ what, unit, ours, theirs, peer = '', interval, cores = [], flag = '' }) => [
+  const body = rows.map(({ what, unit, run, ours, theirs, peer, ratios = [ours / theirs] }) => [
     what,
+    String(run),
     amount(ours, unit),
     amount(theirs, unit),
     peer,
-    peer && ratio(ours / theirs, interval),
-    cores.map((used) => fixed(used, 2)).join(', '),
-    flag,
+    ratios.map((ratio) => fixed(ratio, 2)).join(', '),
+    judge([{ ratios }]).isUneven ? 'the instances differ' : '',
   ]);
-  return table(['measurement', 'isogossip', 'other', 'compared with', 'ratio (95 %)', 'cores', 'flag'], body);
-}
-
-/** The result of each search for a cluster's highest chat rate. */
-export function sizingTable(rows) {
-  const body = rows.flatMap(({ system, servers, searches }) =>
-    searches.map(({ value, flag }) => [system, String(servers), whole(value), flag]),
-  );
-  return table(['chat', 'servers', 'messages/s', 'flag'], body);
+  return table(['measurement', 'run', 'isogossip', 'other', 'compared with', 'ratio', ''], body);
 }
 
 /** The traffic of a simulated member, and the time to detect a crash. */

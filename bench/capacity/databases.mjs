@@ -9,6 +9,12 @@ import { notInstalled, programVersion } from '../scene.mjs';
 const DEBIAN_POSTGRES = '/usr/lib/postgresql';
 const NOBODY = 65_534;
 
+/** @type {string[]} */
+const folders = [];
+process.once('exit', () => {
+  for (const folder of folders) rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+});
+
 function redis() {
   const version = programVersion('redis-server');
   if (!version) return { reason: notInstalled('redis-server') };
@@ -23,7 +29,7 @@ function postgres() {
 
   async function start({ run }) {
     const folder = mkdtempSync(join(tmpdir(), 'isogossip-bench-postgres-'));
-    process.once('exit', () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+    folders.push(folder);
     // Postgres does not run as root. In a scene, other users appear as root too.
     const isRoot = process.getuid() === 0;
     if (isRoot) chownSync(folder, NOBODY, NOBODY);

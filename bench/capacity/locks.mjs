@@ -2,9 +2,10 @@
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { BROKER_PORT, HOST, MEMBER_PORT } from '../peers/commands.mjs';
+import { compare } from '../ratios.mjs';
 import { inScenes, inTurns, notInstalled, programVersion } from '../scene.mjs';
 import { median } from '../statistics.mjs';
-import { LOAD_CORE, SERVER_CORE, times } from './systems.mjs';
+import { times } from './systems.mjs';
 
 const VOTERS = 3;
 
@@ -22,30 +23,28 @@ function etcdFlags(index, path) {
   return Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
 }
 
-/** @returns one row of `{ what, unit, ours, theirs, peer }`, or none without etcd. */
-export async function measureLocks({ part, turns, turnMs, warmMs, scratch, skipped, versions, onProgress }) {
+/** @returns one row of `compare`, or none without etcd. */
+export async function measureLocks({ part, turns, turnMs, warmMs, scratch, skipped, versions }) {
   const version = programVersion('etcd');
   if (!version) {
     skipped.push(`${part}: ${notInstalled('etcd', 'etcd-server')}`);
     return [];
   }
   versions.etcd = version;
-  const setUp = async (kind, scene) => {
-    onProgress(`${part}: starting and warming up ${kind}`);
+  const setUp = async ({ name: kind }, { run, start }) => {
     const folder = mkdtempSync(join(scratch, 'locks-'));
-    const { run, start } = scene.onCore(SERVER_CORE);
     const options = { kind, voters: VOTERS };
     await times(VOTERS, (index) => {
       const path = join(folder, String(index));
       return kind === 'etcd' ? run('etcd', ...etcdFlags(index, path)) : start('locks.mjs', { ...options, index, path });
     });
-    const client = await scene.onCore(LOAD_CORE).start('locks.mjs', { ...options, index: VOTERS });
+    const client = await start('locks.mjs', { ...options, index: VOTERS });
     for (const atOnce of [4, 1]) await client.call('run', atOnce, warmMs / 2);
     return client;
   };
-  const results = await inScenes(['isogossip', 'etcd'], setUp, (clients) =>
-    inTurns(clients, turns, (client) => client.call('run', 1, turnMs)),
+  const systems = ['isogossip', 'isogossip', 'etcd'].map((name) => ({ name }));
+  const values = await inScenes(systems, setUp, (clients) =>
+    inTurns(clients, turns, async (client) => median(await client.call('run', 1, turnMs))),
   );
-  const [ours, theirs] = results.map((lists) => median(lists.flat()));
-  return [{ what: 'lock with `voterFile`: p50 of acquiring', unit: 'ms', ours, theirs, peer: 'etcd' }];
+  return compare({ what: 'latency of acquiring', unit: 'ms' }, systems, values, 'isogossip', ['etcd']);
 }

@@ -1,8 +1,8 @@
 // What channels cost while nobody sends: between members, and for connected clients.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { counters } from '../idle.mjs';
+import { compare } from '../ratios.mjs';
 import { cpuMeter, inScenes } from '../scene.mjs';
-import { compare } from './results.mjs';
 import { CHAT } from './rooms.mjs';
 import { findSystems, scripts, startSystem } from './systems.mjs';
 
@@ -34,24 +34,24 @@ export async function measureQuiet(options) {
     return Promise.all(running.map(observe));
   });
 
-  const figures = (of) => Object.fromEntries(results.map((result) => [result.name, { value: of(result) }]));
-  const ofClients = (what, unit, of) =>
-    compare({ what: `${clients.toLocaleString('en-US')} idle clients: ${what}`, unit }, figures(of), 'isogossip', [
-      'Socket.IO',
-    ]);
-  const ofMembers = {
-    what: `${members} idle members with channels: traffic per member`,
-    unit: 'B/s',
-    isBaseline: true,
-  };
+  const rows = (what, unit, of, own = 'isogossip', peer = 'Socket.IO') =>
+    compare(
+      { what, unit },
+      results,
+      results.map((result) => [of(result)]),
+      own,
+      [peer],
+    );
+  const ofClients = `${clients.toLocaleString('en-US')} idle clients`;
   return [
-    ...ofClients('CPU', 'ms/s', ({ cpuUs }) => cpuUs / 1000),
-    ...ofClients('traffic to clients', 'B/s', ({ bytes }) => bytes),
-    ...compare(
-      ofMembers,
-      figures(({ bytes }) => bytes / members),
+    ...rows(`${ofClients}: CPU`, 'ms/s', ({ cpuUs }) => cpuUs / 1000),
+    ...rows(`${ofClients}: traffic to clients, without TCP/IP headers`, 'B/s', ({ bytes }) => bytes),
+    ...rows(
+      `${members} idle members with channels: traffic per member`,
+      'B/s',
+      ({ bytes }) => bytes / members,
       WITH,
-      [WITHOUT],
+      WITHOUT,
     ),
   ];
 }

@@ -1,5 +1,4 @@
-// The systems that serve rooms: what each needs, and how it starts. All its servers and its broker share one core,
-// and its load generator has another.
+// The systems that serve rooms: what each needs, and how it starts.
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -13,8 +12,8 @@ import { root } from '../processes.mjs';
 import { cpuMeter, notInstalled, programVersion } from '../scene.mjs';
 import { DATABASES } from './databases.mjs';
 
-export const SERVER_CORE = 0;
-export const LOAD_CORE = 1;
+/** The core that all systems and their load generators share while they are timed. */
+const CORE = 1;
 /** The time for NATS servers to listen and to find each other. */
 const NATS_START_MS = 1500;
 
@@ -54,7 +53,6 @@ const socketIo = (database, isSharded = false) =>
     protocol: 'socket.io',
     versions: { 'Socket.IO': npmVersion('socket.io') },
     start: scripts(database.toLowerCase(), { backend, isSharded }),
-    isSharded,
   }));
 
 /** Puts the built adapter beside the packages of `peers/`, where it finds its peer dependency. */
@@ -105,7 +103,7 @@ function centrifuge(scratch) {
   const reason = missingForGo(folder);
   if (reason) return { reason };
   const file = join(scratch, 'centrifuge');
-  goBuild(file, ['.'], folder);
+  if (!existsSync(file)) goBuild(file, ['.'], folder);
   const [, version] = readFileSync(join(folder, 'go.mod'), 'utf8').match(/centrifuge v(\S+)/);
   const start = ({ run }, { servers, isDense }) =>
     times(servers, async (index) => {
@@ -124,7 +122,7 @@ function centrifuge(scratch) {
 }
 
 /**
- * Each gets the folder of a build, and returns `{ protocol, start, startDatabase?, versions?, isCompiled?, isSharded? }`,
+ * Each gets the folder of a build, and returns `{ protocol, start, startDatabase?, versions?, isCompiled? }`,
  * or `{ reason }` if it cannot run here.
  */
 const OURS = {
@@ -138,7 +136,7 @@ const OURS = {
 /** The same, but each gets a scratch folder. */
 const OTHERS = {
   'Socket.IO': () => socketIo('Redis'),
-  'Socket.IO sharded': () => socketIo('Redis', true),
+  'sharded Socket.IO': () => socketIo('Redis', true),
   'Socket.IO on Postgres': () => socketIo('Postgres'),
   NATS: nats,
   Centrifuge: centrifuge,
@@ -163,31 +161,29 @@ export async function findSystems(names, { part, scratch, beside, skipped, versi
   return found;
 }
 
-/** Lets running programs use both cores during `work`. */
-export async function onBothCores(programs, work) {
-  const pin = (...cores) => {
-    for (const { child } of programs) execFileSync('taskset', ['-a', '-p', '-c', cores.join(), String(child.pid)]);
-  };
-  pin(SERVER_CORE, LOAD_CORE);
-  await work();
-  pin(SERVER_CORE);
+/** Moves running programs to the shared core, as `onCore` starts them. */
+export function pin(programs) {
+  for (const { child } of programs) {
+    execFileSync('taskset', ['-apc', String(CORE), String(child.pid)]);
+    execFileSync('chrt', ['-abp', '0', String(child.pid)]);
+  }
 }
 
 /**
- * Starts a system and connects its clients. `send` runs peers/capacity/traffic.mjs, and adds `elapsedUs`, `cpuUs`
- * and the part of it that the database used, `databaseUs`.
+ * Starts a system and connects its clients. `send` runs a load of peers/capacity/traffic.mjs, and returns the
+ * microseconds of CPU time that the servers and the database used for each message.
  */
 export async function startSystem(system, scene, scenario) {
-  const { protocol, startDatabase } = system;
-  const databases = startDatabase ? [await startDatabase(scene.onCore(SERVER_CORE))] : [];
-  const servers = await system.start(scene.onCore(SERVER_CORE), scenario);
+  const { protocol, startDatabase, isCompiled } = system;
+  const databases = startDatabase ? [await startDatabase(scene.onCore(CORE))] : [];
+  // JavaScript warms up on all cores. Go would adapt its scheduler to them.
+  const servers = await system.start(isCompiled ? scene.onCore(CORE) : scene, scenario);
   const programs = [...databases, ...servers];
-  const load = await scene.onCore(LOAD_CORE).start('capacity/load.mjs', { protocol, scenario });
-  const send = async (rate, seconds) => {
-    const [serversUs, usedByDatabaseUs, startMs] = [cpuMeter(servers), cpuMeter(databases), performance.now()];
-    const result = await Promise.race([load.call('send', rate, seconds), ...programs.map(({ gone }) => gone)]);
-    const [elapsedUs, databaseUs] = [1000 * (performance.now() - startMs), usedByDatabaseUs()];
-    return { ...result, elapsedUs, databaseUs, cpuUs: serversUs() + databaseUs };
+  const load = await scene.start('capacity/load.mjs', { protocol, scenario });
+  const send = async (batches) => {
+    const usedUs = cpuMeter(programs);
+    await Promise.race([load.call('send', batches), ...programs.map(({ gone }) => gone)]);
+    return usedUs() / batches.count;
   };
   return { ...system, servers, programs, load, send };
 }

@@ -2,8 +2,7 @@
 // what it is asked; with it, it asks the one there. It prints and reads lines of JSON as ../contract.mjs has them:
 //
 //   {"event":"started"}                                         it can be asked, or can ask
-//   {"cmd":"ask","atOnce","ms","least"}  {"event":"asked","requests","ms","p50Ms","p99Ms"}
-//   {"cmd":"cpu"}                {"event":"cpu","ms"}           processor time since its start
+//   {"atOnce","count"}  {"event":"asked","p50Ms"}
 //
 // DIST is the folder of our own build. Every library runs by its defaults.
 import { existsSync } from 'node:fs';
@@ -11,7 +10,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
-import { quantile } from '../statistics.mjs';
+import { median } from '../statistics.mjs';
 
 const [kind, portText, dist, otherText] = process.argv.slice(2);
 const port = Number(portText);
@@ -105,7 +104,7 @@ const SIDES = {
     if (other === undefined) broker.createService({ name: 'echo', actions: { ask: ({ params }) => params } });
     await broker.start();
     if (other === undefined) return undefined;
-    await broker.waitForServices('echo');
+    await broker.waitForServices('echo', 60_000, 100);
     return (question) => broker.call('echo.ask', question);
   },
 
@@ -139,12 +138,12 @@ const SIDES = {
   },
 };
 
-/** Asks for so many ms, and until at least so many were answered. */
-async function round(ask, atOnce, ms, least) {
+/** @returns the median latency. */
+async function round(ask, atOnce, count) {
   const latencies = [];
-  const startMs = performance.now();
+  let left = count;
   const one = async () => {
-    for (let nowMs = performance.now(); nowMs - startMs < ms || latencies.length < least; ) {
+    for (let nowMs = performance.now(); left-- > 0; ) {
       const answer = await ask(QUESTION);
       if (answer.id !== QUESTION.id) throw new Error('another answer');
       const thenMs = performance.now();
@@ -153,22 +152,13 @@ async function round(ask, atOnce, ms, least) {
     }
   };
   await Promise.all(Array.from({ length: atOnce }, one));
-  return {
-    requests: latencies.length,
-    ms: performance.now() - startMs,
-    p50Ms: quantile(latencies, 0.5),
-    p99Ms: quantile(latencies, 0.99),
-  };
+  return median(latencies);
 }
 
 const ask = await SIDES[kind]();
 say({ event: 'started' });
 for await (const text of createInterface({ input: process.stdin })) {
-  const { cmd, atOnce, ms, least } = JSON.parse(text);
-  if (cmd === 'ask') say({ event: 'asked', ...(await round(ask, atOnce, ms, least)) });
-  else {
-    const { user, system } = process.cpuUsage();
-    say({ event: 'cpu', ms: (user + system) / 1000 });
-  }
+  const { atOnce, count } = JSON.parse(text);
+  say({ event: 'asked', p50Ms: await round(ask, atOnce, count) });
 }
 process.exit(0);

@@ -20,7 +20,7 @@ const long = (n) => [0, ...varint(n)];
 const field = (bytes) => [...varint(bytes.length), ...Buffer.from(bytes)];
 const withField = (head, bytes) => Buffer.concat([Buffer.from([...head, ...varint(bytes.length)]), bytes]);
 /** `{ text }` in MessagePack, for texts below 256 bytes. */
-export const payload = (text) => Buffer.from(`\x81\xa4text\xd9${String.fromCharCode(text.length)}${text}`, 'latin1');
+const payload = (text) => Buffer.from(`\x81\xa4text\xd9${String.fromCharCode(text.length)}${text}`, 'latin1');
 const CHAT = [0, ...field('chat')];
 
 export class IsogossipClient extends RawClient {
@@ -31,8 +31,9 @@ export class IsogossipClient extends RawClient {
   /** `part` or `last`, if the next frame is a piece of a packet. */
   #announced;
   #pieces = [];
-  /** When each message without a confirmation was due. A gateway confirms them in order. */
-  unconfirmedUs = [];
+  #unconfirmed = 0;
+  /** A gateway confirms once all servers have the message. The other systems do not wait for that. */
+  confirmsLater = true;
   onConfirmed = () => {};
 
   opened() {
@@ -52,8 +53,8 @@ export class IsogossipClient extends RawClient {
   }
 
   /** The protocol has no publish without a confirmation. */
-  publish(text, dueUs) {
-    this.unconfirmedUs.push(dueUs);
+  publish(text) {
+    this.#unconfirmed++;
     const seq = ++this.#seq;
     this.#packet(withField([SEND.publish, ...long(seq + 1), SUBSCRIPTION, ...long(seq), ...CHAT], payload(text)));
   }
@@ -79,8 +80,9 @@ export class IsogossipClient extends RawClient {
       case RECEIVE.presence:
         return this.scan(bytes, from, to);
       case RECEIVE.done:
-        if (this.unconfirmedUs.length > 0) this.onConfirmed(this.unconfirmedUs.shift());
-        return;
+        if (this.#unconfirmed === 0) return;
+        this.#unconfirmed--;
+        return this.onConfirmed();
       case RECEIVE.select:
         return;
       case RECEIVE.welcome: {

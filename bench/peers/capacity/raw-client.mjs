@@ -16,7 +16,7 @@ const READ = Buffer.alloc(256 * 1024);
 export const marked = (number, length) => `~~~${String(number).padStart(DIGITS, '0')}`.padEnd(length, 'x');
 
 /** Calls `found` with the number of each marked text in a range of bytes. */
-export function findMarkers(bytes, from, to, found) {
+function findMarkers(bytes, from, to, found) {
   for (let i = from + 2; i < to - DIGITS; i += 3) {
     if (bytes[i] !== TILDE) continue;
     while (bytes[i + 1] === TILDE) i++;

@@ -91,7 +91,6 @@ type Tally struct {
 	seen       map[uint32]bool
 	latencies  []float64
 	duplicates int
-	lastMs     float64
 }
 
 // Take notes one message; it tells whether it was new.
@@ -110,8 +109,7 @@ func (t *Tally) Take(message []byte) bool {
 		return false
 	}
 	t.seen[number] = true
-	t.lastMs = nowMs()
-	t.latencies = append(t.latencies, t.lastMs-sentMs)
+	t.latencies = append(t.latencies, nowMs()-sentMs)
 	return true
 }
 
@@ -119,7 +117,7 @@ func (t *Tally) start(run uint32) {
 	if run == t.run && t.seen != nil {
 		return
 	}
-	t.run, t.seen, t.latencies, t.duplicates, t.lastMs = run, map[uint32]bool{}, nil, 0, 0
+	t.run, t.seen, t.latencies, t.duplicates = run, map[uint32]bool{}, nil, 0
 }
 
 func (t *Tally) heard(run uint32) map[string]any {
@@ -128,7 +126,7 @@ func (t *Tally) heard(run uint32) map[string]any {
 	t.start(run)
 	sorted := slices.Sorted(slices.Values(t.latencies))
 	line := map[string]any{
-		"event": "heard", "messages": len(sorted), "duplicates": t.duplicates, "lastMs": t.lastMs,
+		"event": "heard", "messages": len(sorted), "duplicates": t.duplicates,
 	}
 	if n := len(sorted); n > 0 {
 		rank := func(q float64) float64 { return sorted[max(0, int(math.Ceil(q*float64(n)))-1)] }
@@ -176,17 +174,11 @@ func sendAll(c command, send func(message []byte, reliable bool)) {
 		number++
 		send(message, c.Reliable)
 	}
-	if c.PerSecond == 0 {
-		for time.Since(from).Seconds() < c.Seconds {
+	for float64(number) < c.Seconds*c.PerSecond {
+		for float64(number) < min(c.Seconds, time.Since(from).Seconds())*c.PerSecond {
 			one()
 		}
-	} else {
-		for float64(number) < c.Seconds*c.PerSecond {
-			for float64(number) < min(c.Seconds, time.Since(from).Seconds())*c.PerSecond {
-				one()
-			}
-			time.Sleep(paceInterval)
-		}
+		time.Sleep(paceInterval)
 	}
-	Say(map[string]any{"event": "sent", "messages": number, "fromMs": float64(from.UnixNano()) / 1e6})
+	Say(map[string]any{"event": "sent", "messages": number})
 }

@@ -5,14 +5,10 @@ package main
 import (
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/hashicorp/memberlist"
 	"isogossip.test/bench/contract"
 )
-
-// queuedMax is how many messages may wait before the sender waits: the queue itself has no limit.
-const queuedMax = 256
 
 // riders puts messages on memberlist's gossip, and is told about its members.
 type riders struct {
@@ -76,9 +72,6 @@ func member(port int, join []int) error {
 		}
 	}
 	return contract.Serve(config.Name, &r.heard, func(message []byte, _ bool) {
-		for r.queue.NumQueued() >= queuedMax {
-			time.Sleep(time.Millisecond)
-		}
 		// Ignore our own broadcasts, which gossip brings back.
 		r.heard.Take(message)
 		r.queue.QueueBroadcast(rider(message))

@@ -20,10 +20,10 @@ const before = renew(
   },
 );
 
-test('the page, chart and READMEs show the saved figures', () => {
+test('the page and READMEs show the saved figures', () => {
   const read = (path: string) => readFileSync(path, 'utf8');
   const files = Object.entries(generatedFiles(readFigures(), read));
-  expect(files).toHaveLength(4);
+  expect(files).toHaveLength(3);
   for (const [path, text] of files) expect(read(path), `${path}: run node bench/page.mjs`).toBe(text);
 });
 

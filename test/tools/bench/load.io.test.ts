@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { IsogossipClient } from '../../../bench/peers/capacity/isogossip-client.mjs';
-import { sendTraffic } from '../../../bench/peers/capacity/traffic.mjs';
+import { createTraffic } from '../../../bench/peers/capacity/traffic.mjs';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import { createCluster, defineMessage } from '../../../src/index.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
@@ -36,7 +36,9 @@ test.each([
   });
   await Promise.all(clients.map(({ ready }) => ready));
 
-  const result = await sendTraffic(clients, { roomSize: 3, bytes: 100, presence }, 100 * count, 0.01);
-  expect(result).toMatchObject({ sent: count, missing: 0 });
+  const send = (roomSize: number, timeoutMs?: number) =>
+    createTraffic(clients, { roomSize, bytes: 100, presence }, timeoutMs)({ count, atOnce: 3 });
+  await expect(send(3)).resolves.toBeUndefined();
+  await expect(send(4, 50)).rejects.toThrow('are missing');
   expect(failures).toEqual([]);
 });
