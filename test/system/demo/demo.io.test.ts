@@ -7,6 +7,8 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.j
 import { some } from '../../support/effort.js';
 
 const START = fileURLToPath(new URL('../../../demo/start.mjs', import.meta.url));
+/** The story limits each step to 45 s itself, and names the one that failed. That must come first. */
+const TEST_MS = 150_000;
 
 function startDemo() {
   const child = spawn(process.execPath, [START], { stdio: ['ignore', 'pipe', 'pipe'] });
@@ -47,7 +49,7 @@ async function untilGone(pids: readonly number[]): Promise<void> {
   expect(pids.filter(isAlive)).toEqual([]);
 }
 
-test('the story: start, broadcast, kill, suspicion, death, failover, return, end', { timeout: 60_000 }, async () => {
+test('the story: start, broadcast, kill, suspicion, death, failover, return, end', { timeout: TEST_MS }, async () => {
   const demo = startDemo();
   const code = await demo.ended;
   const text = demo.text();
@@ -75,7 +77,7 @@ test('the story: start, broadcast, kill, suspicion, death, failover, return, end
   await untilGone(processes(text));
 });
 
-test('the end of the story waits for the tabs that are open', { timeout: 60_000 }, async () => {
+test('the end of the story waits for the tabs that are open', { timeout: TEST_MS }, async () => {
   const demo = startDemo();
   await demo.waitFor(/All members know each other/);
   const url = new URL(/http:\/\/\S+/.exec(demo.text())?.[0] as string);
@@ -93,7 +95,7 @@ test('the end of the story waits for the tabs that are open', { timeout: 60_000 
 
 test.each(some(['SIGKILL', 'SIGTERM'] as const))(
   'ended by %s, it leaves no process',
-  { timeout: 60_000 },
+  { timeout: TEST_MS },
   async (signal) => {
     const demo = startDemo();
     await demo.waitFor(/All members know each other/);
