@@ -17,7 +17,7 @@ let lastRun = 0;
 /** @returns `{ p50Ms, share }`, where `share` of the expected deliveries happened. */
 async function send({ members: [sender, ...others] }, load) {
   const run = ++lastRun;
-  const { messages } = await sender.ask({ cmd: 'send', run, bytes: MESSAGE_BYTES, reliable: false, ...load }, 'sent');
+  const { messages } = await sender.ask({ cmd: 'send', run, bytes: MESSAGE_BYTES, ...load }, 'sent');
   let [heard, share] = [[], 0];
   for (let quietMs = 0; share < 1 && quietMs < QUIET_MS; quietMs += LOOK_MS) {
     await sleep(LOOK_MS);

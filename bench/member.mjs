@@ -16,5 +16,5 @@ cluster.on(message, ({ data }) => tally.take(BYTES.read(data)));
 if (join.length > 0) await cluster.join(join.map((other) => `127.0.0.1:${other}`));
 await serve(cluster.id, {
   tally,
-  send: (data, reliable) => cluster.broadcast(message, data, { reliable }),
+  send: (data) => cluster.broadcast(message, data, { reliable: false }),
 });

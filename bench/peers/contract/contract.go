@@ -86,11 +86,10 @@ func Down(id string) { Say(map[string]any{"event": "down", "id": id, "atMs": now
 
 // Tally counts what arrives, one run at a time.
 type Tally struct {
-	mutex      sync.Mutex
-	run        uint32
-	seen       map[uint32]bool
-	latencies  []float64
-	duplicates int
+	mutex     sync.Mutex
+	run       uint32
+	seen      map[uint32]bool
+	latencies []float64
 }
 
 // Take notes one message; it tells whether it was new.
@@ -105,7 +104,6 @@ func (t *Tally) Take(message []byte) bool {
 	defer t.mutex.Unlock()
 	t.start(run)
 	if t.seen[number] {
-		t.duplicates++
 		return false
 	}
 	t.seen[number] = true
@@ -117,7 +115,7 @@ func (t *Tally) start(run uint32) {
 	if run == t.run && t.seen != nil {
 		return
 	}
-	t.run, t.seen, t.latencies, t.duplicates = run, map[uint32]bool{}, nil, 0
+	t.run, t.seen, t.latencies = run, map[uint32]bool{}, nil
 }
 
 func (t *Tally) heard(run uint32) map[string]any {
@@ -125,12 +123,9 @@ func (t *Tally) heard(run uint32) map[string]any {
 	defer t.mutex.Unlock()
 	t.start(run)
 	sorted := slices.Sorted(slices.Values(t.latencies))
-	line := map[string]any{
-		"event": "heard", "messages": len(sorted), "duplicates": t.duplicates,
-	}
+	line := map[string]any{"event": "heard", "messages": len(sorted)}
 	if n := len(sorted); n > 0 {
-		rank := func(q float64) float64 { return sorted[max(0, int(math.Ceil(q*float64(n)))-1)] }
-		line["p50Ms"], line["p99Ms"] = rank(0.5), rank(0.99)
+		line["p50Ms"] = sorted[(n-1)/2]
 	}
 	return line
 }
@@ -141,11 +136,10 @@ type command struct {
 	Seconds   float64
 	PerSecond float64
 	Bytes     int
-	Reliable  bool
 }
 
 // Serve says that the program runs and answers commands until standard input ends.
-func Serve(id string, t *Tally, send func(message []byte, reliable bool)) error {
+func Serve(id string, t *Tally, send func(message []byte)) error {
 	Say(map[string]any{"event": "started", "id": id})
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
@@ -163,7 +157,7 @@ func Serve(id string, t *Tally, send func(message []byte, reliable bool)) error 
 	return lines.Err()
 }
 
-func sendAll(c command, send func(message []byte, reliable bool)) {
+func sendAll(c command, send func(message []byte)) {
 	from := time.Now()
 	number := uint32(0)
 	one := func() {
@@ -172,7 +166,7 @@ func sendAll(c command, send func(message []byte, reliable bool)) {
 		binary.BigEndian.PutUint32(message[4:], number)
 		binary.BigEndian.PutUint64(message[8:], math.Float64bits(nowMs()))
 		number++
-		send(message, c.Reliable)
+		send(message)
 	}
 	for float64(number) < c.Seconds*c.PerSecond {
 		for float64(number) < min(c.Seconds, time.Since(from).Seconds())*c.PerSecond {

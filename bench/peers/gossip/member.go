@@ -46,11 +46,7 @@ func member(port int, join []int) error {
 			return err
 		}
 	}
-	return contract.Serve(self.String(), &heard, func(message []byte, reliable bool) {
-		if reliable {
-			_ = cluster.SendReliable(messageType, message)
-		} else {
-			_ = cluster.Send(messageType, message)
-		}
+	return contract.Serve(self.String(), &heard, func(message []byte) {
+		_ = cluster.Send(messageType, message)
 	})
 }

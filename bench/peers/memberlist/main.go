@@ -71,7 +71,7 @@ func member(port int, join []int) error {
 			return err
 		}
 	}
-	return contract.Serve(config.Name, &r.heard, func(message []byte, _ bool) {
+	return contract.Serve(config.Name, &r.heard, func(message []byte) {
 		// Ignore our own broadcasts, which gossip brings back.
 		r.heard.Take(message)
 		r.queue.QueueBroadcast(rider(message))

@@ -21,12 +21,12 @@ describe('benchmark statistics', () => {
     }
   });
 
-  test('a tally counts messages once, and duplicates separately', () => {
+  test('a tally counts each message of a run once', () => {
     const tally = new Tally();
     for (const number of [0, 1, 1, 200_000, 0]) tally.take([7, number, Date.now()]);
-    expect(tally.heard(7)).toMatchObject({ messages: 3, duplicates: 2 });
+    expect(tally.heard(7)).toMatchObject({ messages: 3 });
     tally.take([8, 0, Date.now()]);
-    expect(tally.heard(8)).toMatchObject({ messages: 1, duplicates: 0 });
+    expect(tally.heard(8)).toMatchObject({ messages: 1 });
     expect(tally.heard(9)).toMatchObject({ messages: 0, p50Ms: undefined });
   });
 });
