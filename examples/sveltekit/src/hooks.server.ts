@@ -1,5 +1,5 @@
 import { building } from '$app/env';
 
 export async function init(): Promise<void> {
-  if (!building) await import('#lib/server/board.ts');
+  if (!building) await import('./lib/server/board.ts');
 }

@@ -1,6 +1,6 @@
 <script lang="ts">
-  import Board from '#lib/Board.svelte';
-  import { Room } from '#lib/messages.ts';
+  import Board from '../lib/Board.svelte';
+  import { Room } from '../lib/messages.ts';
   import type { PageProps } from './$types';
 
   const { data, form }: PageProps = $props();

@@ -2,7 +2,7 @@
 import { RequestError } from 'isogossip';
 import { startServer } from 'isogossip/server';
 import { createStore, type Store } from 'isogossip/store';
-import { addNote, deleteNote, type Note, Room } from '#lib/messages.ts';
+import { addNote, deleteNote, type Note, Room } from '../messages.ts';
 
 export const LOGIN_MS = 86_400_000;
 
