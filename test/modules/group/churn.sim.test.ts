@@ -83,6 +83,7 @@ class Played {
   /** The parts that a module host uses. */
   readonly shell = {
     options: { clock: plainClock() },
+    core: {},
     closed: this.closed,
     extend: () => {},
     status: { include: () => {} },
