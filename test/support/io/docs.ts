@@ -66,3 +66,6 @@ export const commandsOf = (page: string): string[] =>
     .filter(({ language }) => language === 'bash')
     .flatMap(({ code }) => code.trim().split('\n'))
     .flatMap((line) => line.replace(/\s+#.*$/, '').split(' && '));
+
+/** Whether a page quotes an application, which `npm run test:apps` compiles with its own packages. */
+export const quotesApplication = (page: string): boolean => /^docs\/integrations\/(vite|sveltekit)\.md$/.test(page);

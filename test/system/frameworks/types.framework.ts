@@ -1,14 +1,17 @@
 /** Compiles the examples that import a framework, which `npm test` does not install. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { blocksOf, pages, ROOT, usesFramework } from '../../support/io/docs.js';
+import { blocksOf, pages, quotesApplication, ROOT, usesFramework } from '../../support/io/docs.js';
 import { ts } from '../../support/typescript.js';
 import { documented } from '../docs/doc-examples.js';
 
 test('examples in docstrings and guides compile with their frameworks', () => {
   const docstrings = documented().map(({ example = '' }) => example);
   // Blocks that are saved as files run in the projects of this folder.
-  const blocks = pages.flatMap(blocksOf).filter(({ file, language }) => !file && /^tsx?$/.test(language));
+  const blocks = pages
+    .filter((page) => !quotesApplication(page))
+    .flatMap(blocksOf)
+    .filter(({ file, language }) => !file && /^tsx?$/.test(language));
   const examples = [...docstrings, ...blocks.map(({ code }) => code)].filter(usesFramework);
   expect(examples.length).toBeGreaterThan(0);
 

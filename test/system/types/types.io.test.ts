@@ -6,7 +6,7 @@ import { readdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { CompilerOptions, SourceFile } from 'typescript';
 import { expect, test } from 'vitest';
-import { blocksOf, pages, ROOT, usesFramework } from '../../support/io/docs.js';
+import { blocksOf, pages, quotesApplication, ROOT, usesFramework } from '../../support/io/docs.js';
 import { ts } from '../../support/typescript.js';
 import { documented } from '../docs/doc-examples.js';
 import { MONITORING_PAGE } from '../monitoring/recipes.js';
@@ -60,8 +60,7 @@ function programs(): Map<string, { code: string; title: string }> {
     if ((language !== 'ts' && language !== 'js') || usesFramework(code)) continue;
     // `npm run test:monitoring` installs that page's SDKs, and compiles it.
     if (page === MONITORING_PAGE) continue;
-    // These pages quote applications, which `npm run test:apps` compiles.
-    if (/^docs\/integrations\/(vite|sveltekit)\.md$/.test(page)) continue;
+    if (quotesApplication(page)) continue;
     const title = `${page}: ${section}`;
     const slug = title.replace(/\W+/g, '-');
     const name = file ? `${dirname(page).replaceAll('/', '-')}/${file}` : `${slug}.${language === 'ts' ? 'ts' : 'mjs'}`;
