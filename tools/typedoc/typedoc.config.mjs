@@ -39,6 +39,13 @@ export default {
   disableSources: true,
   // The two halves of the v1 plug-in are opaque to users; packets are described in docs/internals/protocol/packets.md.
   intentionallyNotExported: [
+    'Additions',
+    'EventOf',
+    'FieldFor',
+    'OptionalAsIn',
+    'Or',
+    'ReplaceableOf',
+    'SessionOf',
     'Issue',
     'Sent',
     'V1Wire',
