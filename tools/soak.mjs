@@ -21,7 +21,7 @@ if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes) && /^\d+$/.test(FROM)) || 
 const EVERY_VERSION = { CI: 1, VERSIONS: 'all' };
 
 const seed = Number(FROM);
-// Stale guards and missing tools show at once, so those steps come before the long ranges of seeds.
+// Stale guards and missing tools show at once, so those steps come first.
 const steps = [
   { env: {}, command: 'npx vitest run --project guards' },
   { env: { FROM: seed }, command: 'npm run test:field' },
@@ -35,6 +35,10 @@ const steps = [
   { env: {}, command: 'npm run sim -- --plans 300' },
   { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
   { env: { FROM: seed }, command: 'npx vitest run --project unit --project slow --project sim' },
+];
+
+/** These only compute, and have no time limit. They run at a low priority beside the steps, most of which wait. */
+const ranges = [
   { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
   { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },
@@ -55,7 +59,8 @@ const replays = [];
 async function run(command, env) {
   const line = [...Object.entries(env).map((entry) => entry.join('=')), command].join(' ');
   console.log(`\n=== ${line}`);
-  const child = spawn(command, { shell: true, stdio: 'inherit', env: { ...inherited, ...env } });
+  const niced = env.SEEDS ? `nice -n 19 ${command}` : command;
+  const child = spawn(niced, { shell: true, stdio: 'inherit', env: { ...inherited, ...env } });
   const [status, signal] = await once(child, 'exit');
   if (signal) process.exit(1);
   if (status === EXIT_SKIPPED) return 'skipped';
@@ -63,16 +68,22 @@ async function run(command, env) {
   return status === 0 ? 'done' : 'FAILED';
 }
 
-let failed = 0;
-let skipped = 0;
-for (const { env, command } of steps) {
-  const startedMs = performance.now();
-  const results = await Promise.all(split(env).map((part) => run(command, part)));
-  const result = results.includes('FAILED') ? 'FAILED' : results[0];
-  if (result === 'FAILED') failed++;
-  if (result === 'skipped') skipped++;
-  console.log(`=== ${result} in ${Math.round((performance.now() - startedMs) / 1000)} s`);
+/** @param {{ env: object, command: string }[]} list @returns {Promise<string[]>} the result of each. */
+async function runInOrder(list) {
+  const results = [];
+  for (const { env, command } of list) {
+    const startedMs = performance.now();
+    const parts = await Promise.all(split(env).map((part) => run(command, part)));
+    const result = parts.includes('FAILED') ? 'FAILED' : parts[0];
+    results.push(result);
+    console.log(`=== ${result} in ${Math.round((performance.now() - startedMs) / 1000)} s: ${command}`);
+  }
+  return results;
 }
-console.log(`\nsoak with seed ${seed}: ${failed} of ${steps.length} steps failed, ${skipped} skipped`);
+
+const results = (await Promise.all([steps, ranges].map(runInOrder))).flat();
+const failed = results.filter((result) => result === 'FAILED').length;
+const skipped = results.filter((result) => result === 'skipped').length;
+console.log(`\nsoak with seed ${seed}: ${failed} of ${results.length} steps failed, ${skipped} skipped`);
 for (const line of replays) console.log(`replay: ${line}`);
 process.exitCode = failed === 0 ? 0 : 1;
