@@ -190,11 +190,14 @@ class Run extends DurableWorld {
   }
 }
 
+/** `SEEDS=n` may take any time. */
+const NO_TIMEOUT = 0;
+
 seeded(10)(
   'confirmed writes and deletes survive random faults',
   20,
   async (seed) => void (await new Run(seed).run()),
-  3_600_000,
+  NO_TIMEOUT,
 );
 
 seeded(5)(
@@ -236,7 +239,7 @@ seeded(5)(
     for (const { table } of [await world.load(), leaf.replica, ...servers().map(({ replica }) => replica)])
       expect(live.filter(({ kind, key, field }) => !table.shown(kind, key, field))).toEqual([]);
   },
-  3_600_000,
+  NO_TIMEOUT,
 );
 
 test('a seed replays exactly, and compacts the log', async () => {
