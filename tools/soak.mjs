@@ -61,8 +61,7 @@ async function run(command, env) {
   console.log(`\n=== ${line}`);
   const niced = env.SEEDS ? `nice -n 19 ${command}` : command;
   const child = spawn(niced, { shell: true, stdio: 'inherit', env: { ...inherited, ...env } });
-  const [status, signal] = await once(child, 'exit');
-  if (signal) process.exit(1);
+  const [status] = await once(child, 'exit');
   if (status === EXIT_SKIPPED) return 'skipped';
   if (status !== 0) replays.push(line);
   return status === 0 ? 'done' : 'FAILED';
