@@ -1,7 +1,7 @@
 /**
  * `npm run release`: builds and packs the package, and checks the tarball as a user would install it.
  * It publishes nothing. With `--built` it only checks: it packs `dist/` and package.json as they are, keeps no tarball,
- * and leaves out Wine, which is too slow for CI.
+ * and leaves out Wine, which is too slow for CI, and the source's types, which `npm run lint` checks there.
  */
 import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -59,7 +59,7 @@ async function checkInstalled() {
 }
 
 if (await check('npm pack', ['npm', 'pack', ...(isBuilt ? ['--ignore-scripts'] : [])])) {
-  await check('tsc (types of the source)', ['tsc', '-p', 'tsconfig.build.json', '--noEmit']);
+  if (!isBuilt) await check('tsc (types of the source)', ['tsc', '-p', 'tsconfig.build.json', '--noEmit']);
   await check('publint (package)', ['publint', 'run', tarball, '--strict']);
   await check('attw (types as resolved)', ['attw', tarball, '--no-emoji']);
   await checkInstalled();

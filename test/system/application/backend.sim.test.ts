@@ -1,6 +1,6 @@
 /** Replicas on a backend. `SEEDS=n` runs that many of each test, from `FROM=n` on, and lists all that fail. */
 import { expect, test } from 'vitest';
-import { RUN_SEED } from '../../support/effort.js';
+import { RUN_SEED, tries } from '../../support/effort.js';
 import { BACKEND_FAULTS, CHANGES, randomFaults } from './backends/faults.js';
 import { runJobs, runOnRelay } from './backends/scenarios.js';
 
@@ -13,7 +13,7 @@ function sample(name: string, seeds: number, run: (seed: number) => Promise<void
     async ({ task }) => {
       if (SEED) return run(RUN_SEED);
       const failures: string[] = [];
-      const all = Array.from({ length: Number(SEEDS ?? seeds) }, (_, n) => RUN_SEED + n);
+      const all = Array.from({ length: Number(SEEDS ?? tries(seeds)) }, (_, n) => RUN_SEED + n);
       for (const seed of all)
         await run(seed).catch(({ message }) => {
           failures.push(`SEED=${seed} ${message.split('\n')[0]}`);

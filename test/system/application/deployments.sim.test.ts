@@ -1,13 +1,13 @@
 /** Random deployments. `SEEDS=n` runs that many, from `FROM=n` on, and lists all that fail. */
 import { expect, test } from 'vitest';
-import { RUN_SEED } from '../../support/effort.js';
+import { RUN_SEED, tries } from '../../support/effort.js';
 import { partition, pause } from './conditions.js';
 import type { Deployment } from './deployments/deployment.js';
 import { cutBehindStaleDns } from './deployments/episodes.js';
 import { deploy, randomEpisodes } from './deployments/plan.js';
 import type { Pod } from './deployments/service.js';
 
-const { SEED, SEEDS = 30 } = process.env;
+const { SEED, SEEDS = tries(30) } = process.env;
 const NO_TIMEOUT = 0;
 
 test(

@@ -7,7 +7,7 @@ import { simulate } from './simulate.js';
 /** `SEEDS=n` may take any time. */
 const NO_TIMEOUT = 0;
 
-seeded(2)(
+seeded()(
   'the application recovers from random faults',
   20,
   async (seed) => void (await simulate(seed, randomPlan)),

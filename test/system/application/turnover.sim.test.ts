@@ -96,7 +96,7 @@ async function turnOver(app: Application): Promise<void> {
   traffic.verify();
 }
 
-seeded(10)(
+seeded(2)(
   'replacing every process several times loses nothing',
   50,
   (seed) => {
