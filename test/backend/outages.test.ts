@@ -49,8 +49,13 @@ test('a crashed peer is still found dead within 5 s', async () => {
 
 test('a slow backend does not hide a crashed peer', async () => {
   const [a, b] = await Promise.all([world.start(), world.start({ latencyMs: 500 })]);
+  const states: string[] = [];
+  b.on('state', ({ member }) => void states.push(member.state));
   // The listener's connect takes one of these seconds.
   await pass(21_000);
+  // Probes time out on this backend, so the peer may be refuting a suspicion.
+  if (states.at(-1) === 'suspect') await pass(2000);
+  expect(states).not.toContain('dead');
   expect(b.member(a.id)?.state).toBe('alive');
   void a.close();
   await pass(60_000);

@@ -52,12 +52,13 @@ async function live(seed: number, durable: boolean): Promise<void> {
           if (session.endMs <= Date.now()) sessions.delete(one);
           else expect([older.store.get(one), newer.store.get(one)], one).toEqual([session.value, session.value]);
         }
+        // The daily compaction drifts, so one sample a day would miss the peak for weeks.
+        if (durable) logSizes[day] = Math.max(logSizes[day] ?? 0, await wait(logBytes(newer.member)));
       }
       for (const { store } of [older, newer]) {
         expect(store.map('settings').get('theme')).toBe('dark');
         expect(store.stats().cells).toBeLessThanOrEqual(CELLS_MAX);
       }
-      if (durable) logSizes.push(await wait(logBytes(newer.member)));
       for (const crashes of [day % 7 === 6, false]) {
         await wait(crashes ? cluster.crash(older.member) : older.member.leave());
         [older, newer] = [newer, await open(await wait(cluster.add()))];
