@@ -8,6 +8,7 @@ import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { EXIT_SKIPPED } from './checks.mjs';
+import { GO_PEER, missingForGo } from './go.mjs';
 
 const [minutes = '5', ...extra] = process.argv.slice(2);
 // Only the steps that name it get `FROM`, so that a repeated soak is the same.
@@ -31,7 +32,7 @@ const steps = [
   { env: EVERY_VERSION, command: 'npx vitest run --project backends' },
   { env: EVERY_VERSION, command: 'npm run test:contracts' },
   { env: {}, command: 'npx vitest run --project browsers-idle' },
-  { env: {}, command: 'npx vitest run --project interop-idle' },
+  { env: {}, command: 'npx vitest run --project interop-idle', missing: () => missingForGo(GO_PEER) },
   { env: {}, command: 'npm run sim -- --plans 300' },
   { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
   { env: { FROM: seed }, command: 'npx vitest run --project unit --project slow --project sim' },
@@ -67,10 +68,20 @@ async function run(command, env) {
   return status === 0 ? 'done' : 'FAILED';
 }
 
-/** @param {{ env: object, command: string }[]} list @returns {Promise<string[]>} the result of each. */
+/**
+ * @param {{ env: object, command: string, missing?: () => string | undefined }[]} list - `missing` returns why all tests
+ *   of a step would skip themselves, which vitest reports as a success.
+ * @returns {Promise<string[]>} the result of each.
+ */
 async function runInOrder(list) {
   const results = [];
-  for (const { env, command } of list) {
+  for (const { env, command, missing } of list) {
+    const reason = missing?.();
+    if (reason) {
+      console.log(`\n=== skipped: ${command}: ${reason}`);
+      results.push('skipped');
+      continue;
+    }
     const startedMs = performance.now();
     const parts = await Promise.all(split(env).map((part) => run(command, part)));
     const result = parts.includes('FAILED') ? 'FAILED' : parts[0];
