@@ -191,7 +191,9 @@ export class Checker {
     if (before !== undefined && before > opinion.incarnation) {
       this.#break('incarnation-back', `${member} was at ${before} and is at ${opinion.incarnation}`, [member]);
     }
-    this.#own.set(member, opinion.incarnation);
+    // Until it meets another member, a process takes a new incarnation whenever its clock is set.
+    const isProvisional = !this.clocksAgree && before === undefined && this.facts.sizes(member).members === 1;
+    if (!isProvisional) this.#own.set(member, opinion.incarnation);
     if (opinion.state === 'dead' && this.facts.isWell(member, this.bounds.illMs)) {
       this.#break('healthy-declared-dead', `${member} says that it is dead itself`, [member]);
     }

@@ -338,6 +338,19 @@ describe('plans that once broke a rule', () => {
     expect(runPlan(plan).violations).toEqual([]);
   });
 
+  test('soak 328721596: a clock is set back before the join', () => {
+    const plan: Plan = {
+      ...planOf('steady', { members: 2, seed: 328721596, preset: 'lan' }),
+      durationMs: 70_256,
+      steps: [
+        { atMs: 64_326, forMs: 5757, do: 'deafen', member: 0, ways: 'out' },
+        { atMs: 65_187, forMs: 4701, do: 'crash', member: 0, how: 'killed' },
+        { atMs: 70_256, forMs: 500, do: 'set-clock', member: 0, aheadMs: -3000 },
+      ],
+    };
+    expect(runPlan(plan).violations).toEqual([]);
+  });
+
   test('soak 910: a leaf skips a paused gateway before it times out', () => {
     const plan: Plan = {
       ...{ scenario: 'soak', seed: 910, members: 2, gateways: 2, leaves: 1, v1: 0, preset: 'lan', start: 'connected' },
