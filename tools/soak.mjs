@@ -31,8 +31,6 @@ const steps = [
   { env: EVERY_VERSION, command: 'npx vitest run --project versions' },
   { env: EVERY_VERSION, command: 'npx vitest run --project backends' },
   { env: EVERY_VERSION, command: 'npm run test:contracts' },
-  { env: {}, command: 'npx vitest run --project browsers-idle' },
-  { env: {}, command: 'npx vitest run --project interop-idle', missing: () => missingForGo(GO_PEER) },
   { env: {}, command: 'npm run sim -- --plans 300' },
   { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
   { env: { FROM: seed }, command: 'npx vitest run --project unit --project slow --project sim' },
@@ -44,6 +42,12 @@ const ranges = [
   { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/modules/store/durable.sim' },
+];
+
+/** These need the machine to themselves, and run last. */
+const idle = [
+  { env: {}, command: 'npx vitest run --project browsers-idle' },
+  { env: {}, command: 'npx vitest run --project interop-idle', missing: missingForGo(GO_PEER) },
 ];
 
 /** A test runs its seeds on one core, so each core gets a process with a part of the range. */
@@ -69,16 +73,15 @@ async function run(command, env) {
 }
 
 /**
- * @param {{ env: object, command: string, missing?: () => string | undefined }[]} list - `missing` returns why all tests
+ * @param {{ env: object, command: string, missing?: string | undefined }[]} list - `missing` says why all tests
  *   of a step would skip themselves, which vitest reports as a success.
  * @returns {Promise<string[]>} the result of each.
  */
 async function runInOrder(list) {
   const results = [];
   for (const { env, command, missing } of list) {
-    const reason = missing?.();
-    if (reason) {
-      console.log(`\n=== skipped: ${command}: ${reason}`);
+    if (missing) {
+      console.log(`\n=== skipped: ${command}: ${missing}`);
       results.push('skipped');
       continue;
     }
@@ -92,6 +95,7 @@ async function runInOrder(list) {
 }
 
 const results = (await Promise.all([steps, ranges].map(runInOrder))).flat();
+results.push(...(await runInOrder(idle)));
 const failed = results.filter((result) => result === 'FAILED').length;
 const skipped = results.filter((result) => result === 'skipped').length;
 console.log(`\nsoak with seed ${seed}: ${failed} of ${results.length} steps failed, ${skipped} skipped`);
