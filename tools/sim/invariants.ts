@@ -115,6 +115,8 @@ export class Checker {
     private readonly bounds: Bounds,
     /** Whether all clocks agree. Otherwise a restarted process may start below its earlier incarnation. */
     private readonly clocksAgree: boolean,
+    /** Members whose clocks the plan sets. */
+    private readonly setClocks: readonly number[] = [],
   ) {}
 
   /** An observer's view of a member's state has changed. */
@@ -192,7 +194,8 @@ export class Checker {
       this.#break('incarnation-back', `${member} was at ${before} and is at ${opinion.incarnation}`, [member]);
     }
     // Until it meets another member, a process takes a new incarnation whenever its clock is set.
-    const isProvisional = !this.clocksAgree && before === undefined && this.facts.sizes(member).members === 1;
+    const isProvisional =
+      this.setClocks.includes(member) && before === undefined && this.facts.sizes(member).members === 1;
     if (!isProvisional) this.#own.set(member, opinion.incarnation);
     if (opinion.state === 'dead' && this.facts.isWell(member, this.bounds.illMs)) {
       this.#break('healthy-declared-dead', `${member} says that it is dead itself`, [member]);
