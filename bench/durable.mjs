@@ -1,5 +1,5 @@
 // @ts-check
-// A durable store on Postgres: a write beside a plain `INSERT`, and what loading the store costs a new process.
+// A durable store on Postgres: a write beside a prepared `INSERT`, and what loading the store costs a new process.
 import { DATABASES } from './capacity/databases.mjs';
 import { inScene } from './scene.mjs';
 

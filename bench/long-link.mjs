@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { goBuild, missingForGo } from '../tools/go.mjs';
 import { openNamespace, root, startProgram } from './processes.mjs';
+import { comparePair } from './ratios.mjs';
 
 /** Documentation addresses (RFC 5737), which exist only in the two namespaces. */
 const HOSTS = { near: '192.0.2.1', far: '192.0.2.2' };
@@ -20,26 +21,27 @@ export function buildLink(scratch, skip) {
   return join(scratch, 'link');
 }
 
-/** @returns rows of `{ what, unit, ours, theirs, peer }`. A lost or reordered message fails the run. */
+/** @returns rows as `compare` makes them. A lost or reordered message fails the run. */
 export async function measureLongLink({ windowMs, scratch, skipped, onProgress }) {
   const link = buildLink(scratch, (reason) => skipped.push(`longLink: ${reason}`));
   if (!link) return [];
   const peer = `TCP (${readFileSync('/proc/sys/net/ipv4/tcp_congestion_control', 'utf8').trim()})`;
   const rows = [];
   for (const loss of [0, 0.02]) {
-    const rate = (call) => {
+    const time = (call) => {
       onProgress(`longLink: ${call}, ${loss * 100} % loss`);
       return transfer([link, `-loss=${loss}`, `-rate=${BITS_PER_S}`], call, windowMs);
     };
-    const theirs = await rate('tcp');
+    const theirs = await time('tcp');
     for (const call of ['send', 'publish', 'broadcast']) {
-      rows.push({ what: `${call}(), ${loss * 100} % loss`, unit: 'kB/s', ours: await rate(call), theirs, peer });
+      const what = `${call}(), ${loss * 100} % loss`;
+      rows.push(...comparePair({ what, unit: 'ms/MB' }, peer, [[await time(call)], [theirs]]));
     }
   }
   return rows;
 }
 
-/** Sends as fast as `call` allows over a new link. @returns the kB per second that arrive. */
+/** Sends as fast as `call` allows over a new link. @returns the milliseconds in which 1 MB arrives. */
 export async function transfer(linkCommand, call, windowMs) {
   const ends = { near: await openNamespace(), far: await openNamespace() };
   const programs = [];
@@ -67,7 +69,8 @@ export async function transfer(linkCommand, call, windowMs) {
     const before = await receiver('received');
     await sleep(windowMs);
     const after = await receiver('received');
-    return (after.bytes - before.bytes) / (after.atMs - before.atMs);
+    if (after.bytes === before.bytes) throw new Error(`${call}: nothing arrived in ${windowMs} ms`);
+    return (1e6 * (after.atMs - before.atMs)) / (after.bytes - before.bytes);
   } finally {
     for (const program of programs) program.kill('SIGKILL');
     for (const end of Object.values(ends)) end.close();

@@ -43,6 +43,13 @@ function cpu(rows, further) {
   );
 }
 
+function runtimes(rows) {
+  return paragraphs(
+    'The table compares the CPU time of the same chat servers with that on Node.',
+    ratioTable(rows.map((row) => ({ ...row, peer: 'isogossip on Node' }))),
+  );
+}
+
 /** A table of measurements with different units. */
 export function comparisons(rows) {
   const body = rows.map(({ what, unit, ours, theirs, peer }) => {
@@ -86,6 +93,7 @@ export function capacity(figures) {
   const { chat = [], cursors = [], presence = [], adapter = [], relay = [], backendIdle = [] } = figures;
   return paragraphs(
     section('CPU per message', [...chat, ...cursors], (rows) => cpu(rows, [...presence, ...adapter])),
+    section('Bun and Deno', figures.runtimes, runtimes),
     ESTIMATE,
     section('Idle clients', figures.quiet, idleClients),
     section('Relay', [...relay, ...backendIdle], () =>

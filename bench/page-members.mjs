@@ -1,6 +1,7 @@
 // Membership, and messages between members, in docs/performance.md.
 import { distinct, list, number, paragraphs, range, section, significant, table } from './page-format.mjs';
 import { ratioTable } from './page-ratios.mjs';
+import { agree } from './ratios.mjs';
 import { median } from './statistics.mjs';
 
 const OWN = 'isogossip';
@@ -75,6 +76,30 @@ function requests(rows) {
   );
 }
 
+function betweenServers(rows) {
+  return paragraphs(
+    'The table compares the CPU time of a message of 100 bytes in all processes, including the broker. Members encrypt with AES-GCM, and the brokers with TLS.',
+    ratioTable(rows),
+  );
+}
+
+function transfers(rows) {
+  return paragraphs(
+    "The table compares the time to transfer the same data in messages or chunks of 16 kB. Unless a row names another link, it has 100 Mbit/s and a round trip of 100 ms. Plain TCP does not encrypt, and streams are compared with isogossip's own `send()`.",
+    ratioTable(rows),
+  );
+}
+
+/** For bench/README.md. */
+export function largeTables(rows) {
+  const label = ({ of, size, what }) => `${of}, ${number(size)} entries: ${what}`;
+  const body = distinct(rows.map(label)).map((line) => {
+    const values = rows.filter((row) => label(row) === line).map(({ value }) => value);
+    return [line, agree(values) ? range(values) : 'the runs differ'];
+  });
+  return table(['large tables', 'heap or CPU time'], body);
+}
+
 function locks(rows) {
   return paragraphs(
     'One process acquires a free lock from three voters with `voterFile`, or from three etcd servers on the same disk.',
@@ -114,6 +139,8 @@ export function members(figures) {
     section('Broadcasts', figures.broadcast, broadcasts),
     section('Idle members', figures.idle, idleCost),
     section('Requests', figures.requests, requests),
+    section('Messages between servers', figures.servers, betweenServers),
+    section('Long links and streams', [...(figures.longLink ?? []), ...(figures.streams ?? [])], transfers),
     section('Locks', figures.locks, locks),
     section('One user against the others', figures.oneUser, oneUser),
     section('Scale', figures.growth, growth),

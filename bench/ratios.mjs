@@ -42,11 +42,23 @@ export function compare(measurement, systems, values, own, peers) {
   });
 }
 
+/**
+ * The row of one instance and one peer, which is published only if its runs agree.
+ * @param {Measurement} measurement @param {string} peer
+ * @param {number[][]} values - our cost in each round, and then the peer's.
+ * @returns {Row[]}
+ */
+export const comparePair = (measurement, peer, values) =>
+  compare({ ...measurement, mustAgree: true }, [{ name: 'ours' }, { name: peer }], values, 'ours', [peer]);
+
+/** Whether all runs are there, and close enough to publish. @param {number[]} values */
+export const agree = (values) => values.length === RUNS && spread(values) <= RUNS_SPREAD_MAX;
+
 /** Applies the rules to the runs of one row. Neither depends on who wins. @param {Pick<Row, 'ratios' | 'mustAgree'>[]} runs */
 export function judge(runs) {
   const means = runs.map(({ ratios }) => (Math.min(...ratios) + Math.max(...ratios)) / 2);
   return {
-    isPublished: !runs[0]?.mustAgree || (runs.length === RUNS && spread(means) <= RUNS_SPREAD_MAX),
+    isPublished: !runs[0]?.mustAgree || agree(means),
     isUneven: runs.some(({ ratios }) => spread(ratios) > INSTANCES_SPREAD_MAX),
   };
 }

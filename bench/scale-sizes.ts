@@ -51,8 +51,8 @@ async function informed(others: number, tags: (n: number) => string[] = () => []
   return cluster;
 }
 
-/** One of those others says something new about itself. */
-function change(cluster: Cluster, n: number, tags: string[] = []): void {
+/** Returns a function with which one of those others says something new about itself. */
+function prepareChange(cluster: Cluster, n: number, tags: string[] = []): () => void {
   const before = recordOf(n, {}, 0);
   const record = {
     ...before,
@@ -62,7 +62,7 @@ function change(cluster: Cluster, n: number, tags: string[] = []): void {
     tags,
   };
   const packet = { type: 'news', from: idOf(n), news: [{ kind: 'record', record }] } as const;
-  cluster.shell.input({ type: 'packet', packet, source: { reliable: true } });
+  return () => cluster.shell.input({ type: 'packet', packet, source: { reliable: true } });
 }
 let changes = 0;
 
@@ -89,6 +89,12 @@ async function eachUs(operate: (i: number) => unknown): Promise<number> {
   return ((await cpuMs(all(TIMES))) / TIMES) * 1000;
 }
 
+/** The same, without the time that `prepare` takes to make an operation's input. */
+function eachPreparedUs(prepare: (i: number) => () => unknown): Promise<number> {
+  const operations = Array.from({ length: 2 * TIMES }, (_, i) => prepare(i));
+  return eachUs((i) => operations[i]?.());
+}
+
 /** What one operation or one item costs, by its name and unit. */
 type Figures = Record<string, number>;
 
@@ -106,8 +112,8 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
     return {
       'memory per entry, B': bytes,
       'send the list to a new member, ms': joined,
-      'update one member, µs': await eachUs((i) => change(one, i % size)),
-      '`member(id)`, µs': await eachUs((i) => one.member(idOf(i % size))),
+      'update one member, µs': await eachPreparedUs((i) => prepareChange(one, i % size)),
+      '`member(id)`, µs': await eachPreparedUs((i) => one.member.bind(one, idOf(i % size))),
       '`members()`, µs': await eachUs(() => one.members()),
     };
   },
@@ -186,7 +192,7 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
     const made = await cpuMs(() => {
       for (let i = 0; i < GROUPS; i++) groups.push(createGroup(cluster, { tag: `tag-${i}` }));
     });
-    const changed = await eachUs((i) => change(cluster, i % size, [`tag-${(i + 1) % GROUPS}`]));
+    const changed = await eachPreparedUs((i) => prepareChange(cluster, i % size, [`tag-${(i + 1) % GROUPS}`]));
     const members = groups.reduce((sum, group) => sum + group.size, 0);
     if (members !== size) throw new Error(`${members} of ${size} members are in the groups`);
     return { 'create ten groups, ms': made, 'move one member between groups, µs': changed };

@@ -1,23 +1,22 @@
 // Streamed responses: their throughput beside that of send().
 import { buildLink, transfer } from './long-link.mjs';
-import { median } from './statistics.mjs';
+import { comparePair } from './ratios.mjs';
+import { inTurns } from './scene.mjs';
 
 const LINKS = {
-  'no delay': ['-delay=0s', '-rate=100e9'],
+  'no delay or rate limit': ['-delay=0s', '-rate=100e9'],
   '100 ms, 100 Mbit/s': ['-rate=100e6'],
   '100 ms, 1 Gbit/s': ['-rate=1e9'],
 };
 
-/** @returns rows of `{ what, unit, ours, theirs, peer }`. A lost or reordered chunk fails the run. */
-export async function measureStreams({ windowMs, turns, scratch, skipped, onProgress }) {
+/** @returns rows as `compare` makes them. A lost or reordered chunk fails the run. */
+export async function measureStreams({ windowMs, scratch, skipped, onProgress }) {
   const rows = [];
   const link = buildLink(scratch, (reason) => skipped.push(`streams: ${reason}`));
   for (const [what, flags] of link ? Object.entries(LINKS) : []) {
-    const rates = { stream: [], send: [] };
     onProgress(`streams: ${what}`);
-    for (let turn = 0; turn < turns; turn++)
-      for (const [call, list] of Object.entries(rates)) list.push(await transfer([link, ...flags], call, windowMs));
-    rows.push({ what, unit: 'kB/s', ours: median(rates.stream), theirs: median(rates.send), peer: 'send()' });
+    const times = await inTurns(['stream', 'send'], 1, (call) => transfer([link, ...flags], call, windowMs));
+    rows.push(...comparePair({ what: `stream, ${what}`, unit: 'ms/MB' }, 'send()', times));
   }
   return rows;
 }

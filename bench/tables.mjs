@@ -62,20 +62,10 @@ export function idleTable(rows) {
   return `${title}\n${table(head, body)}`;
 }
 
-/** What the tables that grow with a cluster cost at two sizes. */
+/** What the tables that grow with a cluster cost. */
 export function scaleTable(rows) {
-  const body = rows.map(({ of, what, error, usual, large, ratio }) =>
-    error
-      ? [of, error, '', '', '']
-      : [
-          of,
-          what,
-          `${fixed(usual.value, 1)} (${usual.size})`,
-          `${fixed(large.value, 1)} (${large.size})`,
-          fixed(ratio, 2),
-        ],
-  );
-  return table(['of', '', 'usual size', 'ten times', 'ratio'], body);
+  const body = rows.map(({ of, size, what, run, value }) => [of, whole(size), what, String(run), fixed(value, 1)]);
+  return table(['table', 'entries', 'cost', 'run', ''], body);
 }
 
 /** The bytes that a client receives, without and with a compressor. */

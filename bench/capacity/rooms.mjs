@@ -19,7 +19,8 @@ async function warmUp({ send, isCompiled }, messages) {
 }
 
 /**
- * @param comparisons - `{ what, own, peers, mustAgree? }`. Two instances of each `own` run.
+ * @param comparisons - `{ what, own, peers, mustAgree? }`. Two instances of each `own` run. Comparisons with the same
+ *   peers work at the same time, so that a peer gets no more warm-up than they do.
  * @returns a function that takes one run, and returns rows as `compare` makes them.
  */
 const rooms = (scenario, loads, comparisons) => async (options) => {
@@ -33,8 +34,10 @@ const rooms = (scenario, loads, comparisons) => async (options) => {
     await Promise.all(running.map((system) => warmUp(system, warmMessages)));
     pin(running.flatMap(({ servers, load }) => [...servers, load]));
     const rows = [];
-    for (const { what, own, peers, mustAgree } of comparisons) {
-      const systems = running.filter(({ name, beside }) => [own, ...peers].includes(beside ?? name));
+    for (const shared of new Set(comparisons.map(({ peers }) => peers.join()))) {
+      const group = comparisons.filter(({ peers }) => peers.join() === shared);
+      const working = group.flatMap(({ own, peers }) => [own, ...peers]);
+      const systems = running.filter(({ name, beside }) => working.includes(beside ?? name));
       for (const load of loads) {
         const round = () => Promise.all(systems.map(({ send }) => send(load)));
         // Another batch size takes other paths through the code, so its first round is not counted.
@@ -43,7 +46,8 @@ const rooms = (scenario, loads, comparisons) => async (options) => {
         while (results.length < rounds) results.push(await round());
         const values = systems.map((_, i) => results.map((result) => result[i]));
         const size = load.atOnce === 1 ? 'one at a time' : `${load.atOnce} at once`;
-        rows.push(...compare({ what: `${what}, ${size}`, unit: 'µs', mustAgree }, systems, values, own, peers));
+        for (const { what, own, peers, mustAgree } of group)
+          rows.push(...compare({ what: `${what}, ${size}`, unit: 'µs', mustAgree }, systems, values, own, peers));
       }
     }
     return rows;
@@ -81,5 +85,5 @@ export const measureAdapter = rooms(
 export const measureRuntimes = rooms(
   CHAT,
   CHAT_LOADS,
-  ['Bun', 'Deno'].map((own) => ({ what: `chat on ${own}`, own, peers: [OWN] })),
+  ['Bun', 'Deno'].map((own) => ({ what: `chat on ${own}`, own, peers: [OWN], mustAgree: true })),
 );

@@ -32,11 +32,13 @@ serve({
     const client = new pg.Client(url);
     await client.connect();
     await client.query('create table if not exists plain (key text primary key, value text)');
+    // The store prepares its statement too.
+    const insert = { name: 'plain', text: 'insert into plain values ($1, $2)' };
     const writesMs = [];
     const insertsMs = [];
     for (let i = 0; i < writes; i++) {
       writesMs.push(await timed(() => store.set(`key-${i % entries}`, TEXT)));
-      insertsMs.push(await timed(() => client.query('insert into plain values ($1, $2)', [`${entries}-${i}`, TEXT])));
+      insertsMs.push(await timed(() => client.query({ ...insert, values: [`${entries}-${i}`, TEXT] })));
     }
     return { writeMs: median(writesMs), insertMs: median(insertsMs) };
   },

@@ -48,3 +48,12 @@ test('replaces a retaken part and keeps the others', () => {
   expect(second).toMatchObject({ chat: [{ ours: 4 }], locks: [{ ours: 3 }], idle: before.idle });
   expect(second.skipped).toBeUndefined();
 });
+
+test('no page is generated from figures of two dates', () => {
+  const mixed = renew(before, { date: '2026-01-02', machine, kinds: [], chat: [{ ours: 1 }] });
+  expect(() => generatedFiles(mixed, () => '')).toThrow(/--only idle$/);
+});
+
+test('optional parts of a report are not saved', () => {
+  expect(renew(before, { date: '2026-01-02', machine, kinds: [], durable: [{ entries: 1 }] })).toEqual(before);
+});

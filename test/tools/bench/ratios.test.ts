@@ -1,8 +1,8 @@
 /** Paired ratios, and the rules by which the page publishes them. */
 import { expect, test } from 'vitest';
-import { detection } from '../../../bench/page-members.mjs';
+import { detection, largeTables } from '../../../bench/page-members.mjs';
 import { ratioTable } from '../../../bench/page-ratios.mjs';
-import { compare } from '../../../bench/ratios.mjs';
+import { compare, comparePair } from '../../../bench/ratios.mjs';
 
 const page = (mustAgree: boolean, ...runs: number[][]) =>
   ratioTable(runs.map((ratios) => ({ what: 'chat', peer: 'other', mustAgree, ratios })));
@@ -45,4 +45,18 @@ test('detection shows missed failures and false alarms', () => {
   ]);
   expect(text).toContain('| 3.00–over 25 |');
   expect(text).toContain('isogossip ended with a healthy member marked dead');
+});
+
+test('pairs and large tables need agreeing runs too', () => {
+  const pair = (ours: number) => comparePair({ what: 'send', unit: 'µs' }, 'other', [[ours], [10]]);
+  expect(ratioTable([20, 22, 24].flatMap(pair))).toContain('| **2.00–2.40** |');
+  expect(ratioTable([8, 10, 12].flatMap(pair))).toContain('| ‡ |');
+  const cost = (value: number) => ({ of: 'store', size: 10, what: 'write', value });
+  expect(largeTables([20, 22, 24].map(cost))).toContain('| 20.0–24.0 |');
+  expect(largeTables([8, 10, 12].map(cost))).toContain('| the runs differ |');
+});
+
+test('rows that compare with another build are marked', () => {
+  const systems = [{ name: 'own' }, { name: 'older', beside: 'own' }];
+  expect(compare({ what: 'chat', unit: 'µs' }, systems, [[1], [2]], 'own', [])).toMatchObject([{ isBeside: true }]);
 });
