@@ -10,7 +10,7 @@ const HLC_EPOCH_MS = Date.UTC(2025, 0, 1);
 const hostOf = (n: number) => `127.${1 + (n >> 16)}.${(n >> 8) & 255}.${n & 255}`;
 
 /** A UUIDv7; what is by chance in others is made from the number. */
-export function idOf(n: number): string {
+function idOf(n: number): string {
   const hex = (value: number, digits: number) => value.toString(16).padStart(digits, '0').slice(-digits);
   const time = hex(STARTED_MS + n, 12);
   const mixed = Math.imul(n + 1, 0x9e3779b1) >>> 0;

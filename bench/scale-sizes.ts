@@ -7,21 +7,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, createCluster } from '../src/index.js';
-import { createGroup, type Group } from '../src/modules/group/index.js';
 import { createLocks, type Lock, type Locks } from '../src/modules/lock/index.js';
 import { fileStorage } from '../src/modules/store/file.node.js';
 import { createStore, type Store, type StoreOptions } from '../src/modules/store/store.js';
 import type { Core } from '../src/protocol/member.js';
 import { createMemoryNetwork } from '../src/transport/memory.js';
 import type { Transport } from '../src/transport/transport.js';
-import { idOf, recordOf } from './scale-members.js';
+import { recordOf } from './scale-members.js';
 
 /** Operations of which the mean is taken. */
 const TIMES = 500;
 /** Clients that share the locks: one may have a thousand at most. */
 const CLIENTS = 10;
-/** Groups; each member is in one. */
-const GROUPS = 10;
 const DAY_MS = 86_400_000;
 
 const network = createMemoryNetwork();
@@ -43,28 +40,13 @@ async function pair(): Promise<[Cluster, Cluster]> {
 }
 
 /** A member that has known so many others for long. */
-async function informed(others: number, tags: (n: number) => string[] = () => []): Promise<Cluster> {
+async function informed(others: number): Promise<Cluster> {
   const cluster = await member();
   const { members, updates } = cluster.shell.core as Core;
-  for (let n = 0; n < others; n++) members.merge({ ...recordOf(n, {}, 0), tags: tags(n) }, cluster.id);
+  for (let n = 0; n < others; n++) members.merge(recordOf(n, {}, 0), cluster.id);
   updates.clear();
   return cluster;
 }
-
-/** Returns a function with which one of those others says something new about itself. */
-function prepareChange(cluster: Cluster, n: number, tags: string[] = []): () => void {
-  const before = recordOf(n, {}, 0);
-  const record = {
-    ...before,
-    version: before.version + BigInt(++changes),
-    metadata: { n: changes },
-    metadataBytes: 4,
-    tags,
-  };
-  const packet = { type: 'news', from: idOf(n), news: [{ kind: 'record', record }] } as const;
-  return () => cluster.shell.input({ type: 'packet', packet, source: { reliable: true } });
-}
-let changes = 0;
 
 /** Bytes in use after a collection. */
 const heap = () => {
@@ -89,12 +71,6 @@ async function eachUs(operate: (i: number) => unknown): Promise<number> {
   return ((await cpuMs(all(TIMES))) / TIMES) * 1000;
 }
 
-/** The same, without the time that `prepare` takes to make an operation's input. */
-function eachPreparedUs(prepare: (i: number) => () => unknown): Promise<number> {
-  const operations = Array.from({ length: 2 * TIMES }, (_, i) => prepare(i));
-  return eachUs((i) => operations[i]?.());
-}
-
 /** What one operation or one item costs, by its name and unit. */
 type Figures = Record<string, number>;
 
@@ -112,9 +88,6 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
     return {
       'memory per entry, B': bytes,
       'send the list to a new member, ms': joined,
-      'update one member, µs': await eachPreparedUs((i) => prepareChange(one, i % size)),
-      '`member(id)`, µs': await eachPreparedUs((i) => one.member.bind(one, idOf(i % size))),
-      '`members()`, µs': await eachUs(() => one.members()),
     };
   },
 
@@ -143,9 +116,6 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
       const caughtUp = await cpuMs(() => copy.ready);
       whole(copy);
       const written = await eachUs((i) => store.set(`key-${i}`, -i, { ttlMs: DAY_MS }));
-      for (let i = 0; i < TIMES; i++) store.set(`short-${i}`, i, { ttlMs: 500 + i });
-      await sleep(400);
-      const expired = await cpuMs(() => sleep(TIMES + 300));
       await store.close();
       const opened = await cpuMs(async () => whole(await open(one, { persistence: persistence() })));
       return {
@@ -154,7 +124,6 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
         'sync a new replica, ms': caughtUp,
         'open the file, ms': opened,
         'write one key, µs': written,
-        'expire one key, µs': (expired / TIMES) * 1000,
       };
     } finally {
       rmSync(folder, { recursive: true });
@@ -183,19 +152,6 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
     });
     if (held.some(({ signal }) => signal.aborted)) throw new Error('locks were lost');
     return { 'memory per entry, B': bytes, 'grant all locks, ms': filled, 'grant and release one lock, µs': granted };
-  },
-
-  async groups(size) {
-    const cluster = await informed(size, (n) => [`tag-${n % GROUPS}`]);
-    cluster.members();
-    const groups: Group[] = [];
-    const made = await cpuMs(() => {
-      for (let i = 0; i < GROUPS; i++) groups.push(createGroup(cluster, { tag: `tag-${i}` }));
-    });
-    const changed = await eachPreparedUs((i) => prepareChange(cluster, i % size, [`tag-${(i + 1) % GROUPS}`]));
-    const members = groups.reduce((sum, group) => sum + group.size, 0);
-    if (members !== size) throw new Error(`${members} of ${size} members are in the groups`);
-    return { 'create ten groups, ms': made, 'move one member between groups, µs': changed };
   },
 };
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { bundled } from './leaves.mjs';
 
 /** The default limit of a store, nearly that of locks, and the largest cluster that is tested. */
-const SIZES = { members: 10_000, store: 100_000, locks: 7500, groups: 10_000 };
+const SIZES = { members: 10_000, store: 100_000, locks: 7500 };
 
 /** @returns rows of `{ of, size, what, value }`, for tables that have this `share` of their full size. */
 export async function measureScale({ share, root, onProgress }) {

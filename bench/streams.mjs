@@ -4,7 +4,6 @@ import { comparePair } from './ratios.mjs';
 import { inTurns } from './scene.mjs';
 
 const LINKS = {
-  'no delay or rate limit': ['-delay=0s', '-rate=100e9'],
   '100 ms, 100 Mbit/s': ['-rate=100e6'],
   '100 ms, 1 Gbit/s': ['-rate=1e9'],
 };
