@@ -116,9 +116,9 @@ class Runner {
     this.#bounds = boundsOf(this.#world.timing, plan.members + plan.v1, isHarsh(plan));
     const { health } = this.#world;
     this.#meter = new Meter(this.#world, health, this.#bounds);
-    const clockSteps = plan.steps.filter((step) => step.do.endsWith('clock'));
-    const setClocks = clockSteps.flatMap((step) => ('member' in step ? step.member : []));
-    this.#checker = new Checker(this.#facts(), this.#bounds, clockSteps.length === 0, setClocks);
+    const clocksAgree = !plan.steps.some((step) => step.do.endsWith('clock'));
+    const setClocks = plan.steps.flatMap((step) => (step.do === 'set-clock' ? step.member : []));
+    this.#checker = new Checker(this.#facts(), this.#bounds, clocksAgree, setClocks);
     this.#ledger = new Ledger(
       this.#world.sim,
       (member, isBehind) => this.#hasRestartedBehind(member, isBehind),

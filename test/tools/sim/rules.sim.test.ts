@@ -19,7 +19,7 @@ import { planOf, SCENARIOS, type ScenarioName } from '../../../tools/sim/scenari
 const bounds = boundsOf(PRESETS.lan, 10, false);
 
 /** Fake facts for the checker. */
-function madeUp() {
+function madeUp(setClocks: number[] = []) {
   const opinions = new Map<string, Opinion>();
   const world = {
     nowMs: 1_000_000,
@@ -42,7 +42,8 @@ function madeUp() {
       sizes: () => world.sizes,
     },
     bounds,
-    true,
+    setClocks.length === 0,
+    setClocks,
   );
   const broken = (): Rule[] => checker.violations.map(({ rule }) => rule);
   return { world, checker, broken };
@@ -139,6 +140,20 @@ describe('each rule catches what breaks it', () => {
     checker.started(1);
     checker.own(1);
     expect(broken()).toEqual(['incarnation-back']);
+  });
+
+  test.each([
+    ['excuses a lone member whose clock is set', 1, 1, []],
+    ['applies once that member has met another', 1, 2, ['incarnation-back']],
+    ['applies when only another clock is set', 0, 1, ['incarnation-back']],
+  ])('incarnation-back: %s', (_, setClock, members, rules) => {
+    ({ world, checker, broken } = madeUp([setClock]));
+    world.sizes = { members };
+    for (const incarnation of [6n, 5n]) {
+      world.holds(1, 1, 'alive', incarnation);
+      checker.own(1);
+    }
+    expect(broken()).toEqual(rules);
   });
 
   test('delivered-twice: to the same process', () => {
