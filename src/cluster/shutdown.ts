@@ -73,6 +73,8 @@ export interface LeaveSteps {
    * those of older rings, which may await their callbacks.
    */
   stepDown?(): Work;
+  /** Its `stepDown` also waits for the callbacks of newer locks, which may save with its token. */
+  readonly isElection?: boolean;
   /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
   resign?(): Work;
   /** Closes modules, while the member can still send and receive. */
@@ -118,13 +120,22 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   const passing: Work[] = [];
   const late: Work[] = [];
   const waiting: Work[] = [];
+  const holders: Work[] = [];
   for (const one of closed.aborted ? [] : parts().reverse()) {
-    const newerRings = one.stepDown && until(times.endMs, passing);
-    if (newerRings) waiting.push(newerRings.then(() => closed.aborted || late.push(one.stepDown?.())));
-    else saving.push(one.stepDown?.());
+    const newer = one.stepDown && until(times.endMs, one.isElection ? [...passing, ...holders] : passing);
+    let work: Work;
+    const stepDown = () => {
+      work = closed.aborted ? undefined : one.stepDown?.();
+      (newer ? late : saving).push(work);
+    };
+    const started = newer?.then(stepDown);
+    if (started) waiting.push(started);
+    else stepDown();
+    holders.push(started?.then(() => work) ?? work);
     passing.push(one.passKeys?.());
   }
-  yield until(times.endMs, passing)?.then(() => Promise.allSettled(waiting));
+  yield until(times.endMs, passing);
+  yield waiting.length > 0 ? Promise.allSettled(waiting) : undefined;
   const callbacksMs = deadline(Math.min(CLOSE_MS, timeoutMs));
   const handlersMs = deadline(Math.min(BRIEF_MS, timeoutMs / 10));
   yield until(savingMs, [...saving, ...passing]);

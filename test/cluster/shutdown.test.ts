@@ -376,6 +376,42 @@ describe('deadlines', () => {
     expect(await leave()).toBeLessThan(500);
   });
 
+  test.each([
+    ['native', false],
+    ['native', true],
+    ['Go', false],
+  ])('a %s leader outlasts newer locks, ring %s', async (kind, hasRing) => {
+    const { member, begin, leave } = await start();
+    const election =
+      kind === 'Go'
+        ? followGoLeader(member, { stand: true })
+        : await done(createElection(member, { name: 'e', voters: [member.id] }));
+    await pass(10_000);
+    let leader: string | undefined;
+    await begin('withLock', async (signal) => {
+      await aborted(signal);
+      await pause(3000);
+      leader = election.leader?.member?.id;
+    });
+    if (hasRing) createRing(member, { tag: 'api' }).on('change', () => pause(1000));
+    await leave();
+    expect([leader, election.leader]).toEqual([member.id, undefined]);
+  });
+
+  test.each([2000, 25_000])('a leader saves beside a stuck lock, timeout %i', async (timeoutMs) => {
+    const { member, abortedMs, begin, leave } = await start();
+    const store = await openStore(member);
+    await begin('election', async (signal) => {
+      await aborted(signal);
+      await pause(100);
+      await store.set('last', 1);
+    });
+    await begin('withLock', never);
+    await leave(timeoutMs);
+    expect(abortedMs.election).toBeLessThanOrEqual(Math.min(timeoutMs, 5100));
+    expect(await readSaved()).toBe(1);
+  });
+
   test("a withLock function may await its leader's signal", async () => {
     const { member, begin, leave } = await start();
     const locks = await createLocks(member);
