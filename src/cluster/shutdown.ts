@@ -73,8 +73,13 @@ export interface LeaveSteps {
    * those of older rings, which may await their callbacks.
    */
   stepDown?(): Work;
-  /** Its `stepDown` also waits for the callbacks of newer locks, which may save with its token. */
+  /** Its `stepDown` also waits for the callbacks of locks beyond a newer barrier, which may save with its token. */
   readonly isElection?: boolean;
+  /**
+   * Stores, rings, channels, streams and Go elections. Without one between them, an election and locks abort
+   * together, so callbacks may await the lease's signal. Programs written for 0.5.0 rely on both orders.
+   */
+  readonly isBarrier?: boolean;
   /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
   resign?(): Work;
   /** Closes modules, while the member can still send and receive. */
@@ -121,8 +126,10 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   const late: Work[] = [];
   const waiting: Work[] = [];
   const holders: Work[] = [];
+  const beyond: Work[] = [];
   for (const one of closed.aborted ? [] : parts().reverse()) {
-    const newer = one.stepDown && until(times.endMs, one.isElection ? [...passing, ...holders] : passing);
+    if (one.isBarrier) beyond.push(...holders.splice(0));
+    const newer = one.stepDown && until(times.endMs, one.isElection ? [...passing, ...beyond] : passing);
     let work: Work;
     const stepDown = () => {
       work = closed.aborted ? undefined : one.stepDown?.();

@@ -376,16 +376,29 @@ describe('deadlines', () => {
     expect(await leave()).toBeLessThan(500);
   });
 
-  test.each([
-    ['native', false],
-    ['native', true],
-    ['Go', false],
-  ])('a %s leader outlasts newer locks, ring %s', async (kind, hasRing) => {
+  test.each<[string, (member: Cluster) => unknown]>([
+    ['a store', openStore],
+    ['a ring', (member) => createRing(member, { tag: 'api' })],
+    ['channels', createChannels],
+    ['streams', createStreams],
+  ])('a leader outlasts locks opened after %s', async (_, open) => {
     const { member, begin, leave } = await start();
-    const election =
-      kind === 'Go'
-        ? followGoLeader(member, { stand: true })
-        : await done(createElection(member, { name: 'e', voters: [member.id] }));
+    const election = await done(createElection(member, { name: 'e', voters: [member.id] }));
+    await open(member);
+    await pass(10_000);
+    let token: number | undefined;
+    await begin('withLock', async (signal) => {
+      await aborted(signal);
+      await pause(3000);
+      token = election.token;
+    });
+    await leave();
+    expect([token, election.token]).toEqual([expect.any(Number), undefined]);
+  });
+
+  test.each([false, true])('a Go leader outlasts newer locks, ring %s', async (hasRing) => {
+    const { member, begin, leave } = await start();
+    const election = followGoLeader(member, { stand: true });
     await pass(10_000);
     let leader: string | undefined;
     await begin('withLock', async (signal) => {
@@ -398,18 +411,33 @@ describe('deadlines', () => {
     expect([leader, election.leader]).toEqual([member.id, undefined]);
   });
 
-  test.each([2000, 25_000])('a leader saves beside a stuck lock, timeout %i', async (timeoutMs) => {
+  test.each([
+    [2000, 1980],
+    [25_000, 5000],
+  ])('a leader saves after a stuck lock, timeout %i', async (timeoutMs, abortMs) => {
     const { member, abortedMs, begin, leave } = await start();
-    const store = await openStore(member);
     await begin('election', async (signal) => {
       await aborted(signal);
       await pause(100);
       await store.set('last', 1);
     });
+    const store = await openStore(member);
     await begin('withLock', never);
     await leave(timeoutMs);
-    expect(abortedMs.election).toBeLessThanOrEqual(Math.min(timeoutMs, 5100));
-    expect(await readSaved()).toBe(1);
+    expect([abortedMs.election, await readSaved()]).toEqual([near(abortMs), 1]);
+  });
+
+  test('a leader aborts together with the locks opened next', async () => {
+    const { member, abortedMs, begin, leave } = await start();
+    const store = await openStore(member);
+    await begin('election', async (signal) => {
+      await aborted(signal);
+      await pause(800);
+      await store.set('last', 1);
+    });
+    await begin('withLock', never);
+    await leave(4000);
+    expect([abortedMs.election, await readSaved()]).toEqual([near(0), 1]);
   });
 
   test("a withLock function may await its leader's signal", async () => {

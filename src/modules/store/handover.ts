@@ -60,7 +60,7 @@ export class StoreHandover {
       void this.run();
       this.#isEarly = true;
     };
-    host.duringLeave({ handOver });
+    host.duringLeave({ isBarrier: true, handOver });
     host.onDetach(
       stop,
       host.cluster.on('removed', ({ member }) => this.#downloading.delete(member.id)),

@@ -20,7 +20,7 @@ export class StreamDrain {
     private readonly host: StreamsHost,
     private readonly producer: Producer,
   ) {
-    host.duringLeave({ drain: (times) => this.#begin(times), drainAgain: () => this.#drain() });
+    host.duringLeave({ isBarrier: true, drain: (times) => this.#begin(times), drainAgain: () => this.#drain() });
   }
 
   /** Makes a shutdown wait for a call of `open`. */
