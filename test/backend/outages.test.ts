@@ -47,13 +47,13 @@ test('a crashed peer is still found dead within 5 s', async () => {
   expect(b.member(a.id)?.state).toBe('dead');
 });
 
-test('a slow backend does not hide a crashed peer', async () => {
-  const [a, b] = await Promise.all([world.start(), world.start({ latencyMs: 500 })]);
+test.each([300, 500])('a slow backend does not hide a crashed peer: %i ms', async (latencyMs) => {
+  const [a, b] = await Promise.all([world.start(), world.start({ latencyMs })]);
   const states: string[] = [];
   b.on('state', ({ member }) => void states.push(member.state));
   // The listener's connect takes one of these seconds.
   await pass(21_000);
-  // Probes time out on this backend, so the peer may be refuting a suspicion.
+  // Probes time out at 500 ms, so the peer may be refuting a suspicion.
   if (states.at(-1) === 'suspect') await pass(2000);
   expect(states).not.toContain('dead');
   expect(b.member(a.id)?.state).toBe('alive');
