@@ -156,6 +156,17 @@ describe('each rule catches what breaks it', () => {
     expect(broken()).toEqual(rules);
   });
 
+  test('incarnation-back: applies to a member that is alone again', () => {
+    ({ world, checker, broken } = madeUp([1]));
+    world.sizes = { members: 2 };
+    for (const incarnation of [5n, 7n, 6n]) {
+      world.holds(1, 1, 'alive', incarnation);
+      checker.own(1);
+      world.sizes = { members: 1 };
+    }
+    expect(broken()).toEqual(['incarnation-back']);
+  });
+
   test('delivered-twice: to the same process', () => {
     checker.sent(1, 0);
     checker.delivered(1, 0, 1);
@@ -391,6 +402,18 @@ describe('a broken protocol is found', () => {
     // Nor when a neighbour's connection ends.
     vi.spyOn(Prober.prototype, 'probeNow').mockReturnValue(undefined);
     expect(found(planOf('crash', { members: 3, seed: 1 }))).toBe('crash-unnoticed');
+  });
+
+  test('a skewed clock does not excuse incarnation-back', () => {
+    // Lowers the lone member's incarnation without a `set-clock` step.
+    vi.spyOn(Simulation.prototype, 'slow').mockImplementation(function (this: Simulation, member) {
+      this.setClock(member, -30_000);
+    });
+    const steps: Step[] = [
+      { atMs: 0, do: 'clock', member: 0, aheadMs: 1000, drift: 0 },
+      { atMs: 2000, forMs: 1000, do: 'slow', member: 0, lateMs: 0 },
+    ];
+    expect(found({ ...planOf('steady', { members: 1, seed: 1 }), steps })).toBe('incarnation-back');
   });
 
   test('without probes of dead members, a partition never heals', () => {
