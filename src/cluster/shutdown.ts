@@ -73,11 +73,10 @@ export interface LeaveSteps {
    * those of older rings, which may await their callbacks.
    */
   stepDown?(): Work;
-  /** Its `stepDown` also waits for the callbacks of locks beyond a newer barrier, which may save with its token. */
-  readonly isElection?: boolean;
   /**
-   * Stores, rings, channels, streams and Go elections. Without one between them, an election and locks abort
-   * together, so callbacks may await the lease's signal. Programs written for 0.5.0 rely on both orders.
+   * Set by stores, rings, channels, streams and Go elections. `stepDown` waits for the callbacks of newer locks only
+   * if such a part lies between them. Programs written for 0.5.0 rely on both cases: a callback may save with an older
+   * election's token, or await its lease's signal.
    */
   readonly isBarrier?: boolean;
   /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
@@ -129,7 +128,7 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   const beyond: Work[] = [];
   for (const one of closed.aborted ? [] : parts().reverse()) {
     if (one.isBarrier) beyond.push(...holders.splice(0));
-    const newer = one.stepDown && until(times.endMs, one.isElection ? [...passing, ...beyond] : passing);
+    const newer = one.stepDown && until(times.endMs, [...passing, ...beyond]);
     let work: Work;
     const stepDown = () => {
       work = closed.aborted ? undefined : one.stepDown?.();

@@ -427,6 +427,24 @@ describe('deadlines', () => {
     expect([abortedMs.election, await readSaved()]).toEqual([near(abortMs), 1]);
   });
 
+  test('locks wait together with the election before them', async () => {
+    const { member, abortedMs, begin, leave } = await start();
+    await begin('election', async (signal) => aborted(signal));
+    await begin('whileLeader', async (signal) => {
+      await aborted(signal);
+      await pause(2500);
+      await store.set('last', 1);
+    });
+    const store = await openStore(member);
+    await begin('withLock', async (signal) => {
+      await aborted(signal);
+      await pause(3000);
+    });
+    await leave();
+    expect(abortedMs.whileLeader).toBeGreaterThanOrEqual(3000);
+    expect([abortedMs.election, await readSaved()]).toEqual([abortedMs.whileLeader, 1]);
+  });
+
   test('a leader aborts together with the locks opened next', async () => {
     const { member, abortedMs, begin, leave } = await start();
     const store = await openStore(member);
