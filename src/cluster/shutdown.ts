@@ -1,6 +1,6 @@
 /**
  * The order and the deadlines of `leave()`: drain, abort, close. No module closes before the application's callbacks
- * have returned or run out of time, so each of them can save, whatever the order in which the modules were opened.
+ * have returned or run out of time, so each of them can use every module to save.
  */
 import type { Clock } from '../base/clock.js';
 import { sleep } from '../base/deadline.js';
