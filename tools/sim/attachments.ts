@@ -8,11 +8,15 @@ export interface Attachment {
   readonly life: number;
   readonly fromMs: number;
   untilMs: number;
+  /** The last look before its latest packet. A leaf notices a silent connection only seconds later. */
+  receivedMs: number;
 }
 
 export class Attachments {
   /** By the leaf's process. */
   readonly #all = new Map<string, Attachment[]>();
+  /** The packets that each leaf had received at the previous look. */
+  readonly #looks = new Map<number, { packets: number; atMs: number }>();
 
   constructor(private readonly sim: Simulation) {}
 
@@ -25,8 +29,19 @@ export class Attachments {
     const isNew = gateway !== undefined && sim.stats(member).attached !== all.length;
     const last = all.at(-1);
     if (last && (isNew || gateway === undefined)) last.untilMs = Math.min(last.untilMs, sim.nowMs);
-    if (isNew)
-      this.#all.set(key, [...all, { gateway, life: sim.at(gateway).life, fromMs: sim.nowMs, untilMs: Infinity }]);
+    if (!isNew) return;
+    const times = { fromMs: sim.nowMs, untilMs: Infinity, receivedMs: sim.nowMs };
+    this.#all.set(key, [...all, { gateway, life: sim.at(gateway).life, ...times }]);
+  }
+
+  /** Notes whether the network still delivers to a leaf. Call it often. */
+  look(member: number): void {
+    const current = this.of(member).at(-1);
+    if (current?.untilMs !== Infinity) return;
+    const packets = this.sim.traffic(member).reliableIn;
+    const before = this.#looks.get(member);
+    if (before && before.packets !== packets) current.receivedMs = Math.max(current.fromMs, before.atMs);
+    this.#looks.set(member, { packets, atMs: this.sim.nowMs });
   }
 
   /** The connections of a process, oldest first. A server has none. */

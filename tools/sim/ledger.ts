@@ -159,10 +159,11 @@ export class Ledger {
     }
   }
 
-  /** Notes which members have joined. Call it often. */
+  /** Notes which members have joined, and which leaves receive. Call it often. */
   look(members: readonly number[]): void {
     this.#members = members;
     for (const member of members) {
+      this.attachments.look(member);
       const { core, life } = this.sim.at(member);
       if (this.#joinedMs.has(`${member} ${life}`)) continue;
       const hasJoined = core instanceof Core ? core.neighbours.size > 0 : this.sim.gatewayOf(member) !== undefined;
@@ -217,7 +218,7 @@ export class Ledger {
     const sinceMs = current.fromMs - REPLAY_MS;
     const joinedMs = this.#joinedMs.get(`${current.gateway} ${current.life}`) ?? Infinity;
     const hadGap = [...this.#gapsMs].some(([key, ms]) => key.startsWith(`${current.gateway} `) && ms >= sinceMs);
-    return former.untilMs < sinceMs || joinedMs > sinceMs || hadGap;
+    return former.receivedMs < sinceMs || joinedMs > sinceMs || hadGap;
   }
 
   #hasMissed(member: number, origin: number | undefined): boolean {

@@ -61,6 +61,29 @@ test('a leaf that lacks nothing only repeats gaps', () => {
   expect(found).toEqual([]);
 });
 
+test.each([
+  [55, ['false-gap']],
+  [61, []],
+])('an absence counts from the last packet: %i s', (seconds, rules) => {
+  const { sim, ledger, found, gap } = start();
+  const pass = (count: number) => {
+    for (let left = count; left > 0; left--) {
+      sim.run(1000);
+      ledger.look(sim.running());
+    }
+  };
+  pass(70);
+  const cutMs = sim.nowMs;
+  sim.partition([[LEAF], [0, 1, SERVER]]);
+  pass(20);
+  sim.heal();
+  pass(45);
+  // The backoff is random, so the time of the reconnect is made up too.
+  Object.assign(ledger.attachments.of(LEAF)[1] as object, { fromMs: cutMs + seconds * 1000 });
+  gap(LEAF);
+  expect(found).toEqual(rules);
+});
+
 test('a restarted receiver must not get a message again', () => {
   const { sim, ledger, found, send } = start();
   send(1, 0, SERVER);
