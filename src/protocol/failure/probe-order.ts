@@ -60,12 +60,16 @@ export class ProbeOrder {
     const { length: size } = this.#ids;
     const own = this.#placeOf(self.id);
     const interval = Math.floor((config.epochMs + nowMs) / timing.probeIntervalMs);
+    let suspect: MemberRow | undefined;
     for (let skipped = 0; skipped < size; skipped++) {
       const places = ((interval % size) * (STEP % size) + skipped) % size;
       const row = members.get(this.#ids[(own + places) % size] as MemberId);
-      if (row && pings.canPing(row)) return row;
+      if (!row || !pings.canPing(row)) continue;
+      // During flap damping, probes test our link. A crashed member stays suspect then, and would fail every test.
+      if (self.state !== 'dead' || row.state === 'alive') return row;
+      suspect ??= row;
     }
-    return undefined;
+    return suspect;
   }
 
   /** Adds a member to the ring or removes it, after its state has changed. */

@@ -228,8 +228,9 @@ class ProbeRound implements PendingAck {
     if (!isActive(row)) return;
     if (context.self.state === 'dead') {
       // Our link is still failing, unless the target refused us. Source: the same simulation; without this a member
-      // dies up to 6 times.
-      if (this.#refusedMs === undefined) health.adjust(Number.POSITIVE_INFINITY);
+      // dies up to 6 times. A suspect may have crashed, and connections to it would then fail for good.
+      const isExpected = this.evidence && row.state === 'suspect';
+      if (this.#refusedMs === undefined && !isExpected) health.adjust(Number.POSITIVE_INFINITY);
     } else if (row.state === 'alive' && !this.evidence) {
       // Each helper that sent no nack suggests a fault on our side; without helpers, the probe itself counts once. This
       // is skipped if the target was already suspect or its connection failed.

@@ -86,6 +86,20 @@ function deadForItsLink(seed: number, members: number): Simulation {
   return sim;
 }
 
+for (const sends of [false, true]) {
+  test(`a damped member revives beside a crashed peer${sends ? ' that it sends to' : ''}`, 8, (seed) => {
+    const sim = deadForItsLink(seed, 8);
+    sim.run(5000);
+    sim.crash(1, 'silent');
+    for (let seconds = 0; seconds < 120 && sim.state(2, 0) !== 'alive'; seconds++) {
+      if (sends) sim.send(0, 1, seconds, { reliable: true });
+      sim.run(1000);
+    }
+    expect(sim.state(2, 0)).toBe('alive');
+    until(sim, () => sim.state(0, 1) === 'dead', 60_000);
+  });
+}
+
 test('a damped member revives when all others are gone', 4, (seed) => {
   const sim = deadForItsLink(seed, 8);
   const others = [1, 2, 3, 4, 5, 6, 7];
