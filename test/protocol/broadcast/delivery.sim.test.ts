@@ -122,14 +122,17 @@ describe('backpressure', () => {
     for (const receiver of [1, leaf]) expect(numbers(sim, receiver)).toEqual(upTo(300));
   });
 
-  test("a relay slows the sender to its receiver's pace", 2, (seed) => {
+  function expectPacedRelay(seed: number): void {
     const sim = settled(seed, 3, SMALL);
     sim.cut(0, 2);
     sim.network.link(1, 2, { bandwidthBytesPerS: 1_000_000 });
     flood(sim, 500, 10_000);
     sim.run(3000);
     expect(numbers(sim, 2)).toEqual(upTo(500));
-  });
+  }
+
+  test("a relay slows the sender to its receiver's pace", 2, expectPacedRelay);
+  test("a relay's queue does not grow with each window", 1, () => expectPacedRelay(204_377_110));
 });
 
 describe('repair', () => {
