@@ -160,6 +160,8 @@ export class Receipts<T> {
     if (!batch || number < batch.number) return;
     if (number > batch.number || packets !== batch.packets) {
       this.owner.failed(false);
+      // A surplus is left from a link that only we have replaced. The path works, so resending needs no pause.
+      if (number === 1 && packets > batch.packets) this.probe();
       return;
     }
     const { nowMs } = this.context;

@@ -47,9 +47,9 @@ test('a settled tree uses N - 1 links for any sender', 2, (seed) => {
   for (const i of upTo(60)) expect(arrivals(sim, i)).toEqual(everyoneBut(sim, i % 30));
 });
 
-test('a forming tree delivers everything without repairs', 4, (seed) => {
+function expectQuickForming(seed: number, sizes: number[]): void {
   const uneven = { delayMs: (random: Random) => (random.unit() < 0.1 ? 1 + random.below(10) : 1) };
-  for (const members of [3, 10, 30]) {
+  for (const members of sizes) {
     for (const [young, senders] of [
       [true, 1],
       [true, members],
@@ -72,7 +72,10 @@ test('a forming tree delivers everything without repairs', 4, (seed) => {
       expect(slowest, `${members} members, ${young ? 'young' : 'grown'}, ${senders} senders`).toBeLessThan(100);
     }
   }
-});
+}
+
+test('a forming tree delivers everything without repairs', 4, (seed) => expectQuickForming(seed, [3, 10, 30]));
+test('a link that one side replaces does not pause', 1, () => expectQuickForming(204_377_111, [10]));
 
 test('links are few and symmetric', 2, (seed) => {
   const sim = connected(seed, 60);
