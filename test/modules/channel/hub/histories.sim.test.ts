@@ -49,7 +49,8 @@ async function check(world: World): Promise<void> {
     expect(disordered, `repeated, reordered or foreign at ${name}`).toEqual([]);
     const has = new Set(received);
     const sinceMs = Math.max(readyMs, ...gapsMs);
-    const lost = [...world.sent.values()].filter(
+    const owed = [...world.sent.values()].filter(({ text }) => !world.stranded.has(text));
+    const lost = owed.filter(
       (one) => one.channel === channel && one.sender !== name && one.atMs > sinceMs && !has.has(one.text),
     );
     expect(lost, `lost at ${name} without a later gap`).toEqual([]);

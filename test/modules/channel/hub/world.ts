@@ -27,6 +27,8 @@ export class World {
   readonly servers: Server[] = [];
   readonly browsers: Browser[] = [];
   readonly sent = new Map<string, Sent>();
+  /** The guarantees' exception: messages of a server that was given up, and stopped before it reconnected. */
+  readonly stranded = new Set<string>();
   /** Pairs of servers between which nothing passes. */
   readonly cuts = new Set<string>();
   nowMs = 0;
@@ -112,7 +114,8 @@ export class World {
     }
   }
 
-  note(channel: string, sender: string, text: string): void {
+  note(at: Server, channel: string, sender: string, text: string): void {
+    if (!this.sent.has(text) && at.isGivenUp) at.unseen.add(text);
     if (!this.sent.has(text)) this.sent.set(text, { channel, sender, text, atMs: this.nowMs });
   }
 }
@@ -123,6 +126,8 @@ export class Server {
   state: 'serving' | 'leaving' | 'stopped' = 'serving';
   /** Drops the next frame with operations that takes the stream. */
   losesFrame = false;
+  /** What it has accepted since all others gave it up. */
+  readonly unseen = new Set<string>();
   readonly #members = new Map<string, 'alive' | 'dead' | 'left'>();
   readonly #streams = new Map<Server, { pipe: ReturnType<World['pipe']>; queue: (() => void)[] }>();
   #isAwake = false;
@@ -184,11 +189,21 @@ export class Server {
     });
   }
 
+  /** Every other server is cut off from this one, and has declared it dead. */
+  get isGivenUp(): boolean {
+    const others = this.world.servers.filter((one) => one !== this && one.state !== 'stopped');
+    return (
+      others.length > 0 && others.every((one) => this.world.isCut(one, this) && one.#members.get(this.name) === 'dead')
+    );
+  }
+
   learn(other: Server, state: 'alive' | 'dead' | 'left'): void {
     if (this.state === 'stopped') return;
     this.#members.set(other.name, state);
-    if (state === 'alive') this.hub.mesh.found(other.name);
-    else {
+    if (state === 'alive') {
+      other.unseen.clear();
+      this.hub.mesh.found(other.name);
+    } else {
       this.#streams.get(other)?.queue.splice(0);
       this.hub.mesh.gone(other.name, state === 'dead');
     }
@@ -240,7 +255,7 @@ export class Server {
   publish(channel: string): void {
     const text = `${this.name}/${channel}#${++this.#published}`;
     this.hub.publish({ channel, type: 'chat', payload: encode(text) }, 'accepted', () =>
-      this.world.note(channel, `${this.name}/${channel}`, text),
+      this.world.note(this, channel, `${this.name}/${channel}`, text),
     );
   }
 
@@ -256,6 +271,7 @@ export class Server {
   #stop(how: 'left' | 'dead', detectionMs: number): void {
     const { world } = this;
     this.state = 'stopped';
+    if (this.isGivenUp) for (const text of this.unseen) world.stranded.add(text);
     for (const browser of world.browsers) if (browser.server === this) browser.move(1000);
     for (const other of world.servers) world.after(world.random.below(detectionMs + 50), () => other.learn(this, how));
   }
@@ -369,7 +385,7 @@ export class Browser {
   }
 
   #send(seq: number): void {
-    const { channel, name, user, unconfirmed } = this;
+    const { channel, name, user, unconfirmed, server } = this;
     const text = unconfirmed.get(seq) as string;
     const connection = this.#connection;
     connection?.up((hub) => {
@@ -378,7 +394,7 @@ export class Browser {
         this.#confirmed.add(seq);
         for (const open of unconfirmed.keys()) if (!this.#confirmed.has(open) || !unconfirmed.delete(open)) break;
       };
-      this.world.note(channel, name, text);
+      this.world.note(server as Server, channel, name, text);
       const draft = { channel, type: 'chat', payload: encode(text), sender: name, seq, user };
       hub.publish(draft, 'processed', () => connection.down(confirm));
     });
