@@ -100,6 +100,26 @@ for (const sends of [false, true]) {
   });
 }
 
+test('a damped member revives when only one peer remains', 4, (seed) => {
+  const sim = deadForItsLink(seed, 8);
+  sim.run(5000);
+  for (const gone of [1, 2, 3, 4, 5, 6]) sim.crash(gone, 'silent');
+  until(sim, () => sim.state(0, 0) === 'alive', 180_000);
+});
+
+test('a damped member revives when only a newcomer remains', 4, (seed) => {
+  const sim = deadForItsLink(seed, 8);
+  sim.run(5000);
+  for (const gone of [1, 2, 3, 4, 5, 6, 7]) sim.crash(gone, 'silent');
+  const newcomer = sim.addMember();
+  let join = sim.join(newcomer, 0);
+  for (let seconds = 0; seconds < 180 && sim.state(newcomer, 0) !== 'alive'; seconds++) {
+    if (join.error) join = sim.join(newcomer, 0);
+    sim.run(1000);
+  }
+  expect(sim.state(newcomer, 0)).toBe('alive');
+});
+
 test('a damped member revives when all others are gone', 4, (seed) => {
   const sim = deadForItsLink(seed, 8);
   const others = [1, 2, 3, 4, 5, 6, 7];
