@@ -122,6 +122,16 @@ describe('backpressure', () => {
     for (const receiver of [1, leaf]) expect(numbers(sim, receiver)).toEqual(upTo(300));
   });
 
+  test('an unawaited burst stays below the limit of refusal', 1, (seed) => {
+    const sim = settled(seed, 3, SMALL);
+    sim.network.throttle(2, 750_000);
+    for (const n of upTo(300)) {
+      sim.broadcast(0, numbered(n, 6000));
+      sim.run(2);
+      expect((sim.at(0).core as Core).tree.feeds.backlogBytes).toBeLessThan(2 ** 20);
+    }
+  });
+
   function expectPacedRelay(seed: number): void {
     const sim = settled(seed, 3, SMALL);
     sim.cut(0, 2);
