@@ -54,7 +54,7 @@ export class LocalHealth {
     return nowMs > this.#lastReceivedMs + timing.probeIntervalMs * SILENCE * stretch;
   }
 
-  /** Records a packet, even from an unknown sender. */
+  /** Records a packet, even from an unknown sender, except during flap damping. */
   markReceived(): void {
     this.#lastReceivedMs = this.context.nowMs;
     this.isAlone = false;

@@ -205,8 +205,8 @@ export class SuspicionTable {
       // Its refutation waits in the queue of a slow or congested link.
       nowMs < (this.#slowUntilMs.get(row) ?? 0) ||
       (stretch > 1 && nowMs < row.stateMs + suspicion.minMs * stretch) ||
-      // Our own link is flapping, but we still receive packets, and have a peer with which to test the link.
-      (self.state === 'dead' && !health.isIsolated && members.hasAlivePeer) ||
+      // Our own link is flapping, but we still receive packets. The suspicion can expire once the link works.
+      (self.state === 'dead' && !health.isIsolated) ||
       // We are isolated, so our own link may be at fault. After twice the longest timeout, conclude that the others are
       // gone.
       (health.isIsolated &&

@@ -120,6 +120,15 @@ test('a damped member revives when only a newcomer remains', 4, (seed) => {
   expect(sim.state(newcomer, 0)).toBe('alive');
 });
 
+test('a damped member that cannot send declares nobody dead', 4, (seed) => {
+  const sim = deadForItsLink(seed, 8);
+  sim.run(10_000);
+  const fromMs = sim.nowMs;
+  sim.flipFlop(0, { everyMs: 3_600_000, ways: 'out' });
+  sim.run(120_000);
+  expect(sim.events.filter(({ atMs, at, state }) => atMs > fromMs && at === 0 && state === 'dead')).toEqual([]);
+});
+
 test('a damped member revives when all others are gone', 4, (seed) => {
   const sim = deadForItsLink(seed, 8);
   const others = [1, 2, 3, 4, 5, 6, 7];

@@ -135,7 +135,8 @@ test('no running leaf is declared dead under random faults', 8, (seed) => {
   }
   for (const { leaf, fromMs } of cuts) {
     const untilMs = backAfterLostAck(sim, leaf, fromMs);
-    if (untilMs) absences.push({ leaf, fromMs, untilMs });
+    // The gateway waits 8.5 s from the previous ack, which is 5 s old, and the leaf moves after 8.5 s.
+    if (untilMs) absences.push({ leaf, fromMs: fromMs + 3000, untilMs: Math.min(untilMs, fromMs + 10_000) });
   }
   const dead = sim.events
     .filter((e) => leaves.includes(e.about) && e.state === 'dead')
