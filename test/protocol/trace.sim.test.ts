@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames eeff9427f321e3c6, told 74c4ae08, counters 523b70e9"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 3f4af582a7cfe1c5, told aa9f890e, counters a931ec67"`);
 });
 
 test('Go peers among members', () => {
