@@ -1,6 +1,7 @@
 /** Broadcasts whose sender or receiver departs are delivered, or cause a gap. */
 import { expect, test } from 'vitest';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
+import { leave } from '../../../tools/sim/leave.js';
 
 const got = (sim: Simulation, member: number) =>
   sim.deliveries.filter(({ to }) => to === member).map(({ data }) => data);
@@ -168,4 +169,19 @@ test.each([
   sim.run(6000);
   expect(sim.gatewayOf(leaf)).toBe(0);
   expect(sim.at(leaf).core.mint() > before).toBe(grows);
+});
+
+test('dropped pieces of a sender that seems dead are not confirmed', () => {
+  const sim = createSimulation({ seed: 1, members: 8 });
+  sim.connectAll();
+  sim.run(10_000);
+  sim.flipFlop(0, { everyMs: 20_000, ways: 'in' });
+  expect(sim.runUntil(() => sim.state(0, 0) === 'dead', 200_000)).toBe(true);
+  sim.flipFlop(0, undefined);
+  sim.run(5000);
+  sim.broadcast(0, new Uint8Array(60_000));
+  let hasWarned = false;
+  leave(sim, 0, (warned) => (hasWarned = warned));
+  sim.run(30_000);
+  expect(hasWarned || got(sim, 1).length === 1).toBe(true);
 });
