@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 5347f808e5bbd829, told 8b18bbe1, counters fe143a75"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 342e609b876b5b61, told 7a7dafd4, counters 9b679e34"`);
 });
 
 test('Go peers among members', () => {

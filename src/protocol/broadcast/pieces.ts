@@ -15,6 +15,9 @@ const PIECE_BYTES_MIN = 64;
 /** Source: twice what a sender puts in one bundle. */
 const BUNDLE_BYTES_MAX = 131_072;
 
+/** Incomplete messages from senders without a link, such as members that seem dead. Source: guess; they are rare. */
+const UNLINKED_MAX = 4;
+
 interface Assembly extends MessageName {
   readonly total: number;
   buffer: Uint8Array;
@@ -32,6 +35,12 @@ export class Pieces {
   follows(from: MemberId, piece: MessageName, offset: number): boolean {
     const assembly = this.#byPeer.get(from);
     return offset === 0 || (assembly !== undefined && isSame(assembly, piece) && offset <= assembly.bytes);
+  }
+
+  /** Whether a sender without a link may send a message. At the limit, it replaces one that has stopped. */
+  admit(from: MemberId, isLinked: (id: MemberId) => boolean): boolean {
+    const others = [...this.#byPeer.keys()].filter((id) => id !== from && !isLinked(id));
+    return others.length < UNLINKED_MAX || others.some((id) => !this.isReceiving(id) && this.drop(id));
   }
 
   /**

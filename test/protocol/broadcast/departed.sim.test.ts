@@ -1,5 +1,6 @@
 /** Broadcasts whose sender or receiver departs are delivered, or cause a gap. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Pieces } from '../../../src/protocol/broadcast/pieces.js';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { leave } from '../../../tools/sim/leave.js';
 
@@ -171,7 +172,10 @@ test.each([
   expect(sim.at(leaf).core.mint() > before).toBe(grows);
 });
 
-test('dropped pieces of a sender that seems dead are not confirmed', () => {
+test.each([true, false])('pieces of a seemingly dead sender, admitted: %s', (isAdmitted) => {
+  const admit = vi.spyOn(Pieces.prototype, 'admit');
+  onTestFinished(() => admit.mockRestore());
+  if (!isAdmitted) admit.mockReturnValue(false);
   const sim = createSimulation({ seed: 1, members: 8 });
   sim.connectAll();
   sim.run(10_000);
@@ -180,8 +184,24 @@ test('dropped pieces of a sender that seems dead are not confirmed', () => {
   sim.flipFlop(0, undefined);
   sim.run(5000);
   sim.broadcast(0, new Uint8Array(60_000));
-  let hasWarned = false;
+  let hasWarned: boolean | undefined;
   leave(sim, 0, (warned) => (hasWarned = warned));
-  sim.run(30_000);
-  expect(hasWarned || got(sim, 1).length === 1).toBe(true);
+  sim.run(isAdmitted ? 1000 : 30_000);
+  expect(hasWarned).toBe(!isAdmitted);
+  if (isAdmitted) expect(got(sim, 1)).toHaveLength(1);
+});
+
+test('at most four senders without a link send pieces', () => {
+  const context = { nowMs: 0, limits: { frameBytesMax: 1000 }, members: { markReceived() {} } };
+  const pieces = new Pieces(context as never);
+  const piece = { origin: 'a', messageId: 1n, messageType: 200, payload: new Uint8Array(100) };
+  const send = (from: string) => {
+    const isAdmitted = pieces.admit(from, () => false);
+    if (isAdmitted) pieces.add(from, piece as never, 0, 1000);
+    return isAdmitted;
+  };
+  expect([...'abcdea'].map(send)).toEqual([true, true, true, true, false, true]);
+  context.nowMs = 2000;
+  expect(send('e')).toBe(true);
+  expect([...'abcde'].filter((from) => pieces.drop(from))).toHaveLength(4);
 });
