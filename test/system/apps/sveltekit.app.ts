@@ -13,14 +13,17 @@ const BOARD = 'src/lib/server/board.ts';
 /** SvelteKit needs a newer Node than this package. */
 const node = { PATH: join(await install('nodes'), 'node22/bin') + delimiter + process.env.PATH };
 let app: App;
-let browser: Browser;
+let browser: Browser | undefined;
 
 beforeAll(async () => {
   app = await installApp('sveltekit');
-  browser = await browsers.chromium();
 }, 400_000);
-afterEach(() => app?.stop());
-afterAll(() => Promise.all([browser?.close(), app?.remove()]));
+afterEach(async () => {
+  // Vite reloads its pages after a restart, and `page.close()` can hang during a reload.
+  await Promise.all([browser?.close(), app?.stop()]);
+  browser = undefined;
+});
+afterAll(() => app?.remove());
 
 async function start(script: string, origin: string, env: NodeJS.ProcessEnv, ...args: string[]) {
   const server = app.start(script, { ...node, ...env }, ...args);
@@ -30,8 +33,8 @@ async function start(script: string, origin: string, env: NodeJS.ProcessEnv, ...
 }
 
 async function logIn(origin: string, name: string): Promise<Page> {
+  browser ??= await browsers.chromium();
   const page = await browser.newPage();
-  onTestFinished(() => page.close());
   page.setDefaultTimeout(SOON.timeout);
   await page.goto(origin, { waitUntil: 'networkidle' });
   await page.getByLabel('Name').fill(name);
