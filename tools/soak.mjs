@@ -22,9 +22,11 @@ if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes) && /^\d+$/.test(FROM)) || 
 const EVERY_VERSION = { CI: 1, VERSIONS: 'all' };
 
 const seed = Number(FROM);
-// Stale guards and missing tools show at once, so those steps come first.
+// Stale guards and new seeds cause most failures, so those steps come first.
 const steps = [
   { env: {}, command: 'npx vitest run --project guards' },
+  { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
+  { env: { FROM: seed }, command: 'npx vitest run --project unit --project slow --project sim' },
   { env: { FROM: seed }, command: 'npm run test:field' },
   // `test:field` has built `dist/`.
   { env: {}, command: 'node tools/wine/main.mjs' },
@@ -32,8 +34,6 @@ const steps = [
   { env: EVERY_VERSION, command: 'npx vitest run --project backends' },
   { env: EVERY_VERSION, command: 'npm run test:contracts' },
   { env: {}, command: 'npm run sim -- --plans 300' },
-  { env: {}, command: `npm run sim -- --soak ${minutes} --seed ${seed}` },
-  { env: { FROM: seed }, command: 'npx vitest run --project unit --project slow --project sim' },
 ];
 
 /** These only compute, and have no time limit. They run at a low priority beside the steps, most of which wait. */
