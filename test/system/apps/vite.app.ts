@@ -14,7 +14,7 @@ const SERVERS = ['dice service', 'gateway server', 'greeter service'];
 const SECRET = 's'.repeat(32);
 const errors: Error[] = [];
 let app: App;
-let browser: Browser;
+let browser: Browser | undefined;
 
 beforeAll(async () => {
   app = await installApp('vite');
@@ -22,17 +22,15 @@ beforeAll(async () => {
   for (const file of ['vite.config.ts', 'server/main.ts']) await app.edit(file, '3000', `${httpPort}`);
   for (const file of ['server/main.ts', 'services/greeter.ts', 'services/dice.ts'])
     await app.edit(file, '7946', `${memberPort}`);
-  browser = await browsers.chromium();
 });
 afterEach(async () => {
-  for (const context of browser.contexts()) await context.close();
+  // These pages reload themselves, and `context.close()` can hang during a reload.
+  await browser?.close();
+  browser = undefined;
   await app.stop();
   expect(errors.splice(0)).toEqual([]);
 });
-afterAll(async () => {
-  await browser?.close();
-  await app?.remove();
-});
+afterAll(() => app?.remove());
 
 const texts = (page: Page, selector: string) => page.locator(selector).allTextContents();
 const sees = (page: Page, selector: string, expected: unknown[]) =>
@@ -47,6 +45,7 @@ async function start(name: string, port: number) {
   const url = `http://127.0.0.1:${port}/`;
   await expect.poll(async () => (await fetch(`${url}gossip/ready`)).status, SOON).toBe(200);
   const open = async () => {
+    browser ??= await browsers.chromium();
     const page = await (await browser.newContext()).newPage();
     page.on('pageerror', (error) => errors.push(error));
     await page.goto(url);
