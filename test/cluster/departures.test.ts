@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../src/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
+import { Plumtree } from '../../src/protocol/broadcast/plumtree.js';
 import type { Leaf } from '../../src/protocol/leaf-host/gateway-context.js';
 import { Views } from '../../src/protocol/leaf-host/views.js';
 import type { Core } from '../../src/protocol/member.js';
@@ -14,7 +15,10 @@ const note = defineMessage<string>('note');
 
 const feedsOf = (member: Cluster) => [...(member.shell.core as Core).tree.feeds.all()];
 
-/** Members whose links take 5 ms. The first has pruned the tree and left, so some have only lazy links. */
+/**
+ * Members whose links take 5 ms. The first has pruned the tree and left. The tree is kept from regrowing, as after a
+ * crash that nobody has noticed yet, so some have only lazy links.
+ */
 async function oldCluster(size: number, seed = 0) {
   const h = new Harness();
   const logger = recorder();
@@ -33,8 +37,10 @@ async function oldCluster(size: number, seed = 0) {
   for (const [member, all] of got) member.on(note, ({ data }) => data === 'prune' || all.push(data));
   await root.broadcast(note, 'prune');
   await h.clock.advance(1000);
+  const regrow = vi.spyOn(Plumtree.prototype, 'regrow').mockReturnValue();
   await h.within(root.leave(), 100);
   await h.clock.advance(1000);
+  regrow.mockRestore();
   const warnings = () => logger.lines.filter((line) => /^warn.*last broadcasts/.test(line)).length;
   return { h, members, got, deaf, warnings };
 }

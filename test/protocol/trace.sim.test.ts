@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 342e609b876b5b61, told 7a7dafd4, counters 9b679e34"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ef2f3ee8e54d63dc, told 17f07ae8, counters edbbf99c"`);
 });
 
 test('Go peers among members', () => {

@@ -77,6 +77,21 @@ function expectQuickForming(seed: number, sizes: number[]): void {
 test('a forming tree delivers everything without repairs', 4, (seed) => expectQuickForming(seed, [3, 10, 30]));
 test('a link that one side replaces does not pause', 1, () => expectQuickForming(204_377_111, [10]));
 
+for (const how of ['leave', 'crash'] as const) {
+  test(`the tree is whole long after a ${how}`, 3, (seed) => {
+    const sim = joined(seed, 12);
+    for (const gone of upTo(5)) {
+      sim.broadcast(10, 'prunes the tree');
+      sim.run(3000);
+      sim[how](gone);
+      sim.run(125_000);
+      sim.broadcast(11, gone);
+      sim.run(20);
+      expect(arrivals(sim, gone)).toEqual(everyoneBut(sim, 11));
+    }
+  });
+}
+
 test('links are few and symmetric', 2, (seed) => {
   const sim = connected(seed, 60);
   sim.run(30_000);
