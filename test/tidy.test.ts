@@ -352,6 +352,24 @@ describe('the protocol is pure', () => {
     expect(found).toEqual([]);
   });
 
+  test('gateways, WebSockets, admin sessions and jobs use only their clock', () => {
+    const TIME = /^(setTimeout|setInterval|performance|Date\.now|AbortSignal\.timeout|new Date\(\))$/;
+    // The `*.node.ts` files of the WebSocket transport watch the sockets of real servers.
+    const PLACES = /^src\/(gateway\/|modules\/admin\/|server\/jobs|transport\/(deadline|websocket\/(?!.*\.node\.ts)))/;
+    const found: string[] = [];
+    for (const { path, tree } of house.values()) {
+      const visit = (node: Node): void => {
+        const isUse = ts.isIdentifier(node)
+          ? !isMemberName(node)
+          : ts.isPropertyAccessExpression(node) || ts.isNewExpression(node);
+        if (isUse && TIME.test(node.getText(tree))) found.push(`${path} ${node.getText(tree)}`);
+        ts.forEachChild(node, visit);
+      };
+      if (PLACES.test(path)) visit(tree);
+    }
+    expect(found).toEqual([]);
+  });
+
   /** A name after a dot or of a property is not the global of that name. */
   function isMemberName(node: Identifier): boolean {
     const { parent } = node;

@@ -18,6 +18,8 @@ export interface Clock {
   afterTurn?(run: () => void): void;
   /** @internal `afterTurn` only queues a microtask, so a loop of awaited calls never reaches the event loop. */
   readonly hasMicrotaskTurns?: boolean;
+  /** @internal Like `schedule`, but the timer does not keep the process alive. */
+  scheduleUnref?(delayMs: number, run: () => void): () => void;
 }
 
 /** The longest delay that platform timers support. A caller that is woken early sets another timer. */

@@ -42,3 +42,8 @@ export async function unlessFrozen(clock: Clock, work: Promise<unknown>, ms: num
   port?.close();
   cancel();
 }
+
+/** Like {@link unlessFrozen}, for work that gets `realMs` of real time if the clock's timers are frozen. */
+export function orRealTime(clock: Clock, work: Promise<unknown>, realMs: number): Promise<void> {
+  return unlessFrozen(clock, work, realMs / STILL_SHARE);
+}

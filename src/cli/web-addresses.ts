@@ -1,5 +1,6 @@
 /** Finds out what is behind the WebSocket URLs that the operator's commands are given. */
-import { sleep, TIMERS } from '../base/deadline.js';
+import { sleep } from '../base/deadline.js';
+import { PLATFORM_CLOCK } from '../base/io-clock.js';
 import type { Transport } from '../index.js';
 import { processAt, withMembersPath } from '../server/members-path.js';
 import { platformWebSocket } from '../transport/websocket/client.js';
@@ -28,7 +29,7 @@ export async function completeUrls(
       const process = await Promise.any(found.slice(0, REQUESTED_MAX).map((one) => processAt(one, done.signal)));
       return [process === null ? address : url];
     };
-    const known = await sleep(TIMERS, timeoutMs, { work: request() }).catch(() => undefined);
+    const known = await sleep(PLATFORM_CLOCK, timeoutMs, { work: request() }).catch(() => undefined);
     done.abort();
     // Without a response, the command tries both and reports why they fail.
     return known ?? [url, address];
@@ -45,7 +46,7 @@ export async function isGateway(address: string): Promise<boolean> {
       socket.addEventListener('message', ({ data }) => resolve(String(data).startsWith('isogossip 1 -')));
       socket.addEventListener('error', () => resolve(false));
     });
-    const found = await sleep(TIMERS, HELLO_MS, { work });
+    const found = await sleep(PLATFORM_CLOCK, HELLO_MS, { work });
     socket.close();
     socket.terminate?.();
     return found === true;

@@ -2,7 +2,8 @@
  * Produces the dashboard's data. All tabs share the same admin calls, whose intervals grow with the
  * cluster, so the load depends neither on the number of tabs nor on the number of members.
  */
-import { sleep, TIMERS } from '../base/deadline.js';
+import { sleep } from '../base/deadline.js';
+import { PLATFORM_CLOCK } from '../base/io-clock.js';
 import type { Admin } from '../modules/admin/types.js';
 import { createRateMeter } from './rates.js';
 import { createReader } from './reading.js';
@@ -60,7 +61,7 @@ export function createFeed(admin: Admin, now: () => number): () => Promise<Readi
 
   async function readView(): Promise<string> {
     const work = Promise.all([members, status, events, doctor].map((reader) => reader.refresh()));
-    await sleep(TIMERS, WAIT_MS, { work });
+    await sleep(PLATFORM_CLOCK, WAIT_MS, { work });
     const [list, reports] = [members.latest(), status.latest()];
     const name = namesOf(list.value ?? []);
     const view: View = {

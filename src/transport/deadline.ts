@@ -3,6 +3,7 @@
  * and request of a transport runs under a deadline, so that none can hang or leak a timer.
  */
 import { GossipError } from '../base/errors.js';
+import { PLATFORM_CLOCK } from '../base/io-clock.js';
 
 /** A longer timer, such as one of `Infinity`, would fire at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -25,10 +26,15 @@ export interface Deadline {
  * Starts a deadline.
  * @param what - completes the sentence "… within 500 ms" of the timeout's message.
  */
-export function createDeadline(timeoutMs: number, what: string, callerSignal?: AbortSignal): Deadline {
+export function createDeadline(
+  timeoutMs: number,
+  what: string,
+  callerSignal?: AbortSignal,
+  clock = PLATFORM_CLOCK,
+): Deadline {
   const controller = new AbortController();
   const { signal } = controller;
-  const endMs = performance.now() + timeoutMs;
+  const endMs = clock.now() + timeoutMs;
   const onAbort = () => {
     const cause: unknown = callerSignal?.reason;
     // If the signal belongs to another deadline, keep its error.
@@ -36,21 +42,18 @@ export function createDeadline(timeoutMs: number, what: string, callerSignal?: A
       cause instanceof GossipError ? cause : new GossipError('ERR_ABORTED', `aborted: ${what}`, { cause }),
     );
   };
-  const timer = setTimeout(
-    () => {
-      controller.abort(new GossipError('ERR_TIMEOUT', `${what} within ${Math.round(timeoutMs)} ms`));
-    },
-    Math.min(timeoutMs, TIMER_MS_MAX),
-  );
+  const cancelTimer = clock.schedule(Math.min(timeoutMs, TIMER_MS_MAX), () => {
+    controller.abort(new GossipError('ERR_TIMEOUT', `${what} within ${Math.round(timeoutMs)} ms`));
+  });
   if (callerSignal?.aborted) onAbort();
   else callerSignal?.addEventListener('abort', onAbort, { once: true });
   const done = () => {
-    clearTimeout(timer);
+    cancelTimer();
     callerSignal?.removeEventListener('abort', onAbort);
   };
   return {
     signal,
-    leftMs: () => Math.max(0, endMs - performance.now()),
+    leftMs: () => Math.max(0, endMs - clock.now()),
     race: (work) =>
       new Promise((resolve, reject) => {
         const give = () => reject(signal.reason);

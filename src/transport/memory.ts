@@ -130,7 +130,7 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
       await running().queues.add(address, frame, async (queued) => void (await deliver(to, queued, source)));
     },
     async request(address, frame, { timeoutMs, signal }) {
-      const deadline = createDeadline(timeoutMs, `no response from ${address}`, signal);
+      const deadline = createDeadline(timeoutMs, `no response from ${address}`, signal, station?.host.clock);
       waiting.add(deadline.cancel);
       try {
         const delivered = deliver(target(address, frame), frame, { reliable: true });

@@ -1,7 +1,8 @@
 /** The requests of one adapter that wait for other servers. `disconnect` handlers make them while it closes. */
 
 import { setImmediate } from 'node:timers/promises';
-import { sleep, TIMERS } from '../../base/deadline.js';
+import { sleep } from '../../base/deadline.js';
+import { PLATFORM_CLOCK } from '../../base/io-clock.js';
 
 /** How long closing waits for responses. Source: the default timeout of Socket.IO's requests. */
 const WAIT_MS = 5000;
@@ -23,7 +24,7 @@ export class Requests {
 
   /** Resolves when no request waits, or after five seconds. */
   async drain(): Promise<void> {
-    if (!this.isIdle) await sleep(TIMERS, WAIT_MS, { work: this.#whenIdle() });
+    if (!this.isIdle) await sleep(PLATFORM_CLOCK, WAIT_MS, { work: this.#whenIdle() });
   }
 
   async #whenIdle(): Promise<void> {
@@ -66,5 +67,5 @@ export function whenAcknowledged(
       check();
     });
   });
-  return sleep(TIMERS, timeoutMs, { work });
+  return sleep(PLATFORM_CLOCK, timeoutMs, { work });
 }

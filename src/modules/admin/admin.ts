@@ -1,5 +1,7 @@
 /** Inspects and repairs a cluster, from inside a member or from outside. The CLI and the dashboard use it. */
+import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
+import { PLATFORM_CLOCK, unixMs } from '../../base/io-clock.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { resolveLogger } from '../../base/logger.js';
 import type { Cipher, Cluster, Transport } from '../../index.js';
@@ -52,7 +54,12 @@ export function adminOf(cluster: Cluster): Operator {
     route: (call) => agent.run(call),
   });
   return operate(
-    new AdminSession(agent.caller, async () => new Map([[cluster.address, own()]]), TIMEOUT_MS),
+    new AdminSession(
+      agent.caller,
+      async () => new Map([[cluster.address, own()]]),
+      TIMEOUT_MS,
+      cluster.shell.options.ioClock,
+    ),
     async () => {},
   );
 }
@@ -61,7 +68,7 @@ export function adminOf(cluster: Cluster): Operator {
 export async function connectAdmin(options: AdminOptions): Promise<Operator> {
   const { transport, join, ciphers = [], clusterName, timeoutMs = TIMEOUT_MS } = options;
   for (const address of join) transport.check?.(address);
-  const caller = new Caller(transport, ciphers);
+  const caller = new Caller(transport, ciphers, PLATFORM_CLOCK);
   await transport.start({
     receive: (frame) => void caller.receive(frame),
     disconnected() {},
@@ -143,12 +150,12 @@ function operate(session: AdminSession, close: () => Promise<void>): Operator {
     async doctor() {
       let facts = await examine(session);
       const found = diagnose(facts);
-      let findings = addReported(found, [facts], Date.now());
+      let findings = addReported(found, [facts], unixMs(session.clock));
       if (findings.length > 0) {
-        await new Promise((resolve) => setTimeout(resolve, RECHECK_MS));
+        await sleep(session.clock, RECHECK_MS, {});
         const earlier = facts;
         facts = await examine(session);
-        findings = addReported(confirmed(found, diagnose(facts)), [earlier, facts], Date.now());
+        findings = addReported(confirmed(found, diagnose(facts)), [earlier, facts], unixMs(session.clock));
       }
       const { reports, unanswered } = facts;
       const notes = [...harmlessNotes(facts, findings), ...deadReplicaNotes(facts)];

@@ -2,6 +2,8 @@
  * Serves admin requests at a full member. Admin frames arrive only through the member's own
  * transport. A gateway has no packet for them, so leaves and clients cannot send them.
  */
+
+import { sleep } from '../../base/deadline.js';
 import { GossipError, memberClosed, toGossipError } from '../../base/errors.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { Journal } from '../../cluster/journal.js';
@@ -64,7 +66,7 @@ export class Agent {
     const { core, options } = cluster.shell;
     this.#host = new ModuleHost(cluster, { kind: 'admin' });
     this.#journal = (core as Core).observer as Journal;
-    this.caller = new Caller(options.transport, options.cipher ? [options.cipher] : []);
+    this.caller = new Caller(options.transport, options.cipher ? [options.cipher] : [], options.ioClock);
   }
 
   /** Handles an admin frame. @returns the response, unless it was sent with `source.respond`. */
@@ -151,7 +153,7 @@ export class Agent {
           sendDatagrams: () => this.#sendMarks(row, token, 'large'),
         }),
       );
-      return testLargePackets(all, { timeoutMs, bytes, downloads: true });
+      return testLargePackets(all, { timeoutMs, bytes, downloads: true, clock: this.cluster.shell.options.ioClock });
     },
     events: ({ ageMsMax = Number.POSITIVE_INFINITY }) => {
       const nowMs = this.#host.clock.now();
@@ -220,7 +222,7 @@ export class Agent {
 
   /** Sends datagrams that the target records. @returns whether the path has datagrams. */
   async #sendMarks(row: KnownMember, token: string, size: 'small' | 'large'): Promise<boolean> {
-    const { cipher, transport } = this.cluster.shell.options;
+    const { cipher, transport, ioClock } = this.cluster.shell.options;
     const address = this.caller.dialable(row.address);
     if (transport.datagramBytesMax === 0 || row.tcpOnly || address.includes('://')) return false;
     const from = size === 'large' ? largeSender(this.cluster.id) : this.cluster.id;
@@ -231,7 +233,7 @@ export class Agent {
     for (let copies = MARKS[size]; copies > 0; copies--) {
       // A failed send shows up as a datagram that the target did not record.
       transport.send(address, frame, { reliable: false, connection: 'single' }).catch(() => {});
-      if (copies > 1) await new Promise((resolve) => setTimeout(resolve, MARK_PAUSE_MS));
+      if (copies > 1) await sleep(ioClock, MARK_PAUSE_MS, {});
     }
     return true;
   }

@@ -2,7 +2,8 @@
  * Sends admin requests to addresses. The caller need not be a member and need not listen: each
  * response returns on the connection of its request.
  */
-import { TIMERS, within } from '../../base/deadline.js';
+import type { Clock } from '../../base/clock.js';
+import { within } from '../../base/deadline.js';
 import { GossipError, type GossipErrorCode } from '../../base/errors.js';
 import type { Cipher } from '../../cipher/cipher.js';
 import type { Transport } from '../../transport/transport.js';
@@ -32,6 +33,7 @@ export class Caller {
   constructor(
     private readonly transport: Transport,
     private readonly ciphers: readonly Cipher[],
+    private readonly clock: Clock,
   ) {}
 
   /**
@@ -93,7 +95,7 @@ export class Caller {
       this.transport.send(address, frame, { reliable: true, connection: 'shared' }).catch(reject);
     });
     const late = `no response from ${address} in ${timeoutMs} ms`;
-    return within(TIMERS, timeoutMs, { work }, late).finally(() => this.#waiting.delete(id));
+    return within(this.clock, timeoutMs, { work }, late).finally(() => this.#waiting.delete(id));
   }
 
   #keyError(address: string, hasKey: boolean | undefined): GossipError {

@@ -1,4 +1,5 @@
 /** Collects the facts for a diagnosis: every member's report and journal, each distinct view, and tests of paths. */
+import { unixMs } from '../../base/io-clock.js';
 import { sharesConnection } from './caller.js';
 import { type LargeTest, type PathTest, type Report, TARGETS_MAX, type Verdict } from './calls.js';
 import type { Examination, Path } from './diagnose.js';
@@ -20,7 +21,7 @@ const RELAYS_MAX = 4;
 
 export async function examine(session: AdminSession): Promise<Examination> {
   const token = randomId();
-  const startedMs = Date.now();
+  const startedMs = unixMs(session.clock);
   const members = new Map<string, MemberInfo>();
   const views: Record<string, string[]> = {};
   const first: MemberResponse<Report>[] = [];
@@ -124,7 +125,7 @@ async function probeLarge(
   const relays = unanswered
     .filter(({ reason, address }) => reason === 'refused' && !address.split(' ').some(sharesConnection))
     .sort((a, b) => Number(routes.has(b.id)) - Number(routes.has(a.id)));
-  const options = { timeoutMs, bytes: LARGE_BYTES, downloads: false };
+  const options = { timeoutMs, bytes: LARGE_BYTES, downloads: false, clock: session.clock };
   const relayed = relays.slice(0, RELAYS_MAX).map(async (member) => {
     const route = routes.get(member.id) ?? session.direct(member);
     const target = (id: string) => ({

@@ -3,7 +3,8 @@
  * because the link may be slow or a member busy. So a transfer counts as lost only if small requests
  * overtake it, at a rate that would have carried it easily, and a second transfer is lost too.
  */
-import { sleep, TIMERS } from '../../base/deadline.js';
+import type { Clock } from '../../base/clock.js';
+import { sleep } from '../../base/deadline.js';
 import type { GossipError } from '../../base/errors.js';
 import type { Arguments, LargeTest, Result, Verdict } from './calls.js';
 import { padding } from './frames.js';
@@ -38,23 +39,25 @@ export interface LargeOptions {
   readonly bytes: number;
   /** Whether to test large responses too. */
   readonly downloads: boolean;
+  readonly clock: Clock;
 }
 
 /** Tests one transfer at a time, so that a slow link is never flooded. Lost transfers time out together. */
 export async function testLargePackets(targets: readonly Target[], options: LargeOptions): Promise<LargeTest[]> {
-  const endMs = performance.now() + STARTING_TIMEOUTS * options.timeoutMs;
-  const hasTime = () => performance.now() < endMs;
+  const { clock } = options;
+  const endMs = clock.now() + STARTING_TIMEOUTS * options.timeoutMs;
+  const hasTime = () => clock.now() < endMs;
   const tests: Promise<LargeTest>[] = [];
   for (const { id, hello, sendDatagrams } of targets) {
     if (!hasTime()) break;
-    const roundTripMs = await duration(hello({}));
+    const roundTripMs = await duration(clock, hello({}));
     if (roundTripMs === undefined) continue;
     const start = async (send: Send): Promise<Transfer> => {
       if (!hasTime()) return { verdict: 'untested' };
-      const { bytes, timeoutMs } = options;
-      const first = await transfer(send, Math.min(bytes, FIRST_BYTES), roundTripMs, timeoutMs);
+      const { bytes } = options;
+      const first = await transfer(send, Math.min(bytes, FIRST_BYTES), roundTripMs, options);
       // On a slow link, a larger transfer would delay the cluster's pings.
-      return first.wasFast ? transfer(send, bytes, roundTripMs, timeoutMs) : first;
+      return first.wasFast ? transfer(send, bytes, roundTripMs, options) : first;
     };
     // Two batches, because losses come in bursts.
     const sentUdp = (await sendDatagrams?.()) === true;
@@ -79,25 +82,26 @@ interface Transfer {
 }
 
 /** Resolves when the link is free for the next transfer, which may be before the verdict. */
-async function transfer(send: Send, bytes: number, roundTripMs: number, timeoutMs: number): Promise<Transfer> {
+async function transfer(send: Send, bytes: number, roundTripMs: number, options: LargeOptions): Promise<Transfer> {
+  const { clock, timeoutMs } = options;
   const attempt = () =>
     send(bytes).catch(({ code }: GossipError): Verdict => (code === 'ERR_TIMEOUT' ? 'failed' : 'untested'));
-  const startMs = performance.now();
+  const startMs = clock.now();
   let isOver = false;
   const first = attempt().finally(() => (isOver = true));
-  await sleep(TIMERS, LATE_MS + roundTripMs, { work: first });
+  await sleep(clock, LATE_MS + roundTripMs, { work: first });
   if (isOver && (await first) === 'ok') return { verdict: 'ok', wasFast: true };
 
   let fastestMs = Number.POSITIVE_INFINITY;
   for (let sent = 0; sent < SMALL_REQUESTS && !isOver; sent++) {
-    const ms = await Promise.race([duration(send(SMALL_BYTES)), first]);
+    const ms = await Promise.race([duration(clock, send(SMALL_BYTES)), first]);
     if (typeof ms === 'number') fastestMs = Math.min(fastestMs, ms);
   }
   const expectedMs = roundTripMs + ((fastestMs - roundTripMs) * bytes) / SMALL_BYTES;
   if (isOver || expectedMs > timeoutMs / 2) {
     if ((await first) !== 'ok') return { verdict: 'untested' };
     // The link is slow, so leave it to the cluster for as long as the transfer has used it.
-    await new Promise((resolve) => setTimeout(resolve, performance.now() - startMs));
+    await sleep(clock, clock.now() - startMs, {});
     return { verdict: 'ok' };
   }
   const both = Promise.all([first, attempt()]);
@@ -105,10 +109,10 @@ async function transfer(send: Send, bytes: number, roundTripMs: number, timeoutM
 }
 
 /** @returns how many milliseconds a call took, or `undefined` if it failed. */
-function duration(call: Promise<unknown>): Promise<number | undefined> {
-  const startMs = performance.now();
+function duration(clock: Clock, call: Promise<unknown>): Promise<number | undefined> {
+  const startMs = clock.now();
   return call.then(
-    () => performance.now() - startMs,
+    () => clock.now() - startMs,
     () => undefined,
   );
 }

@@ -3,6 +3,7 @@
  * forwarded port is enough. If that fails, a member is tried directly and through two others.
  */
 import { errorMessage, GossipError } from '../../base/errors.js';
+import { PLATFORM_CLOCK, unixMs } from '../../base/io-clock.js';
 import type { Caller } from './caller.js';
 import type { Arguments, Call, Op, Result } from './calls.js';
 import type { MemberInfo, MemberRef, Unanswered } from './types.js';
@@ -46,6 +47,7 @@ export class AdminSession {
     private readonly caller: Caller,
     private readonly findEntries: () => Promise<Map<string, Promise<Entry>>>,
     readonly timeoutMs: number,
+    readonly clock = PLATFORM_CLOCK,
   ) {}
 
   /** The members at the join addresses, and the processes there that refuse us, with addresses as ids. */
@@ -141,14 +143,14 @@ export class AdminSession {
       for (const member of queue) {
         const { id, address } = member;
         const excuse = excuseOf(member, triesDead);
-        const sentMs = Date.now();
+        const sentMs = unixMs(this.clock);
         try {
           if (excuse) unanswered.push({ id, address, ...excuse });
           else {
             // Trying the routes in turn would take two timeouts for a member that is paused or gone.
             if (member.state !== 'alive' && !this.#routes.has(id)) await this.findRoute(member);
             const result = await this.sendRequest(member, op, argsOf(member), timeoutMs);
-            responses.push({ member, result, sentMs, receivedMs: Date.now() });
+            responses.push({ member, result, sentMs, receivedMs: unixMs(this.clock) });
           }
         } catch (error) {
           unanswered.push({ id, address, reason: reasonOf(error, member.state), message: errorMessage(error) });

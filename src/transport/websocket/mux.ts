@@ -2,8 +2,10 @@
  * Multiplexes many sockets over one WebSocket. Each message begins with a socket number and a kind. The dialling end
  * opens sockets, and the accepting end gets an ordinary-looking socket for each.
  */
+import type { Clock } from '../../base/clock.js';
 import type { ConnectionCounter } from '../../base/core-metrics.js';
 import { errorMessage } from '../../base/errors.js';
+import { inBackground, PLATFORM_CLOCK } from '../../base/io-clock.js';
 import type { Limits } from '../../base/limits.js';
 import { BufferedFrames } from './buffered-frames.js';
 import { CLOSE, closeSocket, type WebSocketLike } from './connection.js';
@@ -42,6 +44,8 @@ export interface Mux {
 export interface MuxOptions {
   limits: Pick<Limits, 'frameBytesMax' | 'sendQueueBytesMax'>;
   count(name: ConnectionCounter, detail?: string): void;
+  /** The time of the accepting end's deadline. Default: the platform's. */
+  clock?: Clock;
   /** Creates the sink for a socket that the other end opens. Absent at the dialling end. */
   accept?(post: Post): Post;
   /** Called once when the connection ends, before its sockets are closed. */
@@ -50,7 +54,7 @@ export interface MuxOptions {
 
 /** Takes over a WebSocket, open or about to be. */
 export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
-  const { limits, count, accept, onEnd } = options;
+  const { limits, count, accept, onEnd, clock = PLATFORM_CLOCK } = options;
   const sockets = new Map<number, { sink: Post; isOwn: boolean }>();
   // Allows for the full windows of all sockets, and as much again for large messages and responses.
   const bufferedMax = 2 * limits.sendQueueBytesMax;
@@ -58,13 +62,13 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
   let last = 0;
   let ready = false;
   let ended = false;
-  let emptyTimer: ReturnType<typeof setTimeout> | undefined;
+  let cancelEmptyTimer: (() => void) | undefined;
 
   /** @param theirs - the code with which the other end has closed. */
   const end = (code: number, reason: string, theirs?: number): void => {
     if (ended) return;
     ended = true;
-    clearTimeout(emptyTimer);
+    cancelEmptyTimer?.();
     onEnd?.();
     const sinks = [...sockets.values()];
     sockets.clear();
@@ -86,12 +90,10 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
       end(CLOSE.done, 'no channels left');
       return;
     }
-    clearTimeout(emptyTimer);
-    emptyTimer = setTimeout(() => {
+    cancelEmptyTimer?.();
+    cancelEmptyTimer = inBackground(clock, EMPTY_MS, () => {
       if (sockets.size === 0) refuse('slowConnections', CLOSE.idle, 'no channel was opened');
-    }, EMPTY_MS);
-    // A number in browsers and workers.
-    (emptyTimer as { unref?(): void }).unref?.();
+    });
   };
 
   const write = (socketId: number, kind: number, payload: Uint8Array): void => {
@@ -203,7 +205,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
 export function acceptMux(
   socket: WebSocketLike,
   onSocket: (socket: WebSocketLike) => void,
-  options: Pick<MuxOptions, 'limits' | 'count'>,
+  options: Pick<MuxOptions, 'limits' | 'count' | 'clock'>,
 ): void {
   createMux(socket, {
     ...options,

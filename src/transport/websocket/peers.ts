@@ -2,6 +2,8 @@
  * Tracks incoming peers: which are authenticated, and which addresses they have proven. An incoming connection is used
  * to send to the address in its hello only after the member has confirmed that claim.
  */
+import type { Clock } from '../../base/clock.js';
+import { inBackground } from '../../base/io-clock.js';
 import type { AddressClaim, FrameSource } from '../transport.js';
 import { canDial } from './base-transport.js';
 import type { WebSocketConnection } from './connection.js';
@@ -40,12 +42,13 @@ export class WebSocketPeers {
     address: string | undefined,
     connection: WebSocketConnection,
     onConfirm: (address: string) => void,
+    clock: Clock,
   ): Partial<FrameSource> {
     const opened = () => void this.#strangers.delete(connection);
     if (address === undefined || !canDial(address)) return { opened };
     const claim: AddressClaim = {
       ask: (frame) => {
-        if (!this.connection(address)?.usable) this.#wait(address);
+        if (!this.connection(address)?.usable) this.#wait(address, clock);
         frame.then((bytes) => bytes && connection.write(bytes.slice())).catch(() => {});
       },
       confirm: () => {
@@ -73,19 +76,17 @@ export class WebSocketPeers {
     if (address !== undefined && this.#confirmed.get(address) === connection) this.#confirmed.delete(address);
   }
 
-  #wait(address: string): void {
+  #wait(address: string, clock: Clock): void {
     if (this.#proofs.has(address)) return;
     let settle = () => {};
     const settled = new Promise<void>((resolve) => {
       settle = resolve;
     });
-    const timer = setTimeout(settle, PROOF_MS);
-    // A number in browsers and workers.
-    (timer as { unref?(): void }).unref?.();
+    const cancelTimer = inBackground(clock, PROOF_MS, settle);
     this.#proofs.set(address, { settled, settle });
     // Registered first, so that the waiting frames are sent before any later ones.
     void settled.then(() => {
-      clearTimeout(timer);
+      cancelTimer();
       this.#proofs.delete(address);
     });
   }

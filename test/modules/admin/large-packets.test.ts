@@ -1,6 +1,7 @@
 /** The test with large packets in virtual time: lost transfers, and the links that only look like that. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { GossipError } from '../../../src/base/errors.js';
+import { PLATFORM_CLOCK } from '../../../src/base/io-clock.js';
 import {
   LARGE_BYTES,
   type Target,
@@ -26,9 +27,11 @@ async function run(link: Link, { count = 1, pads = true } = {}) {
     });
   const targets = Array.from({ length: count }, (_, n) => ({ id: `m${n}`, hello }));
   let verdicts: string[] | undefined;
-  void testLargePackets(targets, { timeoutMs, bytes: LARGE_BYTES, downloads: true }).then((tests) => {
-    verdicts = tests.map(({ upload, download }) => `${upload} ${download}`);
-  });
+  void testLargePackets(targets, { timeoutMs, bytes: LARGE_BYTES, downloads: true, clock: PLATFORM_CLOCK }).then(
+    (tests) => {
+      verdicts = tests.map(({ upload, download }) => `${upload} ${download}`);
+    },
+  );
   await vi.advanceTimersByTimeAsync(TOTAL_TIMEOUTS * timeoutMs);
   return verdicts;
 }
