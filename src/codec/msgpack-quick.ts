@@ -1,13 +1,15 @@
 /**
- * The fast path of the msgpack encoder, for common values: strings, numbers, dates, arrays and plain
- * objects. For anything else it returns `undefined`, and `encodeSmall` encodes or rejects the value.
+ * The fast paths of `msgpack()`. The encoder takes common values: strings, numbers, dates, bytes, arrays and objects.
+ * The decoder takes short, valid input. Both return `undefined` for anything else, which `encodeSmall` or
+ * `msgpack-decode.ts` then converts or rejects.
  */
-import { Encoder, ExtData, type ExtensionCodecType } from '@msgpack/msgpack';
+import { Encoder, ExtData } from '@msgpack/msgpack';
 import { isWellFormed } from '../base/normalize.js';
-import { scan } from './msgpack-scan.js';
+import { budgetFor } from './budget.js';
+import { decodeSmall } from './msgpack-small.js';
 import { encodeTime, type FineDate, TIME } from './time.js';
-import { restoreSurrogates } from './utf8.js';
-import { KEPT_BYTES_MAX, kindOf } from './value.js';
+import { decodeText, restoreSurrogates, TextCache } from './utf8.js';
+import { type CodecLimits, KEPT_BYTES_MAX, kindOf } from './value.js';
 
 /**
  * Bytes with a length of one byte; the next two codes have lengths of two and four. A value that is
@@ -18,8 +20,8 @@ const BYTES = 0xc4;
 /**
  * Creates the encoder.
  *
- * It is fast because values are validated in the library's extension hook, which is called for each object, so nothing
- * is copied first. The library runs without bigint support here, so a value with a bigint goes to `encodeSmall`.
+ * It is fast because values are validated while they are written, so nothing is copied first or scanned afterwards.
+ * The library runs without bigint support here, so a value with a bigint goes to `encodeSmall`.
  */
 export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Array | undefined {
   /**
@@ -29,12 +31,8 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
   const POOL_BYTES = 8192;
   // One level below the limit, because the library would not count an empty array at the last level.
   const createEncoder = () => {
-    const encoder = new Encoder({
-      ignoreUndefined: true,
-      maxDepth: depthMax,
-      extensionCodec: CHECKED as ExtensionCodecType<undefined>,
-    });
-    Object.assign(encoder, { encodeString });
+    const encoder = new Encoder({ maxDepth: depthMax });
+    Object.assign(encoder, { encodeObject, encodeString });
     return encoder;
   };
   let encoder = createEncoder();
@@ -44,6 +42,8 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
    */
   const SKIPPED = 31;
   let skip = 0;
+  /** A getter may encode another value. The library would use a new encoder for it, without our methods. */
+  let isEncoding = false;
   let pool = new Uint8Array(0);
   let taken = 0;
   const reserve = (length: number): Uint8Array => {
@@ -66,21 +66,22 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
       alone.set(value, headBytes);
       return alone;
     }
+    if (isEncoding) return undefined;
     if (skip > 0) {
       skip--;
       return undefined;
     }
     let bytes: Uint8Array;
+    isEncoding = true;
     try {
       bytes = encoder.encodeSharedRef(value);
-      // The library counts the keys of a map and then reads their values again, and a getter may return `undefined`
-      // only once.
-      scan(bytes, depthMax);
     } catch {
       skip = SKIPPED;
       // Its buffer may have grown before the unusual value was reached.
       encoder = createEncoder();
       return undefined;
+    } finally {
+      isEncoding = false;
     }
     const { length } = bytes;
     if (length > KEPT_BYTES_MAX) encoder = createEncoder();
@@ -90,39 +91,100 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
   };
 }
 
-/** The inner parts of the library's encoder that `encodeString` uses. */
+/** The inner parts of the library's encoder that our methods use. */
 interface EncoderParts {
   bytes: Uint8Array;
   pos: number;
   ensureBufferSizeToWrite(bytes: number): void;
+  writeU8(value: number): void;
+  writeU16(value: number): void;
+  writeU32(value: number): void;
+  doEncode(value: unknown, depth: number): void;
   encodeString(text: string): void;
+  encodeBinary(bytes: ArrayBufferView): void;
+  encodeExtension(extension: ExtData): void;
+}
+
+/**
+ * Replaces the library's method for every value that is not a string, number, boolean or nil. The library takes any
+ * object for a map, and does not notice when a getter changes the number of items after the head has been written.
+ */
+function encodeObject(this: EncoderParts, value: unknown, depth: number): void {
+  let left = 0;
+  if (Array.isArray(value)) {
+    left = value.length;
+    if (left < 16) this.writeU8(0x90 + left);
+    else writeLongHead(this, 0xdc, left);
+    for (const item of value) {
+      this.doEncode(item, depth + 1);
+      left--;
+    }
+  } else {
+    // A fast path for nearly all values: `kindOf` would take 4 % of a message's time.
+    const isPlain = typeof value === 'object' && Object.getPrototypeOf(value) === Object.prototype;
+    const kind = isPlain ? 'map' : kindOf(value);
+    if (kind === 'bigint') throw UNUSUAL;
+    if (kind === 'date') this.encodeExtension(new ExtData(TIME, encodeTime(value as FineDate)));
+    else if (ArrayBuffer.isView(value)) this.encodeBinary(value);
+    else {
+      const map = value as Record<string, unknown>;
+      const keys = Object.keys(map);
+      for (let i = 0; i < keys.length; i++) if (map[keys[i] as string] !== undefined) left++;
+      if (left < 16) this.writeU8(0x80 + left);
+      else writeLongHead(this, 0xde, left);
+      for (let i = 0; i < keys.length; i++) {
+        const key = keys[i] as string;
+        const item = map[key];
+        if (item === undefined) continue;
+        this.encodeString(key);
+        this.doEncode(item, depth + 1);
+        left--;
+      }
+    }
+  }
+  if (left !== 0) throw UNUSUAL;
+}
+
+/** @param type16 - the type with a count of 16 bits. The next one has a count of 32 bits. */
+function writeLongHead(encoder: EncoderParts, type16: number, count: number): void {
+  encoder.writeU8(count < 65_536 ? type16 : type16 + 1);
+  if (count < 65_536) encoder.writeU16(count);
+  else encoder.writeU32(count);
 }
 
 const UTF8 = new TextEncoder();
 
 /**
  * Replaces the library's method, which passes over each string twice, to count and then to write, and makes a typical
- * message take a sixth longer. This one assumes ASCII, and falls back to the library for other strings.
+ * message take a sixth longer. This one handles most strings below 256 bytes, and leaves the rest to the library.
  */
 function encodeString(this: EncoderParts, text: string): void {
   // As a key it would be lost at the receiver.
   if (text === '__proto__') throw UNUSUAL;
   const { length } = text;
-  this.ensureBufferSizeToWrite(length + 2);
+  this.ensureBufferSizeToWrite(2 + 255);
   const { bytes, pos } = this;
   if (length < 32) {
     let i = 0;
-    while (i < length && text.charCodeAt(i) < 128) bytes[pos + 1 + i] = text.charCodeAt(i++);
+    for (; i < length; i++) {
+      const code = text.charCodeAt(i);
+      if (code > 127) break;
+      bytes[pos + 1 + i] = code;
+    }
     if (i === length) {
       bytes[pos] = 0xa0 + length;
       this.pos = pos + 1 + length;
       return;
     }
-  } else if (length < 256 && UTF8.encodeInto(text, bytes.subarray(pos + 2, pos + 2 + length)).read === length) {
-    bytes[pos] = 0xd9;
-    bytes[pos + 1] = length;
-    this.pos = pos + 2 + length;
-    return;
+  } else if (length < 256) {
+    // From this length on, a loop is no faster, and slower in a new process.
+    const { read, written } = UTF8.encodeInto(text, bytes.subarray(pos + 2, pos + 2 + 255));
+    if (read === length && (written === length || isWellFormed(text))) {
+      bytes[pos] = 0xd9;
+      bytes[pos + 1] = written;
+      this.pos = pos + 2 + written;
+      return;
+    }
   }
   (Encoder.prototype as unknown as EncoderParts).encodeString.call(this, text);
   // The library replaces unpaired surrogates in long strings.
@@ -132,23 +194,26 @@ function encodeString(this: EncoderParts, text: string): void {
 /** Thrown to fall back to `encodeSmall`. Created once, because capturing a stack trace takes microseconds. */
 const UNUSUAL = new Error('unusual');
 
-/** The library calls this for every value that is not a string, number, boolean or nil. */
-const CHECKED: Pick<ExtensionCodecType<undefined>, 'tryToEncode'> = {
-  tryToEncode(value) {
-    // A fast path for nearly all values: `kindOf` would take 4 % of a message's time.
-    if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) return null;
-    switch (kindOf(value)) {
-      case 'date':
-        return new ExtData(TIME, encodeTime(value as FineDate));
-      case 'bigint':
-        throw UNUSUAL;
+/**
+ * Creates the decoder. For a typical message the library's decoder, with the scan before it and the pass after it,
+ * runs three times as many functions as `decodeSmall`.
+ */
+export function createQuickDecode({ depthMax, expansionBytesMax }: CodecLimits): (bytes: Uint8Array) => unknown {
+  /**
+   * Without a scan, malformed input can make each level allocate an array of this many items. Source: measured; at
+   * this length the library has caught up for arrays of floats.
+   */
+  const SHORT_BYTES_MAX = 512;
+  const shortBytesMax = budgetFor(SHORT_BYTES_MAX, expansionBytesMax) ? 0 : SHORT_BYTES_MAX;
+  const texts = new TextCache(decodeText);
+  return (bytes) => {
+    if (bytes[0] === BYTES && bytes.length === (bytes[1] as number) + 2) return new Uint8Array(bytes.subarray(2));
+    if (bytes.length > shortBytesMax || !(bytes instanceof Uint8Array)) return undefined;
+    try {
+      return decodeSmall(bytes, depthMax, texts);
+    } catch {
+      // Input with several faults gets the same error at every length.
+      return undefined;
     }
-    return null;
-  },
-};
-
-/** Decodes a short byte array that is the whole value. Returns `undefined` for anything else. */
-export function quickDecode(bytes: Uint8Array): Uint8Array | undefined {
-  const isBytes = bytes[0] === BYTES && bytes.length === (bytes[1] as number) + 2;
-  return isBytes ? new Uint8Array(bytes.subarray(2)) : undefined;
+  };
 }

@@ -52,7 +52,8 @@ export class TextCache {
     /** Source: guess; a few hundred keys seldom take each other's place. */
     const PLACES = 1024;
     const end = from + length;
-    if (length > KNOWN_BYTES_MAX) return this.decode(bytes.subarray(from, end));
+    // The `subarray` of a Node `Buffer` runs four more functions.
+    if (length > KNOWN_BYTES_MAX) return this.decode(new Uint8Array(bytes.buffer, bytes.byteOffset + from, length));
     let place = length;
     let bits = 0;
     for (let at = from; at < end; at++) {
