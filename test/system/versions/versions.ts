@@ -30,7 +30,7 @@ import { exclusively } from '../../../tools/exclusively.mjs';
 /** The releases without streams, named messages, channels, clients, rings, schedules and automatic voters. */
 export const BEFORE_0_2 = ['6565b9f', '5be66b6'] as const;
 /** Version 0.5.0 and later. Add each new release here. */
-export const SINCE_0_5 = ['a3e44640'] as const;
+export const SINCE_0_5 = ['a3e44640', '2bd43e00'] as const;
 /** Version 0.4.0 and later. */
 export const SINCE_0_4 = ['39f1671c', ...SINCE_0_5] as const;
 /** Version 0.2.0 and later. */
