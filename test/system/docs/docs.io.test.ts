@@ -124,6 +124,19 @@ describe('commands', () => {
     expect(await ben.ended).toBe(0);
   });
 
+  test("the Go guide's periodic gossip spreads the latest prices", async () => {
+    const { start, withPorts } = await tutorial('docs/guide/go.md');
+    const [tea, coffee] = [start('tea 3'), start('coffee 4')];
+    await tea.prints(/coffee costs 4/);
+    await coffee.prints(/tea costs 3/);
+    const later = start('tea 3', ['prices.mjs', '127.0.0.1:0', 'tea', '5', withPorts('127.0.0.1:8011')]);
+    for (const earlier of [tea, coffee]) await earlier.prints(/tea costs 5/);
+    await later.prints(/coffee costs 4/);
+    expect(later.printed).not.toMatch(/tea costs/);
+    later.kill('SIGINT');
+    expect(await later.ended).toBe(0);
+  });
+
   test("the server guide's replicas form one cluster", async () => {
     const { start, folder } = await tutorial('docs/guide/server.md');
     for (const file of ['a.env', 'b.env']) start(`${file} clock.mjs`);
