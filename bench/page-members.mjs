@@ -53,7 +53,7 @@ function broadcasts(rows) {
     'One member sends 20 best-effort broadcasts of 100 bytes per second. The table compares the median latency at the slowest member. Clusters of 30 run one after another, and their latency includes waiting for a core.',
     ratioTable(rows.filter(({ peer }) => peer)),
     `Among ${large[0].members} members, the share that arrives is ${list(delivered)}.`,
-    "Members forward a broadcast along a tree. It takes up to ten hops among 30 members, and each hop adds your network's delay. Just after a member has gone, a broadcast can wait 0.6 s while the tree is repaired.",
+    "A small broadcast takes [one hop](guide/messages.md#how-a-broadcast-travels). Others follow a tree, which takes up to ten hops among 30 members, and each hop adds your network's delay. Until a crash has been detected, a broadcast in the tree can wait 0.6 s.",
   );
 }
 

@@ -34,6 +34,11 @@ export function isHttpAlone(address: string): boolean {
   return addressParts(address).every((part) => kind(part) === 'http');
 }
 
+/** Whether packets for a member pass through a backend's relay. */
+export function isBehindDatabase(address: string): boolean {
+  return address.includes('relay://');
+}
+
 function kind(part: string): 'http' | 'ws' | 'socket' {
   if (/^(srv\+)?wss?:\/\//i.test(part)) return 'ws';
   return /^(srv\+)?https?:\/\//i.test(part) ? 'http' : 'socket';

@@ -64,7 +64,15 @@ describe('the broadcast cache', () => {
       const context = { limits, nowMs: 0 };
       const cache = new MessageCache(context);
       for (let n = 0; n < 8; n++)
-        cache.add({ ...broadcast(n, 500_000), previous: 0n, serial: 0, from: undefined, atMs: 0, known: [] });
+        cache.add({
+          ...broadcast(n, 500_000),
+          previous: 0n,
+          serial: 0,
+          from: undefined,
+          way: 'tree',
+          atMs: 0,
+          known: [],
+        });
       context.nowMs = 61_000;
       cache.prune();
       return cache;

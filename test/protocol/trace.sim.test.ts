@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ef2f3ee8e54d63dc, told 17f07ae8, counters edbbf99c"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 2c992d307cf26e37, told 483deb8b, counters 37633701"`);
 });
 
 test('Go peers among members', () => {
@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 8698155f30c515ae, told 1e8ea911, counters 7b800e49"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 9073d066bad24a06, told 1e8ea911, counters 7b800e49"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 30ccf093d3fa3551, told 5d95efd8, counters 9ab8d6cd"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 78ccff57ce6a5f8b, told c2f132f3, counters 51843251"`);
 });

@@ -124,14 +124,18 @@ export class PendingGrafts {
     this.#brokenMs = this.context.nowMs;
   }
 
-  /** A new message, or a piece of one, has arrived from a peer. @returns the peers that had announced it. */
-  arrived({ origin, messageId }: MessageName, from: MemberId, isFull: boolean): readonly MemberId[] {
+  /**
+   * A new message, or a piece of one, has arrived from a peer.
+   * @param isFlow - the peer will push the origin's later messages too. It does not if they take one hop.
+   * @returns the peers that had announced it.
+   */
+  arrived({ origin, messageId }: MessageName, from: MemberId, isFull: boolean, isFlow = true): readonly MemberId[] {
     if (this.#pending.size === 0) return NOBODY;
     const key = `${origin}${messageId}`;
     const pending = this.#pending.get(key);
     const { nowMs: atMs } = this.context;
     if (isFull) this.#pending.delete(key);
-    if (this.context.members.get(origin)) this.#flows.set(origin, { messageId, from, atMs });
+    if (isFlow && this.context.members.get(origin)) this.#flows.set(origin, { messageId, from, atMs });
     this.#sendingMs.set(from, atMs);
     if (this.#pending.size === 0) this.#rest();
     return pending ? [...pending.requested, ...pending.sources] : NOBODY;

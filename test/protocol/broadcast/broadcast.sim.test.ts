@@ -5,8 +5,10 @@ import { createSimulation, type Simulation } from '../../../src/testing/index.js
 import { tries } from '../../support/effort.js';
 import { connected, joined, until, upTo } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
+import { bothWays, inTree } from '../../support/sim/ways.js';
 
-const test = seeded();
+const test = inTree(seeded());
+const eachWay = bothWays(seeded());
 
 /** The sum of a counter over all running members. */
 function total(sim: Simulation, name: string): number {
@@ -74,7 +76,7 @@ function expectQuickForming(seed: number, sizes: number[]): void {
   }
 }
 
-test('a forming tree delivers everything without repairs', 4, (seed) => expectQuickForming(seed, [3, 10, 30]));
+eachWay('a forming tree delivers everything without repairs', 4, (seed) => expectQuickForming(seed, [3, 10, 30]));
 test('a link that one side replaces does not pause', 1, () => expectQuickForming(204_377_111, [10]));
 
 for (const how of ['leave', 'crash'] as const) {
@@ -112,7 +114,7 @@ test('paths from a single sender become short', 2, (seed) => {
   expect(Math.max(...sim.deliveries.map(({ hops = 999 }) => hops))).toBeLessThanOrEqual(8);
 });
 
-test('broadcasts reach all survivors when 80 % die at once', 2, (seed) => {
+eachWay('broadcasts reach all survivors when 80 % die at once', 2, (seed) => {
   const sim = connected(seed, 40);
   redundancy(sim, [0], 5);
   sim.deliveries.length = 0;
@@ -131,7 +133,7 @@ test('broadcasts reach all survivors when 80 % die at once', 2, (seed) => {
   }
 });
 
-test('both sides catch up after a partition', 2, (seed) => {
+eachWay('both sides catch up after a partition', 2, (seed) => {
   const sim = connected(seed, 20);
   const [left, right] = [sim.running().filter((i) => i % 2 === 0), sim.running().filter((i) => i % 2 === 1)];
   sim.partition([left, right]);
@@ -144,7 +146,7 @@ test('both sides catch up after a partition', 2, (seed) => {
   for (let i = 0; i < 10; i++) expect(arrivals(sim, i)).toEqual(everyoneBut(sim, i));
 });
 
-test('stable members get every broadcast once despite churn', 2, (seed) => {
+eachWay('stable members get every broadcast once despite churn', 2, (seed) => {
   const sim = connected(seed, 30, { network: { loss: 0.05, duplicate: 0.05, reorder: 0.05, jitterMs: 20 } });
   for (let i = 0; i < 40; i++) {
     sim.broadcast(i % 20, i);
@@ -160,7 +162,7 @@ test('stable members get every broadcast once despite churn', 2, (seed) => {
   }
 });
 
-test('a new member exchanges new broadcasts and gets no old ones', 5, (seed) => {
+eachWay('a new member exchanges new broadcasts and gets no old ones', 5, (seed) => {
   const sim = connected(seed, 20);
   sim.broadcast(3, 'before');
   sim.run(1000);
@@ -190,7 +192,7 @@ test('concurrent and 64 KB broadcasts all arrive once', 2, (seed) => {
   expect(new Set(large.map(({ to, from }) => `${to} ${from}`)).size).toBe(senders * 29);
 });
 
-test('simultaneous broadcasts are bundled by tag and stay in order', 2, (seed) => {
+eachWay('simultaneous broadcasts are bundled by tag and stay in order', 2, (seed) => {
   const sim = createSimulation({ seed });
   for (let i = 0; i < 10; i++) sim.addMember({ tags: i % 2 === 1 ? ['odd'] : [] });
   sim.connectAll();

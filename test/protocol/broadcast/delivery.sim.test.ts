@@ -4,8 +4,10 @@ import type { Core } from '../../../src/protocol/member.js';
 import { createSimulation, type Simulation, type SimulationOptions } from '../../../src/testing/index.js';
 import { connected, until, upTo, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
+import { bothWays, inTree } from '../../support/sim/ways.js';
 
-const test = seeded();
+const test = inTree(seeded());
+const eachWay = bothWays(seeded());
 const KBIT_128 = 16_000;
 /** A sixteenth of the default limits, so that floods are cheap. */
 const SMALL = { limits: { broadcastCacheBytesMax: 2 ** 20, broadcastQueueBytesMax: 2 ** 20 } };
@@ -64,7 +66,7 @@ describe('backpressure', () => {
   };
   for (const [name, fault] of Object.entries(faults)) {
     for (const members of [3, 10]) {
-      test(`a ${name} member of ${members} delays the others by a second at most`, 3, (seed) => {
+      eachWay(`a ${name} member of ${members} delays the others by a second at most`, 3, (seed) => {
         const sim = settled(seed, members, SMALL);
         const victim = busiestRelay(sim);
         fault(sim, victim);
@@ -91,7 +93,7 @@ describe('backpressure', () => {
     expect(queued()).toBe(0);
   });
 
-  test('a sender is slowed when all receivers are slow', 2, (seed) => {
+  eachWay('a sender is slowed when all receivers are slow', 2, (seed) => {
     const sim = settled(seed, 3, SMALL);
     for (const member of [1, 2]) sim.network.throttle(member, 200_000);
     const startMs = sim.nowMs;
@@ -146,7 +148,7 @@ describe('backpressure', () => {
 });
 
 describe('repair', () => {
-  test('tagged broadcasts survive a pause and a crashed relay', 3, (seed) => {
+  eachWay('tagged broadcasts survive a pause and a crashed relay', 3, (seed) => {
     const sim = createSimulation({ seed, network: { loss: 0.02 } });
     const tags = ['', 'odd', 'even'];
     for (const member of upTo(12)) sim.addMember({ tags: [member % 2 ? 'odd' : 'even'] });
@@ -165,7 +167,7 @@ describe('repair', () => {
     expect(gaps(sim)).toEqual([]);
   });
 
-  test('a member that was paused for 30 s gets every broadcast', 2, (seed) => {
+  eachWay('a member that was paused for 30 s gets every broadcast', 2, (seed) => {
     const sim = settled(seed, 3);
     sim.suspend(2, 30_000);
     flood(sim, 3000, 10, 10);
@@ -174,7 +176,7 @@ describe('repair', () => {
     expect(gaps(sim)).toEqual([]);
   });
 
-  test('the last broadcasts arrive within a second after a proxy restart', 3, (seed) => {
+  eachWay('the last broadcasts arrive within a second after a proxy restart', 3, (seed) => {
     const sim = settled(seed, 3);
     sim.restartProxy(2, 1000);
     flood(sim, 90, 10, 10);
@@ -193,7 +195,7 @@ describe('repair', () => {
     expect(numbers(sim, 1)).toEqual(upTo(30));
   });
 
-  test("a leaf's broadcasts stay in order when relays die", 3, (seed) => {
+  eachWay("a leaf's broadcasts stay in order when relays die", 3, (seed) => {
     const { sim, leaves } = world(seed, { members: 12, gateways: 1 });
     for (const n of upTo(600)) {
       sim.broadcast(leaves[0] as number, numbered(n));
@@ -207,7 +209,7 @@ describe('repair', () => {
 });
 
 describe('gaps', () => {
-  test('a member that missed more than is cached reports a gap', 3, (seed) => {
+  eachWay('a member that missed more than is cached reports a gap', 3, (seed) => {
     const sim = settled(seed, 3, SMALL);
     sim.suspend(2, 3000);
     flood(sim, 300, 10_000);
@@ -276,7 +278,7 @@ describe('gaps', () => {
 });
 
 describe('at 128 kbit/s', () => {
-  test('large broadcasts arrive about once, and requests pass between them', 3, (seed) => {
+  eachWay('large broadcasts arrive about once, and requests pass between them', 3, (seed) => {
     const sim = settled(seed, 5);
     sim.network.throttle(4, KBIT_128);
     const before = sim.traffic(4).reliableBytesIn;

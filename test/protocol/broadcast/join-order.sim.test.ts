@@ -3,8 +3,10 @@ import { expect } from 'vitest';
 import type { Simulation } from '../../../src/testing/index.js';
 import { joined, until, upTo, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
+import { bothWays } from '../../support/sim/ways.js';
 
 const test = seeded(4);
+const eachWay = bothWays(test);
 
 const numbers = (sim: Simulation, member: number, sinceMs = 0) =>
   sim.deliveries.filter(({ to, atMs }) => to === member && atMs >= sinceMs).map(({ data }) => data as number);
@@ -25,7 +27,7 @@ function counter(sim: Simulation, sender: number) {
 
 for (const how of ['joins', 'restarts']) {
   for (const clockAheadMs of [0, 10_000, -10_000]) {
-    test(`a member ${how} beside a paused relay, sender's clock ${clockAheadMs} ms ahead`, 12, (seed) => {
+    eachWay(`a member ${how} beside a paused relay, sender's clock ${clockAheadMs} ms ahead`, 12, (seed) => {
       const sim = joined(seed, 5);
       const sender = sim.addMember({ clockAheadMs });
       sim.join(sender, 0);
@@ -58,7 +60,7 @@ for (const how of ['joins', 'restarts']) {
   }
 }
 
-test('the leaf of a new gateway gets no old broadcasts', 12, (seed) => {
+eachWay('the leaf of a new gateway gets no old broadcasts', 12, (seed) => {
   const sim = joined(seed, 5);
   sim.run(6000);
   const count = counter(sim, 0);
@@ -76,7 +78,7 @@ test('the leaf of a new gateway gets no old broadcasts', 12, (seed) => {
   expect(got).toEqual(upTo(end, got[0]));
 });
 
-test('a lagging gateway replays no old broadcasts to a leaf', 12, (seed) => {
+eachWay('a lagging gateway replays no old broadcasts to a leaf', 12, (seed) => {
   const { sim } = world(seed, { members: 5, leaves: 0 });
   sim.run(6000);
   const count = counter(sim, 4);
@@ -94,7 +96,7 @@ test('a lagging gateway replays no old broadcasts to a leaf', 12, (seed) => {
   expect(gaps(sim)).toEqual([]);
 });
 
-test("late broadcasts of a sender's earlier process cause a gap", 4, (seed) => {
+eachWay("late broadcasts of a sender's earlier process cause a gap", 4, (seed) => {
   const sim = joined(seed, 3);
   sim.run(6000);
   sim.cut(0, 2);
@@ -112,7 +114,7 @@ test("late broadcasts of a sender's earlier process cause a gap", 4, (seed) => {
   expect(gaps(sim)).toEqual([2]);
 });
 
-test('a sender that restarts with an earlier clock is delivered', 2, (seed) => {
+eachWay('a sender that restarts with an earlier clock is delivered', 2, (seed) => {
   const sim = joined(seed, 3);
   const sender = sim.addMember({ clockAheadMs: 30_000 });
   sim.join(sender, 0);
@@ -186,7 +188,7 @@ test('a leaf misses no broadcasts while its gateway cannot join', 2, (seed) => {
   expect(numbers(sim, leaf)).toEqual(upTo(end));
 });
 
-test('a leaf that moves from a cut-off gateway emits gap', 2, (seed) => {
+eachWay('a leaf that moves from a cut-off gateway emits gap', 2, (seed) => {
   const { sim, leaves } = world(seed, { members: 3 });
   for (const other of [1, 2]) sim.cut(0, other);
   sim.broadcast(1, 0);
@@ -196,7 +198,7 @@ test('a leaf that moves from a cut-off gateway emits gap', 2, (seed) => {
   expect(gaps(sim)).toEqual(leaves);
 });
 
-test('a leaf that a cut-off gateway hands over emits gap', 2, (seed) => {
+eachWay('a leaf that a cut-off gateway hands over emits gap', 2, (seed) => {
   const { sim, leaves } = world(seed, { members: 3 });
   for (const other of [1, 2]) sim.cut(0, other);
   sim.broadcast(1, 0);
@@ -206,7 +208,7 @@ test('a leaf that a cut-off gateway hands over emits gap', 2, (seed) => {
   expect(gaps(sim)).toEqual(leaves);
 });
 
-test('a leaf that is handed over twice emits no gap', 2, (seed) => {
+eachWay('a leaf that is handed over twice emits no gap', 2, (seed) => {
   const { sim, leaves } = world(seed, { members: 3, leaves: 0 });
   const fresh = sim.addMember();
   leaves.push(sim.addLeaf({ gateways: [0, 1, fresh] }));

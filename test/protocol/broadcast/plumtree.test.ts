@@ -27,7 +27,8 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
         return 'new' as const;
       },
     };
-    const context = fakeContext([1, 2], { broadcasts, pings: { expectAck: () => 0, verify() {} } });
+    const oneHop = { audience: 1, count() {}, send() {}, takes: () => false };
+    const context = fakeContext([1, 2], { broadcasts, oneHop, pings: { expectAck: () => 0, verify() {} } });
     context.self = context.row(self);
     const tree = new Plumtree(context);
     for (const peer of [0, 1, 2]) if (peer !== self) tree.linkUp(idOf(peer));

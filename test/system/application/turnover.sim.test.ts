@@ -9,6 +9,8 @@ import { DELIVERY_MS, Lossless } from './workloads/lossless.js';
 const GENERATIONS = 3;
 /** The longest `leave()`. A gateway first moves its browsers. */
 const PROMPT_MS = 3000;
+/** The quietest servers have broadcast twice within this time, so one broadcast has taken one hop. */
+const ONE_HOP_MS = 200_000;
 /** `SEEDS=n` may take any time. */
 const NO_TIMEOUT = 0;
 
@@ -73,6 +75,8 @@ async function turnOver(app: Application): Promise<void> {
   await fill(oneOf(2, 2, 3, 4), () => app.addServer());
   const servers = [...slots];
   await fill(oneOf(0, 1, 2, 4), () => addWorker(app));
+  // Between two servers, the tree is one hop.
+  const needsOneHop = slots.length > 2;
   await fill(oneOf(0, 1, 2, 3), () => app.addLeaf());
   await fill(oneOf(0, 1, 2), () => app.addClient());
 
@@ -90,6 +94,11 @@ async function turnOver(app: Application): Promise<void> {
     await first();
     await app.sleep(oneOf(0, 300, 4000));
     await second();
+  }
+  const inOneHop = () => app.servers.reduce((sum, { cluster }) => sum + (cluster.stats().broadcastsInOneHop ?? 0), 0);
+  for (let ms = 0; needsOneHop && inOneHop() === 0; ms += 1000) {
+    if (ms === ONE_HOP_MS) return app.fail('no broadcast took one hop');
+    await app.sleep(1000);
   }
   app.isStopping = true;
   await app.sleep(2 * DELIVERY_MS);

@@ -183,6 +183,12 @@ const packet: fc.Arbitrary<NativePacket> = fc.oneof(
     total: u32,
     messages: fc.array(fc.record({ ...gossiped, previous: time }), { maxLength: 5 }),
   }),
+  fc.record({
+    type: type('spread'),
+    from: id,
+    audience: u32,
+    messages: fc.array(fc.record({ ...gossiped, previous: time }), { maxLength: 5 }),
+  }),
   fc.record({ type: type('receipt'), from: id, isRequest: fc.boolean(), number: u32, packets: u32 }),
   fc.record({ type: type('gone'), from: id, messages: fc.array(fc.record(name), { maxLength: 50 }) }),
   fc.record({ type: type('direct'), from: id, isBare: fc.boolean(), frames: fc.uint8Array({ maxLength: 200 }) }),
@@ -325,6 +331,7 @@ test('rejects an impossible count before allocating anything', () => {
     ['graft', 25, []],
     ['relay', 29, [0, 0]],
     ['gone', 31, []],
+    ['spread', 65, [0, 0, 0, 0]],
   ] as const) {
     const bytes = Uint8Array.of(type, ...from, ...head, ...most, ...new Uint8Array(200));
     expect(() => decodePacket(bytes, env), name).toThrow(/exceeds the limit/);
