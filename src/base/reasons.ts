@@ -7,7 +7,7 @@ export type Reason = number;
 
 /** Nothing that the receiver treats specially. A refusal for this reason is a denial. */
 export const OTHER = 0;
-/** A refusal that is not a denial, such as an exception in `authorize`. */
+/** A refusal that is not a denial, such as an exception in `authorize`, or a handler's temporary `RequestError`. */
 export const TEMPORARY = 1;
 /** `gateway.disconnect` has ended the connection. `authorize` decides about the next one. */
 export const DISCONNECTED = 2;

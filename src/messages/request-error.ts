@@ -8,7 +8,7 @@ const REASON_BYTES_MAX = 8192;
 
 /**
  * An error for the caller of a request. If a handler throws it, the caller's promise rejects with a
- * `RequestError` of the same `code` and `message`, and nothing is logged. The caller may be a
+ * `RequestError` of the same `code`, `message` and `temporary`, and nothing is logged. The caller may be a
  * browser, so put no secrets in it. Its `cause` and stack are not sent.
  *
  * @example
@@ -31,13 +31,15 @@ export class RequestError extends GossipError {
   /**
    * @param code - 1 to 64 characters, for programs to branch on.
    * @param message - is cut to 1,200 characters when it is sent.
+   * @param options - `temporary`: tells the caller that the same call may succeed later. Default: `false`. isogossip
+   *   itself never repeats the request, and ignores the flag of an error from a gateway's callback.
    * @throws GossipError `ERR_OPTION`
    */
-  constructor(code: string, message: string = code, options?: { cause?: unknown }) {
+  constructor(code: string, message: string = code, options?: { cause?: unknown; temporary?: boolean | undefined }) {
     if (typeof code !== 'string' || !code || code.length > CODE_LENGTH_MAX) {
       throw new GossipError('ERR_OPTION', `the code of a RequestError must have 1 to ${CODE_LENGTH_MAX} characters`);
     }
-    super(code as never, message, { ...options, temporary: false });
+    super(code as never, message, { ...options, temporary: options?.temporary === true });
     Object.assign(this, { name: 'RequestError' });
   }
 
@@ -55,7 +57,8 @@ export class RequestError extends GossipError {
 export function encodeFailure(error: GossipError, env: WireEnv): Uint8Array | undefined {
   try {
     const field = error instanceof RequestError ? 'error' : 'code';
-    return encodeValue({ [field]: error.code, message: shorten(error.message) }, env);
+    const flag = error.temporary && { temporary: true };
+    return encodeValue({ [field]: error.code, message: shorten(error.message), ...flag }, env);
   } catch {
     return undefined;
   }
@@ -65,9 +68,9 @@ export function encodeFailure(error: GossipError, env: WireEnv): Uint8Array | un
 export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
   if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
   try {
-    const { code, error, message } = decodeValue(payload, env) as Record<string, unknown>;
+    const { code, error, message, temporary } = decodeValue(payload, env) as Record<string, unknown>;
     if (typeof message !== 'string') return undefined;
-    if (code !== 'ERR_INVALID_DATA') return new RequestError(error as string, message);
+    if (code !== 'ERR_INVALID_DATA') return new RequestError(error as string, message, { temporary: !!temporary });
     return new GossipError(code, `the request does not match the receiver's schema: ${message}`);
   } catch {
     return undefined;

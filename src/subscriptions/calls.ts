@@ -8,7 +8,7 @@ import { CallWindow } from '../base/call-window.js';
 import type { Clock } from '../base/clock.js';
 import { GossipError, type GossipErrorCode } from '../base/errors.js';
 import { INBOXES_REVISION, LEAF_INBOXES_REVISION } from '../base/features.js';
-import { OTHER, type Reason } from '../base/reasons.js';
+import { OTHER, type Reason, TEMPORARY } from '../base/reasons.js';
 import { MAY_HAVE_RUN_TEXT } from '../base/reconnect.js';
 import { reasonOfOldOverload } from '../base/released-texts.js';
 import { RequestError } from '../messages/request-error.js';
@@ -51,16 +51,21 @@ export interface Line {
   send(packet: ToGateway, isUrgent?: boolean): void;
 }
 
-export function toError({ cause, code, message }: Failure): GossipError {
-  if (cause === 'custom') return new RequestError(code, message);
+export function toError({ cause, code, message, reason }: Failure): GossipError {
+  if (cause === 'custom') return new RequestError(code, message, { temporary: reason === TEMPORARY });
   // Otherwise the code decides: gateways mark some full tables as final, for the clients of 0.2.0.
   return new GossipError(code as GossipErrorCode, message, { temporary: cause === 'temporary' || undefined });
 }
 
-/** An error as a browser or the reader of a stream may see it. */
+/** An error as a browser may see it. A `RequestError` from a gateway's callback is never temporary. */
 export function toFailure(error: GossipError, reason?: Reason): Failure {
   const cause = error instanceof RequestError ? 'custom' : error.temporary ? 'temporary' : 'final';
   return { cause, code: error.code, message: error.message, reason };
+}
+
+/** As {@link toFailure}, for a request or stream: a handler's `RequestError` keeps its flag `temporary`. */
+export function toHandlerFailure(error: GossipError, reason?: Reason): Failure {
+  return toFailure(error, error instanceof RequestError && error.temporary ? TEMPORARY : reason);
 }
 
 export function reasonOf({ cause, code, message, reason }: Failure): Reason {

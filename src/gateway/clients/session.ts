@@ -11,7 +11,7 @@ import { channelsFullText } from '../../base/released-texts.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import { sha256 } from '../../cluster/sha256.js';
 import type { TypeKey } from '../../messages/message-types.js';
-import { isRead, toFailure } from '../../subscriptions/calls.js';
+import { isRead, toFailure, toHandlerFailure } from '../../subscriptions/calls.js';
 import { checkChannelName, PRESENCE_BYTES_MAX } from '../../subscriptions/port.js';
 import {
   type CallPacket,
@@ -481,9 +481,10 @@ export class ChannelSession implements SubscriberSession {
   #result(packet: CallPacket, result?: Uint8Array | GossipError, reason?: Reason): void {
     const { call } = packet;
     this.#openBytes -= payloadBytes(packet);
+    const failureOf = packet.kind === 'request' ? toHandlerFailure : toFailure;
     const response: ToClient =
       result instanceof GossipError
-        ? { kind: 'failed', call, failure: toFailure(result, reason) }
+        ? { kind: 'failed', call, failure: failureOf(result, reason) }
         : { kind: 'done', call, payload: result };
     this.#open--;
     const frame = this.clients.encode(response);

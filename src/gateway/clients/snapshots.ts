@@ -75,10 +75,10 @@ export class Snapshots {
     this.#failed(request, new GossipError('ERR_OVERLOADED', message));
   }
 
-  /** After a temporary failure the subscription stays, so that it can still publish. */
+  /** After a temporary failure the subscription stays, so that it can still publish. A `RequestError` always ends it. */
   #failed(request: Request, error: GossipError): void {
     const { clients } = this.session;
-    if (!error.temporary) return void request.subscriber.interrupt(error);
+    if (!error.temporary || error instanceof RequestError) return void request.subscriber.interrupt(error);
     const pauseMs = (backoffMs(++request.failures) * (1 + clients.random.unit())) / 2;
     request.cancel = clients.clock.schedule(pauseMs, () => this.#queue(request));
     this.session.send(request.subscription, this.#encode(request, { failure: toFailure(error) }));

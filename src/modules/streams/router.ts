@@ -12,7 +12,7 @@ import {
   type StreamConnection,
   type StreamPort,
 } from '../../streams/port.js';
-import { toError, toFailure } from '../../subscriptions/calls.js';
+import { toError, toHandlerFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
 import { emptyPage, READ, type Read } from '../../wire/stream-reads.js';
 import { moduleRequest } from '../wire-types.js';
@@ -78,7 +78,7 @@ export class StreamRouter implements StreamPort<Member> {
         if (isOpen && !run) throw shuttingDown();
         return run ? { run } : { leaving };
       } catch (error) {
-        if (error instanceof GossipError) return { failure: toFailure(error) };
+        if (error instanceof GossipError) return { failure: toHandlerFailure(error) };
         throw error;
       }
     });

@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.js';
 import { GossipError, shorten } from '../../base/errors.js';
 import { afterTurn } from '../../base/turns.js';
-import { toFailure } from '../../subscriptions/calls.js';
+import { toHandlerFailure } from '../../subscriptions/calls.js';
 import type { Failure } from '../../wire/client-packets.js';
 import { emptyPage, PAGE, PAGE_CHUNKS_MAX, type Read } from '../../wire/stream-reads.js';
 
@@ -96,7 +96,7 @@ export class Run {
   end(error?: GossipError): void {
     if (this.isEnded) return;
     this.isEnded = true;
-    this.#failure = error && { ...toFailure(error), message: shorten(String(error.message)) };
+    this.#failure = error && { ...toHandlerFailure(error), message: shorten(String(error.message)) };
     if (this.isKept) this.sinceMs = this.owner.clock.now();
     this.owner.ended(error);
     this.#serve();
