@@ -9,7 +9,7 @@ import { DataGroup, type DataGroupOptions } from './data-group.js';
 import { Group } from './group.js';
 
 export type { Criterion, GroupCriteria } from './criteria.js';
-export type { AskOptions, GroupAnswer } from './requests.js';
+export type { AskOptions, GroupAnswer, RequestAnyOptions } from './requests.js';
 export type { GroupEvent } from './roster.js';
 export { DataGroup, type DataGroupOptions, Group };
 

@@ -13,6 +13,25 @@ export interface AskOptions {
   signal?: AbortSignal;
 }
 
+/** Options for {@link Group.requestAny}. */
+export interface RequestAnyOptions extends AskOptions {
+  /**
+   * How long to wait for a member that can take the request, in ms from the call. Meanwhile the members are tried again
+   * and again. An attempt that has begun still gets its `timeoutMs`. Default: 0.
+   */
+  waitMs?: number;
+}
+
+/** What the rounds of a call with `waitMs` share. */
+export interface Search {
+  /** Members that the caller may not reach. They are not asked again. */
+  readonly refused: Set<MemberId>;
+  /** Whether the call has waited after a failed round. */
+  isRepeated: boolean;
+  /** Whether `waitMs` has passed. */
+  isOver(): boolean;
+}
+
 /** The result of a request to one member: its `response` or an `error`. */
 export type GroupAnswer<A> =
   | {
@@ -30,8 +49,14 @@ export type GroupAnswer<A> =
       readonly error: GossipError;
     };
 
-/** Errors specific to the requested member. Another member may still respond. */
-const ITS_OWN = ['ERR_UNREACHABLE', 'ERR_UNKNOWN_MEMBER', 'ERR_TIMEOUT', 'ERR_NO_HANDLER', 'ERR_REFUSED'] as const;
+/** A member cannot take a request now. Another member may, or this one later. */
+export const UNAVAILABLE = [
+  'ERR_UNREACHABLE',
+  'ERR_UNKNOWN_MEMBER',
+  'ERR_TIMEOUT',
+  'ERR_NO_HANDLER',
+  'ERR_OVERLOADED',
+] as const;
 
 /** Whether something thrown is an error with one of these codes. A handler's own codes do not count. */
 export function isOf(error: unknown, ...codes: readonly GossipErrorCode[]): error is GossipError {
@@ -86,7 +111,7 @@ export class GroupRequests {
         const response = await this.cluster.request(member, request, data, options);
         responses[index] = { member, response, answer: response };
       } catch (error) {
-        const isOfMember = isOf(error, ...ITS_OWN, 'ERR_HANDLER', 'ERR_INVALID_DATA', 'ERR_OVERLOADED');
+        const isOfMember = isOf(error, ...UNAVAILABLE, 'ERR_REFUSED', 'ERR_HANDLER', 'ERR_INVALID_DATA');
         if (!(isOfMember || error instanceof RequestError)) throw error;
         responses[index] = { member, error };
       }
@@ -94,23 +119,37 @@ export class GroupRequests {
     return responses;
   }
 
-  async any<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions): Promise<A> {
-    const tried = new Set<MemberId>();
-    let failure = new GossipError('ERR_UNKNOWN_MEMBER', 'no other member is in the group');
+  /** One round: tries each member at most once. */
+  async any<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions, search?: Search): Promise<A> {
+    const tried = new Set(search?.refused);
+    let failure: GossipError | undefined;
     const checkLogin = loginGuard(this.cluster);
     for (;;) {
       const member = this.#next(tried);
-      if (!member) throw failure;
+      if (!member || (failure && search?.isRepeated && search.isOver())) throw this.#noneTookIt(failure, options);
       checkLogin();
-      if (tried.size > 0) this.again++;
+      if (failure || search?.isRepeated) this.again++;
       tried.add(member.id);
       try {
         return await this.#request(member, request, data, options);
       } catch (error) {
-        if (!isOf(error, ...ITS_OWN)) throw error;
-        failure = error;
+        if (!isOf(error, ...UNAVAILABLE, 'ERR_REFUSED')) throw error;
+        if (search && error.code === 'ERR_REFUSED') {
+          search.refused.add(member.id);
+          // The other members are still worth waiting for.
+          failure ??= error;
+        } else failure = error;
       }
     }
+  }
+
+  /** The error of a round. A member or its handler may appear at any time, unless the caller has stopped. */
+  #noneTookIt(last: GossipError | undefined, { signal }: AskOptions): GossipError {
+    if (last && !isOf(last, 'ERR_UNKNOWN_MEMBER', 'ERR_NO_HANDLER')) return last;
+    const temporary = !(signal?.aborted || this.cluster.closed.aborted);
+    return new GossipError(last?.code ?? 'ERR_UNKNOWN_MEMBER', last?.message ?? 'no other member is in the group', {
+      temporary,
+    });
   }
 
   /** Sends a request to a member, and cancels it if the member leaves the group. */

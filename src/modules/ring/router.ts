@@ -113,7 +113,7 @@ export class RingRouter {
           // After a crash, further requests wait for the next owner instead of failing as well.
           if (code === 'ERR_UNREACHABLE' || code === 'ERR_TIMEOUT' || code === 'ERR_NO_HANDLER') peers.doubt(owner.id);
           if (!isFormerOwner && code !== 'ERR_NO_HANDLER' && code !== 'ERR_UNKNOWN_MEMBER') throw error;
-          missing = code === 'ERR_NO_HANDLER' ? error : undefined;
+          missing = code === 'ERR_NO_HANDLER' ? new GossipError(code, error.message, { temporary: true }) : undefined;
           host.count('requestsRetried');
         }
       }
@@ -129,7 +129,8 @@ export class RingRouter {
   }
 
   #noOwner(): GossipError {
-    return new GossipError('ERR_UNKNOWN_MEMBER', `the key has no owner: no live member has the tag "${this.tag}"`);
+    const message = `the key has no owner: no live member has the tag "${this.tag}"`;
+    return new GossipError('ERR_UNKNOWN_MEMBER', message, { temporary: true });
   }
 
   /** Resolves after `ms`, or earlier when the signal aborts, `work` resolves or {@link wake} is called. */

@@ -64,6 +64,7 @@ describe('owners', () => {
     expect(() => ring.owners('a', 1.5)).toThrow(code('ERR_OPTION', /number of owners/));
     expect([ring.owner('a'), ring.owners('a', 2)]).toEqual([undefined, []]);
     await expect(ring.request('a', work, '')).rejects.toEqual(code('ERR_UNKNOWN_MEMBER', /tag "api"/));
+    await expect(ring.request('a', work, '')).rejects.toMatchObject({ temporary: true });
     ring.close();
     await expect(ring.request('a', work, '')).rejects.toEqual(code('ERR_CLOSED'));
   });
@@ -94,9 +95,10 @@ describe('requests', () => {
   test('wait for an owner that has no handler yet', async () => {
     const { h, members, rings } = await replicas(2);
     const key = keyOf(rings[0], members[1]);
-    await expect(h.within(rings[0].request(key, work, '', { timeoutMs: 500 }), 600)).rejects.toEqual(
-      code('ERR_NO_HANDLER'),
-    );
+    await expect(h.within(rings[0].request(key, work, '', { timeoutMs: 500 }), 600)).rejects.toMatchObject({
+      code: 'ERR_NO_HANDLER',
+      temporary: true,
+    });
     const response = rings[0].request(key, work, '');
     await h.clock.advance(700);
     serve(members[1]);
