@@ -1,5 +1,4 @@
-// Service discovery through metadata, with no registry server. Runs unchanged in Node, Deno and Bun.
-import { setTimeout } from 'node:timers/promises';
+// Services that call each other by role, with no registry server and no retry loop. Runs in Node, Deno and Bun.
 import { defineRequest } from 'isogossip';
 import { createGroup } from 'isogossip/group';
 import { start } from '../common/member.ts';
@@ -7,35 +6,36 @@ import { terminal } from '../common/terminal.ts';
 
 const runtime = 'Deno' in globalThis ? 'Deno' : 'Bun' in globalThis ? 'Bun' : 'Node';
 const thumbnail = defineRequest<{ image: string }, { image: string; by: string }>(130);
+let isStuck = false;
 
-const cluster = await start({ metadata: { offers: 'thumbnails', runtime } });
-cluster.handle(thumbnail, ({ data }) => ({ image: `small-${data.image}`, by: runtime }));
+const cluster = await start({ tags: ['thumbnails'], metadata: { runtime } });
+cluster.handle(thumbnail, async ({ data }) => {
+  if (isStuck) await new Promise(() => {});
+  return { image: `small-${data.image}`, by: `${runtime} ${cluster.id}` };
+});
 
-const services = createGroup(cluster, { where: { offers: 'thumbnails' } });
-services.on('entered', ({ member }) => console.log(`${member.metadata.runtime} offers ${member.metadata.offers}`));
-services.on('left', ({ member }) => console.log(`${member.metadata.runtime} is ${member.state}`));
+const workers = createGroup(cluster, { tag: 'thumbnails' });
+workers.on('entered', ({ member }) => console.log(`${member.metadata.runtime} ${member.id} offers thumbnails`));
+workers.on('left', ({ member }) => console.log(`${member.metadata.runtime} ${member.id} is ${member.state}`));
 
-/** Calls one of the other services, and retries on another if that one does not respond. */
-const call = (image: string) => services.requestAny(thumbnail, { image }, { timeoutMs: 1000 });
+/** Gives each worker a second to respond, and waits up to 30 s for one that does. */
+const call = (image: string) => workers.requestAny(thumbnail, { image }, { timeoutMs: 1000, waitMs: 30_000 });
 
-/** Sends requests for `seconds`, 16 at a time, and counts the responses by runtime. */
-async function load(seconds: number): Promise<void> {
-  const endMs = Date.now() + seconds * 1000;
-  const answers: Record<string, number> = {};
-  let failed = 0;
-  const caller = async () => {
-    while (Date.now() < endMs) {
-      try {
-        const { by } = await call('fox.png');
-        answers[by] = (answers[by] ?? 0) + 1;
-      } catch {
-        failed++;
-        await setTimeout(10);
-      }
-    }
-  };
-  await Promise.all(Array.from({ length: 16 }, caller));
-  console.log(`${JSON.stringify(answers)}, ${failed} failed, ${services.stats().askedAgain} retried`);
+const totals = { sent: 0, pending: 0, failed: 0, responses: {} as Record<string, number> };
+let load: ReturnType<typeof setInterval> | undefined;
+cluster.closed.addEventListener('abort', () => clearInterval(load));
+
+async function callAndCount(): Promise<void> {
+  totals.sent++;
+  totals.pending++;
+  try {
+    const { by } = await call('fox.png');
+    totals.responses[by] = (totals.responses[by] ?? 0) + 1;
+  } catch {
+    totals.failed++;
+  } finally {
+    totals.pending--;
+  }
 }
 
 terminal(cluster, {
@@ -43,5 +43,13 @@ terminal(cluster, {
     const { image, by } = await call(name);
     console.log(`${image} by ${by}`);
   },
-  load: ([seconds = '5']) => load(Number(seconds)),
+  load([perSecond = '100']) {
+    clearInterval(load);
+    if (Number(perSecond) > 0) load = setInterval(callAndCount, 1000 / Number(perSecond));
+  },
+  stats: () => console.log(JSON.stringify({ ...totals, retried: workers.stats().askedAgain })),
+  hang() {
+    isStuck = !isStuck;
+    console.log(isStuck ? 'new requests hang' : 'new requests are served');
+  },
 });

@@ -1,6 +1,5 @@
-/** Runs the service registry example with the commands of its README. One service dies under load, and no call fails. */
+/** Runs the service registry example with the commands of its README. Workers fail under load, and no call does. */
 import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
@@ -8,46 +7,79 @@ import { binary } from './members-hosts.js';
 
 afterEach(endAll);
 
-const README = fileURLToPath(new URL('../../../examples/service-registry/README.md', import.meta.url));
-const PROGRAMS: Record<string, [string, ...string[]]> = {
-  'npm run example': [process.execPath, 'examples/run.mjs'],
-  deno: [binary('deno/deno')],
-  bun: [binary('bun/bin/bun.exe')],
-};
+const README = readFileSync(new URL('../../../examples/service-registry/README.md', import.meta.url), 'utf8');
+const RUNTIMES = {
+  Node: ['npm run example', process.execPath, 'examples/run.mjs'],
+  Deno: ['deno', binary('deno/deno')],
+  Bun: ['bun', binary('bun/bin/bun.exe')],
+} as const;
+type Runtime = keyof typeof RUNTIMES;
+const NAMES = Object.keys(RUNTIMES) as Runtime[];
 
-test('services in three runtimes lose no call when one dies', async () => {
-  const [, block = ''] = /^```bash\n(.*?)^```$/ms.exec(readFileSync(README, 'utf8')) ?? [];
-  const ports = new Map<string, number>();
-  const services: Program[] = [];
-  for (const line of block.trim().split('\n')) {
-    const [, name = '', rest = ''] = /^(npm run example|deno|bun) (.*)$/.exec(line) ?? [];
-    for (const [port] of rest.matchAll(/\b80\d\d\b/g)) if (!ports.has(port)) ports.set(port, await freePort());
-    const [command, ...before] = PROGRAMS[name] as [string, ...string[]];
-    const options = rest.replaceAll(/\b80\d\d\b/g, (port) => String(ports.get(port))).replace(' -- ', ' ');
-    services.push(new Program(command, [...before, ...options.split(' ')]));
-    await services.at(-1)?.prints(/I am \S+ at \S+/);
-  }
-  const [node, deno, bun] = services as [Program, Program, Program];
-  for (const [service, others] of [
-    [node, ['Deno', 'Bun']],
-    [deno, ['Node', 'Bun']],
-    [bun, ['Node', 'Deno']],
-  ] as const) {
-    for (const other of others) await service.prints(new RegExp(`${other} offers thumbnails`));
-    service.type('call owl.png');
-    service.type('call owl.png');
-    for (const other of others) await service.prints(new RegExp(`small-owl.png by ${other}`));
+interface Stats {
+  sent: number;
+  pending: number;
+  failed: number;
+  retried: number;
+  responses: Record<string, number>;
+}
+
+/** Starts the README's command for a runtime, with other ports. */
+async function start(runtime: Runtime, port: number, seedPort: number) {
+  const [typed, command, ...before] = RUNTIMES[runtime];
+  const [, args = ''] = new RegExp(`^${typed} (.*?)(?: --)? --port=`, 'm').exec(README) ?? [];
+  const ports = [`--port=${port}`, ...(port === seedPort ? [] : [`--peers=127.0.0.1:${seedPort}`])];
+  const program = new Program(command, [...before, ...args.split(' '), ...ports]);
+  return { program, runtime, port, name: `${runtime} ${await program.prints(/I am (\S+) at/)}` };
+}
+
+test.each(NAMES)('a caller in %s loses no call while workers fail', { timeout: 60_000 }, async (runtime) => {
+  const seedPort = await freePort();
+  const { program: caller } = await start(runtime, seedPort, seedPort);
+  const stats = async (): Promise<Stats> => JSON.parse(await caller.answers('stats', /^\{.*\}$/m));
+  const until = (holds: (now: Stats) => unknown) =>
+    expect.poll(stats, { timeout: 15_000 }).toSatisfy((now: Stats) => Boolean(holds(now)));
+  const serving = async (name: Runtime, port?: number) => {
+    const worker = await start(name, port ?? (await freePort()), seedPort);
+    await until(({ responses }) => responses[worker.name]);
+    return worker;
+  };
+  caller.type('load 100');
+
+  // The only worker restarts, gracefully and after a crash. Calls wait meanwhile.
+  let only = await serving(runtime);
+  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+    await until(({ pending }) => pending < 10);
+    only.program.kill(signal);
+    await only.program.ended;
+    await until(({ pending }) => pending >= 30);
+    only = await serving(runtime, only.port);
   }
 
-  node.type('load 4');
-  // Bun responds in order, so it has then responded to calls of the load too.
-  await node.answers('call owl.png', /small-owl.png by Bun/);
-  bun.kill();
-  const told = await node.prints(/^\{.*$/m);
-  expect(told).toMatch(/^\{.*"Deno":\d+.*\}, 0 failed/);
-  expect(told).toMatch(/"Bun":\d+/);
-  await node.prints(/Bun is dead/);
-  await deno.prints(/Bun is dead/);
-  deno.type('exit');
-  await node.prints(/Deno is leaving/);
+  // A rolling update of three, one in each runtime.
+  const old = [only, ...(await Promise.all(NAMES.filter((name) => name !== runtime).map((name) => serving(name))))];
+  const workers = [];
+  for (const { program, runtime, port } of old) {
+    program.kill('SIGTERM');
+    expect(await program.ended).toBe(0);
+    workers.push(await serving(runtime, port));
+  }
+
+  // One of the three is stuck: first its handler, then its whole process.
+  const stuck = (workers[0] as typeof only).program;
+  const drain = async () => {
+    caller.type('load 0');
+    await until(({ pending }) => pending === 0);
+    return stats();
+  };
+  for (const fault of [() => stuck.type('hang'), () => stuck.kill('SIGSTOP')]) {
+    const before = await drain();
+    fault();
+    caller.type('load 100');
+    await until(({ retried }) => retried >= before.retried + 5);
+  }
+
+  const { sent, failed, responses } = await drain();
+  expect([failed, Object.values(responses).reduce((sum, count) => sum + count)]).toEqual([0, sent]);
+  expect(await caller.answers('call owl.png', /small-owl.png by (\w+)/)).not.toBe(runtime);
 });
