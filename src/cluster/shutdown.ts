@@ -33,6 +33,8 @@ export interface DrainTimes {
   readonly savedMs: number;
   /** All other signals abort, at the latest. */
   readonly endMs: number;
+  /** How long a lock or leadership may wait for the stores before it passes on. */
+  readonly writesMs: number;
 }
 
 /** Divides the timeout of `leave()`. */
@@ -50,6 +52,7 @@ export function drainTimes(timeoutMs: number): DrainTimes {
     saveMs,
     savedMs,
     endMs,
+    writesMs: Math.min(BRIEF_MS, timeoutMs / 2),
   };
 }
 
@@ -81,8 +84,10 @@ export interface LeaveSteps {
   readonly isBarrier?: boolean;
   /** Gives up the locks and leaderships that callbacks needed. Their listeners can still save. */
   resign?(): Work;
-  /** Closes modules, while the member can still send and receive. */
-  finish?(): Work;
+  /** Waits for the locks and leaderships that have ended here, and pass on once the stores have sent their writes. */
+  passOn?(): Work;
+  /** Closes modules within `leftMs`, while the member can still send and receive. */
+  finish?(leftMs: number): Work;
   /** Waits until other members have what was sent to them. */
   flush?(): Work;
 }
@@ -147,16 +152,25 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   yield until(savingMs, [...saving, ...passing]);
   yield until(callbacksMs, late);
   cancelHandOver();
-  const waitForHandlers = handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
+  const handlersWaiter = () => handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
+  let waitForHandlers = handlersWaiter();
   yield waitForHandlers();
+  // A handler may have spent its time in a release that still waits for the stores.
+  if (all((one) => one.passOn?.()).some(Boolean)) waitForHandlers = handlersWaiter();
   const resigning = all((one) => one.resign?.());
+  const resignedMs = now();
+  const passingOn = all((one) => one.passOn?.());
+  yield until(callbacksMs, passingOn);
+  // The stores have used this time for their handover, so it does not extend their deadline.
+  const handedOverMs = now() - resignedMs;
   yield until(callbacksMs, resigning);
   yield waitForHandlers();
 
   // 3. Close: all modules close together. Messages still arrive meanwhile.
-  const closeMs = Math.max(timeoutMs, Math.min(now(), timeoutMs) + Math.min(CLOSE_MS, timeoutMs));
-  const closing = all((one) => one.finish?.());
-  yield until(Math.max(closeMs, deadline(Math.min(BRIEF_MS, timeoutMs / 2))), closing);
+  const closeMs = Math.max(timeoutMs, Math.min(now() - handedOverMs, timeoutMs) + Math.min(CLOSE_MS, timeoutMs));
+  const closedMs = Math.max(closeMs, deadline(Math.min(BRIEF_MS, timeoutMs / 2)));
+  const closing = all((one) => one.finish?.(closedMs - now()));
+  yield until(closedMs, closing);
   yield waitForHandlers();
   const flushing = all((one) => one.flush?.());
   yield until(deadline(Math.min(BRIEF_MS, timeoutMs)), flushing);

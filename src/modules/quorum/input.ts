@@ -27,6 +27,8 @@ export interface ReplicaOptions {
    * quorum by itself, and is paused until `resume`. With `saved` it is the only voter of a new quorum.
    */
   automatic?: boolean | undefined;
+  /** While it returns true, a leader whose leadership has ended sends heartbeats, but names no successor. */
+  delaysHandover?: (() => boolean) | undefined;
 }
 
 /** The inputs of a replica. */

@@ -438,6 +438,11 @@ export class Leader {
   /** Makes a voter with a complete log the next leader. This replica does not lead again in this term. */
   #handOver(): void {
     const { replica } = this;
+    if (replica.options.delaysHandover?.()) {
+      // The time to find a successor starts afterwards.
+      if (this.#leavingUntilMs !== undefined) this.#leavingUntilMs = replica.nowMs + replica.options.leaseMs / 2;
+      return;
+    }
     const { voters, next = voters } = this.#configuration;
     const others = next.filter((id) => id !== replica.id);
     const responsive = others.filter((id) => this.receivedWithin(id, replica.options.leaseMs));

@@ -9,9 +9,9 @@ import { number, type PullMessage, type PullResponse, QUERIES, record } from './
 import type { Replica } from './replica.js';
 
 /** The pause between two comparisons with one member. Source: guess, below the delay before it syncs. */
-const POLL_MS = 200;
+export const POLL_MS = 200;
 /** The first comparisons follow without a pause, and so without a timer. Source: a small sync takes two round trips. */
-const QUICK_POLLS = 4;
+export const QUICK_POLLS = 4;
 /** How long a silent member is awaited if another one has the data. Source: guess, above a busy event loop. */
 const SILENT_MS = 2000;
 /** The share of a limit from which a table counts as full. Source: guess. */
