@@ -156,9 +156,10 @@ describe('troubled paths', () => {
 
   test('a burst stops at the limit of unconfirmed bytes', 1, (seed) => {
     const sim = warm(seed, 30, { network: { delayMs: 50 } });
-    send(sim, 30, 100);
-    sim.run(20_000);
-    expect(send(sim, 50, 1, 1).inOneHop).toBeLessThanOrEqual((128 * 1024) / (128 * 29));
+    // This opens the windows of the neighbors, whose queues would end the burst sooner.
+    for (const _ of upTo(5)) send(sim, 1, 0, 30_000);
+    sim.run(16_000);
+    expect(send(sim, 20, 1, 400).inOneHop).toBe(8);
   });
 
   test('a crashed server keeps nobody in the tree', 2, (seed) => {
@@ -225,6 +226,8 @@ describe('changes of way', () => {
     const sim = warm(seed, 3);
     sim.run(6000);
     sim.cut(0, 2);
+    // Its graft arrives after member 1 has begun to leave.
+    sim.network.link(2, 1, { delayMs: 400 });
     sim.broadcast(0, 'last');
     sim.run(1);
     leave(sim, 0, () => {});
