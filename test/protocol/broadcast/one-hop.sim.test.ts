@@ -267,13 +267,15 @@ describe('changes of way', () => {
       sim.broadcast(from, [sent.length, new Uint8Array(bytes)], { tag });
       sent.push({ n: sent.length, from, tag });
     };
-    const other = () => 3 + random.below(6);
+    const other = (isFit = (_: number) => true) =>
+      random.sample(upTo(10, 3), 1, (one) => sim.isRunning(one) && isFit(one))[0] as number;
     const events = [
       () => broadcast(0, 30_000),
       () => sim.restartProxy(other(), 300),
       () => sim.suspend(other(), 1000),
       () => sim.join(sim.addMember(), other()),
-      () => sim.crash(9),
+      // In either way, a Go peer misses what its forwarder had when it crashed.
+      () => sim.crash(other((one) => !sim.stats(one).v1BroadcastsSent)),
       () => {
         for (const _ of upTo(100)) {
           broadcast(0, 100);
@@ -289,6 +291,8 @@ describe('changes of way', () => {
       }
     }
     const inOneHop = [0, 1, LEAVER].map((member) => hops(sim, member));
+    // The leaver may be a forwarder too.
+    sim.run(100);
     broadcast(LEAVER, 50);
     leave(sim, LEAVER, (hasWarned) => expect(hasWarned).toBe(false));
     sim.run(5000);
