@@ -168,6 +168,26 @@ describe.each(CASES.filter(([kind, keeper]) => keeper === (kind === 'withLock' ?
   },
 );
 
+test('a repeated cron run reads the saved progress', async () => {
+  const { all } = await members('backend');
+  const runs: { member: Cluster; read: number[] }[] = [];
+  for (const member of all) {
+    const own = await done(openStores(member));
+    const run = async ({ signal }: { signal: AbortSignal }) => {
+      runs.push({ member, read: sizes(own) });
+      await aborted(signal);
+      save(own);
+    };
+    const jobs = new Jobs(member, new Reloads(), { replicas: 3, autoRecover: false });
+    void jobs.cron('x', '* * * * * *', run, { retry: true });
+  }
+  await pass(25_000);
+  expect(runs).toHaveLength(1);
+  await done((runs[0] as (typeof runs)[0]).member.leave());
+  await pass(3000);
+  expect(runs[1]?.read).toEqual([KEYS, KEYS]);
+});
+
 test('an automatic leader that drains passes on after its writes', async () => {
   const { member, leave } = await stage('election', 'automatic', 'before', (signal, own) =>
     signal.addEventListener('abort', () => save(own)),
