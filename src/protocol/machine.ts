@@ -13,6 +13,7 @@ import type { Effect, VisibleState } from './effect.js';
 import { History } from './history.js';
 import type { Incidents } from './incidents.js';
 import type { Input, Packet } from './input.js';
+import { Arrivals } from './membership/arrivals.js';
 import type { KnownMember } from './membership/row.js';
 import { Capacity } from './requests/capacity.js';
 import type { Requests } from './requests/requests.js';
@@ -64,6 +65,7 @@ export abstract class Machine {
   /** We have left the cluster, so the machine ignores inputs and sends nothing. */
   left = false;
   readonly timers = new Timers();
+  readonly arrivals: Arrivals = new Arrivals(this);
   readonly #counters = new Map<string, number>();
   readonly #droppedMs = new Map<string, number>();
   #effects: Effect[] = [];
@@ -144,6 +146,7 @@ export abstract class Machine {
     // @source Lifeguard's slow message processing
     if (Math.max(leavesTimers ? 0 : lateMs, setMs) >= this.timing.probeIntervalMs) this.woke(setMs);
     if (!this.wall.agrees) this.followWall(passedMs);
+    if (input.type === 'release') this.arrivals.showSenders();
     if (!this.left) this.route(input);
     while (!this.left && !leavesTimers) {
       const run = this.timers.takeDue(nowMs);
@@ -161,7 +164,7 @@ export abstract class Machine {
   }
 
   emit(effect: Effect): void {
-    this.#effects.push(effect);
+    if (!this.arrivals.takes(effect)) this.#effects.push(effect);
   }
 
   /** @param requested - the application caused the change. */

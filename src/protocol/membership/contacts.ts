@@ -19,6 +19,7 @@ import {
 import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
+import type { Arrivals } from './arrivals.js';
 import type { IdConflicts } from './id-conflicts.js';
 import type { Members } from './members.js';
 import { type MemberRow, otherCluster, toRecord } from './row.js';
@@ -72,6 +73,7 @@ interface ContactContext extends Context {
   aheadMs(time: bigint): number;
   readonly apartMaxMs: number;
   readonly members: MemberLookup & Pick<Members, 'hasRoom' | 'merge' | 'setAddress'>;
+  readonly arrivals: Pick<Arrivals, 'afterAll'>;
   readonly conflicts: Pick<IdConflicts, 'found' | 'look' | 'unreachable'>;
   readonly pings: {
     expectAck(from: MemberId, timeoutMs: number, done: (alive: boolean) => void): number;
@@ -429,7 +431,7 @@ export class Contacts {
   }
 
   /**
-   * Completes the joins that were waiting for this member's table.
+   * Completes the joins that were waiting for this member's table, once the application sees its members.
    * @returns whether we were alone when one of them began.
    */
   viewArrived(from: MemberId): boolean {
@@ -437,7 +439,7 @@ export class Contacts {
     for (const join of ended) {
       // Not with the reply, where it would raise our cutoff for broadcasts above the ids of older versions.
       if (join.followed) this.context.learn(join.followed);
-      this.#finish(join);
+      this.context.arrivals.afterAll(() => this.#finish(join));
     }
     return ended.some(({ alone }) => alone);
   }

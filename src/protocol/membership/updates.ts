@@ -89,7 +89,14 @@ export class UpdateQueue {
 
   /** Queues a member's state after it changed, or after another member confirmed a suspicion. */
   addState(row: MemberRow, by: MemberId): void {
-    this.#add('s', row.id, stateUpdate(row, by));
+    // A state update alone would revive a restarted member with its former metadata. A record has the version too.
+    const { metadataBytes, version } = row;
+    const isNewProcess = metadataBytes > 0 && version >= row.incarnation;
+    const needsVersion = isNewProcess || version === 0n || metadataBytes > UPDATE_METADATA_BYTES_MAX;
+    if (row.state === 'alive' && row.dialect === 'native' && needsVersion) {
+      this.#waiting.delete(`s${row.id}`);
+      this.addRecord(row);
+    } else this.#add('s', row.id, stateUpdate(row, by));
   }
 
   /**

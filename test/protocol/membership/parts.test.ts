@@ -21,6 +21,7 @@ function withTable(self: number, known: readonly number[], limits: { membersMax?
     mint: () => hlcAt(1),
     learn() {},
     tooFarAhead: () => false,
+    arrivals: { hide() {}, show() {}, afterAll: (run: () => void) => run(), onContact: undefined },
     conflicts: { isAt() {}, moved() {} },
     updates: { size: 0, addRecord() {}, addChange() {}, addState() {}, clear() {} },
     suspicion: { confirm() {}, stateChanged() {} },
