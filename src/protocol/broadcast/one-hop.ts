@@ -28,7 +28,7 @@ import type { Feeds } from './feeds.js';
 import type { Held } from './message-cache.js';
 import type { ReceiptContext } from './receipts.js';
 
-/** Source: simulation; up to here, one hop takes no more packets than the tree. */
+/** Source: simulation; up to here, 20 broadcasts a second take fewer packets than in the tree. */
 const SERVERS_MAX = 64;
 /** Source: guess. It is below the size from which a feed sends pieces. */
 const PAYLOAD_BYTES_MAX = 1024;
