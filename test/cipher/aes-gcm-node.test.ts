@@ -1,0 +1,25 @@
+/** AES-GCM on `node:crypto` begins each encryption before it is needed. */
+import { expect, test } from 'vitest';
+import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
+
+const [OLD, NEW] = [new Uint8Array(32), new Uint8Array(16).fill(1)];
+const [TEXT, HEAD] = [Uint8Array.of(1, 2, 3), Uint8Array.of(9)];
+
+test('a prepared encryption never repeats a nonce', async () => {
+  const cipher = aesGcm([OLD]);
+  const nonces = new Set<string>();
+  for (let n = 0; n < 400; n++) {
+    const sealed = cipher.seal(TEXT, HEAD) as Uint8Array;
+    nonces.add(sealed.subarray(0, 12).join());
+    expect(cipher.open(sealed, HEAD)).toEqual(TEXT);
+    if (n % 3 > 0) await undefined;
+  }
+  expect([nonces.size, cipher.keyring.sealed]).toEqual([400, 400]);
+});
+
+test('a new primary key replaces the prepared encryption', async () => {
+  const cipher = aesGcm([OLD]);
+  await cipher.seal(TEXT, HEAD);
+  cipher.keyring.use(NEW);
+  expect(aesGcm([NEW]).open(cipher.seal(TEXT, HEAD) as Uint8Array, HEAD)).toEqual(TEXT);
+});
