@@ -74,6 +74,7 @@ export function several(transports: readonly Transport[]): Transport {
     },
     send: async (address, frame, options) => pick(address).send(address, frame, options),
     request: async (address, frame, options) => pick(address).request(address, frame, options),
+    hasShortPath: (address) => find(address)?.hasShortPath?.(address) === true,
     disconnect: (address) => find(address)?.disconnect?.(address),
     renew: (address, force) => find(address)?.renew?.(address, force),
     close,

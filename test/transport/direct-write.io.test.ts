@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { TLSSocket } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
-import { descriptorOf, writeDirectly } from '../../../src/transport/websocket/direct-write.node.js';
+import { descriptorOf, writeDirectly } from '../../src/transport/direct-write.node.js';
 
 async function pair() {
   const server = createServer().listen(0, '127.0.0.1');
