@@ -153,6 +153,11 @@ export abstract class Machine {
       if (!run) break;
       run();
     }
+    return this.takeEffects();
+  }
+
+  /** The effects since the last call, in order. The array belongs to the caller. */
+  takeEffects(): Effect[] {
     const effects = this.#effects;
     this.#effects = [];
     return effects;
