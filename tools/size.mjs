@@ -93,7 +93,7 @@ const FORBIDDEN_IN_CORE =
   /\/(v1|go)\/|^src\/((v1|cluster\/framing\/go-exchanges)\.ts|compressor\/.|transport\/(?!transport|address)|cipher\/secretbox|(testing|cli)\/|modules\/(?!metrics\.ts$))/;
 /** Full members, gateways, and what a page need not load because the browser has it. */
 const FORBIDDEN_IN_LEAF =
-  /\/(v1|go)\/|^src\/(v1|cluster\/(framing\/go-exchanges|create-cluster)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync)|transport\/(deadline|retry-kept)|wire\/native\/(frame|member-packets))\.ts|^src\/(gateway|protocol\/leaf-host|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|node_modules\//;
+  /\/(v1|go)\/|^src\/(v1|cluster\/(framing\/go-exchanges|create-cluster|messaging\/short-path)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync|delivery\/(short-path|loan))|transport\/(deadline|retry-kept)|wire\/native\/(frame|lone-frame|member-packets))\.ts|^src\/(gateway|protocol\/leaf-host|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|node_modules\//;
 /** The same, except for the subscriptions of the client. */
 const FORBIDDEN_IN_SINGLE = {
   test: (file) =>

@@ -80,6 +80,7 @@ export function networkOf(shell: Shell): Extension {
     return unlessFrozen(clock, confirmed, timeoutMs);
   };
   const flush = () => {
+    shell.shortPath?.catchUp();
     const drained = core.delivery.hasWork() ? shell.call((ref) => ({ type: 'drain', ref })) : undefined;
     const handedOff = handOff();
     // The application may broadcast again while the streams drain.

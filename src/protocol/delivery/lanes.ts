@@ -8,6 +8,8 @@ import { isForApplication, isModuleType, TYPES } from '../../messages/message-ty
 export const APPLICATION_LANE = 0;
 /** Added to a lane's number for the responses to its requests. */
 const RESPONSES = 128;
+/** The lane of responses to the application's requests. */
+export const RESPONSE_LANE = APPLICATION_LANE + RESPONSES;
 
 /**
  * Items of one lane that the receiver has not consumed. Source: the default `incomingRequestsMax`,
@@ -18,6 +20,8 @@ export const CREDIT_ITEMS = 1000;
 export const CREDIT_BYTES = 4 * 1024 * 1024;
 /** The memory of a queued item beside its payload. Source: estimate for V8. */
 export const ITEM_BYTES = 256;
+/** The largest header of a segment without a route. */
+export const HEAD_BYTES = 20;
 
 /** The lane of messages and requests of one type. */
 export function laneOf(messageType: number): number {

@@ -45,6 +45,8 @@ export interface ApplicationOptions {
   workloads: readonly WorkloadClass[];
   cluster?: Partial<ClusterOptions>;
   gateway?: GatewayInput;
+  /** `false`: the servers' transports have no short path. That of the sockets is removed. */
+  hasShortPath?: boolean;
   /** Runs before the first process starts. */
   prepare?(app: Application): void;
 }
@@ -152,6 +154,16 @@ export class Member extends Process {
     for (const workload of this.app.workloads) this.guard(() => workload.member?.(this));
   }
 
+  /** Makes a call to each of some members: in one burst, or so far apart that each can take the short path. */
+  callEach<To>(members: readonly To[], call: (to: To) => Promise<void>): Promise<unknown> {
+    const apartMs = Math.random() < 0.5 ? 0 : 3;
+    return Promise.all(
+      members.map((to, at) =>
+        apartMs ? sleep(apartMs * at).then(() => (this.isActive ? call(to) : undefined)) : call(to),
+      ),
+    );
+  }
+
   /** The members that it believes to be alive. */
   peers(): Member[] {
     const alive = this.cluster.members({ state: 'alive' }).filter(({ id }) => id !== this.cluster.id);
@@ -210,6 +222,20 @@ export class Application {
     return [...this.members, ...this.browsers];
   }
 
+  /** How many messages, requests and responses all servers have sent and received on the short path. */
+  get shortPath(): { sent: number; received: number } {
+    const sum = (name: 'sent' | 'received') =>
+      this.servers.reduce((total, { cluster }) => total + (cluster?.shell.shortPath?.[name] ?? 0), 0);
+    return { sent: sum('sent'), received: sum('received') };
+  }
+
+  /** Fails the run unless it has used the short path in both directions, or has none. */
+  expectShortPath(): void {
+    const { sent, received } = this.shortPath;
+    const isRight = this.options.hasShortPath === false ? sent + received === 0 : sent > 0 && received > 0;
+    if (!isRight) this.fail(`the short path has sent ${sent} items, and received ${received}`);
+  }
+
   /** The running instance of a workload, for conditions that add traffic of its kind. */
   workload<W extends Workload>(Class: WorkloadClass<W>): W {
     return this.workloads.find((one) => one instanceof Class) as W;
@@ -242,6 +268,7 @@ export class Application {
   createMember(host: Host, options: Partial<ClusterOptions> = {}): Promise<Cluster> {
     const resolver = { lookupIp: async () => this.dns().map(({ ip }) => ip), lookupSrv: async () => [] };
     const transport = socketTransport({ bind: `${host.ip}:${PORT}`, resolver });
+    if (this.options.hasShortPath === false) transport.hasShortPath = undefined;
     return createCluster({ transport, join: `app.test:${PORT}`, ...this.options.cluster, ...options });
   }
 

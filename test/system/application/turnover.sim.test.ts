@@ -29,6 +29,8 @@ function addWorker(app: Application): Server {
   return worker;
 }
 
+const isServer = (member: Member): member is Server => member instanceof Server;
+
 async function turnOver(app: Application): Promise<void> {
   const traffic = app.workload(Lossless);
   const oneOf = <T>(...choices: T[]) => app.random.sample(choices, 1, () => true)[0] as T;
@@ -53,6 +55,9 @@ async function turnOver(app: Application): Promise<void> {
     await process.run(async () => {
       await calls.get(process);
       for (let left = oneOf(0, 1, 1, 3); left > 0; left--) await traffic.work(process);
+      // A quiet run may have no request between two servers.
+      const to = process instanceof Server && app.shortPath.sent === 0 && traffic.peersOf(process).find(isServer);
+      if (to) await traffic.ask(process as Server, to);
       app.log(`${process.name} leaves`);
       process.isStopping = true;
       const startMs = process.nowMs;

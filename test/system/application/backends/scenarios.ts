@@ -29,5 +29,6 @@ export async function runOnRelay(seed: number, faults: Faults): Promise<void> {
   const prepare = (app: Application) => {
     site = new Site(app, { replicas, usesRelay: true });
   };
-  await simulate(seed, () => faults(site).then(() => site.expectRecovery()), { servers: replicas, workloads, prepare });
+  const options = { servers: replicas, workloads, prepare, hasShortPath: false };
+  await simulate(seed, () => faults(site).then(() => site.expectRecovery()), options);
 }

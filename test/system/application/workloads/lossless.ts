@@ -47,6 +47,11 @@ export class Lossless implements Workload {
     this.#listen(browser, await browser.client.subscribe('room'));
   }
 
+  /** The members to which a member may send directly. */
+  peersOf(from: Member): Member[] {
+    return from.peers().filter((one) => this.isReady(one) && !this.retiring.has(one));
+  }
+
   /** Makes one call of a random kind. Call it inside the process. */
   async work(from: Process): Promise<void> {
     const ready = [...this.#rooms.keys()].filter((one) => one !== from && one.isActive);
@@ -57,8 +62,7 @@ export class Lossless implements Workload {
       return this.#send('publication', from, subscribers, (data) => room?.publish(note, data));
     }
     const { cluster } = from;
-    const peers = from.peers().filter((one) => this.isReady(one) && !this.retiring.has(one));
-    const to = this.app.pick(peers);
+    const to = this.app.pick(this.peersOf(from));
     if (!to || choice < 0.8) {
       const members = ready.filter((one) => one instanceof Member);
       return this.#send('broadcast', from, members, (data) => cluster.broadcast(note, data));
@@ -68,12 +72,20 @@ export class Lossless implements Workload {
       const via = cluster.member(id)?.via ?? '';
       return this.#send(`message to ${to.name}`, from, [to], (data) => cluster.send(id, note, { ...data, via }));
     }
-    if ((await cluster.request(to.cluster.id, echo, from.name)) !== from.name)
-      this.app.fail(`${from.name} got a wrong response`);
+    return this.ask(from, to);
+  }
+
+  /** The first request opens the streams, so that the second can take the short path. */
+  async ask(from: Member, to: Server): Promise<void> {
+    for (const text of [from.name, to.name]) {
+      if ((await from.cluster.request(to.cluster.id, echo, text)) !== text)
+        this.app.fail(`${from.name} got a wrong response`);
+    }
   }
 
   verify(): void {
     if (this.#checked === 0) this.app.fail('no delivery was checked');
+    this.app.expectShortPath();
   }
 
   async #send(kind: string, from: Process, receivers: Process[], call: (data: Note) => unknown) {

@@ -69,10 +69,11 @@ export class Messages implements Workload {
         this.#ledger.receive(data, member, this.#pair(sender, member).lost === 0 && !mayBeOvertaken);
       }),
     );
-    member.repeat('send', 1000, () => Promise.all(member.peers().map((to) => this.send(member, to))));
+    member.repeat('send', 1000, () => member.callEach(member.peers(), (to) => this.send(member, to)));
   }
 
   verify(): void {
+    if (this.app.servers.length > 1) this.app.expectShortPath();
     for (const { from, to, lost } of this.#pairs.values()) {
       const isLeaf = (member: Member) => this.app.leaves.includes(member);
       // A crashed sender reports nothing, and a leaf's send() is not confirmed by the receiver.

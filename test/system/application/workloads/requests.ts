@@ -40,7 +40,10 @@ export class Requests implements Workload {
   member(member: Member): void {
     member.repeat('request', 1500, () => {
       const peers = member.peers();
-      return Promise.all(this.app.servers.filter((to) => peers.includes(to)).map((to) => this.request(member, to)));
+      return member.callEach(
+        this.app.servers.filter((to) => peers.includes(to)),
+        (to) => this.request(member, to),
+      );
     });
   }
 

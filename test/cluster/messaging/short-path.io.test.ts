@@ -1,0 +1,174 @@
+/** The short path on real sockets. `test/system/application/short-path.sim.test.ts` compares it with the general one. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { Duplex } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { plainClock } from '../../../src/base/clock.js';
+import { aesGcm as webAesGcm } from '../../../src/cipher/aes-gcm.js';
+import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
+import { type Cluster, type ClusterOptions, createCluster, defineMessage, defineRequest } from '../../../src/index.js';
+import { createGroup } from '../../../src/modules/group/index.js';
+import type { ShortPath } from '../../../src/protocol/delivery/short-path.js';
+import { several } from '../../../src/transport/several.js';
+import { type SocketTransportOptions, socketTransport } from '../../../src/transport/socket/socket.node.js';
+import type { Transport } from '../../../src/transport/transport.js';
+
+const note = defineMessage<number>('note');
+const echo = defineRequest<number, number>('echo');
+const KEY = new Uint8Array(32);
+
+const sockets = (options?: Partial<SocketTransportOptions>) => socketTransport({ bind: '127.0.0.1:0', ...options });
+const pathOf = ({ shell }: Cluster) => shell.shortPath as ShortPath;
+
+/** Two members whose streams are established. */
+async function pair(transport: () => Transport = sockets, options: Partial<ClusterOptions> = {}) {
+  const a = await createCluster({ transport: transport(), ...options });
+  const b = await createCluster({ transport: transport(), ...options });
+  onTestFinished(async () => void (await Promise.all([a.close(), b.close()])));
+  const got: number[] = [];
+  b.on(note, ({ data }) => void got.push(data));
+  b.handle(echo, ({ data }) => data);
+  await a.join(b.address);
+  for (let n = 0; n < 5; n++) await a.request(b.id, echo, n);
+  return { a, b, got };
+}
+
+/** Repeats `attempt` until its item has taken the short path. A timer that is due may prevent that. */
+async function whenShort<T>(from: Cluster, attempt: () => T): Promise<T> {
+  for (;;) {
+    await sleep(5);
+    const { sent } = pathOf(from);
+    const result = attempt();
+    if (pathOf(from).sent > sent) return result;
+  }
+}
+
+test.each([
+  ['without a key', sockets, {}],
+  ['with a key', sockets, { cipher: aesGcm([KEY]) }],
+  ['with an asynchronous cipher', sockets, { cipher: webAesGcm([KEY]) }],
+  ['with several transports', () => several([sockets()]), {}],
+])('requests with a signal take it %s', async (_, transport, options) => {
+  const { a, b } = await pair(transport, options);
+  const { signal } = new AbortController();
+  for (let n = 0; n < 100; n++) expect(await a.request(b.id, echo, n, { signal })).toBe(n);
+  for (const { sent, received } of [a, b].map(pathOf)) expect(Math.min(sent, received)).toBeGreaterThan(50);
+  expect(a.stats()).toMatchObject({ requestsSent: 105, requestsPending: 0, streamItems: 0 });
+});
+
+test('requestAny takes it', async () => {
+  const { a, b } = await pair();
+  b.setMetadata({ role: 'echo' });
+  const group = createGroup(a, { where: { role: 'echo' } });
+  await vi.waitFor(() => expect(a.member(b.id)?.metadata.role).toBe('echo'), 10_000);
+  const { sent } = pathOf(a);
+  for (let n = 0; n < 20; n++) expect(await group.requestAny(echo, n)).toBe(n);
+  expect(pathOf(a).sent - sent).toBeGreaterThan(10);
+});
+
+test('a transport that wraps send sees every frame', async () => {
+  let frames = 0;
+  const { a, b } = await pair(() => {
+    const transport = sockets();
+    const send: Transport['send'] = (...all) => {
+      frames++;
+      return transport.send(...all);
+    };
+    return { ...transport, send };
+  });
+  const framesSent = () => a.stats().framesSent + b.stats().framesSent - frames;
+  const before = framesSent();
+  await whenShort(a, () => a.request(b.id, echo, 1));
+  expect(framesSent()).toBe(before);
+});
+
+test('a synchronous pipe runs no handler inside send()', async () => {
+  const listeners = new Map<number, (stream: Duplex) => void>();
+  const pipes = () =>
+    sockets({
+      listen: async (_host, _port, accept) => ({ port: listeners.set(listeners.size + 1, accept).size, close() {} }),
+      async dial({ port }) {
+        const end = (other: () => Duplex): Duplex =>
+          new Duplex({
+            read() {},
+            write(chunk, _, done) {
+              other().emit('data', chunk);
+              done();
+            },
+            destroy(error, done) {
+              other().destroy();
+              done(error);
+            },
+          });
+        const near = end(() => far);
+        const far: Duplex = end(() => near);
+        listeners.get(port)?.(far);
+        return near;
+      },
+    });
+  const { a, b, got } = await pair(pipes);
+  let sent = 0;
+  const during = await whenShort(a, () => {
+    void a.send(b.id, note, ++sent);
+    return [...got];
+  });
+  expect(during).not.toContain(sent);
+  await vi.waitFor(() => expect(got).toHaveLength(sent));
+});
+
+test('frames from an unconfirmed address take the general path', async () => {
+  const claim = { ask() {}, confirm() {} };
+  const { a, b } = await pair(() => {
+    const transport = sockets();
+    const start: Transport['start'] = (host) =>
+      transport.start({ ...host, receive: (frame, source) => host.receive(frame, { ...source, claim }) });
+    return { ...transport, start };
+  });
+  await whenShort(a, () => a.request(b.id, echo, 1));
+  expect([a, b].map((one) => pathOf(one).received)).toEqual([0, 0]);
+});
+
+test('a message stays behind an earlier broadcast', async () => {
+  const { a, b, got } = await pair();
+  for (let n = 0; n < 20; n += 2) {
+    await sleep(3);
+    void a.broadcast(note, n);
+    await a.send(b.id, note, n + 1);
+  }
+  await vi.waitFor(() => expect(got).toEqual(Array.from({ length: 20 }, (_, n) => n)));
+});
+
+test('a burst shares packets, from its second message on', async () => {
+  const { a, b, got } = await pair(sockets, { clock: { ...plainClock(() => 0) } });
+  const { sent } = pathOf(a);
+  for (let burst = 1; burst <= 5; burst++) {
+    await Promise.all(Array.from({ length: 20 }, (_, n) => a.request(b.id, echo, n)));
+  }
+  // Only the first item of the first burst looked lone.
+  expect(pathOf(a).sent - sent).toBe(1);
+  expect(got).toEqual([]);
+});
+
+test('a loop of awaited sends writes before it yields', async () => {
+  let nowMs = 0;
+  const frameTimes: number[] = [];
+  const { a, b, got } = await pair(
+    () =>
+      sockets({
+        async dial({ host, port }) {
+          const socket = connect({ host, port, noDelay: true });
+          await once(socket, 'connect');
+          const write = socket.write.bind(socket) as (...all: unknown[]) => boolean;
+          return Object.assign(socket, { write: (...all: unknown[]) => frameTimes.push(nowMs) && write(...all) });
+        },
+      }),
+    { clock: { ...plainClock(() => (nowMs += 0.001)), afterTurn: (run) => void setImmediate(run) } },
+  );
+  frameTimes.length = 0;
+  // Shorter than the time after which a loop yields to the event loop.
+  for (let n = 0; n < 16; n++, nowMs += 0.25) await a.send(b.id, note, n);
+  expect(frameTimes.length).toBeGreaterThanOrEqual(2);
+  expect(frameTimes.length).toBeLessThanOrEqual(3);
+  await vi.waitFor(() => expect(got).toHaveLength(16));
+});
