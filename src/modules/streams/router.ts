@@ -53,9 +53,8 @@ export class StreamRouter implements StreamPort<Member> {
   readonly #opening = new Map<string, Promise<unknown>>();
   /** For each member, the last of the pages that wait to be sent. */
   readonly #sending = new Map<MemberId, Promise<void>>();
-  /** The ids of servers by their aliases, and the member list that they are from. */
+  /** The ids of servers by their aliases. */
   #ids = new Map<string, MemberId>();
-  #listed: readonly Member[] | undefined;
 
   constructor(private readonly cluster: Cluster) {
     const host: StreamsHost = new ModuleHost(cluster, { kind: 'streams', name: 'default' });
@@ -162,7 +161,7 @@ export class StreamRouter implements StreamPort<Member> {
     this.#checkOpen();
     if (to === cluster.id) return (await this.producer.read(limited))();
     const isGone = () => {
-      const member = cluster.member(to);
+      const member = host.member(to);
       // A member that has only just started may not know the producer yet.
       return member ? !isActive(member) : !host.isStarting;
     };
@@ -193,10 +192,10 @@ export class StreamRouter implements StreamPort<Member> {
   #producerOf(run: string): MemberId {
     const [alias = ''] = run.split('/', 1);
     if (alias === this.producer.alias) return this.cluster.id;
-    const members = this.cluster.members();
-    if (!this.#ids.has(alias) && members !== this.#listed) {
-      this.#listed = members;
-      this.#ids = new Map(members.filter(({ via }) => !via).map(({ id }) => [aliasOf(id), id]));
+    if (!this.#ids.has(alias)) {
+      const known = new Set(this.#ids.values());
+      const ids = this.#host.serverIds();
+      if (ids.some((id) => !known.has(id))) this.#ids = new Map(ids.map((id) => [aliasOf(id), id]));
     }
     return this.#ids.get(alias) ?? '';
   }

@@ -1,8 +1,10 @@
 /** Streamed responses between members. */
 import { PassThrough } from 'node:stream';
 import { expect, test, vi } from 'vitest';
+import { STARTING_MS } from '../../../src/cluster/starting.js';
 import { RequestError } from '../../../src/index.js';
 import { createStreams } from '../../../src/modules/streams/index.js';
+import type { Core } from '../../../src/protocol/member.js';
 import { collect, custom, numbers, portOf, streamWorld } from '../../client/streams-world.js';
 import { range } from '../../client/world.js';
 
@@ -156,4 +158,19 @@ test('mistakes get errors that name the fix', async () => {
   expect(await w.wait(collect(streams.open(custom, null)).done)).toEqual(['ERR_HANDLER']);
   expect(JSON.stringify(w.servers[0].log)).toContain('async function*');
   expect(() => streams.handle(custom, async function* () {})).toThrow('already has a handler');
+});
+
+test('a stream is read from a producer that has not appeared', async () => {
+  const w = await streamWorld();
+  await w.h.clock.advance(STARTING_MS);
+  const producer = await w.h.member({ metadata: { key: 'k'.repeat(2000) } });
+  createStreams(producer).handle(custom, async function* () {
+    yield 1;
+  });
+  const seed = w.servers[1].cluster;
+  for (const { shell } of [seed, producer]) vi.spyOn((shell.core as Core).sync, 'onPull').mockReturnValue();
+  await w.wait(producer.join(seed.address));
+  await w.h.clock.advance(200);
+  expect(await w.wait(collect(w.at(0).open(custom, null, { member: producer.id })).done)).toEqual([1, 'END']);
+  expect(w.servers[0].cluster.member(producer.id)).toBeUndefined();
 });
