@@ -74,6 +74,8 @@ export type Input =
   | { type: 'drain'; ref: number }
   /** Settles when a neighbor has this member's broadcasts, or none can get them. No `ref`: there are none. */
   | { type: 'hand-off'; ref?: number }
+  /** `leave()` was called, so messages and requests stop waiting for their senders' metadata. */
+  | { type: 'show-senders' }
   /** The member is about to leave, so received broadcasts stop waiting for missing ones. */
   | { type: 'release' }
   /** The last input of a member that closes without leaving. */

@@ -146,7 +146,7 @@ export abstract class Machine {
     // @source Lifeguard's slow message processing
     if (Math.max(leavesTimers ? 0 : lateMs, setMs) >= this.timing.probeIntervalMs) this.woke(setMs);
     if (!this.wall.agrees) this.followWall(passedMs);
-    if (input.type === 'release') this.arrivals.showSenders();
+    if (input.type === 'show-senders') this.arrivals.showSenders();
     if (!this.left) this.route(input);
     while (!this.left && !leavesTimers) {
       const run = this.timers.takeDue(nowMs);

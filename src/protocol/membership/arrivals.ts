@@ -34,6 +34,7 @@ export class Arrivals {
   onContact: ((id: MemberId) => void) | undefined;
   readonly #hidden = new Map<MemberId, Arrival>();
   #bytes = 0;
+  #bytesMax = BYTES_MAX;
 
   constructor(
     private readonly context: { schedule(delayMs: number, run: () => void): unknown; emit(effect: Effect): void },
@@ -76,8 +77,9 @@ export class Arrivals {
     for (const listener of arrival.listeners) listener();
   }
 
-  /** Shows the members whose messages wait, because this member is about to leave. */
+  /** Lets no message or request wait any more, because this member is about to leave. */
   showSenders(): void {
+    this.#bytesMax = 0;
     for (const [id, { bytes }] of this.#hidden) if (bytes > 0) this.show(id);
   }
 
@@ -98,7 +100,7 @@ export class Arrivals {
       const bytes = MESSAGE_BYTES + effect.payload.length;
       arrival.bytes += bytes;
       this.#bytes += bytes;
-      if (this.#bytes > BYTES_MAX) this.show(id);
+      if (this.#bytes > this.#bytesMax) this.show(id);
       else if (effect.type !== 'message' || effect.direct) this.onContact?.(id);
     }
     return true;

@@ -1,5 +1,6 @@
 /** What the application sees while a member's large metadata is on its way. */
 import { expect, test, vi } from 'vitest';
+import { ModuleHost } from '../../../src/cluster/module-host.js';
 import { createGateway, type GatewayOptions } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
 import { createDataGroup } from '../../../src/modules/group/index.js';
@@ -152,4 +153,25 @@ test("messages that wait never reach a leaf's next login", async () => {
   await h.within(leaf.reconnect(), 4000);
   expect(logs[1]).toEqual(['joined undefined']);
   expect(gaps).toHaveLength(1);
+});
+
+test('leave() first responds to the requests that wait', async () => {
+  const { h, server, leaf, member } = await blocked();
+  const responses = Promise.allSettled([server, leaf].map(({ id }) => member.request(id, echo, 7)));
+  await h.clock.advance(50);
+  await h.within(leaf.leave(), 2000);
+  await h.within(server.leave(), 2000);
+  expect(await h.within(responses, 100)).toEqual(Array(2).fill({ status: 'fulfilled', value: 7 }));
+});
+
+test('a message that arrives during leave() does not wait', async () => {
+  const { h, server, member, logs } = await blocked();
+  const host = new ModuleHost(server, { kind: 'slow' });
+  host.onLeave(() => new Promise((resolve) => h.clock.schedule(500, resolve)));
+  const left = server.leave();
+  await h.clock.advance(50);
+  await member.send(server.id, note, 1);
+  await h.clock.advance(50);
+  expect(logs[0]).toEqual(['joined undefined', 'note undefined']);
+  await h.within(left, 2000);
 });
