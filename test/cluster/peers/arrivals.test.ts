@@ -175,3 +175,16 @@ test('a message that arrives during leave() does not wait', async () => {
   expect(logs[0]).toEqual(['joined undefined', 'note undefined']);
   await h.within(left, 2000);
 });
+
+test("messages that wait never reach a leaf's next user", async () => {
+  let user = 'ada';
+  const { h, gateways, leaf, member, logs } = await blocked({ authorize: () => ({ user }) });
+  await member.send(leaf.id, note, 1);
+  await h.clock.advance(100);
+  user = 'ben';
+  for (const gateway of gateways.values()) void gateway.disconnect(leaf.self);
+  await h.until(() => leaf.self.user === 'ben', 2000);
+  expect(logs[1]).toEqual([]);
+  await h.clock.advance(4000);
+  expect(logs[1]).toEqual(['joined undefined']);
+});
