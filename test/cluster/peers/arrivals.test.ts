@@ -5,6 +5,7 @@ import { createGateway, type GatewayOptions } from '../../../src/gateway/gateway
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
 import { createDataGroup } from '../../../src/modules/group/index.js';
 import type { Core } from '../../../src/protocol/member.js';
+import { type MemberRow, toRecord } from '../../../src/protocol/membership/row.js';
 import { Harness } from '../../support/cluster-harness.js';
 
 const note = defineMessage<unknown>('note');
@@ -187,4 +188,35 @@ test("messages that wait never reach a leaf's next user", async () => {
   expect(logs[1]).toEqual([]);
   await h.clock.advance(4000);
   expect(logs[1]).toEqual(['joined undefined']);
+});
+
+/** A member that `server` has seen die, and that a state update revives, as earlier releases send it. */
+async function revived() {
+  const { h, seed, server, member, logs, unblock } = await blocked();
+  unblock();
+  await h.clock.advance(5000);
+  const { members } = server.shell.core as Core;
+  const own = (member.shell.core as Core).members;
+  const former = toRecord(own.self, true);
+  const log = logs[0] as string[];
+  members.mergeState(members.get(member.id) as MemberRow, former.incarnation, 'dead', server.id, true);
+  own.renewSelf('alive');
+  members.applyOpinion({ id: member.id, state: 'alive', incarnation: own.self.incarnation }, seed.id);
+  log.length = 0;
+  return { h, seed, members, own, former, log };
+}
+
+test('a fetch of unchanged metadata causes no event', async () => {
+  const { h, log } = await revived();
+  await h.clock.advance(2000);
+  expect(log).toEqual(['state db://new', 'joined db://new']);
+});
+
+test('an outdated record does not end the wait', async () => {
+  const { h, seed, members, own, former, log } = await revived();
+  own.updateSelf({ metadata: { ...metadata, url: 'db://next' } });
+  members.merge(former, seed.id);
+  expect(members.get(former.id)?.version).toBe(0n);
+  await h.clock.advance(2000);
+  expect(log).toContain('joined db://next');
 });
