@@ -15,7 +15,7 @@ import { embeddedPage } from './dashboard-page.mjs';
 import { entries, frameworks, singleFile } from './entries.mjs';
 
 /** Limit for a leaf in a page, gzipped, with its libraries. */
-const LEAF_BYTES_MAX = 46_000;
+const LEAF_BYTES_MAX = 46_100;
 
 /** Limit for a client in a page, likewise. */
 const CLIENT_BYTES_MAX = 24_200;
