@@ -83,6 +83,34 @@ test('a transport that wraps send sees every frame', async () => {
   expect(framesSent()).toBe(before);
 });
 
+test('a lost and a repeated frame change nothing', async () => {
+  /** How often the next lone frames are written. */
+  const copies: number[] = [];
+  const { a, b, got } = await pair(() => {
+    const transport = sockets();
+    const send: Transport['send'] = async (address, frame, options) => {
+      const length = (options.isLone ? copies.shift() : undefined) ?? 1;
+      await Promise.all(Array.from({ length }, () => transport.send(address, frame, options)));
+    };
+    return { ...transport, send };
+  });
+  copies.push(2, 0);
+  for (let n = 0; n < 6; n++, await sleep(3)) await a.send(b.id, note, n);
+  await vi.waitFor(() => expect(got).toEqual([0, 1, 2, 3, 4, 5]), 10_000);
+  expect(copies).toEqual([]);
+});
+
+test('a request over the limit takes the general path', async () => {
+  const { a, b } = await pair(sockets, { limits: { incomingRequestsMax: 1 } });
+  const hang = defineRequest<number, number>('hang');
+  b.handle(hang, () => new Promise(() => {}));
+  a.request(b.id, hang, 1).catch(() => {});
+  await vi.waitFor(() => expect(b.stats().requestsIncoming).toBe(1));
+  const { received } = pathOf(b);
+  for (let n = 0; n < 5; n++) await expect(a.request(b.id, echo, n)).rejects.toMatchObject({ code: 'ERR_OVERLOADED' });
+  expect(pathOf(b).received).toBe(received);
+});
+
 test('a synchronous pipe runs no handler inside send()', async () => {
   const listeners = new Map<number, (stream: Duplex) => void>();
   const pipes = () =>

@@ -1,6 +1,6 @@
 /** The same seeded program runs with and without the short path, and its applications must observe the same. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { expect, onTestFinished } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { snappy } from '../../../src/compressor/snappy.js';
 import { type ClusterOptions, defineMessage, defineRequest, RequestError } from '../../../src/index.js';
@@ -101,7 +101,7 @@ async function observe(seed: number, hasShortPath: boolean) {
     const data: Data = { n: calls++, how, text: 'x'.repeat(size) };
     const [message, request] = [oneOf(MESSAGES), oneOf(how === 'soon' ? [...REQUESTS, unhandled] : REQUESTS)];
     const ending = how === 'never' ? oneOf(['timeout', 'abort']) : oneOf(['signal', 'nothing']);
-    const limitMs = oneOf([300, 1200]);
+    const limitMs = oneOf([40, 40, 300, 1200]);
     const call = () => {
       if (!isRequest) return from.cluster.send(to.cluster.id, message, data);
       const signal = ending === 'abort' ? AbortSignal.timeout(limitMs) : new AbortController().signal;
@@ -209,4 +209,25 @@ seeded(3)('applications observe the same with the short path', 6, async (seed) =
   expect(short.seen['server0 lost']).toEqual([3]);
   expect(general).toMatchObject({ sent: 0, received: 0 });
   expect(Math.min(short.sent, short.received)).toBeGreaterThan(100);
+});
+
+test('a request times out on time during a loan', async () => {
+  const app = new Application(1, { workloads: [] });
+  const tookMs: number[] = [];
+  const scenario = async () => {
+    const [from, to] = [app.addServer(), app.addServer()];
+    await app.sleep(5000);
+    await to.run(() => to.cluster.handle(inner, () => new Promise<number>(() => {})));
+    await from.run(async () => {
+      for (let n = 0; n < 8; n++, await sleep(150)) {
+        const startMs = from.nowMs;
+        await from.cluster.request(to.cluster.id, inner, n, { timeoutMs: 20 }).catch(() => {});
+        tookMs.push(from.nowMs - startMs);
+      }
+    });
+  };
+  await run(app, scenario, onTestFinished);
+  expect(app.shortPath.sent).toBeGreaterThan(4);
+  expect(Math.min(...tookMs)).toBeGreaterThanOrEqual(20);
+  expect(Math.max(...tookMs)).toBeLessThan(23);
 });
