@@ -19,7 +19,7 @@ export interface Tally {
 
 /** What a census needs of its hub's shell. */
 interface CensusOwner {
-  readonly host: Pick<ModuleHost, 'cluster' | 'closed' | 'firstJoin' | 'supports'>;
+  readonly host: Pick<ModuleHost, 'arrivingServers' | 'cluster' | 'closed' | 'firstJoin' | 'member' | 'supports'>;
   readonly hub: Hub;
   /** Sends the request that finds hubs. A 0.2.0 hub gets it without the query. */
   request(id: MemberId, query: Query): Promise<unknown>;
@@ -39,6 +39,13 @@ export class Census {
   #hasWarned = false;
 
   constructor(private readonly owner: CensusOwner) {}
+
+  /** The other members that are hubs, or may be. The mesh learns of a member only when it has appeared. */
+  hubs(): MemberId[] {
+    const { host, hub } = this.owner;
+    const arriving = host.arrivingServers().flatMap(({ id }) => (host.supports(id, 'channels') ? id : []));
+    return [...new Set([...hub.mesh.ids(), ...arriving])];
+  }
 
   /** The response of this hub. */
   tally({ count = '', online }: Query): Tally {
@@ -92,12 +99,12 @@ export class Census {
 
   /** Skips the members that have left or are no hubs. Never rejects. */
   async #requestAll(query: Query): Promise<{ tallies: Tally[]; failures: string[] }> {
-    const { host, hub, request } = this.owner;
+    const { host, request } = this.owner;
     const tallies = [this.tally(query)];
     const failures: string[] = [];
     const sendRequest = async (id: MemberId) => {
       const fail = (why: string) =>
-        failures.push(`${id} at ${host.cluster.member(id)?.address ?? 'an unknown address'} (${why})`);
+        failures.push(`${id} at ${host.member(id)?.address ?? 'an unknown address'} (${why})`);
       try {
         const response = await request(id, host.supports(id, 'census') ? query : {});
         if (response === true) fail('it runs an older version');
@@ -105,10 +112,10 @@ export class Census {
         else if (response) fail('its response is malformed');
       } catch (error) {
         const { code } = error as GossipError;
-        if (code !== 'ERR_NO_HANDLER' && hub.mesh.ids().includes(id)) fail(code);
+        if (code !== 'ERR_NO_HANDLER' && this.hubs().includes(id)) fail(code);
       }
     };
-    await Promise.all(Array.from(new Set(hub.mesh.ids()), sendRequest));
+    await Promise.all(this.hubs().map(sendRequest));
     return { tallies, failures };
   }
 }

@@ -45,7 +45,7 @@ export class StoreHandover {
   constructor(
     private readonly host: Pick<
       ModuleHost,
-      'clock' | 'closed' | 'cluster' | 'duringLeave' | 'firstJoin' | 'log' | 'onDetach'
+      'arrivingServers' | 'clock' | 'closed' | 'cluster' | 'duringLeave' | 'firstJoin' | 'log' | 'onDetach'
     >,
     private readonly replica: Replica,
     private readonly replicas: () => string[],
@@ -116,10 +116,12 @@ export class StoreHandover {
   #awaited(): string[] {
     const nowMs = this.host.clock.now();
     const isSafe = this.#isSafe;
+    const arriving = this.host.arrivingServers().map(({ id }) => id);
+    const isStarting = (id: string) => arriving.includes(id) || nowMs < (this.#starting.get(id) ?? nowMs);
     return this.replicas().filter((id) => {
       const state = this.#states.get(id) ?? 'silent';
       if (state === 'silent') return !isSafe || nowMs < this.#startMs + SILENT_MS;
-      return state === 'without' ? !isSafe && nowMs < (this.#starting.get(id) ?? nowMs) : state === 'lacks';
+      return state === 'without' ? !isSafe && isStarting(id) : state === 'lacks';
     });
   }
 

@@ -206,9 +206,9 @@ export class StreamRouter implements StreamPort<Member> {
 
   #servers(): Member[] {
     const { id: self } = this.cluster;
-    return this.cluster
-      .members()
-      .filter((one) => isActive(one) && !one.via && one.protocol !== 'v1' && one.id !== self);
+    return [...this.cluster.members(), ...this.#host.arrivingServers()].filter(
+      (one) => isActive(one) && !one.via && one.protocol !== 'v1' && one.id !== self,
+    );
   }
 
   /** @returns `undefined` if the member has no streams. */
@@ -251,7 +251,7 @@ export class StreamRouter implements StreamPort<Member> {
           if (found) return;
           // A server that has crashed is soon declared dead, and its streams have ended with it.
           await sleep(host.clock, RETRY_MS, { signals: [host.closed] });
-          if (found || host.closed.aborted || !isActive(this.cluster.member(member.id))) return;
+          if (found || host.closed.aborted || !isActive(host.member(member.id))) return;
           if (host.clock.now() + RETRY_MS < untilMs) return request(member);
           cause = error;
         }

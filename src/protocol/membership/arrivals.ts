@@ -40,6 +40,11 @@ export class Arrivals {
     private readonly context: { schedule(delayMs: number, run: () => void): unknown; emit(effect: Effect): void },
   ) {}
 
+  /** The members that are hidden now. */
+  ids(): Iterable<MemberId> {
+    return this.#hidden.keys();
+  }
+
   /** A row as the application may see it. */
   visible(row: KnownMember): KnownMember | undefined {
     const arrival = this.#hidden.get(row.id);
