@@ -3,7 +3,10 @@ import { expect, test, vi } from 'vitest';
 import { defineStream } from '../../src/client/index.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { STARTING_MS } from '../../src/cluster/starting.js';
+import { defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
+import { createGroup } from '../../src/modules/group/index.js';
+import { createRing } from '../../src/modules/ring/index.js';
 import { ScheduleHandover } from '../../src/modules/schedule/handover.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { createStreams } from '../../src/modules/streams/index.js';
@@ -17,7 +20,7 @@ async function world() {
   const h = new Harness();
   const [seed, server] = await h.pair();
   await h.clock.advance(STARTING_MS);
-  const member = await h.member({ metadata });
+  const member = await h.member({ tags: ['worker'], metadata });
   const join = async () => {
     for (const { shell } of [seed, member]) vi.spyOn((shell.core as Core).sync, 'onPull').mockReturnValue();
     await h.within(member.join(seed.address), 1000);
@@ -83,4 +86,20 @@ test('a schedule passes an interrupted run on to it', async () => {
     1000,
   );
   expect([...next.runs]).toEqual([[1000, 7]]);
+});
+
+test('groups and rings wait for it, if it has their tag', async () => {
+  const { h, server, member, join } = await world();
+  const echo = defineRequest<number, number>('echo');
+  member.handle(echo, ({ data }) => data);
+  await join();
+  const call = (tag: string) =>
+    Promise.allSettled([
+      createGroup(server, { tag }).requestAny(echo, 1),
+      createRing(server, { tag }).request('key', echo, 1),
+    ]);
+  const refused = { status: 'rejected', reason: code('ERR_UNKNOWN_MEMBER') };
+  expect(await h.within(call('other'), 50)).toEqual([refused, refused]);
+  expect(await h.within(call('worker'), 3000)).toEqual(Array(2).fill({ status: 'fulfilled', value: 1 }));
+  expect(server.stats()['group.askedAgain']).toBe(1);
 });

@@ -15,7 +15,11 @@ export class WaitingCalls {
   #bytes = 0;
   #isClosed = false;
 
-  constructor(private readonly host: ModuleHost) {}
+  /** @param isFilling - whether the group's only other members are about to appear. Calls then outlast their `waitMs`. */
+  constructor(
+    private readonly host: ModuleHost,
+    private readonly isFilling: () => boolean,
+  ) {}
 
   /**
    * Runs rounds until one succeeds, fails for good, or ends after `waitMs`.
@@ -30,7 +34,8 @@ export class WaitingCalls {
     const { host } = this;
     const { cluster, clock } = host;
     const untilMs = clock.now() + waitMs;
-    const search: Search = { refused: new Set(), isRepeated: false, isOver: () => clock.now() >= untilMs };
+    const isOver = () => clock.now() >= untilMs && !this.isFilling();
+    const search: Search = { refused: new Set(), isRepeated: false, isOver };
     const encoded = host.encode(data);
     const checkLogin = loginGuard(cluster);
     try {
@@ -44,7 +49,8 @@ export class WaitingCalls {
         if (!search.isRepeated) this.#reserve(encoded.length);
         search.isRepeated = true;
         const signals = [signal, cluster.closed];
-        await sleep(clock, Math.ceil(Math.min(pauseMs, untilMs - clock.now())), { signals, sleepers: this.#sleepers });
+        const restMs = this.isFilling() ? pauseMs : untilMs - clock.now();
+        await sleep(clock, Math.ceil(Math.min(pauseMs, restMs)), { signals, sleepers: this.#sleepers });
         this.#check(signal);
         checkLogin();
       }

@@ -96,7 +96,7 @@ export class RingRouter {
       if (this.#isClosed) throw new GossipError('ERR_CLOSED', 'this ring is closed');
       if (signal?.aborted) throw abortError(signal);
       checkLogin();
-      if (!owner && attempt === 0) throw this.#noOwner();
+      if (!owner && attempt === 0 && !host.arrivingServers(this.tag).length) throw this.#noOwner();
       const mode = owner && modeOf(owner.id);
       if (owner && mode && clock.now() < deadlineMs) {
         const request = requestFor(owner.id);
