@@ -1,5 +1,7 @@
 /** AES-GCM on `node:crypto` begins each encryption before it is needed. */
-import { expect, test } from 'vitest';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 
 const [OLD, NEW] = [new Uint8Array(32), new Uint8Array(16).fill(1)];
@@ -22,4 +24,21 @@ test('a new primary key replaces the prepared encryption', async () => {
   await cipher.seal(TEXT, HEAD);
   cipher.keyring.use(NEW);
   expect(aesGcm([NEW]).open(cipher.seal(TEXT, HEAD) as Uint8Array, HEAD)).toEqual(TEXT);
+});
+
+test.each([
+  ['Node', 1],
+  ['Deno', 0],
+])('the number of unused ciphers on %s is %i', async (runtime, unused) => {
+  if (runtime === 'Deno') vi.stubGlobal('Deno', {});
+  const createCipheriv = vi.spyOn(crypto, 'createCipheriv');
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    vi.unstubAllGlobals();
+    createCipheriv.mockRestore();
+    syncBuiltinESMExports();
+  });
+  const cipher = aesGcm([OLD]);
+  for (let n = 0; n < 3; n++) await cipher.seal(TEXT, HEAD);
+  expect(createCipheriv).toHaveBeenCalledTimes(3 + unused);
 });
