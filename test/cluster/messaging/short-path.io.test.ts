@@ -13,6 +13,7 @@ import type { ShortPath } from '../../../src/protocol/delivery/short-path.js';
 import { several } from '../../../src/transport/several.js';
 import { type SocketTransportOptions, socketTransport } from '../../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../../src/transport/transport.js';
+import type { Batch, Segment, StreamPacket } from '../../../src/wire/packet.js';
 
 const note = defineMessage<number>('note');
 const echo = defineRequest<number, number>('echo');
@@ -42,6 +43,20 @@ async function whenShort<T>(from: Cluster, attempt: () => T): Promise<T> {
     const result = attempt();
     if (pathOf(from).sent > sent) return result;
   }
+}
+
+/** Changes the next packet with items that a member receives. @returns that packet, once the member has handled it. */
+function changeNext({ shell }: Cluster, change: (packet: StreamPacket) => StreamPacket): Promise<StreamPacket> {
+  const input = shell.input.bind(shell);
+  return new Promise((resolve) => {
+    const spy = vi.spyOn(shell, 'input').mockImplementation((one) => {
+      if (one.type !== 'packet' || one.packet.type !== 'stream' || !one.packet.batch?.segments.length)
+        return input(one);
+      spy.mockRestore();
+      resolve(one.packet);
+      return input({ ...one, packet: change(one.packet) });
+    });
+  });
 }
 
 test.each([
@@ -155,6 +170,54 @@ test('frames from an unconfirmed address take the general path', async () => {
   });
   await whenShort(a, () => a.request(b.id, echo, 1));
   expect([a, b].map((one) => pathOf(one).received)).toEqual([0, 0]);
+});
+
+test('a packet for another member is dropped', async () => {
+  const { a, b, got } = await pair();
+  const received = changeNext(b, (packet) => ({ ...packet, receiver: a.id, ack: undefined }));
+  await Promise.all([a.send(b.id, note, 1), received]);
+  expect([got, b.stats().packetsForOthers]).toEqual([[], 1]);
+  // It was not acknowledged either.
+  await a.send(b.id, note, 2);
+  await vi.waitFor(() => expect(got).toEqual([1, 2]), 4000);
+});
+
+test('only the target of a request can respond', async () => {
+  const { a, b } = await pair();
+  const c = await createCluster({ transport: sockets() });
+  onTestFinished(() => c.close());
+  a.handle(echo, ({ data }) => data);
+  await c.join(a.address);
+  await c.request(a.id, echo, 1);
+  const hang = defineRequest<number, number>('hang');
+  b.handle(hang, () => new Promise(() => {}));
+  await sleep(5);
+  await a.request(b.id, echo, 1);
+
+  const requested = changeNext(b, (packet) => packet);
+  a.request(b.id, hang, 1).catch(() => {});
+  const { messageId } = ((await requested).batch as Batch).segments[0] as Segment;
+  const responded = changeNext(a, (packet) => {
+    const batch = packet.batch as Batch;
+    const segments = batch.segments.map((one) => ({ ...one, kind: 'reply', code: 'ok', messageId }) as const);
+    return { ...packet, ack: undefined, batch: { ...batch, segments } };
+  });
+  await Promise.all([c.send(a.id, note, 1), responded]);
+  expect(a.stats()).toMatchObject({ repliesNobodyAskedFor: 1, requestsPending: 1 });
+});
+
+test('a message with reliable: false takes the general path', async () => {
+  const { a, b } = await pair();
+  const { sent } = pathOf(a);
+  for (let n = 0; n < 5; n++, await sleep(3)) await a.send(b.id, note, n, { reliable: false });
+  expect(pathOf(a).sent).toBe(sent);
+});
+
+test('leave() waits for the ack of a lone message', async () => {
+  const { a, b } = await pair();
+  await whenShort(a, () => void a.send(b.id, note, 1));
+  await a.leave();
+  expect(a.stats().messagesPossiblyLost).toBe(0);
 });
 
 test('a message stays behind an earlier broadcast', async () => {
