@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 2c992d307cf26e37, told 483deb8b, counters 37633701"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 896bae2a16f4c180, told dbc53fc9, counters 3d9579c2"`);
 });
 
 test('Go peers among members', () => {

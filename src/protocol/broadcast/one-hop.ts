@@ -8,7 +8,7 @@
  * |---|---|---|
  * | the cluster is large | over 64 servers, or over a quarter of `connectionsMax` | a sender connects to each one |
  * | the message is large | over 1 KiB, or over 16 KiB for all copies | relays share the work |
- * | the cluster is busy | over 16 KiB a second from all senders, and 2 s more | relays batch, and have backpressure |
+ * | the cluster is busy | over 16 KiB a second from all senders, and 2 to 60 s more | relays batch, and have backpressure |
  * | broadcasts are rare | none entered here for 2 minutes | it is not worth the connections |
  * | this member is new | 5 s | a relay can introduce it to those that do not know it |
  * | a Go peer sent it | | it enters at several members |
@@ -38,8 +38,13 @@ const OVERHEAD_BYTES = 128;
 const COPIES_BYTES_MAX = 16 * 1024;
 /** Source: what a link of 128 kbit/s carries. No window covers all senders, so this protects a slow receiver. */
 const BYTES_PER_SECOND_MAX = 16 * 1024;
-/** Source: guess, enough for the tree to drain. */
-const BUSY_MS = 2000;
+/**
+ * A second's load keeps the cluster busy for as long as it takes at that rate, within these bounds. Otherwise a small
+ * broadcast overtakes a large one in the tree, and every member that waits asks the sender for its own copy.
+ * Source: guess, and the age limit of the cache.
+ */
+const BUSY_MIN_MS = 2000;
+const BUSY_MAX_MS = 60_000;
 /** Source: as the keep-alives of neighbors. A NAT may have dropped a connection that was idle for longer. */
 const RARE_MS = 120_000;
 /** Source: as in `unknown-senders.ts`. */
@@ -97,7 +102,9 @@ export class OneHop {
     const { nowMs } = this.context;
     if (nowMs - this.#load.sinceMs >= 1000) this.#load = { bytes: 0, sinceMs: nowMs };
     this.#load.bytes += OVERHEAD_BYTES + payload.length;
-    if (this.#load.bytes > BYTES_PER_SECOND_MAX) this.#busyUntilMs = nowMs + BUSY_MS;
+    if (this.#load.bytes <= BYTES_PER_SECOND_MAX) return;
+    const drainMs = (1000 * this.#load.bytes) / BYTES_PER_SECOND_MAX;
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs + Math.min(Math.max(drainMs, BUSY_MIN_MS), BUSY_MAX_MS));
   }
 
   /** Whether a broadcast that enters here takes one hop. If so, the caller must pass it to {@link send}. */

@@ -1,5 +1,6 @@
 /** When a broadcast takes one hop, and what holds across a change of way. All members run with their default rules. */
 import { describe, expect } from 'vitest';
+import { GossipError } from '../../../src/base/errors.js';
 import type { Core } from '../../../src/protocol/member.js';
 import type { MemberRow } from '../../../src/protocol/membership/row.js';
 import { Random } from '../../../src/protocol/random.js';
@@ -95,6 +96,39 @@ describe('the tree is used', () => {
     expect(send(sim, 1, 2000).inOneHop).toBe(0);
     expect(send(sim, 60, 10).inOneHop).toBe(60);
     expect(send(sim, 200, 1).inOneHop).toBeLessThan(15);
+  });
+
+  test('while a large broadcast may be in it', 1, (seed) => {
+    const sim = warm(seed, 8);
+    sim.broadcast(0, [0, new Uint8Array(2_000_000)]);
+    sim.run(5000);
+    // A smaller flood does not shorten the time.
+    send(sim, 1, 50_000, 20_000);
+    expect([send(sim, 1, 6000).inOneHop, send(sim, 1, 0).inOneHop]).toEqual([0, 1]);
+  });
+
+  test('after a failed send', 1, (seed) => {
+    const sim = warm(seed, 8);
+    const error = new GossipError('ERR_OVERLOADED', 'the queue is full');
+    sim.at(0).input({ type: 'send-failed', address: sim.address(strangers(sim)[0] as number), error, reliable: true });
+    expect([send(sim, 2, 31_000).inOneHop, send(sim, 1, 0).inOneHop]).toEqual([0, 1]);
+  });
+
+  test('while a path is being tested', 1, (seed) => {
+    const sim = warm(seed, 8);
+    const { members, paths } = coreOf(sim, 0);
+    paths.doubt(members.get(sim.id(strangers(sim)[0] as number)) as MemberRow, 'reliable');
+    expect([send(sim, 1, 3000).inOneHop, send(sim, 1, 0).inOneHop]).toEqual([0, 1]);
+  });
+
+  test('for the broadcasts of a Go peer', 1, (seed) => {
+    const { sim, gos } = mixed(seed, 4, 1, { network: LAN });
+    sim.run(6000);
+    for (const n of upTo(10)) {
+      gos[0]?.broadcast(n);
+      sim.run(200);
+    }
+    expect([sim.deliveries.length, total(sim, 'broadcastsInOneHop')]).toEqual([40, 0]);
   });
 
   test('by a new member, and for rare broadcasts', 1, (seed) => {
