@@ -32,6 +32,14 @@ export interface Search {
   isOver(): boolean;
 }
 
+/** The servers with the group's tag that have not appeared yet, because their metadata is on its way. */
+export interface Arrivals {
+  /** Whether there is one. */
+  readonly isExpected: boolean;
+  /** Waits until `hasMember()` is true, none is expected, or `timeoutMs` has passed. @returns a copy of `data`. */
+  wait<Q>(data: Q, hasMember: () => boolean, options: AskOptions): Promise<Q>;
+}
+
 /** The result of a request to one member: its `response` or an `error`. */
 export type GroupAnswer<A> =
   | {
@@ -88,6 +96,7 @@ export class GroupRequests {
   constructor(
     private readonly cluster: Cluster,
     private readonly members: ReadonlyMap<MemberId, Member>,
+    private readonly arrivals: Arrivals,
   ) {}
 
   /** Open requests of {@link any}. */
@@ -119,16 +128,24 @@ export class GroupRequests {
     return responses;
   }
 
-  /** One round: tries each member at most once. */
+  /** One round: tries each member at most once. A call's last round also waits for a server that is arriving. */
   async any<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions, search?: Search): Promise<A> {
     const tried = new Set(search?.refused);
     let failure: GossipError | undefined;
     const checkLogin = loginGuard(this.cluster);
+    let hasWaited = false;
     for (;;) {
       const member = this.#next(tried);
-      if (!member || (failure && search?.isRepeated && search.isOver())) throw this.#noneTookIt(failure, options);
+      if (!member && !hasWaited && this.arrivals.isExpected && (!search || search.isOver())) {
+        const hasMember = () => [...this.members.keys()].some((id) => id !== this.cluster.id && !tried.has(id));
+        data = await this.arrivals.wait(data, hasMember, options);
+        hasWaited = true;
+        continue;
+      }
+      const isLate = failure && !hasWaited && search?.isRepeated && search.isOver();
+      if (!member || isLate) throw this.#noneTookIt(failure, options);
       checkLogin();
-      if (failure || search?.isRepeated) this.again++;
+      if (failure || hasWaited || search?.isRepeated) this.again++;
       tried.add(member.id);
       try {
         return await this.#request(member, request, data, options);

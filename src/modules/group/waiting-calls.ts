@@ -1,25 +1,44 @@
-/** The calls of `requestAny` with `waitMs`. Each tries the members in rounds, with a pause between them. */
+/** The calls of `requestAny` that wait: between the rounds of `waitMs`, or for a server that is about to appear. */
 import { sleep } from '../../base/deadline.js';
 import { abortError, GossipError, memberClosed } from '../../base/errors.js';
 import { loginGuard, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
-import { isOf, type Search, UNAVAILABLE } from './requests.js';
+import { type Arrivals, type AskOptions, isOf, type Search, UNAVAILABLE } from './requests.js';
 
 /** The pause doubles within these bounds. A new member ends it early. Source: the same as for a ring. */
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 250;
 
-export class WaitingCalls {
+export class WaitingCalls implements Arrivals {
   readonly #sleepers = new Set<() => void>();
   /** The calls whose first round has failed, and the size of their data. */
   #count = 0;
   #bytes = 0;
   #isClosed = false;
 
-  /** @param isFilling - whether the group's only other members are about to appear. Calls then outlast their `waitMs`. */
   constructor(
     private readonly host: ModuleHost,
-    private readonly isFilling: () => boolean,
+    private readonly tag: string | undefined,
   ) {}
+
+  get isExpected(): boolean {
+    return this.tag !== undefined && this.host.arrivingServers(this.tag).length > 0;
+  }
+
+  async wait<Q>(data: Q, hasMember: () => boolean, { signal, timeoutMs }: AskOptions): Promise<Q> {
+    const { host } = this;
+    const { cluster, clock } = host;
+    const untilMs = clock.now() + (timeoutMs ?? settingsOf(cluster).requestTimeoutMs);
+    const encoded = host.encode(data);
+    this.#check(signal);
+    this.#reserve(encoded.length);
+    try {
+      while (this.isExpected && !hasMember() && clock.now() < untilMs)
+        await this.#pause(Math.min(PAUSE_MS_MAX, untilMs - clock.now()), signal);
+    } finally {
+      this.#release(encoded.length);
+    }
+    return host.decode(encoded) as Q;
+  }
 
   /**
    * Runs rounds until one succeeds, fails for good, or ends after `waitMs`.
@@ -34,8 +53,7 @@ export class WaitingCalls {
     const { host } = this;
     const { cluster, clock } = host;
     const untilMs = clock.now() + waitMs;
-    const isOver = () => clock.now() >= untilMs && !this.isFilling();
-    const search: Search = { refused: new Set(), isRepeated: false, isOver };
+    const search: Search = { refused: new Set(), isRepeated: false, isOver: () => clock.now() >= untilMs };
     const encoded = host.encode(data);
     const checkLogin = loginGuard(cluster);
     try {
@@ -48,17 +66,11 @@ export class WaitingCalls {
         this.#check(signal);
         if (!search.isRepeated) this.#reserve(encoded.length);
         search.isRepeated = true;
-        const signals = [signal, cluster.closed];
-        const restMs = this.isFilling() ? pauseMs : untilMs - clock.now();
-        await sleep(clock, Math.ceil(Math.min(pauseMs, restMs)), { signals, sleepers: this.#sleepers });
-        this.#check(signal);
+        await this.#pause(Math.min(pauseMs, untilMs - clock.now()), signal);
         checkLogin();
       }
     } finally {
-      if (search.isRepeated) {
-        this.#count--;
-        this.#bytes -= encoded.length;
-      }
+      if (search.isRepeated) this.#release(encoded.length);
     }
   }
 
@@ -70,6 +82,12 @@ export class WaitingCalls {
   close(): void {
     this.#isClosed = true;
     this.wake();
+  }
+
+  async #pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+    const { cluster, clock } = this.host;
+    await sleep(clock, Math.ceil(ms), { signals: [signal, cluster.closed], sleepers: this.#sleepers });
+    this.#check(signal);
   }
 
   #check(signal: AbortSignal | undefined): void {
@@ -87,5 +105,10 @@ export class WaitingCalls {
     }
     this.#count++;
     this.#bytes += bytes;
+  }
+
+  #release(bytes: number): void {
+    this.#count--;
+    this.#bytes -= bytes;
   }
 }
