@@ -119,7 +119,7 @@ export class Bans<Ban extends object> {
       const response = await cluster.request(id, kind.request, ban, { timeoutMs: CONFIRM_MS });
       return Array.isArray(response) ? response.filter((one) => typeof one === 'string' && isMemberId(one)) : [];
     } catch (error) {
-      if ((error as GossipError).code === 'ERR_NO_HANDLER' || cluster.member(id)?.state === 'leaving') return [];
+      if ((error as GossipError).code === 'ERR_NO_HANDLER' || members.get(id)?.state === 'leaving') return [];
       throw error;
     }
   }

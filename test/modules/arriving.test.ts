@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { defineStream } from '../../src/client/index.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { STARTING_MS } from '../../src/cluster/starting.js';
-import { defineRequest } from '../../src/index.js';
+import { defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createGroup } from '../../src/modules/group/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
@@ -16,19 +16,26 @@ import { code, Harness } from '../support/cluster-harness.js';
 const metadata = { key: 'k'.repeat(1000) };
 
 /** After `join()`, `server` has `member` in its table, but cannot get its metadata. */
-async function world() {
+async function world({ tags = [] as string[], limits = {}, isRestart = false } = {}) {
   const h = new Harness();
-  const [seed, server] = await h.pair();
+  const [seed, server] = await h.pair({}, { tags, limits });
   await h.clock.advance(STARTING_MS);
-  const member = await h.member({ tags: ['worker'], metadata });
+  let member = await h.member({ tags: ['worker'], metadata });
+  if (isRestart) {
+    await h.within(member.join(seed.address), 1000);
+    await h.until(() => server.member(member.id) !== undefined, 2000);
+    await h.within(member.leave(), 2000);
+    await h.clock.advance(500);
+    member = await h.member({ id: member.id, tags: ['worker'], metadata });
+  }
   const join = async () => {
     for (const { shell } of [seed, member]) vi.spyOn((shell.core as Core).sync, 'onPull').mockReturnValue();
     await h.within(member.join(seed.address), 1000);
     await h.clock.advance(200);
     expect(server.shell.member(member.id)?.state).toBe('alive');
-    expect(server.member(member.id)).toBeUndefined();
+    expect(server.member(member.id)?.state).toBe(isRestart ? 'leaving' : undefined);
   };
-  return { h, server, member, join };
+  return { h, seed, server, member, join };
 }
 
 test.for([0, 500])('a store is handed over to it, if it opens after %i ms', async (ms) => {
@@ -51,8 +58,8 @@ test('count() includes its subscriptions', async () => {
   expect(await h.within(channels.count('room'), 1000)).toMatchObject({ subscriptions: 1 });
 });
 
-test('revoke() rejects if it does not confirm', async () => {
-  const { h, server, member, join } = await world();
+test.for([false, true])('revoke() rejects if it does not confirm (restarted: %s)', async (isRestart) => {
+  const { h, server, member, join } = await world({ isRestart });
   const channels = createChannels(server);
   createChannels(member);
   await join();
@@ -102,4 +109,73 @@ test('groups and rings wait for it, if it has their tag', async () => {
   expect(await h.within(call('other'), 50)).toEqual([refused, refused]);
   expect(await h.within(call('worker'), 3000)).toEqual(Array(2).fill({ status: 'fulfilled', value: 1 }));
   expect(server.stats()['group.askedAgain']).toBe(1);
+});
+
+test('requestAny tries it after the other members have failed', async () => {
+  const { h, seed, server, member, join } = await world({ tags: ['worker'] });
+  const echo = defineRequest<number, number>('echo');
+  const stuck = vi.fn(() => new Promise<number>(() => {}));
+  server.handle(echo, stuck);
+  member.handle(echo, ({ data }) => data);
+  const caller = await h.member();
+  await h.within(caller.join(seed.address), 1000);
+  await h.clock.advance(1000);
+  const called = createGroup(caller, { tag: 'worker' }).requestAny(echo, 1, { timeoutMs: 4000 });
+  await h.clock.advance(3500);
+  await join();
+  expect(await h.within(called, 5000)).toBe(1);
+  expect(stuck).toHaveBeenCalledOnce();
+});
+
+test('requestAny waits for it no longer than timeoutMs', async () => {
+  const { h, server, join } = await world();
+  await join();
+  const called = createGroup(server, { tag: 'worker' }).requestAny(defineRequest('echo'), 1, { timeoutMs: 100 });
+  await expect(h.within(called, 150)).rejects.toEqual(code('ERR_UNKNOWN_MEMBER'));
+});
+
+test('the last owner of a ring hands its keys to it', async () => {
+  const { h, server, member, join } = await world({ tags: ['worker'] });
+  const put = defineRequest<number, void>('put');
+  const received: number[] = [];
+  member.handle(put, ({ data }) => void received.push(data));
+  createRing(member, { tag: 'worker' });
+  const ring = createRing(server, { tag: 'worker' });
+  ring.on('change', () => ring.size > 0 && ring.request('key', put, 1));
+  await join();
+  await h.within(server.leave(), 2000);
+  expect(received).toEqual([1]);
+});
+
+test('the last hub hands its recent messages to it', async () => {
+  const { h, server, member, join } = await world();
+  await h.within(createChannels(server).publish('room', defineMessage<number>('note'), 1), 6000);
+  await join();
+  const left = server.leave();
+  createChannels(member);
+  await h.within(left, 3000);
+  expect(member.stats()['channels.logBytes']).toBeGreaterThan(0);
+});
+
+test('a store that opens meanwhile waits for its data', async () => {
+  const { h, server, member, join } = await world();
+  const theirs = await h.within(createStore(member, { name: 'data' }), 6000);
+  await h.within(theirs.set('key', 1), 1000);
+  await join();
+  const read = createStore(server, { name: 'data' }).then(async (store) => {
+    await store.whenReady();
+    return store.get('key');
+  });
+  expect(await h.within(read, 6000)).toBe(1);
+});
+
+test('calls that wait for it have a limit, and abort', async () => {
+  const { h, server, join } = await world({ limits: { pendingRequestsMax: 8 } });
+  await join();
+  const [group, stop] = [createGroup(server, { tag: 'worker' }), new AbortController()];
+  const call = () => group.requestAny(defineRequest('echo'), 1, { signal: stop.signal }).catch((error) => error.code);
+  const calls = Promise.all(Array.from({ length: 9 }, call));
+  await h.clock.advance(50);
+  stop.abort();
+  expect(await h.within(calls, 50)).toEqual([...Array(8).fill('ERR_ABORTED'), 'ERR_OVERLOADED']);
 });
