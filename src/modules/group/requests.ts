@@ -37,7 +37,7 @@ export interface Arrivals {
   /** Whether there is one. */
   readonly isExpected: boolean;
   /** Waits until `hasMember()` is true, none is expected, or `timeoutMs` has passed. @returns a copy of `data`. */
-  wait<Q>(data: Q, hasMember: () => boolean, options: AskOptions): Promise<Q>;
+  wait<Q>(data: Q, hasMember: () => boolean, options: AskOptions, search?: Search): Promise<Q>;
 }
 
 /** The result of a request to one member: its `response` or an `error`. */
@@ -136,9 +136,10 @@ export class GroupRequests {
     let hasWaited = false;
     for (;;) {
       const member = this.#next(tried);
-      if (!member && !hasWaited && this.arrivals.isExpected && (!search || search.isOver())) {
+      const isLastRound = !search || search.isOver() || failure?.code === 'ERR_REFUSED';
+      if (!member && !hasWaited && isLastRound && this.arrivals.isExpected) {
         const hasMember = () => [...this.members.keys()].some((id) => id !== this.cluster.id && !tried.has(id));
-        data = await this.arrivals.wait(data, hasMember, options);
+        data = await this.arrivals.wait(data, hasMember, options, search);
         hasWaited = true;
         continue;
       }

@@ -24,18 +24,19 @@ export class WaitingCalls implements Arrivals {
     return this.tag !== undefined && this.host.arrivingServers(this.tag).length > 0;
   }
 
-  async wait<Q>(data: Q, hasMember: () => boolean, { signal, timeoutMs }: AskOptions): Promise<Q> {
+  async wait<Q>(data: Q, hasMember: () => boolean, { signal, timeoutMs }: AskOptions, search?: Search): Promise<Q> {
     const { host } = this;
     const { cluster, clock } = host;
     const untilMs = clock.now() + (timeoutMs ?? settingsOf(cluster).requestTimeoutMs);
     const encoded = host.encode(data);
     this.#check(signal);
-    this.#reserve(encoded.length);
+    const isCounted = search?.isRepeated;
+    if (!isCounted) this.#reserve(encoded.length);
     try {
       while (this.isExpected && !hasMember() && clock.now() < untilMs)
         await this.#pause(Math.min(PAUSE_MS_MAX, untilMs - clock.now()), signal);
     } finally {
-      this.#release(encoded.length);
+      if (!isCounted) this.#release(encoded.length);
     }
     return host.decode(encoded) as Q;
   }
