@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { defineStream } from '../../src/client/index.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { STARTING_MS } from '../../src/cluster/starting.js';
-import { defineMessage, defineRequest } from '../../src/index.js';
+import { defineMessage, defineRequest, GossipError } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createGroup } from '../../src/modules/group/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
@@ -178,4 +178,48 @@ test('calls that wait for it have a limit, and abort', async () => {
   await h.clock.advance(50);
   stop.abort();
   expect(await h.within(calls, 50)).toEqual([...Array(8).fill('ERR_ABORTED'), 'ERR_OVERLOADED']);
+});
+
+test.for([0, 10_000])('requestAny tries it after the others refuse (waitMs: %i)', async (waitMs) => {
+  const { h, seed, server, member, join } = await world({ tags: ['worker'] });
+  const echo = defineRequest<number, number>('echo');
+  member.handle(echo, ({ data }) => data);
+  const caller = await h.member();
+  await h.within(caller.join(seed.address), 1000);
+  await h.clock.advance(1000);
+  await join();
+  expect(caller.member(member.id)).toBeUndefined();
+  const request = vi.spyOn(caller, 'request').mockRejectedValueOnce(new GossipError('ERR_REFUSED', 'not allowed'));
+  expect(await h.within(createGroup(caller, { tag: 'worker' }).requestAny(echo, 1, { waitMs }), 5000)).toBe(1);
+  expect(request.mock.calls.map(([to]) => to)).toMatchObject([{ id: server.id }, { id: member.id }]);
+});
+
+test('a call with waitMs counts once against that limit', async () => {
+  const { h, server, member, join } = await world({ limits: { pendingRequestsMax: 8 } });
+  const echo = defineRequest<number, number>('echo');
+  member.handle(echo, ({ data }) => data);
+  await join();
+  const group = createGroup(server, { tag: 'worker' });
+  const calls = Array.from({ length: 6 }, () => group.requestAny(echo, 1, { waitMs: 50 }).catch(({ code }) => code));
+  expect(await h.within(Promise.all(calls), 5000)).toEqual(Array(6).fill(1));
+});
+
+test.for([true, false])("a leaf's store waits for its data (keepsStores: %s)", async (keepsStores) => {
+  const h = new Harness();
+  const [seed, server] = await h.pair({ keepsStores }, { keepsStores });
+  const leaf = await h.leafAt(server);
+  const member = await h.member({ metadata });
+  const theirs = await h.within(createStore(member, { name: 'data' }), 6000);
+  await h.within(theirs.set('key', 1), 1000);
+  await h.clock.advance(STARTING_MS);
+  for (const { shell } of [seed, member]) vi.spyOn((shell.core as Core).sync, 'onPull').mockReturnValue();
+  await h.within(member.join(seed.address), 1000);
+  await h.clock.advance(400);
+  expect(leaf.shell.member(member.id)?.state).toBe('alive');
+  expect(leaf.member(member.id)).toBeUndefined();
+  const read = createStore(leaf, { name: 'data' }).then(async (store) => {
+    await store.whenReady();
+    return store.get('key');
+  });
+  expect(await h.within(read, 6000)).toBe(1);
 });
