@@ -223,3 +223,21 @@ test.for([true, false])("a leaf's store waits for its data (keepsStores: %s)", a
   });
   expect(await h.within(read, 6000)).toBe(1);
 });
+
+test("it gets a leaf's last write, also without a broadcast", async () => {
+  const h = new Harness();
+  const [seed, server] = await h.pair();
+  const leaf = await h.leafAt(server);
+  const member = await h.member({ metadata });
+  const options = { name: 'data', members: () => true };
+  const theirs = await h.within(createStore(member, options), 6000);
+  for (const { shell } of [seed, member]) vi.spyOn((shell.core as Core).sync, 'onPull').mockReturnValue();
+  await h.within(member.join(seed.address), 1000);
+  await h.clock.advance(400);
+  const store = await h.within(createStore(leaf, options), 1000);
+  await h.within(store.set('key', 1), 100);
+  expect(leaf.member(member.id)).toBeUndefined();
+  await h.within(leaf.leave(), 5000);
+  await h.clock.advance(6000);
+  expect(theirs.get('key')).toBe(1);
+});
