@@ -1,6 +1,7 @@
 /** What must not miss the short path's journal: `leave()`, limits, counters, and a clock that jumps. */
 import { expect, onTestFinished, test } from 'vitest';
 import { type Cluster, type ClusterOptions, defineMessage, defineRequest } from '../../../src/index.js';
+import { recorder } from '../../support/cluster-harness.js';
 import { Application, Server, sleep } from './application.js';
 import { run } from './simulate.js';
 
@@ -27,7 +28,7 @@ async function play<T>(program: (scene: Scene) => Promise<T>, options?: Partial<
   const scenario = async () => {
     for (const server of [from, to]) {
       app.servers.push(server);
-      await server.run(async () => server.started(await app.createMember(server, { logger: {}, ...options })));
+      await server.run(async () => server.started(await app.createMember(server, { logger: recorder(), ...options })));
     }
     await to.run(() => {
       to.cluster.on(note, ({ data }) => void got.push(data));
