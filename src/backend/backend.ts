@@ -41,6 +41,8 @@ export interface ConnectOptions {
   readonly hints?: Hints;
   /** Reports that a socket has failed or closed. */
   lost(error: Error): void;
+  /** Reports a part of the URL that has no effect. It may be called on each connect. */
+  readonly warn?: (text: string) => void;
 }
 
 /** @internal A member's entry in the registry. */

@@ -55,6 +55,8 @@ export class BackendConnection implements Records, Logs {
   #connectAtMs = Number.NEGATIVE_INFINITY;
   #logged = { problem: '', atMs: 0 };
   #checked: { database: Database; atMs: number } | undefined;
+  /** The adapter's latest warning. */
+  #warning: string | undefined;
   #isClosed = false;
   readonly #hints: Hints = {};
   readonly #counts = { calls: 0, errors: 0, totalMs: 0, latencyMs: 0 };
@@ -223,6 +225,10 @@ export class BackendConnection implements Records, Logs {
       signal: ended.signal,
       hints: this.#hints,
       lost: (error) => ended.abort(error),
+      warn: (text) => {
+        if (text !== this.#warning) this.warn(`the backend ${this.label}: ${text}`);
+        this.#warning = text;
+      },
     });
     const dials = [...(this.#slow ? [this.#slow] : []), { startMs: clock.now(), ended, opened }];
     this.#slow = undefined;

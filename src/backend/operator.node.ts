@@ -30,6 +30,7 @@ export async function findMembers(
   };
   // The relay needs a connection that listens from its start.
   const first = open();
+  first.warn = (text) => console.warn(text);
   const addresses = (await list(first).finally(() => first.close())).map(({ address }) => address);
   const connection = open();
   const relay = addresses.some(isRelayAddress) ? new Relay(connection) : undefined;

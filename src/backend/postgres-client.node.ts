@@ -2,6 +2,7 @@
 import type { Client, ClientConfig } from 'pg';
 import { errorMessage } from '../base/errors.js';
 import { codeOf } from './adapter.node.js';
+import { CANNOT_BIND, requireBinding } from './postgres-binding.node.js';
 import type { ServerUrl } from './url.node.js';
 
 /** @internal The part of `pg` that is used. */
@@ -19,7 +20,9 @@ export async function connectClient(
   url: ServerUrl,
   signal: AbortSignal,
   lost: (error: unknown) => void,
+  warn?: (text: string) => void,
 ): Promise<Client> {
+  const mustBind = url.parameters.get('channel_binding')?.toLowerCase() === 'require';
   const attempt = async (usesTls: boolean): Promise<Client> => {
     signal.throwIfAborted();
     const client = new driver.Client({
@@ -32,8 +35,9 @@ export async function connectClient(
       ssl: usesTls && { ...url.tls(), host: url.host },
       options: url.parameters.get('options')?.replaceAll('+', ' '),
       application_name: url.parameters.get('application_name') ?? 'isogossip',
-      enableChannelBinding: url.parameters.get('channel_binding') === 'require',
+      enableChannelBinding: mustBind,
     });
+    if (mustBind && !requireBinding(client, usesTls)) warn?.(CANNOT_BIND);
     let isOpen = false;
     const close = () => {
       signal.removeEventListener('abort', close);

@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { codeOf, driverError, type Fix, oneAtATime, PASSWORD_FIX, storedName } from './adapter.node.js';
 import { type Backend, type ConnectOptions, type Database, REGISTERED_MAX, RefusedError } from './backend.js';
+import { BINDING_FIX } from './postgres-binding.node.js';
 import { connectClient, type PostgresDriver } from './postgres-client.node.js';
 import { APPEND, postgresLogs } from './postgres-log.node.js';
 import { channelOf, fromPayloads, toPayloads } from './postgres-notify.node.js';
@@ -23,6 +24,7 @@ const NOT_SERIALIZABLE = '40001';
 const ATTEMPTS_MAX = 10;
 
 const FIXES: readonly Fix[] = [
+  BINDING_FIX,
   [/^28P01|password|authentication failed/i, PASSWORD_FIX],
   [/^3D000|no such database/, 'Create the database, or correct its name in the URL'],
   [/read-only/, 'Use the URL of the primary server, with a role that may write'],
@@ -48,7 +50,7 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     throw driverError(error, url.password, FIXES);
   };
   const lost = (error: unknown) => options.lost(driverError(error, url.password, FIXES));
-  const open = () => connectClient(driver, url, options.signal, lost).catch(fail);
+  const open = () => connectClient(driver, url, options.signal, lost, options.warn).catch(fail);
 
   const client = await open();
   const inOrder = oneAtATime();
