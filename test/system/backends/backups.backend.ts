@@ -1,7 +1,7 @@
 /** Runs the guide's recipes for backups, restores and deleted data, as they are printed. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -15,12 +15,13 @@ import { webSocketListener } from '../../../src/transport/websocket/listener.nod
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { PASSWORD, type Postgres, startPgBouncer, startPostgres, startRedis } from '../../support/io/databases.js';
 import { blocksOf } from '../../support/io/docs.js';
+import { freePort } from '../../support/io/free-port.js';
 import { connect, newName } from './kinds.js';
 import { optionsFor, SOON, start } from './members.js';
 
 const block = (text: string) =>
   blocksOf('docs/guide/backend.md').find(({ code }) => code.includes(text))?.code ?? expect.unreachable(text);
-const [DUMP_POSTGRES = '', DUMP_REDIS = ''] = block('pg_dump --table').split('\n');
+const [DUMP_POSTGRES = '', DUMP_REDIS = '', DUMP_FILES = ''] = block('pg_dump --table').split('\n');
 const RESTORE_POSTGRES = block('-f isogossip.sql');
 
 let postgres: Postgres;
@@ -67,6 +68,45 @@ test.each(['isogossip', 'public'])('a table in %s is restored in place and elsew
     expect((await restored.readLog('plans', undefined)).items.map(({ bytes }) => bytes[0])).toEqual([1, 3]);
     expect((await restored.read('locks', undefined)).value).toBeUndefined();
   }
+});
+
+test.each([
+  ['isogossip.sql', DUMP_POSTGRES],
+  ['isogossip.rdb', DUMP_REDIS],
+  ['isogossip.tgz', DUMP_FILES],
+  ['shop.sql', block('pg_dump --exclude')],
+])('a failed backup keeps the previous %s', async (file, command) => {
+  writeFileSync(join(folder, file), 'previous');
+  const env = { DATABASE_URL: `${postgres.url}?schema=public`, REDIS_URL: `redis://127.0.0.1:${await freePort()}` };
+  await expect(bash(command, env)).rejects.toThrow();
+  expect(readFileSync(join(folder, file), 'utf8')).toBe('previous');
+});
+
+test('an empty or truncated backup is not restored', async () => {
+  const { url } = await createDatabase();
+  const database = await connect(url, 'shop');
+  await database.appendLog('plans', Uint8Array.of(1));
+  await bash(DUMP_POSTGRES, { DATABASE_URL: url });
+  const whole = readFileSync(join(folder, 'isogossip.sql'), 'utf8');
+  for (const text of ['', whole.slice(0, whole.indexOf('COPY '))]) {
+    writeFileSync(join(folder, 'isogossip.sql'), text);
+    await expect(bash(RESTORE_POSTGRES, { DATABASE_URL: url })).rejects.toMatchObject({
+      stderr: expect.stringContaining('empty or incomplete'),
+    });
+  }
+  expect((await database.readLog('plans', undefined)).items).toHaveLength(1);
+});
+
+test("the guide's rights back up a named schema", async () => {
+  const { name, url } = await createDatabase();
+  await postgres.sql(`create schema app authorization ${name}; create role backup login password '${PASSWORD}'`, name);
+  await (await connect(`${url}?schema=app`, 'shop')).appendLog('plans', Uint8Array.of(1));
+  const env = { DATABASE_URL: postgres.urlOf('backup', name), ADMIN_URL: postgres.url };
+  await bash(block('pg_dump --exclude'), { DATABASE_URL: url });
+  expect(readFileSync(join(folder, 'shop.sql'), 'utf8')).not.toContain('log/plans');
+  await bash(block('bypassrls'), env);
+  await bash(DUMP_POSTGRES, env);
+  expect(readFileSync(join(folder, 'isogossip.sql'), 'utf8')).toContain('log/plans');
 });
 
 /** Backs up a database, and restores it to a new one. @returns the URL of that. */
