@@ -83,6 +83,8 @@ const CREATE_EITHER = `set transaction isolation level read committed; select pg
 export class Tables {
   /** The schema of the latest choice. */
   #schema: string | undefined;
+  /** The latest search found no table. */
+  #isMissing = false;
 
   /** @param named - the URL's schema, which is `public` by default. */
   constructor(
@@ -93,14 +95,17 @@ export class Tables {
   ) {}
 
   /** How to let the role use a table without owning it. An existing private table may have row-level security. */
-  rightsFix(schema = this.#schema ?? this.named): string {
+  rightsFix(known = this.#schema): string {
     const { role } = this;
+    // As in `create`, the first table is the private one, without row-level security.
+    const isFirst = !known && this.#isMissing && this.named === PUBLIC;
+    const schema = known ?? (isFirst ? PRIVATE : this.named);
     const table = tableIn(schema);
+    const policy = ` drop policy if exists ${role} on ${table}; create policy ${role} on ${table} to ${role} using (true);`;
     return (
       `As an administrator, run: create schema if not exists "${schema}"; create table if not exists ${table} ${COLUMNS}; ` +
-      `${schema === PRIVATE && this.#schema ? '' : `${secure(schema)} `}grant usage on schema "${schema}" to ${role}; ` +
-      `grant select, insert, update, delete on ${table} to ${role}; ` +
-      `drop policy if exists ${role} on ${table}; create policy ${role} on ${table} to ${role} using (true);`
+      `${isFirst || known === PRIVATE ? '' : `${secure(schema)} `}grant usage on schema "${schema}" to ${role}; ` +
+      `grant select, insert, update, delete on ${table} to ${role};${isFirst ? '' : policy}`
     );
   }
 
@@ -108,6 +113,7 @@ export class Tables {
   async choose(): Promise<Choice | undefined> {
     const choice = await (this.named === PUBLIC ? this.#chooseEither() : this.#findNamed());
     this.#schema = choice?.schema ?? this.#schema;
+    this.#isMissing = !choice;
     return choice;
   }
 

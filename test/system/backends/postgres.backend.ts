@@ -1,5 +1,5 @@
 /** What is particular to Postgres: the table, rights, standbys and TLS modes. */
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import pg from 'pg';
@@ -45,10 +45,23 @@ test('a renewal deletes expired entries', async () => {
   expect(await plain.sql("select name from isogossip.isogossip where cluster = 'sweep'")).toEqual([{ name: 'live' }]);
 });
 
-test.each(['', '?schema=My-app'])('the SQL in the error gives a role its rights: %j', async (query) => {
+test.each([
+  ['', 'isogossip', false],
+  ['?schema=public', 'isogossip', false],
+  ['?schema=isogossip', 'isogossip', true],
+  ['?schema=My-app', 'My-app', true],
+])('the SQL in the error gives a role its rights: %j', async (query, schemaname, rowsecurity) => {
   const { sql, url } = await createDatabase();
   await sql(fixOf(await failure(useAll(url + query))));
   await useAll(url + query);
+  const tables = await sql("select schemaname, rowsecurity from pg_tables where tablename = 'isogossip'");
+  expect(tables).toEqual([{ schemaname, rowsecurity }]);
+});
+
+test('without a table, the error has the documented SQL', async () => {
+  const { role, url } = await createDatabase();
+  const fix = fixOf(await failure(useAll(url))).replaceAll(role, 'app');
+  expect(readFileSync('docs/internals/backends.md', 'utf8').replace(/\s+/g, ' ')).toContain(fix.replaceAll('"', ''));
 });
 
 test('rows that a policy hides are an error, not a missing record', async () => {
