@@ -94,7 +94,7 @@ export interface Database {
   trimLog(name: string, before: LogPosition): Promise<boolean>;
   hasRoom?(bytes: number): Promise<boolean>;
   /**
-   * Why the database can lose acknowledged writes, with the fix, if it tells. Never rejects, and delays no other call.
+   * Why the database can lose acknowledged writes, with the fix, if it tells. Never rejects, and a refusal affects no other call.
    * @param stepMs - the timeout of each step.
    */
   checkSaving?(stepMs: number): Promise<string | undefined>;

@@ -191,8 +191,7 @@ export class BackendConnection implements Records, Logs {
     const cause = await database.checkSaving?.(CALL_MS);
     if (ended.aborted) return;
     const advice =
-      cause &&
-      `the backend ${this.label} does not save every write, so a crash can lose data of durable stores: ${cause}`;
+      cause && `the backend ${this.label} does not save every write, so durable stores can lose data: ${cause}`;
     if (advice && advice !== this.advice) this.warn(advice);
     this.advice = advice;
   }

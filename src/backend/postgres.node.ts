@@ -35,6 +35,9 @@ const FIXES: readonly Fix[] = [
   [/^42703/, 'Another table has the name isogossip. Rename it, or add schema=NAME to the URL'],
 ];
 
+/** The settings that lose acknowledged writes when they are off. The role or the URL may set the second. */
+const SAVING = ['fsync', 'synchronous_commit'];
+
 /** Whether a row ends with a tail. The arguments are placeholders. */
 const hasTail = (length: string, hash: string) =>
   `encode(sha256(convert_to(right(value, ${length}), 'UTF8')), 'hex') = ${hash}`;
@@ -182,6 +185,12 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     },
     ...records,
     ...postgresLogs((statement, values) => run(statement, values, 'logs')),
+    async checkSaving() {
+      const text = `select ${SAVING.map((name) => `current_setting('${name}', true) as ${name}`).join(', ')}`;
+      const [row] = await inOrder(() => query(text)).catch((): Row[] => []);
+      const off = SAVING.filter((name) => row?.[name] === 'off');
+      return off.map((name) => `Postgres has ${name}=off. Set it to on`).join('. ') || undefined;
+    },
     async listen(name, bytesMax, receive) {
       const listener = await open();
       const channel = channelOf(name);

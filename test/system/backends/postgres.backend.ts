@@ -4,13 +4,15 @@ import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import pg from 'pg';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { createStore } from '../../../src/modules/store/store.js';
 import { CERTIFICATE, PASSWORD, type Postgres, startPgBouncer, startPostgres } from '../../support/io/databases.js';
 import { connect, failure, newName, useAll } from './kinds.js';
+import { log, SOON, start } from './members.js';
 
 let plain: Postgres;
 let secure: Postgres;
 beforeAll(async () => {
-  [plain, secure] = await Promise.all([startPostgres(), startPostgres({ tls: true })]);
+  [plain, secure] = await Promise.all([startPostgres(), startPostgres({ tls: true, isDurable: true })]);
 });
 afterAll(() => Promise.all([plain.close(), secure.close()]));
 
@@ -91,6 +93,20 @@ test("URLs with providers' parameters or a Unix socket work", async () => {
   await useAll(`${secure.url}?sslmode=require&channel_binding=require&options=-c%20search_path%3Dother`);
   await useAll(` POSTGRESQL://postgres:${PASSWORD}@localhost:${plain.port}/postgres\n`);
   await useAll(`postgres://postgres:${PASSWORD}@/postgres?host=${plain.folder}&port=${plain.port}&sslmode=require`);
+});
+
+test('settings that lose commits cause a warning', async () => {
+  const check = async (url: string) => (await connect(url)).checkSaving(4000);
+  expect(await check(secure.url)).toBeUndefined();
+  expect(await check(`${secure.url}?options=-c%20synchronous_commit%3Dlocal`)).toBeUndefined();
+  expect(await check(`${secure.url}?options=-c%20synchronous_commit%3Doff`)).toMatch(
+    /^Postgres has synchronous_commit=off/,
+  );
+  expect(await check(plain.url)).toBe('Postgres has fsync=off. Set it to on');
+  const { role, adminUrl } = await createDatabase();
+  await plain.sql(`alter database ${role} set synchronous_commit = off`);
+  await createStore(await start(adminUrl, 'shop'), { durable: true });
+  await expect.poll(() => log, SOON).toMatch(/does not save every write.*fsync=off.*synchronous_commit=off/);
 });
 
 test('a connection limit names the fix', async () => {

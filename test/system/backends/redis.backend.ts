@@ -127,6 +127,21 @@ test('an error that repeats the login omits the password', async () => {
   expect(await failure(connect(server.url))).toMatch(/unknown command|NOAUTH/);
 });
 
+const SAVES = '--appendonly yes --appendfsync always';
+
+test.each([
+  ['allkeys-lru', SAVES, '+@all'],
+  ['allkeys-lfu', SAVES, '-info'],
+  ['allkeys-random', SAVES, '-config'],
+  ['allkeys-lru', '--appendonly no', '+@all'],
+])('the policy %s is reported with %s and %s', async (policy, args, rights) => {
+  const server = await start({ args: `${args} --maxmemory 9mb --maxmemory-policy ${policy}`.split(' ') });
+  await server.call('acl', 'setuser', 'default', rights);
+  const cause = await (await connect(server.url)).checkSaving(4000);
+  expect(cause).toMatch(new RegExp(`maxmemory-policy ${policy}.*noeviction`));
+  expect(cause?.includes('appendonly no')).toBe(args !== SAVES);
+});
+
 test.each([
   ['--appendonly no', '+@all', 'appendonly no'],
   ['--appendonly no', '-config', 'appendonly no'],
@@ -134,6 +149,9 @@ test.each([
   ['--appendonly no', '-@dangerous', undefined],
   ['--appendonly yes', '+@all', 'appendfsync everysec'],
   ['--appendonly yes', '-config', undefined],
+  [`${SAVES} --no-appendfsync-on-rewrite yes`, '+@all', 'no-appendfsync-on-rewrite yes'],
+  [`${SAVES} --maxmemory-policy allkeys-lru`, '+@all', undefined],
+  [`${SAVES} --maxmemory 9mb --maxmemory-policy volatile-lru`, '+@all', undefined],
 ])('saving is checked with %s and %s', async (args, rights, setting) => {
   const server = await start({ args: args.split(' ') });
   await server.call('acl', 'setuser', 'default', rights);
