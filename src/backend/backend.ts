@@ -43,6 +43,8 @@ export interface ConnectOptions {
   lost(error: Error): void;
   /** Reports a part of the URL that has no effect. It may be called on each connect. */
   readonly warn?: (text: string) => void;
+  /** Names the fix for a mistake that would make this connect time out. */
+  readonly ifSilent?: (fix: string) => void;
 }
 
 /** @internal A member's entry in the registry. */

@@ -219,6 +219,7 @@ export class BackendConnection implements Records, Logs {
   async #firstDial(signal: AbortSignal): Promise<Dial> {
     const { backend, clusterName, clock } = this;
     const ended = new AbortController();
+    let fix: string | undefined;
     const opened = backend.connect({
       clusterName,
       signal: ended.signal,
@@ -228,6 +229,9 @@ export class BackendConnection implements Records, Logs {
         if (text !== this.#warning) this.warn(`the backend ${this.label}: ${text}`);
         this.#warning = text;
       },
+      ifSilent: (text) => {
+        fix = text;
+      },
     });
     const dials = [...(this.#slow ? [this.#slow] : []), { startMs: clock.now(), ended, opened }];
     this.#slow = undefined;
@@ -236,9 +240,10 @@ export class BackendConnection implements Records, Logs {
       kept = await this.limit(Promise.race(dials.map((dial) => dial.opened.then(() => dial))), signal);
       return kept;
     } catch (error) {
-      if ((error as GossipError).code === 'ERR_TIMEOUT' && !this.#isClosed)
-        kept = this.#slow = dials.find(({ startMs }) => clock.now() - startMs < SLOW_CONNECT_MS);
-      throw error;
+      if ((error as GossipError).code !== 'ERR_TIMEOUT' || this.#isClosed) throw error;
+      kept = this.#slow = dials.find(({ startMs }) => clock.now() - startMs < SLOW_CONNECT_MS);
+      // If the URL has worked before, this is an outage.
+      throw fix && !this.#working ? new GossipError('ERR_TIMEOUT', `${errorMessage(error)}. ${fix}`) : error;
     } finally {
       for (const dial of dials) if (dial !== kept) dial.ended.abort();
     }

@@ -182,6 +182,9 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
   const watch = (client: Redis) =>
     client.on('end', () => signal.aborted || options.lost(convert(new Error('the connection was closed'))));
 
+  // Redis takes a TLS handshake for the start of a command, and waits for the rest.
+  if (url.sslmode !== 'disable')
+    options.ifSilent?.('If this port has no TLS, use the TLS port, or redis:// in the URL');
   const client = await open().catch(failAtStart);
   // The driver's own option would go on with database 0 after an error.
   if (Number(url.database) > 0) await client.select(url.database).catch(failAtStart);

@@ -1,7 +1,7 @@
 /** A backend whose URL comes from the application's function, so that its credentials can change. */
 import { errorMessage, GossipError } from '../base/errors.js';
 import type { Backend, BackendUrlProvider } from './backend.js';
-import { readServerUrl, type ServerUrl, schemeOf } from './url.node.js';
+import { readServerUrl, refuseClient, type ServerUrl, schemeOf } from './url.node.js';
 
 /** The parts of a URL that must not change, without differences in spelling. */
 function fixedParts({ kind, host, port, database, user, parameters, sslmode }: ServerUrl): Record<string, unknown> {
@@ -18,12 +18,14 @@ function fixedParts({ kind, host, port, database, user, parameters, sslmode }: S
 /**
  * @internal Calls `provide` on each connect, which rejects if the function fails or its URL is refused.
  * @param only - the kind of URL that `create` accepts. Default: both.
+ * @throws GossipError `ERR_OPTION` if the function is a database's client.
  */
 export function rotatingBackend(
   provide: BackendUrlProvider,
   create: (url: ServerUrl) => Backend | Promise<Backend>,
   only?: ServerUrl['kind'],
 ): Backend {
+  refuseClient(provide, 'the backend');
   const source = 'the URL from its function';
   let first: ServerUrl | undefined;
 

@@ -43,8 +43,20 @@ function decode(text: string): string {
   }
 }
 
+/** Methods of the clients of `postgres` and `Bun.SQL`, which are functions, and of those of `pg` and Redis. */
+const CLIENT_METHODS = ['unsafe', 'query', 'hget'];
+
+/** @throws GossipError `ERR_OPTION` if a database's client is given in place of its URL. */
+export function refuseClient(value: unknown, source: string): void {
+  if (!CLIENT_METHODS.some((name) => typeof (value as Record<string, unknown> | undefined)?.[name] === 'function'))
+    return;
+  const fix = 'Pass its URL, such as process.env.DATABASE_URL, because a replica opens its own connections';
+  throw invalid(source, `is a database client. ${fix}`);
+}
+
 /** Returns the kind of backend that a value names. @throws GossipError `ERR_OPTION` */
 export function schemeOf(value: unknown, source: string): 'postgres' | 'redis' | 'file' {
+  refuseClient(value, source);
   const text = typeof value === 'string' ? clean(value) : '';
   if (/^postgres(ql)?:\/\//i.test(text)) return 'postgres';
   if (/^(redis|valkey)s?:\/\//i.test(text)) return 'redis';

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import pg from 'pg';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { postgresBackend } from '../../../src/adapters/backend/postgres.node.js';
 import { createStore } from '../../../src/modules/store/store.js';
 import { CERTIFICATE, PASSWORD, type Postgres, startPgBouncer, startPostgres } from '../../support/io/databases.js';
 import { connect, failure, newName, useAll } from './kinds.js';
@@ -107,6 +108,16 @@ test('settings that lose commits cause a warning', async () => {
   await plain.sql(`alter database ${role} set synchronous_commit = off`);
   await createStore(await start(adminUrl, 'shop'), { durable: true });
   await expect.poll(() => log, SOON).toMatch(/does not save every write.*fsync=off.*synchronous_commit=off/);
+});
+
+test('a client in place of a URL names the fix', async () => {
+  // The clients of `postgres` and `Bun.SQL` have this shape.
+  const sql = Object.assign(() => expect.unreachable('the client was called'), { unsafe() {} });
+  const fix = /is a database client. Pass its URL/;
+  for (const client of [sql, new pg.Pool(), new pg.Client()]) {
+    expect(await failure(start(client as never, 'shop'))).toMatch(fix);
+    expect(() => postgresBackend(client as never)).toThrow(fix);
+  }
 });
 
 test('a connection limit names the fix', async () => {

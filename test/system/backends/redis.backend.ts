@@ -185,3 +185,9 @@ test('unsaved writes cause a warning, and doctor still passes', async () => {
   });
   expect(reasons(member)).toBe('');
 });
+
+test('rediss:// at a port without TLS names the fix', async () => {
+  const { url } = await start();
+  await startMember(url.replace('redis:', 'rediss:'), 'shop');
+  await expect.poll(() => log, SOON).toMatch(/cannot use the backend.*no TLS, use the TLS port, or redis:\/\//);
+});
