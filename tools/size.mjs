@@ -18,7 +18,7 @@ import { entries, frameworks, singleFile } from './entries.mjs';
 const LEAF_BYTES_MAX = 46_100;
 
 /** Limit for a client in a page, likewise. */
-const CLIENT_BYTES_MAX = 24_200;
+const CLIENT_BYTES_MAX = 24_260;
 /** The single file has a leaf and a client, which share about half of the client's code. */
 const SINGLE_BYTES_MAX = 57_500;
 

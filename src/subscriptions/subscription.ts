@@ -289,9 +289,19 @@ export class SubscriptionState {
   /** Forgets all that was meant for the previous user. */
   changeUser(): void {
     this.discard();
-    this.presence(Array.from(this.#present.keys(), absent));
+    this.clearPresence();
     this.sharedState();
     this.gap();
+  }
+
+  /** Empties `users()`. The handlers hear of it at once, even if a `presence` event was discarded. */
+  clearPresence(): void {
+    const isWaiting = (item: Queued) => 'event' in item && item.event === 'presence';
+    if (this.#present.size === 0 && !this.#isPresenceDue && ![...this.#batch, ...this.#queue].some(isWaiting)) return;
+    this.#present.clear();
+    this.#users = undefined;
+    this.#isPresenceDue = false;
+    this.#push({ event: 'presence' });
   }
 
   /** Takes a piece of shared state. Without one, it clears the state. */

@@ -250,9 +250,13 @@ export class Subscriptions {
     while (this.#isReloadingState() && leftMs() > 0) await sleep(clock, Math.min(STATE_CHECK_MS, leftMs()), {});
   }
 
-  /** Empties the shared state if a refusal by all gateways may mean a logout, in this tab or in another. */
+  /** Empties shared state and presence if a refusal by all gateways may mean a logout, in this tab or in another. */
   clearState({ temporary }: GossipError): void {
-    if (!temporary || this.nextUserCall < Infinity) for (const { state } of this.#entries.values()) state.sharedState();
+    if (temporary && this.nextUserCall === Infinity) return;
+    for (const { state } of this.#entries.values()) {
+      state.clearPresence();
+      state.sharedState();
+    }
   }
 
   /**
@@ -359,6 +363,7 @@ export class Subscriptions {
     // Shared state can still fail, and must then be retried with backoff.
     if (!entry.isPresenceHeld && !state.wantsState) entry.failures = 0;
     state.setError(reads ? undefined : new GossipError('ERR_REFUSED', 'authorizeChannel has not granted read access'));
+    if (!hasPresence) state.clearPresence();
     state.ready(position, changes);
     if (requested.presence !== entry.presence) this.#sendPresence(entry);
     this.#snapshots.resume(entry);

@@ -72,16 +72,17 @@ describe.each(KINDS)('a %s', (kind) => {
     const room = await w.wait(client.subscribe('room'));
     const seen: unknown[] = [];
     room.on(slow, ({ data }) => seen.push(data));
-    for (const event of ['gap', 'presence'] as const) room.on(event, () => seen.push(event));
+    room.on('gap', () => seen.push('gap'));
+    room.on('presence', () => seen.push(`${room.users().size} present`));
     for (const n of [1, 2]) await w.wait(channels.publish('room', chat, n));
     await w.wait(w.client('ben').subscribe('room', { presence: 1 }));
     await w.h.clock.advance(100);
     await expect(w.wait(logIn(''))).rejects.toEqual(code('ERR_REFUSED'));
     await w.h.clock.advance(2000);
-    expect(new Set(seen.splice(0))).toEqual(new Set(['gap']));
+    expect(new Set(seen.splice(0))).toEqual(new Set(['gap', '0 present']));
     await w.wait(logIn('ada'));
     await w.h.clock.advance(2000);
-    expect(seen).toEqual(['presence']);
+    expect(seen).toEqual(['1 present']);
   });
 
   test("the next user gets nothing that waited for the former's snapshot", async () => {

@@ -4,7 +4,7 @@ import { flushSync } from 'react-dom';
 import { createRoot } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { GossipProvider, useChannel, useSharedState } from '../../../src/adapters/react/index.js';
+import { GossipProvider, useChannel, usePresence, useSharedState } from '../../../src/adapters/react/index.js';
 import { createStore } from '../../../src/modules/store/store.js';
 import { clientWorld } from '../../client/world.js';
 
@@ -176,6 +176,19 @@ test('a logout empties the map, until the next login', async () => {
   await wait(client.reconnect());
   await settle();
   expect(history(room).at(-1)).toEqual({ a: 1 });
+});
+
+test('a logout empties the presence, until the next login', async () => {
+  const { render, wait, settle, client, login } = await setUp();
+  const users = probe(() => [...usePresence('room', 'here').keys()]);
+  await render(users.element());
+  const lists = [users.last()];
+  for (login.user of ['', 'ada']) {
+    await wait(client.reconnect().catch(() => {}));
+    await settle();
+    lists.push(users.last());
+  }
+  expect(lists).toEqual([['ada'], [], ['ada']]);
 });
 
 test('server rendering shows no map, and does not connect', async () => {
