@@ -48,6 +48,17 @@ export class Mistakes {
     this.shell.logger.warn(`${problem}, and has no effect; await the work that calls it`);
   }
 
+  onPresenceReturnedFalse(): void {
+    if (!this.#isFirst('result', 'onPresence')) return;
+    const fix = 'throw a RequestError to reject a state, or return nothing to accept it';
+    this.shell.logger.warn(`onPresence returned false, which does not stop the state; ${fix}`);
+  }
+
+  presenceReplacedLate(): void {
+    if (!this.#isFirst('replacedState', 'onPresence')) return;
+    this.shell.logger.warn('replace() was called after onPresence had returned, and has no effect; call it at once');
+  }
+
   /** This member broadcasts while it has clients, and knows no other member. */
   broadcastAlone({ messageType, payload }: TypedMessage): void {
     const type = readNamed(messageType, payload)?.key ?? '';

@@ -8,6 +8,7 @@ export const GATEWAY_OPTION_KINDS = {
   channels: 'object',
   authorizeChannel: 'function',
   onPublish: 'function',
+  onPresence: 'function',
   snapshot: 'function',
   sharedState: 'function',
   presence: 'schema',

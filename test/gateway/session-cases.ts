@@ -27,6 +27,7 @@ async function callEverything(kind: Kind, session: unknown, seen: (name: string,
     authorize: ({ ticket }) => ({ user: ticket, session }),
     authorizeChannel: (from) => !!show('authorizeChannel', from),
     onPublish: ({ from, replace }) => replace(show('onPublish', from)),
+    onPresence: ({ from, replace }) => replace(show('onPresence', from)),
     snapshot: (from) => show('snapshot', from),
     sharedState: (from) => ({ entries: () => [['from', show('sharedState', from)]], watch: () => () => {} }),
     policy: { send: (from) => !!show('send', from), see: (from) => !!show('see', from) },
@@ -101,7 +102,16 @@ export const SESSION_CASES = {
     const session = { role: 'admin' };
     const names = new Set<string>();
     await callEverything(kind, session, (name, from) => names.add(from.session === session ? name : `not ${name}`));
-    const callbacks = ['authorizeChannel', 'onPublish', 'snapshot', 'sharedState', 'send', 'request', 'stream'];
+    const callbacks = [
+      'authorizeChannel',
+      'onPublish',
+      'onPresence',
+      'snapshot',
+      'sharedState',
+      'send',
+      'request',
+      'stream',
+    ];
     const events = ['connected', 'subscribed', 'unsubscribed', 'disconnected'];
     expect(names).toEqual(new Set([...callbacks, ...events, ...(kind === 'leaf' ? ['see'] : [])]));
     expect(Object.isFrozen(session)).toBe(false);

@@ -8,7 +8,7 @@ import { CALLBACK_MS, type CallbackQueue, isAbort, type QueuedCall } from '../li
 import type { Bans } from './bans.js';
 import { type AuthorizeChannel, type Caller, type ChannelAccess, readAccess } from './options.js';
 
-/** A subscription that waits for its rights. It gets at most one of the two calls. */
+/** A subscription that waits for its rights. Once `authorized` has returned, it gets no further call. */
 export interface Applicant {
   readonly channel: string;
   /** A resume has no timeout, since the browser would only retry. */
@@ -45,8 +45,12 @@ export class ChannelChecks {
       open.applicants.set(applicant, open.isRunning ? this.#startTimeout(applicant) : undefined);
       return;
     }
-    const revoked = (temporary = false) =>
-      this.#end(channel, check, new GossipError('ERR_REFUSED', 'access was revoked', { temporary }));
+    const revoked = (temporary = false) => {
+      const error = new GossipError('ERR_REFUSED', 'access was revoked', { temporary });
+      this.#end(channel, check, error);
+      // `onPresence` may revoke the access while it is being granted, before the hub knows these.
+      for (const one of check.applicants.keys()) one.ended(error);
+    };
     const check: Check = {
       applicants: new Map([[applicant, undefined]]),
       isRunning: false,
@@ -94,12 +98,13 @@ export class ChannelChecks {
     if (this.#open.get(channel) !== check) return;
     this.#open.delete(channel);
     if (this.#open.size === 0) this.onIdle();
-    check.unwatch();
     check.call?.abort();
     for (const [applicant, stopTimeout] of check.applicants) {
       stopTimeout?.();
       if (outcome instanceof GossipError) applicant.ended(outcome);
       else if (outcome) applicant.authorized(outcome);
+      check.applicants.delete(applicant);
     }
+    check.unwatch();
   }
 }

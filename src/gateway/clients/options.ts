@@ -125,6 +125,26 @@ export type OnPublish<Event = PublishEvent, Login = unknown> = <Call>(
   message: Event & Additions<any, Login, Call>,
 ) => unknown;
 
+/** A presence state from a browser, before anybody sees it. */
+export interface PresenceEvent {
+  readonly channel: string;
+  /** The state, validated by the gateway's `presence` schema. Subscribers see it as sent, unless it is replaced. */
+  readonly state: unknown;
+  readonly from: ChannelUser;
+  /**
+   * Shows this state instead, also to the sender. Call it before `onPresence` returns. It is not enumerable.
+   * @throws GossipError if the state fails the schema or exceeds 1 KiB. It is then rejected, even if you catch this.
+   */
+  readonly replace: (state: unknown) => void;
+}
+
+/**
+ * Sees each presence state of a browser that has the right `presence`, also after each reconnect, but no removal.
+ * If it throws or returns a promise, the state counts as one that fails the `presence` schema; only the message of a
+ * `RequestError` is shown to the sender. Any other result is ignored, and `false` logs one warning.
+ */
+export type OnPresence<Login = unknown> = (event: PresenceEvent & { readonly from: Login }) => unknown;
+
 /**
  * Loads the state of a channel for a browser that may read it. The result may be anything that the codec can encode,
  * or a promise of it. A `RequestError` ends the subscription. After any other exception, the browser retries.
@@ -152,6 +172,7 @@ interface ChannelOptions {
   readonly channels?: GatewayChannels;
   readonly authorizeChannel?: AuthorizeChannel;
   readonly onPublish?: OnPublish;
+  readonly onPresence?: OnPresence;
   readonly snapshot?: LoadSnapshot;
   readonly sharedState?: LoadSharedState;
   readonly presence?: Schema;
@@ -177,12 +198,14 @@ export function readChannelOptions(cluster: Cluster, options: ChannelOptions, ex
     channels,
     authorizeChannel,
     onPublish,
+    onPresence,
     snapshot,
     sharedState,
     presence,
     pingIntervalMs = PING_MS_MAX,
   } = options;
-  if (channels ? channels.cluster !== cluster : authorizeChannel || onPublish || snapshot || sharedState || presence) {
+  const needsChannels = authorizeChannel || onPublish || onPresence || snapshot || sharedState || presence;
+  if (channels ? channels.cluster !== cluster : needsChannels) {
     const message = "option channels must be the result of createChannels() for the gateway's cluster";
     throw new GossipError('ERR_OPTION', message);
   }

@@ -25,6 +25,7 @@ import type { Frame } from '../limits/shared-frames.js';
 import type { Applicant, ChannelChecks } from './checks.js';
 import type { Clients } from './clients.js';
 import type { Caller, ChannelAccess, PublishEvent } from './options.js';
+import { reviewPresence } from './presence.js';
 import { isSchemaFailure, Replacement } from './replacement.js';
 import type { Resume } from './resume.js';
 
@@ -136,8 +137,14 @@ export class ClientSubscriber implements Subscriber, Applicant {
       // A resumed subscription continues with the rights that it still has.
       if (presence && !this.watches && !position) throw this.#denial('presence');
       if (position && this.reads) this.#checkReplayBudget();
+      const shown = this.watches ? this.#review(presence) : undefined;
+      const isRejected = shown instanceof GossipError;
+      // As with the schema, a rejected state does not prevent a resume.
+      if (isRejected && !position) throw shown;
+      // `onPresence` may have revoked the access.
+      if (this.#isEnded) return;
       const isPresenceOptional = this.isResuming;
-      this.port.attach(this, { position, presence: this.watches ? presence : undefined, isPresenceOptional });
+      this.port.attach(this, { position, presence: isRejected ? undefined : shown, isPresenceOptional });
     } catch (error) {
       this.ended(error as GossipError);
     }
@@ -244,7 +251,14 @@ export class ClientSubscriber implements Subscriber, Applicant {
   }
 
   setPresence(state: Uint8Array | undefined): void {
-    if (this.watches && !this.starting) this.port.setPresence(this, state);
+    if (!this.watches || this.starting) return;
+    const shown = this.#review(state);
+    if (!(shown instanceof GossipError)) this.port.setPresence(this, shown);
+  }
+
+  /** Every state passes here on its way to the hub. */
+  #review(state: Uint8Array | undefined): Uint8Array | GossipError | undefined {
+    return state && reviewPresence(this.session.clients, this.session, this.channel, state);
   }
 
   /** @param linger - the client may come back, so its presence stays for a while. */

@@ -343,8 +343,13 @@ export class Account {
 
   /** Counts the payload that replaces a message's own. @returns a function that releases its memory. */
   replaced(ownBytes: number, bytes: number, receivers: number): () => void {
-    this.spend((receivers * Math.max(0, bytes - ownBytes)) / DELIVERY_BYTES);
+    this.grew(ownBytes, bytes, receivers);
     return this.#hold(bytes, 'message');
+  }
+
+  /** Counts the deliveries of the bytes that a callback has added to a message or a presence state. */
+  grew(ownBytes: number, bytes: number, receivers: number): void {
+    this.spend((receivers * Math.max(0, bytes - ownBytes)) / DELIVERY_BYTES);
   }
 
   /** Counts a replay afterwards, since its size is not known before. */

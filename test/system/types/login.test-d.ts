@@ -35,6 +35,7 @@ test('callbacks and handlers get the type of the session', async () => {
     snapshot: ({ session }) => expectTypeOf(session).toEqualTypeOf<Account>(),
     sharedState: (from) => void expectTypeOf(from.session).toEqualTypeOf<Account>(),
     onPublish: ({ from }) => expectTypeOf(from.session).toEqualTypeOf<Account>(),
+    onPresence: ({ from }) => expectTypeOf(from.session).toEqualTypeOf<Account>(),
     policy: { send: (leaf) => leaf.session.role === 'admin' },
   });
   server.gateway.on('connected', ({ session }) => expectTypeOf(session).toEqualTypeOf<Account>());
@@ -51,6 +52,7 @@ test('the session is optional if guests are admitted', async () => {
   const gateway = await createGateway(cluster, {
     authorize: ({ ticket }) => (ticket ? { user: ticket, session: account } : true),
     onPublish: ({ from }) => expectTypeOf(from.session).toEqualTypeOf<Account | undefined>(),
+    onPresence: ({ from }) => expectTypeOf(from.session).toEqualTypeOf<Account | undefined>(),
   });
   gateway satisfies Gateway;
   void startServer({

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { CLIENT_REVISION } from '../../../src/base/features.js';
 import { connect } from '../../../src/client/index.js';
 import { Clients } from '../../../src/gateway/clients/clients.js';
+import type { GatewayOptions } from '../../../src/gateway/gateway.js';
 import { type Cluster, createCluster } from '../../../src/index.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
 import { Calls } from '../../../src/subscriptions/calls.js';
@@ -53,7 +54,7 @@ function typesOf(version: Version) {
   };
 }
 
-async function startServer(version: Version, seed?: Cluster) {
+async function startServer(version: Version, seed?: Cluster, more: Pick<GatewayOptions, 'onPresence'> = {}) {
   const transport = version['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
   const cluster = await version['.'].createCluster({ transport, preset: 'local' });
   onTestFinished(() => cluster.close());
@@ -67,6 +68,7 @@ async function startServer(version: Version, seed?: Cluster) {
     expose: [chat, whoami],
     authorize: ({ ticket }) => ({ user: ticket }),
     authorizeChannel: (_, name) => name === 'room',
+    ...more,
   });
   return { cluster, channels, url, chat };
 }
@@ -101,6 +103,30 @@ await describeReleases(
         await expect.poll(() => room.users().size, SOON).toBe(0);
       },
     );
+
+    test('released pages and servers see what onPresence has replaced', async () => {
+      const old = await startServer(released);
+      const { url } = await startServer(today, old.cluster, {
+        onPresence: ({ state, from, replace }) => replace(`${from.user} is ${state}`),
+      });
+      const transport = released['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ben' });
+      const leaf = await released['.'].createCluster({ transport });
+      onTestFinished(() => leaf.close());
+      const senders = [
+        await startClient(released, [url], 'ada').subscribe('room', { presence: 'idle' }),
+        await released['./channels'].createChannels(leaf).subscribe('room', { presence: 'idle' }),
+      ];
+      const watchers = [
+        await startClient(released, [old.url], 'cy').subscribe('room'),
+        await old.channels.subscribe('room'),
+      ];
+      for (const state of ['idle', 'typing']) {
+        for (const room of senders) room.setPresence(state);
+        const expected = { ada: [`ada is ${state}`], ben: [`ben is ${state}`] };
+        for (const room of [...senders, ...watchers])
+          await expect.poll(() => Object.fromEntries(room.users()), SOON).toEqual(expected);
+      }
+    });
 
     test.each([...bothWays(released), [today, today]])(
       "today's code learns the revision between a $name browser and its gateway (%#)",
