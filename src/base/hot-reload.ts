@@ -3,7 +3,7 @@
 /** The calls of `startCluster` and `startServer` that have returned one member. */
 export interface Starts {
   count: number;
-  /** The count at the latest repeated call with options, outside production. Other calls may come from routes. */
+  /** The count at the latest repeated call with options, under a development tool. Other calls remove no watcher. */
   reloadedAt: number;
 }
 

@@ -2,13 +2,16 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { Cluster } from '../../src/index.js';
 import { createStore, type Store, type StoreOptions } from '../../src/modules/store/store.js';
 import { type StartServerOptions, startCluster, startServer } from '../../src/server/server.node.js';
 // These are loaded on demand, which would count toward a test's timeout.
 import '../../src/index.node.js';
 import '../../src/server/start-server.node.js';
+
+beforeEach(() => void vi.stubEnv('NODE_ENV', 'development'));
+afterEach(() => void vi.unstubAllEnvs());
 
 async function reload(options: StartServerOptions = {}): Promise<Cluster> {
   const { cluster } = await startServer({ env: {}, logger: {}, tags: ['a'], ...options });
@@ -115,6 +118,30 @@ test.each([
   }
   await route();
   expect((await route()).stats().watchers).toBe(2);
+});
+
+test.each([
+  { mode: undefined, flags: [], heard: ['bans', 'flags'] },
+  { mode: 'staging', flags: [], heard: ['bans', 'flags'] },
+  { mode: 'production', flags: [], heard: ['bans', 'flags'] },
+  { mode: 'production', flags: ['--hot'], heard: ['bans', 'flags'] },
+  { mode: undefined, flags: ['--hot'], heard: ['flags'] },
+  { mode: 'development', flags: [], heard: ['flags'] },
+])('with NODE_ENV $mode and $flags, one file keeps $heard', async ({ mode, flags, heard }) => {
+  vi.stubEnv('NODE_ENV', mode);
+  const { execArgv } = process;
+  onTestFinished(() => void Object.assign(process, { execArgv }));
+  process.execArgv = flags;
+  const seen: string[] = [];
+  async function bundle(key: string) {
+    const store = await createStore(await reload());
+    store.watch(key, () => seen.push(key));
+    return store;
+  }
+  await bundle('bans');
+  const store = await bundle('flags');
+  await Promise.all([store.set('bans', 1), store.set('flags', 1)]);
+  expect(seen).toEqual(heard);
 });
 
 test('a reload keeps watchers whose caller is unknown', async () => {
