@@ -1,6 +1,6 @@
 /** The steps of replacing a file durably, for stores and voters. */
-import { fdatasync, fsync } from 'node:fs';
-import { type FileHandle, open as openHandle, readlink, realpath, rename } from 'node:fs/promises';
+import { fchownSync, fdatasync, fstatSync, fsync, statSync } from 'node:fs';
+import { type FileHandle, open as openHandle, readlink, realpath, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -15,6 +15,29 @@ export async function open(path: string, flags: string, mode?: number): Promise<
     file.sync = () => promisify(fsync)(file.fd);
     file.datasync = () => promisify(fdatasync)(file.fd);
   }
+  return file;
+}
+
+/**
+ * Gives a new file the owner and group of the file at `path`, as far as this process may.
+ * @param descriptor - opened with `wx`, so that no link can have led it to another file.
+ */
+export function copyOwner(path: string, descriptor: number): void {
+  try {
+    const [old, fresh] = [statSync(path), fstatSync(descriptor)];
+    // Any member of the group may set the group, but only root may set the owner.
+    if (old.gid !== fresh.gid) fchownSync(descriptor, fresh.uid, old.gid);
+    if (old.uid !== fresh.uid) fchownSync(descriptor, old.uid, old.gid);
+  } catch {
+    // There is no such file yet, or the process or the file system does not allow it.
+  }
+}
+
+/** Creates `<target>.new`, with the owner of the file that it will replace. */
+export async function openReplacement(target: string, mode?: number): Promise<FileHandle> {
+  await rm(`${target}.new`, { force: true });
+  const file = await open(`${target}.new`, 'wx', mode);
+  copyOwner(target, file.fd);
   return file;
 }
 

@@ -17,6 +17,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { uptime } from 'node:os';
+import { copyOwner } from '../files.node.js';
 
 /**
  * The longest time in which a process checks and takes a lock. One that began earlier has ended. Source: guess, far
@@ -64,7 +65,7 @@ function takeLock(path: string): { unlock?: () => void; waitMs?: number } {
   }
   try {
     const waitMs = checkOwner(path, name);
-    return waitMs === 0 ? { unlock: writeLock(name) } : { waitMs };
+    return waitMs === 0 ? { unlock: writeLock(path, name) } : { waitMs };
   } finally {
     rmSync(turn, { force: true });
   }
@@ -75,8 +76,11 @@ function takeLock(path: string): { unlock?: () => void; waitMs?: number } {
  * still held.
  * @returns a function that releases the lock.
  */
-function writeLock(name: string): () => void {
-  const descriptor = openSync(name, 'w');
+function writeLock(path: string, name: string): () => void {
+  // A process of another user may have left its lock behind, and so may this one.
+  rmSync(name, { force: true });
+  const descriptor = openSync(name, 'wx');
+  copyOwner(path, descriptor);
   const unlock = () => {
     try {
       rmSync(name, { force: true });
