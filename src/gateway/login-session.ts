@@ -17,9 +17,12 @@ type FieldFor<Session> = unknown extends Session
 /** What an `authorize` of this type adds to `from`: `{ session }`, or `unknown` if it returns no typed session. */
 export type LoginOf<Check> = FieldFor<SessionOf<Check>>;
 
-/** Adds a session, if there is one. It is not enumerable, so no copy, codec or logger takes it along. */
+/**
+ * Adds a session, if there is one. It is not enumerable, so no copy, codec or logger takes it along. It is a getter,
+ * because Bun's console and the format `%o` print the values of other hidden properties.
+ */
 export function withSession<From extends object>(from: From, session: unknown): From {
-  return session === undefined ? from : Object.defineProperty(from, 'session', { value: session });
+  return session === undefined ? from : Object.defineProperty(from, 'session', { get: () => session });
 }
 
 /** Returns a leaf as one connection was admitted. The member table may already list it with another login. */

@@ -117,6 +117,13 @@ export const SESSION_CASES = {
     expect(Object.isFrozen(session)).toBe(false);
   },
 
+  async 'a console that shows hidden properties omits the session'(kind: Kind) {
+    const printed: string[] = [];
+    await callEverything(kind, { token: SECRET }, (_name, from) => printed.push(inspect(from, { showHidden: true })));
+    expect(printed.join()).toContain('ada');
+    expect(printed.join()).not.toContain(SECRET);
+  },
+
   async 'without a session, from has no such property'(kind: Kind) {
     const found = new Set<boolean>();
     await callEverything(kind, undefined, (_name, from) => found.add('session' in from));

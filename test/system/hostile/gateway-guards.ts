@@ -21,8 +21,8 @@ export const GATEWAY_GUARDS: readonly (Guard & { name: keyof typeof CASES })[] =
   {
     name: 'no frame, log or trace contains the session',
     file: 'gateway/login-session.ts',
-    text: '{ value: session }',
-    without: '{ value: session, enumerable: true }',
+    text: '{ get: () => session }',
+    without: '{ get: () => session, enumerable: true }',
   },
   {
     name: 'a delayed request keeps the login that sent it',
