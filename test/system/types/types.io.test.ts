@@ -50,7 +50,7 @@ const GIVEN = `
     var createGateway: typeof gateways.createGateway;
     var webSocketListener: typeof listeners.webSocketListener;
     var Bun: { serve(options: object): { stop(): unknown } };
-    var Deno: { serve(options: object, handler: (request: Request) => Response): { shutdown(): unknown } };
+    var Deno: { serve(options: object, handler: (request: Request) => Response): { shutdown(): unknown }; exit(): never };
   }`;
 
 /** One file for each block that names a file. The other blocks of a section share one. */
