@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { expect, expectTypeOf, test, vi } from 'vitest';
 import { type BunSocket, bunWebSockets } from '../../../src/transport/websocket/bun.js';
 
 test('each adapter takes only its own sockets', () => {
@@ -11,8 +11,11 @@ test('each adapter takes only its own sockets', () => {
     upgrade: (_request, { data }) => !!Object.assign(socket, { data }),
   });
   const handlers = [own.websocket, bunWebSockets(other).websocket];
-  for (const { open } of handlers) open(socket);
-  for (const { message } of handlers) message(socket, 'hello');
+  expect(handlers.map(({ open }) => open(socket))).toEqual([true, false]);
+  expect(handlers.map(({ message }) => message(socket, 'hello'))).toEqual([true, false]);
+  expect(handlers.map(({ close }) => close(socket, 1000, ''))).toEqual([true, false]);
+  // The type that Bun declares for a handler.
+  expectTypeOf(own.websocket.open).toExtend<(socket: BunSocket) => void | Promise<void>>();
   expect(other.accept).not.toHaveBeenCalled();
   expect(onMessage).toHaveBeenCalledOnce();
 });
