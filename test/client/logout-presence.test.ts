@@ -45,13 +45,17 @@ describe.each(KINDS)('a %s', (kind) => {
     expect([room.receiving, room.users().size, lists]).toEqual([false, 1, []]);
   });
 
-  test('losing the right empties presence at once', async () => {
+  test('losing the right empties presence until it returns', async () => {
     let presence = true;
     const { w, logIn, lists } = await start({ authorizeChannel: () => ({ read: true, presence }) });
     presence = false;
     await w.wait(logIn('ada'));
     await w.h.clock.advance(100);
     expect(lists).toEqual([[]]);
+    presence = true;
+    await w.wait(logIn('ada'));
+    await w.h.clock.advance(30_000);
+    expect(lists).toEqual([[], ['bot']]);
   });
 });
 

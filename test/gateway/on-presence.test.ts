@@ -28,11 +28,15 @@ function watch(room: Subscription): Set<unknown> {
   return states;
 }
 
+/** It asserts nothing itself, because a failed assertion would reject the state too. */
 const caught =
   (value: unknown): OnPresence =>
   ({ replace }) => {
-    expect(() => replace(value)).toThrow();
-    replace('valid');
+    try {
+      replace(value);
+    } catch {
+      replace('valid');
+    }
   };
 
 const FAILURES: Record<string, OnPresence> = {
@@ -45,6 +49,13 @@ const FAILURES: Record<string, OnPresence> = {
   'a promise': async ({ replace }) => replace('valid'),
   'a rejected promise': () => Promise.reject(new RequestError('no', 'secret')),
   'an invalid replacement': ({ replace }) => replace(5),
+  'a RequestError after a failed replacement': ({ replace }) => {
+    try {
+      replace(5);
+    } catch {
+      throw new RequestError('no', 'secret');
+    }
+  },
   'a caught invalid replacement': caught(5),
   'a caught large replacement': caught('x'.repeat(1024)),
   'a caught unencodable replacement': caught(Symbol('secret')),
