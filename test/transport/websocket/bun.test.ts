@@ -19,3 +19,21 @@ test('each adapter takes only its own sockets', () => {
   expect(other.accept).not.toHaveBeenCalled();
   expect(onMessage).toHaveBeenCalledOnce();
 });
+
+test.each(['first', 'last'])("a server that calls Elysia's handlers %s delivers once", (order) => {
+  const onMessage = vi.fn();
+  const acceptor = { accept: vi.fn((socket) => socket.addEventListener('message', onMessage)) };
+  const { upgrade, websocket } = bunWebSockets(acceptor);
+  const socket = {} as BunSocket;
+  upgrade(new Request('http://localhost/'), {
+    requestIP: () => null,
+    upgrade: (_request, { data }) => !!Object.assign(socket, { data }),
+  });
+  // Elysia's handlers call the methods of a socket's data.
+  const both = [socket.data as typeof websocket, websocket];
+  if (order === 'last') both.reverse();
+  for (const handlers of both) handlers.open(socket);
+  for (const handlers of both) handlers.message(socket, 'hello');
+  expect(acceptor.accept).toHaveBeenCalledOnce();
+  expect(onMessage).toHaveBeenCalledOnce();
+});
