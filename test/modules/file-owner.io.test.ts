@@ -59,11 +59,11 @@ test("a store's lock belongs to the owner of its file", async () => {
   expect(await stat(`${path}.lock`)).toMatchObject(SERVICE);
 });
 
-test.each(['store', 'voter'] as const)('a link beside a %s file does not change its target', async (name) => {
+test.each(['store', 'voter', 'peers'] as const)('a link beside a %s file does not change its target', async (name) => {
   const write = WRITERS[name];
   await createAsService(write);
   await writeFile(`${path}.other`, 'kept');
-  for (const ending of ['new', 'lock']) await symlink(`${path}.other`, `${path}.${ending}`);
+  for (const ending of ['new', 'lock', `${process.pid}.new`]) await symlink(`${path}.other`, `${path}.${ending}`);
   await write(path);
   expect(await stat(`${path}.other`)).toMatchObject({ uid: 0, size: 4 });
 });

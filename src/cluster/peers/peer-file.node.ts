@@ -2,7 +2,7 @@
  * Saves the addresses of members in a small file. A new file is written beside the old one and renamed, so that a crash
  * leaves one of the two whole.
  */
-import { lchown, mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { readAddresses } from '../../base/read-options.js';
@@ -48,11 +48,19 @@ export function peerFile(path: string): PeerMemory {
       const beside = `${path}.${process.pid}.new`;
       try {
         await mkdir(dirname(path), { recursive: true });
-        // Older versions recognize the file by these exact first bytes.
-        await writeFile(beside, `{"${KEY}":${VERSION},"addresses":${JSON.stringify(addresses, undefined, 1)}}\n`);
-        // The file keeps its owner, if this process may set it.
-        const old = await stat(path).catch(() => undefined);
-        if (old) await lchown(beside, old.uid, old.gid).catch(() => {});
+        await rm(beside, { force: true });
+        // With `wx`, no link can lead to another file.
+        const file = await open(beside, 'wx');
+        try {
+          // Older versions recognize the file by these exact first bytes.
+          await file.writeFile(`{"${KEY}":${VERSION},"addresses":${JSON.stringify(addresses, undefined, 1)}}\n`);
+          // The file keeps its owner, if this process may set it.
+          await stat(path)
+            .then(({ uid, gid }) => file.chown(uid, gid))
+            .catch(() => {});
+        } finally {
+          await file.close();
+        }
         await rename(beside, path);
       } catch (error) {
         // This fails as well when a part of the path is a file.

@@ -1,6 +1,5 @@
 /** `rememberPeers` with a file: a restarted member finds its cluster, and a bad file never prevents a start. */
-import { existsSync } from 'node:fs';
-import { mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, open as openFile, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, assert, beforeEach, test, vi } from 'vitest';
@@ -105,10 +104,14 @@ test.each([
   assert.equal(await readFile(path, 'utf8'), '{"isogossip peers":1,"addresses":[\n "10.0.0.3:8000"\n]}\n');
 });
 
-test.runIf(existsSync('/dev/full'))('a full disk names the path and leaves no temporary file', async () => {
+test('a full disk names the path and leaves no temporary file', async ({ onTestFinished }) => {
   path = join(folder, 'peers.json');
-  // The temporary file is a link to a device that is always full.
-  await symlink('/dev/full', `${path}.${process.pid}.new`);
+  // Node does not export the class of a file's handle.
+  const handle = await openFile(new URL(import.meta.url));
+  await handle.close();
+  const write = vi.spyOn(Object.getPrototypeOf(handle), 'writeFile');
+  onTestFinished(() => write.mockRestore());
+  write.mockRejectedValueOnce(new Error('ENOSPC: no space left on device, write'));
   const error = await peerFile(path)
     .save(['127.0.0.1:1'])
     .catch((cause) => cause);
