@@ -6,6 +6,7 @@ import { type AddressInfo, connect as connectTcp, createServer as createTcpServe
 import { tmpdir } from 'node:os';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { PLATFORM_CLOCK } from '../../src/base/io-clock.js';
 import { connect as connectCli } from '../../src/cli/connect.js';
 import { connect } from '../../src/client/index.js';
 import { createGateway } from '../../src/gateway/gateway.js';
@@ -273,7 +274,8 @@ describe('jobs', () => {
     const opens = (via: string | undefined) => {
       const member = { via, state: 'alive', tags: [SERVER_TAG], metadata: { 'isogossip.replicas': 3 } };
       const closed = new AbortController().signal;
-      const cluster = { on() {}, members: () => [member], closed, logger: quiet, shell: { status: { include() {} } } };
+      const shell = { status: { include() {} }, options: { ioClock: PLATFORM_CLOCK } };
+      const cluster = { on() {}, members: () => [member], closed, logger: quiet, shell };
       const autoRecover = vi.fn(() => false);
       // Only opening the voters reads this setting.
       const settings = Object.defineProperty({ replicas: 1, autoRecover: false }, 'autoRecover', { get: autoRecover });
