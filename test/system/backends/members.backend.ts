@@ -95,7 +95,7 @@ test('a member becomes ready after the SQL from its log has run', async () => {
   const cluster = await start(server.urlOf('app', 'postgres'), 'shop');
   await expect.poll(() => log, SOON).toMatch(/permission denied/);
   expect(cluster.health().ready).toBe(false);
-  await server.sql(/run: (.*using \(true\);)/.exec(log)?.[1] ?? expect.unreachable(log));
+  await server.sql(/run: (.*delete on \S+ to \S+;)/.exec(log)?.[1] ?? expect.unreachable(log));
   await expect.poll(() => cluster.health().ready, SOON).toBe(true);
   expect((await (await createLocks(cluster, SHORT)).acquire('job')).token).toBeGreaterThan(0);
 });
