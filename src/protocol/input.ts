@@ -66,7 +66,7 @@ export type Input =
   | ({ type: 'broadcast'; tag: string; reliable: boolean; ref?: number } & Outgoing)
   /** `reliable: undefined` uses a stream if the receiver supports one, and best effort otherwise. */
   | ({ type: 'send'; to: MemberId; reliable: boolean | undefined; ref: number } & Outgoing)
-  | ({ type: 'request'; to: MemberId; timeoutMs: number; ref: number } & Outgoing)
+  | ({ type: 'request'; to: MemberId; timeoutMs: number; ref: number; hasSignal?: boolean } & Outgoing)
   | { type: 'cancel'; ref: number }
   /** The handlers of messages and requests from streams were called. */
   | { type: 'consumed'; credits: readonly Credit[] }

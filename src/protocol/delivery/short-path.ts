@@ -13,6 +13,9 @@
  * | its stream is established, and nothing waits or has failed | `Delivery.lend` |
  * | it has credit, and fits the window                         | `Loan.fits`     |
  *
+ * A request with a signal is *held* until the end of its turn, because an abort in that turn must keep it from being
+ * sent. If another input comes first, the core gets the request before that input.
+ *
  * An item is received this way if it is alone in the next batch of its stream, comes over a confirmed connection, and
  * needs no refusal (`#receive`).
  *
@@ -56,7 +59,7 @@ interface ShortPathContext
   readonly health: { markReceived(): void };
   readonly compression: { isAcceptedBy(row: MemberRow): boolean };
   readonly connections: { sent(rows: readonly MemberRow[], packet: StreamPacket, reliable: boolean): void };
-  readonly requests: Pick<MemberRequests, 'handling' | 'release' | 'sent'>;
+  readonly requests: Pick<MemberRequests, 'handling' | 'release' | 'request' | 'sent'>;
   readonly delivery: Pick<Delivery, 'lend' | 'takeAck' | 'sent' | 'receiveLone' | 'receive' | 'consumed'>;
 }
 
@@ -93,6 +96,7 @@ export class ShortPath {
   received = 0;
   readonly #links = new Map<MemberId, Link>();
   #journal: (Sent | Received)[] = [];
+  #held: Extract<Call, { type: 'request' }> | undefined;
   #latestMs = Number.NEGATIVE_INFINITY;
   #isInBurst = false;
 
@@ -116,7 +120,14 @@ export class ShortPath {
   }
 
   #take(input: Input): boolean {
+    const held = this.#held;
+    if (held && input.type !== 'turn-over' && input.type !== 'consumed') this.catchUp();
     switch (input.type) {
+      // Each `turn` effect causes one such input, so the core still gets its own.
+      case 'turn-over':
+        if (!held || !this.#write(held, held.to, held.messageType)) return false;
+        this.#held = undefined;
+        return true;
       case 'packet': {
         const { packet, source } = input;
         const isConfirmed = source.reliable && !(source as { claim?: object }).claim;
@@ -141,7 +152,18 @@ export class ShortPath {
     const messageType = call.type === 'reply' ? (request?.messageType ?? 0) : call.messageType;
     if (!isApplicationType(messageType) || (call.type === 'send' && call.reliable === false)) return false;
     if (!this.#isLone() || payload.length > PAYLOAD_BYTES_MAX || !core.tree.isPushed) return false;
-    const to = call.type === 'reply' ? (request?.from as MemberId) : call.to;
+    if (call.type === 'reply') return this.#write(call, request?.from as MemberId, messageType, request?.messageId);
+    if (call.type === 'send' || !call.hasSignal) return this.#write(call, call.to, messageType);
+    if (!this.#links.has(call.to) && !this.#borrow(call.to)) return false;
+    this.#held = call;
+    core.emit({ type: 'turn', needsNoTimer: true });
+    return true;
+  }
+
+  /** @param requestId - of the request that a response belongs to. */
+  #write(call: Call, to: MemberId, messageType: number, requestId = 0n): boolean {
+    const { core } = this;
+    const { payload } = call;
     const link = this.#links.get(to) ?? this.#borrow(to);
     if (!link?.loan.fits(payload.length)) return false;
     const free = call.type === 'request' ? core.capacity.outgoing.reserve(messageType, 0) : undefined;
@@ -149,13 +171,13 @@ export class ShortPath {
 
     const { row, loan, compress } = link;
     // The start of the loan has advanced the clock.
-    const messageId = free ? ++core.hlc.last : (request?.messageId ?? 0n);
+    const messageId = free ? ++core.hlc.last : requestId;
     const batch = loan.next({
       kind: call.type === 'send' ? 'message' : call.type,
-      lane: request ? RESPONSE_LANE : APPLICATION_LANE,
+      lane: call.type === 'reply' ? RESPONSE_LANE : APPLICATION_LANE,
       route: undefined,
       messageId,
-      code: request ? 'ok' : messageType,
+      code: call.type === 'reply' ? 'ok' : messageType,
       total: payload.length,
       payload,
     });
@@ -239,11 +261,17 @@ export class ShortPath {
 
   /** Ends all loans. Call it also before reading counters, or the state of streams or requests. */
   catchUp(): void {
+    const held = this.#held;
+    this.#held = undefined;
+    if (this.#links.size > 0) this.#links.clear();
+    if (this.#journal.length > 0) this.#replay();
+    if (held) this.core.requests.request(held);
+  }
+
+  #replay(): void {
     const { core } = this;
     const { nowMs } = core;
     const journal = this.#journal;
-    if (this.#links.size > 0) this.#links.clear();
-    if (journal.length === 0) return;
     this.#journal = [];
     for (const entry of journal) {
       core.nowMs = entry.atMs;

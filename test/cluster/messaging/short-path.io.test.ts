@@ -72,6 +72,39 @@ test.each([
   expect(a.stats()).toMatchObject({ requestsSent: 105, requestsPending: 0, streamItems: 0 });
 });
 
+test.each([0, 5])('a request aborted after %i microtasks is never sent', async (microtasks) => {
+  const { a, b } = await pair();
+  const charge = defineRequest<number, number>('charge');
+  const charged: number[] = [];
+  b.handle(charge, ({ data }) => charged.push(data));
+  for (let n = 0; n < 10; n++) {
+    await sleep(5);
+    const controller = new AbortController();
+    const response = a.request(b.id, charge, n, { signal: controller.signal });
+    for (let left = microtasks; left > 0; left--) await Promise.resolve();
+    controller.abort();
+    await expect(response).rejects.toMatchObject({ code: 'ERR_ABORTED' });
+  }
+  await a.request(b.id, echo, 0);
+  expect(charged).toEqual([]);
+  expect(a.stats().requestsPending).toBe(0);
+});
+
+test('no later request overtakes one with a signal', async () => {
+  const { a, b } = await pair();
+  const next = defineRequest<null, number>('next');
+  let count = 0;
+  b.handle(next, () => count++);
+  const { signal } = new AbortController();
+  for (let n = 0; n < 10; n += 2) {
+    await sleep(5);
+    const first = a.request(b.id, next, null, { signal });
+    // The second request is then no part of a burst.
+    for (const endMs = performance.now() + 2; performance.now() < endMs; );
+    expect(await Promise.all([first, a.request(b.id, next, null)])).toEqual([n, n + 1]);
+  }
+});
+
 test('requestAny takes it', async () => {
   const { a, b } = await pair();
   b.setMetadata({ role: 'echo' });
