@@ -36,7 +36,7 @@ test.each(HOSTS)('a catch-all route of %s refuses, and is named', async (host) =
 });
 
 test.each(HOSTS)("the guide's line exempts the gateway in %s", async (host) => {
-  const [, line] = new RegExp(`^\\| ${host} \\|.*\\| \`(.*)\` \\|$`, 'm').exec(textOf('docs/guide/server.md')) ?? [];
+  const [, line] = new RegExp(`^\\| ${host} \\|.*\\| \`(.*)\` \\|$`, 'm').exec(textOf('docs/troubleshooting.md')) ?? [];
   const { program, loadPage, url } = await openCatchAll(host, line);
   const client = connect({ gateways: `${url}?room=1`, WebSocket: WebSocket as never });
   onTestFinished(() => client.close());
