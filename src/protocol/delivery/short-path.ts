@@ -7,7 +7,7 @@
  * |------------------------------------------------------------|-----------------|
  * | no timer is due                                            | `handle`        |
  * | it is the application's, short, and no error or datagram   | `#send`         |
- * | no broadcast waits                                         | `#send`         |
+ * | no broadcast or channel message waits                      | `#send`         |
  * | it is not part of a burst                                  | `#isLone`       |
  * | both members are alive, and the transport has a short path | `#borrow`       |
  * | its stream is established, and nothing waits or has failed | `Delivery.lend` |
@@ -94,6 +94,8 @@ export class ShortPath {
   /** How many items were sent and received this way. */
   sent = 0;
   received = 0;
+  /** Set while the channel hub has frames to write, which an item would overtake. */
+  isHubWaiting = false;
   readonly #links = new Map<MemberId, Link>();
   #journal: (Sent | Received)[] = [];
   #held: Extract<Call, { type: 'request' }> | undefined;
@@ -151,7 +153,7 @@ export class ShortPath {
     const request = call.type === 'reply' && call.status === 'ok' ? core.requests.handling(call.exchange) : undefined;
     const messageType = call.type === 'reply' ? (request?.messageType ?? 0) : call.messageType;
     if (!isApplicationType(messageType) || (call.type === 'send' && call.reliable === false)) return false;
-    if (!this.#isLone() || payload.length > PAYLOAD_BYTES_MAX || !core.tree.isPushed) return false;
+    if (!this.#isLone() || payload.length > PAYLOAD_BYTES_MAX || !core.tree.isPushed || this.isHubWaiting) return false;
     if (call.type === 'reply') return this.#write(call, request?.from as MemberId, messageType, request?.messageId);
     if (call.type === 'send' || !call.hasSignal) return this.#write(call, call.to, messageType);
     if (!this.#links.has(call.to) && !this.#borrow(call.to)) return false;

@@ -8,6 +8,7 @@ import { plainClock } from '../../../src/base/clock.js';
 import { aesGcm as webAesGcm } from '../../../src/cipher/aes-gcm.js';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { type Cluster, type ClusterOptions, createCluster, defineMessage, defineRequest } from '../../../src/index.js';
+import { createChannels } from '../../../src/modules/channel/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import type { ShortPath } from '../../../src/protocol/delivery/short-path.js';
 import { several } from '../../../src/transport/several.js';
@@ -102,6 +103,20 @@ test('no later request overtakes one with a signal', async () => {
     // The second request is then no part of a burst.
     for (const endMs = performance.now() + 2; performance.now() < endMs; );
     expect(await Promise.all([first, a.request(b.id, next, null)])).toEqual([n, n + 1]);
+  }
+});
+
+test('a request behind a publish takes the general path', async () => {
+  const { a, b } = await pair();
+  const [from, to] = await Promise.all([createChannels(a), createChannels(b)]);
+  await to.subscribe('room');
+  await from.publish('room', note, 0);
+  for (let n = 0; n < 5; n++) {
+    await whenShort(a, () => a.request(b.id, echo, n));
+    await sleep(5);
+    const { sent } = pathOf(a);
+    await Promise.all([from.publish('room', note, n), a.request(b.id, echo, n)]);
+    expect(pathOf(a).sent).toBe(sent);
   }
 });
 
@@ -213,6 +228,18 @@ test('a packet for another member is dropped', async () => {
   // It was not acknowledged either.
   await a.send(b.id, note, 2);
   await vi.waitFor(() => expect(got).toEqual([1, 2]), 4000);
+});
+
+test('a message for a leaf reaches no handler here', async () => {
+  const { a, b, got } = await pair();
+  const received = changeNext(b, (packet) => {
+    const batch = packet.batch as Batch;
+    const segments = batch.segments.map((one) => ({ ...one, route: { from: a.id, to: crypto.randomUUID() } }));
+    return { ...packet, ack: undefined, batch: { ...batch, segments } };
+  });
+  await Promise.all([a.send(b.id, note, 1), received]);
+  await a.request(b.id, echo, 1);
+  expect(got).toEqual([]);
 });
 
 test('only the target of a request can respond', async () => {
