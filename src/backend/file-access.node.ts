@@ -1,11 +1,11 @@
 /** What the records and logs in a directory share. Another process may delete any file at any time. */
 import { Buffer } from 'node:buffer';
 import * as fs from 'node:fs';
+import { dirname } from 'node:path';
 import { promisify } from 'node:util';
+import { copyOwner } from '../modules/files.node.js';
 import { codeOf } from './adapter.node.js';
 
-export const PRIVATE_FOLDER = { recursive: true, mode: 0o700 };
-export const PRIVATE_FILE = 0o600;
 /** A UUID and a line break. */
 export const HEADER_BYTES = 37;
 /** A call starts again when another process has deleted the file that it was about to use. */
@@ -50,8 +50,29 @@ export const idOf = (file: Buffer): string =>
 /** Waits until an open file or folder is on the disk, and closes it. */
 const flush = (file: number): Promise<void> => promisify(fs.fsync)(file).finally(() => fs.closeSync(file));
 
+/** Creates a private folder unless it exists. It gets its parent's owner, so that a script of root locks no replica out. */
+export function makeFolder(path: string): void {
+  if (fs.existsSync(path)) return;
+  fs.mkdirSync(path, { recursive: true, mode: 0o700 });
+  if (fs.statSync(path).uid === fs.statSync(dirname(path)).uid) return;
+  const folder = fs.openSync(path, fs.constants.O_DIRECTORY | fs.constants.O_NOFOLLOW);
+  copyOwner(dirname(path), folder);
+  fs.closeSync(folder);
+}
+
+/** Creates a private file, with the owner of its folder. @throws if it exists. */
+export function makeFile(path: string, content: Uint8Array): void {
+  const file = fs.openSync(path, 'wx', 0o600);
+  try {
+    copyOwner(dirname(path), file);
+    for (let at = 0; at < content.length; ) at += fs.writeSync(file, content, at, content.length - at);
+  } finally {
+    fs.closeSync(file);
+  }
+}
+
 export async function writeDraft(path: string, id: string, content: Uint8Array): Promise<void> {
-  fs.writeFileSync(path, Buffer.concat([Buffer.from(`${id}\n`), content]), { flag: 'wx', mode: PRIVATE_FILE });
+  makeFile(path, Buffer.concat([Buffer.from(`${id}\n`), content]));
   await flush(fs.openSync(path, 'r+'));
 }
 

@@ -15,8 +15,8 @@ import {
   idOf,
   ifMissing,
   list,
+  makeFolder,
   numbersOf,
-  PRIVATE_FOLDER,
   readId,
   remove,
   unlessMissing,
@@ -50,7 +50,8 @@ export class FileLog {
    */
   async #link(bytes: Uint8Array): Promise<number> {
     const id = randomUUID();
-    fs.mkdirSync(this.#drafts, PRIVATE_FOLDER);
+    makeFolder(this.folder);
+    makeFolder(this.#drafts);
     const draft = join(this.#drafts, `${this.#last() + 1}.${id}.tmp`);
     try {
       await writeDraft(draft, id, bytes);

@@ -27,9 +27,9 @@ import {
   HEADER_BYTES,
   ifMissing,
   list,
+  makeFile,
+  makeFolder,
   numbersOf,
-  PRIVATE_FILE,
-  PRIVATE_FOLDER,
   readId,
   remove,
   unlessMissing,
@@ -97,10 +97,9 @@ function fail(cause: unknown): never {
 async function register(folder: string, { id, address }: Registration, ttlMs: number): Promise<void> {
   const path = join(folder, `${fileName(id)}.json`);
   if (ttlMs === 0) return remove(path);
-  fs.mkdirSync(folder, PRIVATE_FOLDER);
-  fs.writeFileSync(`${path}.tmp`, JSON.stringify({ id, address, expiresMs: Date.now() + ttlMs }), {
-    mode: PRIVATE_FILE,
-  });
+  makeFolder(folder);
+  remove(`${path}.tmp`);
+  makeFile(`${path}.tmp`, Buffer.from(JSON.stringify({ id, address, expiresMs: Date.now() + ttlMs })));
   await renameWithRetries(`${path}.tmp`, path);
   liveEntries(folder, true);
 }
@@ -157,7 +156,7 @@ async function write(folder: string, expected: string | undefined, value: string
   const number = (Number.parseInt(expected ?? '', 10) || 0) + 1;
   const uuid = randomUUID();
   const draft = join(folder, `${number}.${uuid}.tmp`);
-  fs.mkdirSync(folder, PRIVATE_FOLDER);
+  makeFolder(folder);
   try {
     await writeDraft(draft, uuid, Buffer.from(value));
     if (read(folder, () => false).version !== expected) return undefined;
