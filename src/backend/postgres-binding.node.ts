@@ -14,7 +14,7 @@ const STEPS = [
 /** @internal */
 export const BINDING_FIX: Fix = [
   /requires channel binding/,
-  'Use a server with TLS and scram-sha-256 in its pg_hba.conf, or replace channel_binding=require by sslmode=verify-full',
+  'Use a server with TLS and scram-sha-256 in its pg_hba.conf, or remove channel_binding=require and change sslmode to verify-full',
 ];
 
 /** @internal */

@@ -1,7 +1,17 @@
 /** Runs the guide's recipes for backups, restores and deleted data, as they are printed. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chownSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -78,7 +88,7 @@ test.each([
 ])('a failed backup keeps the previous %s', async (file, command) => {
   writeFileSync(join(folder, file), 'previous');
   const env = { DATABASE_URL: `${postgres.url}?schema=public`, REDIS_URL: `redis://127.0.0.1:${await freePort()}` };
-  await expect(bash(command, env)).rejects.toThrow();
+  await expect(bash(`${command}\necho the script continues`, env)).rejects.toThrow();
   expect(readFileSync(join(folder, file), 'utf8')).toBe('previous');
 });
 
@@ -87,6 +97,7 @@ test('an empty or truncated backup is not restored', async () => {
   const database = await connect(url, 'shop');
   await database.appendLog('plans', Uint8Array.of(1));
   await bash(DUMP_POSTGRES, { DATABASE_URL: url });
+  expect(statSync(join(folder, 'isogossip.sql')).mode & 0o777).toBe(0o600);
   const whole = readFileSync(join(folder, 'isogossip.sql'), 'utf8');
   for (const text of ['', whole.slice(0, whole.indexOf('COPY '))]) {
     writeFileSync(join(folder, 'isogossip.sql'), text);
@@ -128,6 +139,8 @@ async function copyRedis(url: string): Promise<string> {
   await bash(DUMP_REDIS, { REDIS_URL: url });
   await copy.stop();
   copyFileSync(join(folder, 'isogossip.rdb'), join(copy.folder, 'dump.rdb'));
+  const { uid, gid } = statSync(copy.folder);
+  chownSync(join(copy.folder, 'dump.rdb'), uid, gid);
   await copy.start();
   await bash(block('config set appendonly'), { REDIS_URL: copy.url });
   return copy.url;

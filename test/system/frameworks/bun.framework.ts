@@ -18,6 +18,7 @@ const PROGRAMS = {
 import { startServer } from 'isogossip/server';
 const server = await startServer({ expose: [] });
 ${/`(new Elysia.*)`/.exec(textOf(PAGE))?.[1]}
+  .get('/*', () => 'a page for every path')
   .ws('/echo', { message: (socket, text) => void socket.send(text) })
   .listen({ hostname: '127.0.0.1', port: 8000 });`,
 };
