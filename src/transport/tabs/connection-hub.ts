@@ -6,7 +6,7 @@ import { errorMessage } from '../../base/errors.js';
 import type { WebSocketConstructor } from '../websocket/client.js';
 import { CLOSE } from '../websocket/connection.js';
 import { createMux, MUX_PROTOCOL, type Mux } from '../websocket/mux.js';
-import { closePayload, GOING_AWAY, KIND, type MuxSocketOptions, type Post } from '../websocket/mux-socket.js';
+import { closeCodeOf, closePayload, GOING_AWAY, KIND, type MuxSocketOptions, type Post } from '../websocket/mux-socket.js';
 
 /** One tab's access to the hub. It never throws. The tab numbers its channels. */
 export interface HubPort {
@@ -43,13 +43,14 @@ export const targetOf = (url: string, protocols: string[], afterMs?: number): st
 export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, onIdle: () => void): ConnectionHub {
   /** Oldest first. New channels use the latest connection of their target; the others end when they are empty. */
   const muxes = new Map<Mux, { target: string; openedMs: number }>();
+  const closing = new WeakSet<Mux>();
   let openCount = 0;
 
   const muxFor = (wanted: string): Mux => {
     const [url, protocols, afterMs = 0] = JSON.parse(wanted) as [string, string[], number?];
     const target = targetOf(url, protocols);
     const [latest, about] = [...muxes].filter(([, one]) => one.target === target).at(-1) ?? [];
-    if (latest && about && about.openedMs > afterMs) return latest;
+    if (latest && about && about.openedMs > afterMs && !closing.has(latest)) return latest;
     const mux: Mux = createMux(new Real(url, [MUX_PROTOCOL, ...protocols]), {
       ...options,
       onEnd: () => muxes.delete(mux),
@@ -75,7 +76,12 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
       const port: HubPort = {
         dial(channel, target) {
           try {
-            const post = muxFor(target).open((kind, payload) => {
+            const mux = muxFor(target);
+            let hasData = false;
+            const post = mux.open((kind, payload) => {
+              // A closing gateway has turned the channel away. A new connection may reach another gateway.
+              if (kind === KIND.close && !hasData && closeCodeOf(payload) === CLOSE.going) closing.add(mux);
+              hasData ||= kind !== KIND.open;
               if (kind === KIND.close) forget(channel);
               toTab(channel, kind, payload);
             }, isOwn);

@@ -61,6 +61,11 @@ export function closePayload(reason: string, code: number = ABNORMAL): Uint8Arra
   return payload;
 }
 
+/** The code in a {@link closePayload}. */
+export function closeCodeOf(payload: Uint8Array): number {
+  return payload.length < 2 ? NO_CODE : new DataView(payload.buffer, payload.byteOffset).getUint16(0, true);
+}
+
 /** The limits and callbacks of a socket. */
 export interface MuxSocketOptions {
   limits: Pick<Limits, 'frameBytesMax' | 'sendQueueBytesMax'>;
@@ -133,9 +138,7 @@ export class MuxSocket extends EventTarget implements WebSocketLike {
   receive(kind: number, payload: Uint8Array): void {
     if (this.#state === CLOSED) return;
     if (kind === KIND.close) {
-      const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
-      const code = payload.length < 2 ? NO_CODE : view.getUint16(0, true);
-      this.#end(code, FROM_UTF8.decode(payload.subarray(2, 2 + REASON_BYTES_MAX)));
+      this.#end(closeCodeOf(payload), FROM_UTF8.decode(payload.subarray(2, 2 + REASON_BYTES_MAX)));
     } else if (kind === KIND.open && this.#state === CONNECTING) {
       this.#state = OPEN;
       this.#dispatch('open', {});

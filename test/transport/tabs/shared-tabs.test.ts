@@ -114,6 +114,20 @@ describe('sharing', () => {
     expect(await echoed(sockets[0] as WebSocketLike, 'x')).toBe('x');
   });
 
+  test.each([
+    ['turns a channel away', 2],
+    ['ends a used channel', 1],
+  ])('a gateway that %s leaves %i connections', async (_what, connections) => {
+    const { tabs, sockets } = await openTabs(2);
+    const [kept, ended] = sockets as [WebSocketLike, WebSocketLike];
+    if (connections === 1) await echoed(ended, 'x');
+    const closed = next(ended, 'close');
+    [...origin.sockets][1]?.close(4001, 'closing');
+    await closed;
+    for (const tab of tabs) await open(tab);
+    expect([origin.connections.size, await echoed(kept, 'x')]).toEqual([connections, 'x']);
+  });
+
   test('a failed dial is reported to each tab', async () => {
     origin.refuses = true;
     const sockets = [origin.tab(), origin.tab()].map((tab) => new tab.WebSocket(URL));
