@@ -27,3 +27,7 @@ export const SENDER_STARTING = 8;
 export const MISMATCH = 9;
 /** A closing gateway is behind on broadcasts, so its leaves are too. */
 export const BEHIND = 10;
+/** A closing gateway knows of another that is open, and serves the leaf while it tries to get there. */
+export const SUCCESSOR = 11;
+/** Withdraws {@link SUCCESSOR}: the other gateways are closing too. */
+export const NO_SUCCESSOR = 12;

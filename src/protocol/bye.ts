@@ -10,11 +10,22 @@ type Bye = Extract<NativePacket, { type: 'bye' }>;
 
 const PREFIX = 'ffffffff-ffff-ffff-ffff-ffffffffff';
 
+const idOf = (reason: Reason) => PREFIX + reason.toString(16).padStart(2, '0');
+
+/** The reason in the place of a packet's sender, if there is one. */
+export function reasonIn(from: string): Reason | undefined {
+  return from.startsWith(PREFIX) ? Number.parseInt(from.slice(-2), 16) : undefined;
+}
+
+/** A further reason after a `bye`. Released leaves ignore this `ack`, but disconnect at a second `bye`. */
+export function createNotice(reason: Reason): NativePacket {
+  return { type: 'ack', seq: 0, from: idOf(reason), news: [] };
+}
+
 export function createBye(why: ByeWhy, text: string, reason: Reason = OTHER): Bye {
-  const from = PREFIX + reason.toString(16).padStart(2, '0');
-  return { type: 'bye', from, why, reason: wordForOldPeers(text, reason) };
+  return { type: 'bye', from: idOf(reason), why, reason: wordForOldPeers(text, reason) };
 }
 
 export function readBye({ from, reason: text }: Bye): [text: string, reason: Reason] {
-  return [plainText(text), from.startsWith(PREFIX) ? Number.parseInt(from.slice(-2), 16) : reasonOfOldGateway(text)];
+  return [plainText(text), reasonIn(from) ?? reasonOfOldGateway(text)];
 }

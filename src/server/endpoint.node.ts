@@ -34,6 +34,11 @@ export class Endpoint {
     return this.#context !== undefined;
   }
 
+  /** Whether it takes new connections. A gateway that hands its browsers over is open, but takes none. */
+  get isAccepting(): boolean {
+    return this.isOpen && !this.#context?.isClosing?.();
+  }
+
   get frameBytesMax(): number | undefined {
     return this.#context?.limits.frameBytesMax;
   }

@@ -44,7 +44,8 @@ test('a leaf behind a load balancer moves without losing messages', async () => 
 
 test('the last gateway leaves without waiting for its leaves', async () => {
   const h = new Harness();
-  const { members, leaf, seen } = await behindOneUrl(h);
+  const { members, two, leaf, seen } = await behindOneUrl(h);
+  await h.within(two.close(), 100);
   const atMs = h.clock.now();
   await h.within(members[0].leave(), 2000);
   expect(h.clock.now() - atMs).toBeLessThan(1000);

@@ -67,6 +67,25 @@ test('an offer of HTTP/2 reaches the probes beside an upgrade listener', async (
   expect(await status(await listen(http), '/gossip/live', { connection: 'Upgrade', upgrade: 'h2c' })).toBe(200);
 });
 
+test('a closing or closed gateway responds with 503', async () => {
+  const { server } = await start();
+  const http = createServer((_request, response) => response.end());
+  server.attach(http);
+  const port = await listen(http);
+  const lingering = new WebSocket(`ws://127.0.0.1:${port}/gossip`);
+  await once(lingering, 'open');
+  const statuses = async () => [
+    await handshake(port),
+    server.fetch(new Request('http://localhost/gossip', { headers: { upgrade: 'websocket' } })).status,
+    await status(port, '/gossip/ready'),
+  ];
+  const closed = server.gateway.close();
+  expect(await statuses()).toEqual([503, 503, 503]);
+  lingering.terminate();
+  await closed;
+  expect(await statuses()).toEqual([503, 503, 503]);
+});
+
 test('after close, only the probes stay ours', async () => {
   const { server } = await start();
   const http = createServer((_request, response) => response.end());

@@ -25,6 +25,7 @@ export default {
   searchInDocuments: true,
   searchGroupBoosts: { Properties: 0.2 },
   highlightLanguages: [...OptionDefaults.highlightLanguages, 'go', 'ini', 'nginx', 'sql', 'toml'],
+  ignoredHighlightLanguages: ['caddyfile', 'haproxy'],
   out: fromRoot('docs/api'),
   tsconfig: fromRoot('tsconfig.build.json'),
   name: 'isogossip',

@@ -27,6 +27,7 @@ interface RegisteredSession extends Identity {
   readonly isOfLeaf: boolean;
   tick(nowMs: number): void;
   handOver(): void;
+  withdrawSuccessor(): void;
   /** The same client has connected again. */
   replaced(): void;
 }
@@ -58,6 +59,8 @@ export class Clients {
   /** The latest snapshot that did not fit in memory. Others of its channel wait before loading. */
   largeSnapshot: { readonly channel: string; readonly bytes: number } | undefined;
   isHandingOver = false;
+  /** During a handover: another gateway is open, so browsers stay here until they get there. */
+  hasSuccessor = false;
   readonly #sessions = new Set<RegisteredSession>();
   readonly #latest = new Map<string, RegisteredSession>();
   readonly #checks = new Map<Identity, ChannelChecks>();
@@ -124,9 +127,17 @@ export class Clients {
   }
 
   /** Prepares leaves for their move to another gateway. Clients are asked by their connections. */
-  handOver(): void {
+  handOver(hasSuccessor: boolean): void {
     this.isHandingOver = true;
+    this.hasSuccessor = hasSuccessor;
     for (const session of this.#sessions) if (session.isOfLeaf) session.handOver();
+  }
+
+  /** No other gateway is open any more, so clients and leaves disconnect when their next attempts fail. */
+  withdrawSuccessor(): void {
+    this.hasSuccessor = false;
+    for (const session of this.#sessions) session.withdrawSuccessor();
+    this.shell.input({ type: 'leaf', event: { kind: 'no-successor' } });
   }
 
   encode(packet: ToClient): Frame {

@@ -96,6 +96,8 @@ export class HeldReaders {
   async #moveLeaf(reader: Reader, streams: BrowserStreams): Promise<void> {
     const { shell } = this.clients;
     while (streams.isCalling && !shell.closed.aborted) await this.#pause(CHECK_MS);
-    if (!shell.closed.aborted) shell.input({ type: 'leaf', event: { kind: 'hand-over', sessions: [reader.number] } });
+    if (shell.closed.aborted) return;
+    const { hasSuccessor } = this.clients;
+    shell.input({ type: 'leaf', event: { kind: 'hand-over', sessions: [reader.number], hasSuccessor } });
   }
 }

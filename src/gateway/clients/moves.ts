@@ -20,6 +20,10 @@ export class Moves {
     this.requestMoves();
   }
 
+  get hasAskedAll(): boolean {
+    return this.#waiting.size === 0;
+  }
+
   /** A connection has ended. */
   ended(client: GatewaySession): void {
     this.#waiting.delete(client);

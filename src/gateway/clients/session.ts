@@ -101,6 +101,8 @@ export class ChannelSession implements SubscriberSession {
   #openBytes = 0;
   /** `leaving` still finishes the calls that it has. `moving` starts none. */
   #phase: 'open' | 'leaving' | 'moving' | 'ended' = 'open';
+  /** The client was told of a successor. */
+  #isStaying = false;
   #selected = 0;
   readonly #subscribes: TokenBucket;
   #requests = 0;
@@ -203,8 +205,18 @@ export class ChannelSession implements SubscriberSession {
     this.#phase = 'moving';
     this.#finish(() => {
       this.resume.sendPosition();
-      this.#send({ kind: 'move', lastRequest: this.#lastRequest, isRenewal: !this.clients.isHandingOver });
+      this.#sendMove();
     });
+  }
+
+  withdrawSuccessor(): void {
+    if (this.#isStaying) this.#sendMove();
+  }
+
+  #sendMove(): void {
+    const { isHandingOver, hasSuccessor } = this.clients;
+    this.#isStaying = hasSuccessor && !this.isOfLeaf;
+    this.#send({ kind: 'move', lastRequest: this.#lastRequest, isRenewal: !isHandingOver, hasSuccessor });
   }
 
   replaced(): void {

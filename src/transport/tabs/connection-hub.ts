@@ -6,7 +6,14 @@ import { errorMessage } from '../../base/errors.js';
 import type { WebSocketConstructor } from '../websocket/client.js';
 import { CLOSE } from '../websocket/connection.js';
 import { createMux, MUX_PROTOCOL, type Mux } from '../websocket/mux.js';
-import { closeCodeOf, closePayload, GOING_AWAY, KIND, type MuxSocketOptions, type Post } from '../websocket/mux-socket.js';
+import {
+  closeCodeOf,
+  closePayload,
+  GOING_AWAY,
+  KIND,
+  type MuxSocketOptions,
+  type Post,
+} from '../websocket/mux-socket.js';
 
 /** One tab's access to the hub. It never throws. The tab numbers its channels. */
 export interface HubPort {

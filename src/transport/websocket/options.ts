@@ -22,6 +22,8 @@ export interface WebSocketListenContext extends ListenContext {
   tellsPages?: boolean;
   /** Selects one of the subprotocols that a client offers, or none. Default: the first. */
   protocol?(offered: readonly string[]): string | undefined;
+  /** @internal While it returns `true`, handshakes get status 503, so that a load balancer can try another server. */
+  isClosing?(): boolean;
   /** Logs a warning. */
   warn?(message: string): void;
   /** Takes over an accepted socket. */

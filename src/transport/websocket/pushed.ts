@@ -12,6 +12,8 @@ export interface WebSocketAcceptor {
   accept(socket: WebSocketLike, info?: AcceptedInfo): void;
   /** Selects one of the subprotocols that a client offers, or none. Default: the first. */
   protocol?(offered: readonly string[]): string | undefined;
+  /** @internal While it returns `true`, handshakes get status 503, so that a load balancer can try another server. */
+  isClosing?(): boolean;
 }
 
 /** A socket whose events come from outside, by `emit`. */
@@ -73,4 +75,9 @@ export function upgradeRequired(): Response {
     status: 426,
     headers: { connection: 'Upgrade', upgrade: 'websocket' },
   });
+}
+
+/** The response of a closing gateway to a handshake. */
+export function unavailable(): Response {
+  return new Response(null, { status: 503 });
 }

@@ -1,4 +1,4 @@
-/** Debian's nginx as a round-robin load balancer on loopback, with the configuration in the manual. */
+/** Debian's nginx as a load balancer on loopback, with the configuration in the manual. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { vi } from 'vitest';
@@ -13,14 +13,15 @@ export interface Nginx {
   ended(): number;
 }
 
-/** It runs as one process, which `endAll` ends. */
-export async function startNginx(folder: string, upstreams: readonly number[]): Promise<Nginx> {
+/** It runs as one process, which `endAll` ends. @param policy - a line for `upstream`. Default: round-robin. */
+export async function startNginx(folder: string, upstreams: readonly number[], policy = ''): Promise<Nginx> {
   process.env.PATH += ':/usr/sbin';
   if (!install({ nginx: 'nginx-light' })) throw new Error('nginx is not installed');
   const port = await freePort();
   const site = (blocksOf('docs/operate/load-balancer.md').find(({ language }) => language === 'nginx')?.code ?? '')
     .replace(/ *server \S+:3001.*\n/, '')
     .replace(/server \S+:3000(.*)/, (_, rest) => upstreams.map((one) => `server 127.0.0.1:${one}${rest}`).join('\n'))
+    .replace('upstream replicas {', (start) => `${start} ${policy}`)
     .replace('listen 80;', `listen 127.0.0.1:${port};`);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
   const config = `

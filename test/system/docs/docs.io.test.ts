@@ -37,6 +37,8 @@ describe('code', () => {
       toml: 'settings of the example at the edge, which the test of that example passes by hand',
       go: 'built and run by test/system/browsers/guide.browser.ts',
       nginx: 'run by test/system/frameworks/nginx.framework.ts',
+      caddyfile: 'run by test/system/frameworks/balancers.framework.ts',
+      haproxy: 'run by test/system/frameworks/balancers.framework.ts',
       yaml: 'evaluated by test/system/monitoring/alerts.monitoring.ts',
       html: 'opened by test/system/browsers/guide.browser.ts',
     };

@@ -1,8 +1,9 @@
-/** Installs Socket.IO, React, Chromium and nginx before the tests of the adapters. */
+/** Installs Socket.IO, React, Chromium and the load balancers before the tests of the adapters. */
 import { install } from '../../../tools/packages.mjs';
 import { install as installPrograms } from '../../../tools/runtimes/apt.mjs';
 
 export default async function setup(): Promise<void> {
-  installPrograms({ chromium: 'chromium', nginx: 'nginx-light' });
+  process.env.PATH += ':/usr/sbin';
+  installPrograms({ chromium: 'chromium', nginx: 'nginx-light', caddy: 'caddy', haproxy: 'haproxy' });
   await install('frameworks');
 }
