@@ -191,8 +191,8 @@ function useShared<T>(
  * import { useStatus } from 'isogossip/react';
  *
  * export function Banner() {
- *   const { status, error } = useStatus();
- *   return status === 'connected' ? null : <p>{error?.message ?? status}</p>;
+ *   const { status } = useStatus();
+ *   return status === 'connected' ? null : <p>{status}</p>;
  * }
  * ```
  */
@@ -225,7 +225,7 @@ export function useStatus(): ConnectionState {
  * const wave = defineMessage<string>('wave');
  * export function Wave() {
  *   const { publish, error } = useChannel('room:42');
- *   return <button onClick={() => publish(wave, 'hello')}>{error?.message ?? 'Wave'}</button>;
+ *   return <button onClick={() => publish(wave, 'hello')}>{error ? 'Not available' : 'Wave'}</button>;
  * }
  * ```
  */

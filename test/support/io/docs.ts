@@ -68,4 +68,5 @@ export const commandsOf = (page: string): string[] =>
     .flatMap((line) => line.replace(/\s+#.*$/, '').split(' && '));
 
 /** Whether a page quotes an application, which `npm run test:apps` compiles with its own packages. */
-export const quotesApplication = (page: string): boolean => /^docs\/integrations\/(vite|sveltekit)\.md$/.test(page);
+export const quotesApplication = (page: string): boolean =>
+  /^docs\/integrations\/(next|vite|sveltekit)\.md$/.test(page);

@@ -1,4 +1,7 @@
-/** The files of the React guide in a Next.js project: its build, and its page in Chromium. */
+/**
+ * The files of the React guide in a Next.js project: its build, and its page in Chromium.
+ * The project's gateway is the recipe of 0.6.0, on a second port, which must keep working.
+ */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Browser } from 'playwright';
@@ -57,7 +60,8 @@ test('the page shows presence and messages in Chromium', async () => {
     return { page, shows };
   };
   const [ada, ben, stranger] = await Promise.all([visit('session-of-ada'), visit('session-of-ben'), visit('none')]);
-  await stranger.shows('please log in');
+  await stranger.shows('No access. Please log in.');
+  expect(await stranger.page.innerText('main')).not.toContain('/gossip');
   for (const user of [ada, ben]) await user.shows('Here: ada, ben');
   await ada.page.getByRole('button').click();
   await ben.shows('ada: hello');

@@ -1,0 +1,33 @@
+/** Serves Next.js and the gateway on one port. It runs in place of `next dev` and `next start`. */
+import { createServer } from 'node:http';
+import { startRoom } from './room';
+
+const dev = process.argv.includes('--dev');
+const port = Number(process.env.PORT ?? 3000);
+const hostname = process.env.HOST ?? '127.0.0.1';
+
+// Next.js only logs uncaught errors, which would leave a broken replica running.
+function fail(error: unknown): never {
+  console.error(error);
+  process.exit(1);
+}
+
+Object.assign(process.env, { NODE_ENV: dev ? 'development' : 'production' }); // before Next.js loads
+const { default: next } = await import('next');
+const app = next({ dev, port, hostname });
+await app.prepare().catch(fail); // also reads the .env files
+
+const server = await startRoom(fail).catch(fail);
+const http = createServer(app.getRequestHandler()).on('error', fail);
+server.attach(http);
+http.listen(port, hostname, () => console.log(`Open http://${hostname}:${port}`));
+
+async function stop(): Promise<void> {
+  await server.close(); // moves the browsers to other replicas
+  setTimeout(() => process.exit(), dev ? 0 : 10_000); // the limit for running requests
+  await new Promise((resolve) => http.close(resolve));
+  await app.close();
+  process.exit();
+}
+let stopping: Promise<void> | undefined;
+for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => (stopping ??= stop().catch(fail)));
