@@ -1,9 +1,10 @@
 /**
- * Runs in a tab of the chat example with a connection of its own. It records what a channel delivers,
+ * Runs in a tab of `chat/` with a connection of its own. It records what a channel delivers,
  * because the example merges that with the history, which would hide losses and duplicates.
  */
-import { ban, chat, invite, type Line, type Overview, tenantOf } from '../../../examples/chat/messages.js';
+
 import { connect } from '../../../src/client/index.browser.js';
+import { ban, chat, invite, type Line, type Overview, tenantOf } from './chat/messages.js';
 
 const user = new URLSearchParams(location.search).get('user') ?? '';
 const client = connect({ gateways: '/gossip', ticket: user });

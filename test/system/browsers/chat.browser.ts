@@ -1,15 +1,15 @@
-/** The chat example as three servers behind nginx, with users in Chromium and Firefox. The tests build on each other. */
+/** The application in `chat/` as three servers behind nginx, with users in Chromium and Firefox. The tests build on each other. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
+import { type BuildOptions, build } from 'esbuild';
 import type { Browser, Page } from 'playwright';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { LINES_MAX } from '../../../examples/chat/messages.js';
 import { install } from '../../../tools/packages.mjs';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
+import { LINES_MAX } from './chat/messages.js';
 import { type Nginx, startNginx } from './nginx.js';
 import { browsers } from './site.js';
 
@@ -21,11 +21,12 @@ const folder = await mkdtemp(join(tmpdir(), 'isogossip-chat-'));
 const servers: Program[] = [];
 const opened: Browser[] = [];
 const pageErrors: Error[] = [];
+let program: string;
 let nginx: Nginx;
 let [ada, ben, gus] = [] as unknown as [Page, Page, Page];
 
 async function start(index: number): Promise<void> {
-  const server = new Program(process.execPath, ['examples/run.mjs', 'chat'], {
+  const server = new Program(process.execPath, ['--input-type=module', '-e', program], {
     CHAT_DATA: join(folder, 'data'),
     PORT: String(ports[index]),
     ISOGOSSIP_JOIN: ports.map((port) => `ws://127.0.0.1:${port}`).join(),
@@ -60,15 +61,16 @@ async function enter(page: Page, field: string, text: string): Promise<void> {
   await input.press('Enter');
 }
 
+async function bundle(file: string, options: BuildOptions = {}): Promise<string> {
+  const entryPoints = [fileURLToPath(new URL(file, import.meta.url))];
+  const { outputFiles } = await build({ ...options, entryPoints, bundle: true, write: false, logLevel: 'error' });
+  return outputFiles[0]?.text as string;
+}
+
 beforeAll(async () => {
   await install('frameworks');
-  const { outputFiles } = await build({
-    entryPoints: [fileURLToPath(new URL('chat-page.ts', import.meta.url))],
-    bundle: true,
-    write: false,
-    logLevel: 'error',
-  });
-  const observer = outputFiles[0]?.text as string;
+  const observer = await bundle('chat-page.ts');
+  program = await bundle('chat/main.ts', { platform: 'node', format: 'esm', packages: 'external' });
   const launch = async (name: keyof typeof browsers) => opened[opened.push(await browsers[name]()) - 1] as Browser;
   const [chromium, firefox] = await Promise.all([launch('chromium'), launch('firefox'), ...[0, 1, 2].map(start)]);
   nginx = await startNginx(folder, ports);

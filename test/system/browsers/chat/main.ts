@@ -3,16 +3,13 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { basename, extname } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { install } from '../../tools/packages.mjs';
 import { startChat } from './server.js';
 
-// `npm run example` runs this file from a folder in the repository's root.
-const root = fileURLToPath(new URL('..', import.meta.url));
+// The test runs this program in the repository's root.
 const { outputFiles } = await build({
-  entryPoints: ['index.html', 'page.tsx', 'style.css'].map((name) => `${root}examples/chat/page/${name}`),
-  nodePaths: [await install(`${root}tools/frameworks`)], // React
+  entryPoints: ['index.html', 'page.tsx'].map((name) => `test/system/browsers/chat/page/${name}`),
+  nodePaths: ['tools/frameworks/node_modules'], // React
   tsconfigRaw: {},
   jsx: 'automatic',
   loader: { '.html': 'copy' },
@@ -23,7 +20,7 @@ const { outputFiles } = await build({
   write: false,
   logLevel: 'error',
 });
-const TYPES: Record<string, string> = { '.html': 'text/html', '.js': 'text/javascript', '.css': 'text/css' };
+const TYPES: Record<string, string> = { '.html': 'text/html', '.js': 'text/javascript' };
 
 const http = createServer((request, response) => {
   const name = request.url?.slice(1).split('?')[0] || 'index.html';
@@ -36,10 +33,7 @@ const http = createServer((request, response) => {
 const server = await startChat();
 server.attach(http);
 // Only on loopback, because the login is a stand-in.
-await once(http.listen(Number(process.env.PORT || 8080), '127.0.0.1'), 'listening').catch((error) => {
-  console.error(`${error.message}; set PORT to a free port`);
-  process.exit(1);
-});
+await once(http.listen(Number(process.env.PORT), '127.0.0.1'), 'listening');
 console.log(`Open http://127.0.0.1:${(http.address() as AddressInfo).port}/`);
 
 // `close` moves the browsers to other servers, without a gap.

@@ -1,7 +1,4 @@
-/**
- * STAND-IN for your login: the ticket is just a user's name, so anyone who connects can be any user.
- * Replace it with a session lookup before you listen beyond loopback.
- */
+/** The ticket is just a user's name. */
 import type { ConnectionRequest } from 'isogossip/gateway';
 import { USERS } from './users.js';
 

@@ -2,32 +2,11 @@ import { GossipProvider, useChannel, useMessage, useSnapshot, useStatus } from '
 import { StrictMode, type SubmitEvent, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
 import { changed, createRoom, NAME_MAX, type Overview, tenantOf } from '../messages.js';
-import { ADMINS, nameOf, USERS } from '../users.js';
-import { Avatar } from './avatar.js';
 import { People } from './people.js';
 import { RoomView } from './room.js';
 import { client, me } from './session.js';
 
 const tenant = tenantOf(me);
-
-function Login() {
-  return (
-    <main className="card">
-      <h1>Who are you?</h1>
-      <p>This login is a stand-in without passwords. Each user opens in a new tab.</p>
-      {[...new Set(USERS.map(tenantOf))].map((name) => (
-        <section key={name}>
-          <h2>{name}</h2>
-          {USERS.filter((user) => tenantOf(user) === name).map((user) => (
-            <a key={user} href={`?user=${user}`} target="_blank" rel="noreferrer">
-              <Avatar user={user} /> {nameOf(user)} {ADMINS.includes(user) && <small>admin</small>}
-            </a>
-          ))}
-        </section>
-      ))}
-    </main>
-  );
-}
 
 /** Loads a snapshot when it mounts, and after each gap. */
 function OverviewLoader({ onLoad }: { onLoad(overview: Overview): void }) {
@@ -53,7 +32,7 @@ function Workspace() {
   };
 
   return (
-    <div className="workspace">
+    <div>
       <OverviewLoader key={version} onLoad={setOverview} />
       <nav aria-label="Rooms">
         <h1>{tenant}</h1>
@@ -67,22 +46,10 @@ function Workspace() {
           <input name="name" aria-label="New private room" placeholder="+ New private room" maxLength={NAME_MAX} />
         </form>
         {error && <p role="alert">{error.message}</p>}
-        <footer>
-          <Avatar user={me} /> {nameOf(me)} <Status />
-        </footer>
       </nav>
       {room && <RoomView key={room.id} room={room} />}
       {room && <People room={room} people={people} report={report} />}
     </div>
-  );
-}
-
-function Status() {
-  const { status } = useStatus();
-  return (
-    <small role="status" className={status === 'connected' ? 'dot online' : 'dot'}>
-      {status}
-    </small>
   );
 }
 
@@ -99,17 +66,17 @@ function App() {
   }, [isRefused]);
   if (!isRefused) return <Workspace />;
   return (
-    <main className="card">
+    <main>
       <h1>No access</h1>
       <p role="alert">{refusal.replace(/^gateway \S+ /, '')}</p>
-      <a href="/">Choose another user</a>
     </main>
   );
 }
 
-if (me) document.title = `${nameOf(me)} at ${tenant}`;
 createRoot(document.getElementById('root') as HTMLElement).render(
   <StrictMode>
-    <GossipProvider client={client}>{me ? <App /> : <Login />}</GossipProvider>
+    <GossipProvider client={client}>
+      <App />
+    </GossipProvider>
   </StrictMode>,
 );

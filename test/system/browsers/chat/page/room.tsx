@@ -2,7 +2,6 @@ import { useChannel, useMessage, usePresence, useSnapshot } from 'isogossip/reac
 import { memo, type SubmitEvent, useEffect, useState } from 'react';
 import { chat, LINES_MAX, type Line, type Room, TEXT_MAX } from '../messages.js';
 import { nameOf } from '../users.js';
-import { Avatar } from './avatar.js';
 import { client, me } from './session.js';
 
 /** `note` is set until the user's own message has come back from the server. */
@@ -39,13 +38,13 @@ export function RoomView({ room }: { room: Room }) {
   };
 
   return (
-    <main className="room">
+    <main>
       <header>
         <h2>{room.name}</h2>
         <small>{room.owner ? `Private: ${room.members.map(nameOf).join(', ')}` : 'Open to your whole team'}</small>
-        {gaps > 0 && <small className="gap">History reloaded after an interruption</small>}
+        {gaps > 0 && <small>History reloaded after an interruption</small>}
       </header>
-      <div className="scroll" role="log">
+      <div role="log">
         <ol>
           {lines.map((line) => (
             <LineView key={idOf(line)} line={line} />
@@ -71,7 +70,6 @@ const TIME = new Intl.DateTimeFormat(undefined, { timeStyle: 'short' });
 
 const LineView = memo(({ line }: { line: Shown }) => (
   <li className={line.note && 'unconfirmed'}>
-    <Avatar user={line.user} />
     <div>
       <b>{line.name ?? nameOf(line.user)}</b> <small>{line.note ?? TIME.format(line.at)}</small>
       <p dir="auto">{line.text}</p>

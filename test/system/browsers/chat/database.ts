@@ -1,6 +1,6 @@
 /**
- * STAND-IN for your database: a folder that all servers share. Each table is a file to which rows are
- * appended, and each query reads the whole file. Replace these functions with queries.
+ * The database: a folder that all servers share. Each table is a file to which rows are
+ * appended, and each query reads the whole file.
  */
 import { randomUUID } from 'node:crypto';
 import { appendFile, mkdir, readFile } from 'node:fs/promises';

@@ -1,7 +1,6 @@
 import { usePresence } from 'isogossip/react';
 import { ban, invite, type Person, type Room, tenantOf } from '../messages.js';
 import { nameOf } from '../users.js';
-import { Avatar } from './avatar.js';
 import { client, me } from './session.js';
 
 interface Props {
@@ -27,12 +26,9 @@ export function People({ room, people, report }: Props) {
           );
           return (
             <li key={user}>
-              <Avatar user={user} />
               <div>
                 {nameOf(user)}
-                <small className={online.has(user) ? 'dot online' : 'dot'}>
-                  {isBanned ? 'banned' : online.has(user) ? 'online' : 'offline'}
-                </small>
+                <p>{isBanned ? 'banned' : online.has(user) ? 'online' : 'offline'}</p>
               </div>
               {user !== me &&
                 room.owner === me &&
