@@ -10,6 +10,8 @@ export default {
     'test/system/types/*.test-d.ts',
     'test/system/bundles/page.js',
     'test/system/browsers/{chat,store,lock}-page.ts',
+    'test/system/browsers/chat/{main.ts,page/*.tsx}',
+    'test/system/apps/next-page.ts',
     'test/system/runtime/contracts.{node,web}.ts',
     'test/system/types/consumer/app.ts',
     'test/system/field/member.ts',

@@ -1,9 +1,10 @@
-/** Installs Chromium, and packs `dist/` as it was built last, once for all applications. */
+/** Installs Chromium and Postgres, and packs `dist/` as it was built last, once for all applications. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestProject } from 'vitest/node';
 import { install } from '../../../tools/runtimes/apt.mjs';
+import { postgresPrograms } from '../../support/io/databases.js';
 import { ROOT } from '../../support/io/docs.js';
 import { npm } from './npm.js';
 
@@ -15,7 +16,8 @@ declare module 'vitest' {
 }
 
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
-  install({ chromium: 'chromium' });
+  process.env.PATH += `:/usr/sbin:${postgresPrograms()}`;
+  install({ chromium: 'chromium', initdb: 'postgresql' });
   const folder = await mkdtemp(join(tmpdir(), 'isogossip-'));
   const name = await npm(folder, ['pack', '--silent', '--ignore-scripts', ROOT]);
   project.provide('tarball', join(folder, name.trim()));

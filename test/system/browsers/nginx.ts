@@ -13,8 +13,17 @@ export interface Nginx {
   ended(): number;
 }
 
-/** It runs as one process, which `endAll` ends. @param policy - a line for `upstream`. Default: round-robin. */
-export async function startNginx(folder: string, upstreams: readonly number[], policy = ''): Promise<Nginx> {
+/**
+ * It runs as one process, which `endAll` ends.
+ * @param policy - a line for `upstream`. Default: round-robin.
+ * @param locations - more blocks for `server`.
+ */
+export async function startNginx(
+  folder: string,
+  upstreams: readonly number[],
+  policy = '',
+  locations = '',
+): Promise<Nginx> {
   process.env.PATH += ':/usr/sbin';
   if (!install({ nginx: 'nginx-light' })) throw new Error('nginx is not installed');
   const port = await freePort();
@@ -22,7 +31,7 @@ export async function startNginx(folder: string, upstreams: readonly number[], p
     .replace(/ *server \S+:3001.*\n/, '')
     .replace(/server \S+:3000(.*)/, (_, rest) => upstreams.map((one) => `server 127.0.0.1:${one}${rest}`).join('\n'))
     .replace('upstream replicas {', (start) => `${start} ${policy}`)
-    .replace('listen 80;', `listen 127.0.0.1:${port};`);
+    .replace('listen 80;', `listen 127.0.0.1:${port}; ${locations}`);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
   const config = `
     daemon off;
