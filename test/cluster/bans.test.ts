@@ -15,7 +15,7 @@ const KINDS = {
   },
   disconnect(cluster: Cluster, banned: string[]) {
     const access = { disconnect: ({ user }: { user: string }) => banned.push(user) };
-    const peers = new GatewayPeers(cluster, access as unknown as AccessControl);
+    const peers = new GatewayPeers(cluster, access as unknown as AccessControl, () => false);
     return (user: string) => peers.disconnect({ user });
   },
 };
