@@ -1,5 +1,6 @@
 /** Serves Next.js and the gateway on one port. It runs in place of `next dev` and `next start`. */
 import { createServer } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { startRoom } from './room';
 
 const dev = process.argv.includes('--dev');
@@ -23,10 +24,10 @@ server.attach(http);
 http.listen(port, hostname, () => console.log(`Open http://${hostname}:${port}`));
 
 async function stop(): Promise<void> {
-  await server.close(); // moves the browsers to other replicas
-  setTimeout(() => process.exit(), dev ? 0 : 10_000); // the limit for running requests
-  await new Promise((resolve) => http.close(resolve));
-  await app.close();
+  await server.gateway.close(); // moves the browsers to other replicas
+  const requests = new Promise((resolve) => http.close(resolve)).then(() => app.close());
+  if (!dev) await Promise.race([requests, sleep(10_000)]);
+  await server.close(); // last, because running requests may still publish
   process.exit();
 }
 let stopping: Promise<void> | undefined;

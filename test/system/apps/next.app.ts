@@ -1,6 +1,8 @@
 /** `examples/next` in Chromium: its development server through edits, and its production build on Postgres. */
 import { createHmac, randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';
+import { request } from 'node:http';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import type { Browser, Page } from 'playwright';
@@ -36,7 +38,10 @@ async function install(): Promise<App> {
   apps.push(app);
   // This check queries the registry too.
   const config = { file: 'next.config.mjs', code: 'export default { experimental: { agentUpgrade: false } };' };
-  for (const { file, code } of [config, ...MANUAL]) {
+  const greet = MANUAL.find(({ file }) => file === 'app/greet/route.ts')?.code ?? '';
+  const pause = 'await new Promise((resolve) => setTimeout(resolve, 4000));';
+  const slow = { file: 'app/slow/route.ts', code: greet.replace('const { channels }', `${pause} $&`) };
+  for (const { file, code } of [config, slow, ...MANUAL]) {
     if (!file) continue;
     await mkdir(dirname(join(app.folder, file)), { recursive: true });
     await writeFile(join(app.folder, file), code);
@@ -205,6 +210,20 @@ test('the server decides names, times, access and limits', async () => {
   await sees(ada, 'Online: Eve');
   await sees(ada, 'Please log in again');
   await lists(ada, []);
+});
+
+test('a route that is running at SIGTERM still publishes', async () => {
+  const env = production();
+  const replica = async () => start(release, 'start', await freePort(), env);
+  const [staying, leaving] = await Promise.all([replica(), replica()]);
+  const ada = await logIn(staying.url, 'Ada');
+  await sees(ada, 'Online: Ada');
+  const headers = { cookie: `session=${(await ada.context().cookies())[0]?.value}`, expect: '100-continue' };
+  const post = request(`${leaving.url}/slow`, { method: 'POST', headers, agent: false }).end();
+  await once(post, 'continue');
+  const [[response]] = await Promise.all([once(post, 'response'), leaving.stop('SIGTERM')]);
+  expect(response.statusCode).toBe(204);
+  await sees(ada, 'The server: Welcome, Ada');
 });
 
 test('a missing setting or taken port ends the replica', async () => {
