@@ -23,6 +23,15 @@ const http = createServer(app.getRequestHandler()).on('error', fail);
 server.attach(http);
 http.listen(port, hostname, () => console.log(`Open http://${hostname}:${port}`));
 
+// Next.js never closes a WebSocket at an unknown path, so strangers could use up the process's sockets.
+// It adds its own listener at the first request, and an earlier one would keep its sockets from reaching it.
+http.once('request', () => {
+  http.on('upgrade', ({ socket }) => {
+    socket.on('error', () => {});
+    setTimeout(() => socket.bytesWritten || socket.destroy(), 10_000);
+  });
+});
+
 async function stop(): Promise<void> {
   await server.gateway.close(); // moves the browsers to other replicas
   const requests = new Promise((resolve) => http.close(resolve)).then(() => app.close());

@@ -226,6 +226,16 @@ test('a route that is running at SIGTERM still publishes', async () => {
   await sees(ada, 'The server: Welcome, Ada');
 });
 
+test('only a WebSocket that nobody accepts is closed', async () => {
+  const { url } = await start(release, 'start', await freePort(), production());
+  const ada = await logIn(url, 'Ada');
+  await sees(ada, 'Online: Ada');
+  const headers = { connection: 'upgrade', upgrade: 'websocket' };
+  const stray = request(`${url}/no/route`, { headers, signal: AbortSignal.timeout(SOON.timeout) }).end();
+  await expect(once(stray, 'response')).rejects.toThrow('socket hang up');
+  expect(await sockets(ada)).toEqual({ opened: 1, open: 1 });
+});
+
 test('a missing setting or taken port ends the replica', async () => {
   const env = { ...OFFLINE, ...production(), PORT: `${await freePort()}` };
   const fails = (change: NodeJS.ProcessEnv, reason: string) =>
