@@ -29,5 +29,5 @@ export const MISMATCH = 9;
 export const BEHIND = 10;
 /** A closing gateway knows of another that is open, and serves the leaf while it tries to get there. */
 export const SUCCESSOR = 11;
-/** Withdraws {@link SUCCESSOR}: the other gateways are closing too. */
+/** Withdraws {@link SUCCESSOR}: the other gateways are closing too, or the move takes too long. */
 export const NO_SUCCESSOR = 12;

@@ -88,6 +88,19 @@ describe.each(KINDS)('a %s', (kind) => {
     expect([handler.mock.calls.length, seen]).toEqual([1, [1, 2]]);
   });
 
+  test('completes its calls in time while other visitors close their pages', async () => {
+    const { w, room, next, leave } = await start();
+    next.cluster.handle(ask, () => 'done');
+    const caller = w.client('ben');
+    const visitors = range(10).map((at) => w.client(`visitor ${at}`));
+    await w.wait(Promise.all([caller, ...visitors].map((one) => one.whenReady())));
+    void leave();
+    for (const [at, visitor] of visitors.entries()) w.h.clock.schedule(at * 2500, () => void visitor.close());
+    await w.h.clock.advance(100);
+    const [response] = await w.wait(Promise.all([caller.request(ask, 1), room.publish(chat, 1)]), 11_000);
+    expect(response).toBe('done');
+  });
+
   test('stays connected when its ticket function fails once', async () => {
     const { w, ticket, old, statuses, expectMessages } = await start();
     ticket.mockRejectedValueOnce(new Error('the login server restarts too'));

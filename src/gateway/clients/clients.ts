@@ -133,7 +133,7 @@ export class Clients {
     for (const session of this.#sessions) if (session.isOfLeaf) session.handOver();
   }
 
-  /** No other gateway is open any more, so clients and leaves disconnect when their next attempts fail. */
+  /** Clients and leaves no longer wait for another gateway: they disconnect when their next attempts fail. */
   withdrawSuccessor(): void {
     this.hasSuccessor = false;
     for (const session of this.#sessions) session.withdrawSuccessor();
