@@ -61,8 +61,8 @@ type Work = Promise<unknown> | undefined;
 
 /** What a part of a member does during `leave()`, in this order. */
 export interface LeaveSteps {
-  /** Lets the application's running work finish. */
-  drain?(times: DrainTimes): Work;
+  /** Lets the application's running work finish. @param isLast - whether only one part is still draining. */
+  drain?(times: DrainTimes, isLast: () => boolean): Work;
   /** The application's work takes long. Passes work and data to other members meanwhile, but stays usable. */
   handOver?(): void;
   /** Finishes what was started during the drain. */
@@ -114,8 +114,10 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
     work.some(Boolean) ? sleep(clock, atMs - now(), { work: Promise.allSettled(work), signals: [closed] }) : undefined;
 
   // 1. Drain: running work continues, and browsers move.
-  const draining = all((one) => one.drain?.(times));
-  if (draining.some(Boolean)) {
+  let pending = 0;
+  const draining = all((one) => one.drain?.(times, () => pending === 1)?.finally(() => pending--));
+  pending = draining.filter(Boolean).length;
+  if (pending > 0) {
     yield until(times.endMs, draining);
     const late = all((one) => one.drainAgain?.());
     yield until(times.endMs, late);

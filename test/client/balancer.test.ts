@@ -38,7 +38,7 @@ describe.each(KINDS)('a %s', (kind) => {
     const { w, browser, statuses, expectMessages, leave } = await start(servers);
     const left = leave();
     if (w.servers[2]) void w.stop(w.servers[2]);
-    await expectMessages(3500);
+    await expectMessages(1400);
     browser.route.to = 1;
     await expectMessages(1000);
     await w.wait(left, 1500);
@@ -52,14 +52,14 @@ describe.each(KINDS)('a %s', (kind) => {
     const { tree } = old.cluster.shell.core as Core;
     vi.spyOn(tree.pendingGrafts, 'lagMs', 'get').mockReturnValue(5000);
     void leave();
-    await expectMessages(3000);
+    await expectMessages(1900);
     expect(statuses).toEqual([]);
   });
 
   test('that is always sent back misses no message', async () => {
     const { statuses, expectMessages, leave } = await start();
     void leave();
-    await expectMessages(4500);
+    await expectMessages(1900);
     expect(statuses).toEqual([]);
     await expectMessages(3000);
     expect(statuses.slice(1)).toEqual(['connected']);
@@ -75,6 +75,18 @@ describe.each(KINDS)('a %s', (kind) => {
     await expectMessages(2500);
   });
 
+  test('keeps receiving while a slow request delays the shutdown', async () => {
+    const { w, old, statuses, expectMessages, leave } = await start();
+    old.cluster.handle(ask, () => new Promise<string>((done) => w.h.clock.schedule(8000, () => done('done'))));
+    const response = w.client('ben').request(ask, 1);
+    await w.h.clock.advance(200);
+    const left = leave();
+    await expectMessages(7500);
+    expect(statuses).toEqual([]);
+    await w.wait(left, 2500);
+    expect(await response).toBe('done');
+  });
+
   test('completes the calls made while it is sent back', async () => {
     const { w, browser, room, next, leave } = await start();
     const handler = vi.fn(() => 'done');
@@ -83,7 +95,7 @@ describe.each(KINDS)('a %s', (kind) => {
     void leave();
     await w.h.clock.advance(100);
     const response = 'leaf' in browser ? browser.leaf.request(next.cluster.id, ask, 1) : browser.request(ask, 1);
-    await w.wait(Promise.all([response, room.publish(chat, 1), room.publish(chat, 2)]), 7500);
+    await w.wait(Promise.all([response, room.publish(chat, 1), room.publish(chat, 2)]), 4500);
     await w.h.clock.advance(100);
     expect([handler.mock.calls.length, seen]).toEqual([1, [1, 2]]);
   });
@@ -97,7 +109,7 @@ describe.each(KINDS)('a %s', (kind) => {
     void leave();
     for (const [at, visitor] of visitors.entries()) w.h.clock.schedule(at * 2500, () => void visitor.close());
     await w.h.clock.advance(100);
-    const [response] = await w.wait(Promise.all([caller.request(ask, 1), room.publish(chat, 1)]), 11_000);
+    const [response] = await w.wait(Promise.all([caller.request(ask, 1), room.publish(chat, 1)]), 4500);
     expect(response).toBe('done');
   });
 
