@@ -87,6 +87,19 @@ describe.each(KINDS)('a %s', (kind) => {
     expect(await response).toBe('done');
   });
 
+  test('stays connected while the others keep moving', async () => {
+    const { w, statuses, expectMessages, leave } = await start();
+    const others = range(5).map((at) => w.client(`visitor ${at}`));
+    await w.wait(Promise.all(others.map((one) => one.whenReady())));
+    void leave();
+    for (const { route } of others) {
+      await expectMessages(100);
+      route.to = 1;
+      await expectMessages(900);
+    }
+    expect(statuses).toEqual([]);
+  });
+
   test('completes the calls made while it is sent back', async () => {
     const { w, browser, room, next, leave } = await start();
     const handler = vi.fn(() => 'done');

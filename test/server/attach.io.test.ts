@@ -84,6 +84,17 @@ test('a closing or closed gateway responds with 503', async () => {
   lingering.terminate();
   await closed;
   expect(await statuses()).toEqual([503, 503, 503]);
+  http.on('upgrade', () => {});
+  expect(await handshake(port)).toBe(503);
+});
+
+test('a new server takes the path of a closed one', async () => {
+  const http = createServer((_request, response) => response.end());
+  const { server } = await start();
+  server.attach(http);
+  await server.close();
+  (await start()).server.attach(http);
+  expect(await handshake(await listen(http))).toBe(101);
 });
 
 test('after close, only the probes stay ours', async () => {

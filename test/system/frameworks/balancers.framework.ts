@@ -26,6 +26,8 @@ const REPLICA = `
   server.attach(http);
   http.listen(Number(process.env.PORT), '127.0.0.1');
   process.once('SIGTERM', () => server.close().then(() => process.exit()));
+  await server.cluster.waitFor({ members: 2, timeoutMs: 30_000 });
+  console.log('joined');
 `;
 
 async function get(url: string, headers = {}) {
@@ -75,6 +77,7 @@ describe.each(Object.entries(BALANCERS))('%s', (name, startBalancer) => {
         ...env,
         PORT: `${port}`,
       });
+      await program.prints(/joined/);
       await whenReady(`http://127.0.0.1:${port}`);
       return { port, program };
     };
