@@ -32,11 +32,21 @@ http.once('request', () => {
   });
 });
 
+// The callback of `http.close()` would also wait for WebSockets.
+let responses = 0;
+http.on('request', (_request, response) => {
+  responses++;
+  response.once('close', () => responses--);
+});
+async function finishResponses(): Promise<void> {
+  for (let ms = 0; !dev && responses > 0 && ms < 5000; ms += 50) await sleep(50);
+}
+
 async function stop(): Promise<void> {
-  await server.gateway.close(); // moves the browsers to other replicas
-  const requests = new Promise((resolve) => http.close(resolve)).then(() => app.close());
-  if (!dev) await Promise.race([requests, sleep(10_000)]);
-  await server.close(); // last, because running requests may still publish
+  http.close();
+  await finishResponses(); // first, because they may still publish
+  await server.close(); // moves the browsers to other replicas
+  if (!dev) await Promise.race([finishResponses().then(() => app.close()), sleep(5000)]);
   process.exit();
 }
 let stopping: Promise<void> | undefined;

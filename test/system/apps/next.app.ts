@@ -39,7 +39,7 @@ async function install(): Promise<App> {
   // This check queries the registry too.
   const config = { file: 'next.config.mjs', code: 'export default { experimental: { agentUpgrade: false } };' };
   const greet = MANUAL.find(({ file }) => file === 'app/greet/route.ts')?.code ?? '';
-  const pause = 'await new Promise((resolve) => setTimeout(resolve, 4000));';
+  const pause = 'await new Promise((resolve) => setTimeout(resolve, 2000));';
   const slow = { file: 'app/slow/route.ts', code: greet.replace('const { channels }', `${pause} $&`) };
   for (const { file, code } of [config, slow, ...MANUAL]) {
     if (!file) continue;
