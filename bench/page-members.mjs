@@ -27,7 +27,8 @@ const ofSize = (rows, size) => rows.filter(({ members }) => members === size);
 const sizes = (rows) => distinct(rows.map(({ members }) => members)).sort((a, b) => a - b);
 
 /** The README has this too. */
-export function detection(rows) {
+export function detection(rows, kinds = []) {
+  const version = kinds.find(({ name }) => name === 'gossip')?.version;
   const lines = sizes(rows).flatMap((size) =>
     distinct(rows.map(({ fault }) => fault)).map((fault) => [
       `${size} members, one ${fault}`,
@@ -38,7 +39,7 @@ export function detection(rows) {
   );
   const mistaken = distinct(rows.filter(({ wrong }) => wrong > 0).map(({ kind }) => kind));
   return paragraphs(
-    `The table gives the seconds until all members detect a failed process, and bold is faster than isogossip. "gossip" is the Go library github.com/paularlott/gossip, and memberlist is HashiCorp's. ${list(mistaken) || 'No library'} ended with a healthy member marked dead.`,
+    `The table gives the seconds until all members detect a failed process, and bold is faster than isogossip. "gossip" is the Go library github.com/paularlott/gossip${version ? ` v${version}` : ''}, and memberlist is HashiCorp's. ${list(mistaken) || 'No library'} ended with a healthy member marked dead.`,
     byLibrary(lines),
   );
 }
@@ -69,7 +70,8 @@ function idleCost(rows) {
   );
 }
 
-function requests(rows) {
+/** The README has this too. */
+export function requests(rows) {
   return paragraphs(
     'One process echoes three short fields to another. `net` is only `node:net` with msgpack, and the CPU time of NATS includes its server. The other systems do not encrypt.',
     ratioTable(rows),

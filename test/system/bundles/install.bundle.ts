@@ -43,10 +43,10 @@ async function tryIn(cwd: string): Promise<void> {
   expect((await member).stdout).toMatch(/^\{"event":"started",.*\n\{"event":"stopped"\}\n$/);
 }
 
-/** Runs the README's server, and its pages as Node programs with a `location`. The job runs every second. */
+/** Runs the server of Concepts, and its pages as Node programs with a `location`. The job runs every second. */
 async function tryServerIn(cwd: string): Promise<void> {
   const port = await freePort();
-  const code = (part: string) => blocksOf('README.md').find((one) => one.code.includes(part))?.code as string;
+  const code = (part: string) => blocksOf('docs/concepts.md').find((one) => one.code.includes(part))?.code as string;
   const start = (program: string) => new Program(process.execPath, ['--input-type=module', '-e', program], {}, cwd);
   const open = (part: string) => start(`globalThis.location = new URL('http://127.0.0.1:${port}/');${code(part)}`);
   const server = start(
