@@ -38,15 +38,17 @@ http.on('request', (_request, response) => {
   responses++;
   response.once('close', () => responses--);
 });
-async function finishResponses(): Promise<void> {
-  for (let ms = 0; !dev && responses > 0 && ms < 5000; ms += 50) await sleep(50);
+async function finishRequests(): Promise<void> {
+  while (responses > 0) await sleep(50);
+  await app.close(); // waits for the callbacks of `after()`
 }
 
 async function stop(): Promise<void> {
   http.close();
-  await finishResponses(); // first, because they may still publish
+  const finished = dev || finishRequests().catch(console.error);
+  await Promise.race([finished, sleep(5000)]); // first, because they may still publish
   await server.close(); // moves the browsers to other replicas
-  if (!dev) await Promise.race([finishResponses().then(() => app.close()), sleep(5000)]);
+  await Promise.race([finished, sleep(5000)]);
   process.exit();
 }
 let stopping: Promise<void> | undefined;
