@@ -93,6 +93,7 @@ test('recover explains the risk and changes nothing without a yes', async () => 
   await vi.waitUntil(() => elections.some((one) => one.isLeader()), { timeout: 15_000 });
   await members[1]?.close();
   await vi.waitUntil(() => members[0]?.health().reasons.join().includes('isogossip recover'), { timeout: 15_000 });
+  expect(members[0]?.health().reasons.join()).toContain('"isogossip recover jobs"');
   const { code, stderr } = await run(['recover', 'jobs'], 'n\n');
   expect(code).toBe(1);
   expect(stderr).toMatch(new RegExp(`${members[1]?.id}[^]*two leaders[^]*nothing was changed`));

@@ -139,6 +139,7 @@ export class ReplicasWorld {
     pod.pilot = new Pilot(
       {
         name: pod.name,
+        quorumName: 'jobs',
         boot: `b${pod.name}@${pod.address}`,
         recovers: this.recovery !== 'manual',
         autoRecover: this.recovery === 'autoRecover',

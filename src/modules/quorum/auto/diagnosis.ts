@@ -30,7 +30,7 @@ export class Diagnosis {
   update(): void {
     const { pilot, problem: before } = this;
     const { nowMs, origin } = pilot;
-    const { name, leaseMs, tag, isCandidate, recovers } = pilot.options;
+    const { name, quorumName, leaseMs, tag, isCandidate, recovers } = pilot.options;
     const waitedMs = nowMs - pilot.leaderTracker.ledAtMs;
     if (!origin) {
       const why = isCandidate ? pilot.rollCall.problem : `no member with the tag "${tag}" reports one`;
@@ -57,7 +57,7 @@ export class Diagnosis {
     this.problem =
       missing &&
       `the majority of the voters is lost, so nothing is granted: no response from ${missing.map(nameOf).join(', ')}. ${waits}` +
-        'If they are only unreachable, restore the network. If they are stopped for good, run "isogossip recover NAME", or call ' +
+        `If they are only unreachable, restore the network. If they are stopped for good, run "isogossip recover ${quorumName}", or call ` +
         'recover({ confirmStopped: true }) on one surviving member';
     if (this.problem && !before) pilot.log('error', this.problem);
   }

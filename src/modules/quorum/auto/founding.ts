@@ -4,6 +4,8 @@ import type { Purpose } from './roll-call.js';
 export interface FoundingOptions {
   /** This member's id. */
   readonly name: string;
+  /** The name by which an operator knows the quorum. */
+  readonly quorumName: string;
   readonly tag: string;
   readonly expect: number;
   readonly leaseMs: number;
@@ -35,7 +37,7 @@ export function founding(options: FoundingOptions, isConfirmed: () => boolean): 
     obstacle: () => tooFew(tagged().length + 1, 'are present'),
     whom({ members, silent }) {
       if (silent.length > 0 && !isConfirmed())
-        return `${silent[0]}, to which join resolves, has not responded. If nothing runs there, run "isogossip recover NAME"`;
+        return `${silent[0]}, to which join resolves, has not responded. If nothing runs there, run "isogossip recover ${options.quorumName}"`;
       return members.includes(name)
         ? [...members, ...tagged()]
         : `join does not resolve to this member; ${UNLISTED_FIX}`;

@@ -14,6 +14,7 @@ function joiner() {
   const pilot = new Pilot(
     {
       ...common,
+      quorumName: 'jobs',
       boot: 'b',
       tag: 'api',
       expect: 3,
