@@ -1,0 +1,6 @@
+// @ts-check
+/** For `npm start`, which usually follows the build of `npm ci`. */
+import { fileURLToPath } from 'node:url';
+import { isBuilt } from './fingerprint.mjs';
+
+if (!isBuilt(fileURLToPath(new URL('..', import.meta.url)))) await import('../build.mjs');
