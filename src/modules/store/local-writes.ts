@@ -1,0 +1,108 @@
+/** Applies the application's writes, and settles their promises once they are confirmed and saved. */
+
+import { sleep } from '../../base/deadline.js';
+import { errorMessage } from '../../base/errors.js';
+import { readOptions } from '../../base/read-options.js';
+import { GossipError } from '../../index.js';
+import type { WriteOptions } from './handles.js';
+import type { Input, Write } from './machine.js';
+import type { Saving } from './saving.js';
+import type { ShellContext } from './shell-context.js';
+import { closed } from './watch.js';
+
+/** How long after `beforeunload` writes are sent without delay. The user may cancel the navigation. */
+const UNLOADING_MS = 1000;
+
+/** The writes of this member to one store. */
+export class LocalWrites {
+  /** The writes that the replica has not settled yet. Empty once the store is closing. */
+  readonly #writes = new Map<number, { resolve(): void; reject(error: GossipError): void }>();
+  /** Set by the first write during the first join, and never cleared. */
+  #awaitsJoin = false;
+  /** Writes are not batched until then. */
+  #unloadingUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    private readonly store: ShellContext,
+    private readonly saving: Saving,
+  ) {}
+
+  /** The store must be open. */
+  write(write: Write, options: WriteOptions): Promise<void> {
+    const { acks = 0, timeoutMs = 10_000 } = readOptions(options, { acks: 'any', timeoutMs: 'positive' });
+    if (acks !== 'majority' && !(Number.isInteger(acks) && acks >= 0)) {
+      const shown = typeof acks === 'string' ? JSON.stringify(acks) : errorMessage(acks);
+      throw new GossipError('ERR_OPTION', `option acks is ${shown}; it must be a non-negative integer or "majority"`);
+    }
+    if (acks === 0 && !this.saving.log) {
+      this.apply({ type: 'write', write, wanted: undefined });
+      return this.store.host.turns.yield() ?? Promise.resolve();
+    }
+    const ref = this.store.nextRef();
+    const untilMs = this.store.nowMs() + timeoutMs;
+    const settled = new Promise<void>((resolve, reject) => this.#writes.set(ref, { resolve, reject }));
+    try {
+      this.apply({ type: 'write', write, wanted: { acks, timeoutMs, ref } });
+    } catch (error) {
+      this.#writes.delete(ref);
+      throw error;
+    }
+    const saved = settled.then(() => this.saving.saved(untilMs));
+    const confirmed = this.store.host.turns.after(this.saving.log ? this.#paced(saved, ref) : saved);
+    // A caller that does not await the write finds the failure in the counters and the log.
+    confirmed.catch((error) =>
+      this.store.host.failed('writesNotConfirmed', 'a write was not confirmed', error, 'warn'),
+    );
+    return confirmed;
+  }
+
+  settle(ref: number, error: GossipError | undefined): void {
+    const write = this.#writes.get(ref);
+    this.#writes.delete(ref);
+    if (error) write?.reject(error);
+    else write?.resolve();
+  }
+
+  /** Rejects the unsettled writes with `ERR_CLOSED`. */
+  close(): void {
+    for (const { reject } of this.#writes.values()) reject(closed());
+    this.#writes.clear();
+  }
+
+  /** Firefox closes a page's WebSockets right after `beforeunload`, so batched writes must leave in that event. */
+  watchPage(): void {
+    if (!globalThis.document) return;
+    const unloading = () => {
+      this.#unloadingUntilMs = this.store.nowMs() + UNLOADING_MS;
+      this.store.driver.dispatch({ type: 'flush' });
+    };
+    globalThis.addEventListener?.('beforeunload', unloading, { signal: this.store.life.signal });
+  }
+
+  /** Applies a local change. The application's own `beforeunload` listener may run after ours. */
+  apply(input: Input): void {
+    this.store.driver.dispatchOrThrow(input);
+    // A durable write needs no other member.
+    const firstJoin = this.saving.log ? undefined : this.store.host.firstJoin;
+    if (!firstJoin?.isRunning) firstJoin?.warnIfAlone('a store write');
+    else if (!this.#awaitsJoin) {
+      // `leave()` then waits for the join, also while the write is still in a batch.
+      this.#awaitsJoin = true;
+      firstJoin.defer(null, () => firstJoin.warnIfAlone('a store write', true)).catch(() => {});
+    }
+    if (this.store.nowMs() < this.#unloadingUntilMs) this.store.driver.dispatch({ type: 'flush' });
+  }
+
+  /** Delays a durable write that has overdrawn the budget, so that a loop of awaited writes slows down. */
+  async #paced(saved: Promise<void>, ref: number): Promise<void> {
+    const budget = this.store.replica.writeBudget;
+    const paidAtMs = this.store.nowMs() + budget.waitMs(this.store.nowMs());
+    try {
+      await saved;
+      const waitMs = paidAtMs - this.store.nowMs();
+      if (waitMs > 0) await sleep(this.store.host.clock, waitMs, { signals: [this.store.life.signal] });
+    } finally {
+      budget.settle(ref);
+    }
+  }
+}

@@ -1,0 +1,195 @@
+/** Carries a replica's writes, requests and responses to and from the other members. */
+
+import { sleep } from '../../base/deadline.js';
+import { DENIED_TEXT, errorMessage } from '../../base/errors.js';
+import { type GatewayTime, gatewayTimeOf, sendUnless } from '../../cluster/module-host.js';
+import type { GossipError, Member } from '../../index.js';
+import { PULL_MS } from './anti-entropy.js';
+import type { Download } from './download.js';
+import type { StoreHandover } from './handover.js';
+import type { Drafts, Effect } from './machine.js';
+import {
+  CHANGED,
+  type CompareResponse,
+  type EntriesMessage,
+  isNoResponse,
+  NO_RESPONSE,
+  type PullMessage,
+  type PullResponse,
+  type PutResponse,
+  QUERIES,
+  type Query,
+  readVersions,
+} from './messages.js';
+import type { Peers } from './peers.js';
+import type { Saving } from './saving.js';
+import type { ShellContext } from './shell-context.js';
+
+/** The request timeout. Source: the same as in `anti-entropy.ts`. */
+const RESPONSE_MS = 5000;
+/** How long a durable store leaves a write with `acks` to its writer or gateway. Source: guess, several appends. */
+const WRITER_SAVES_MS = 100;
+
+/** The messages of one store. */
+export class Network {
+  /** Has an entry only while the replica handles that request. */
+  readonly #responses = new Map<number, (message: object) => void>();
+  /** Each of these warnings is logged once. */
+  readonly #warned = new Set<'refusal' | 'dates'>();
+
+  constructor(
+    private readonly store: ShellContext,
+    private readonly peers: Peers,
+    private readonly saving: Saving,
+    private readonly download: Download | undefined,
+    private readonly handover: StoreHandover | undefined,
+  ) {}
+
+  /** Registers the handlers. */
+  listen(): void {
+    const { host } = this.store;
+    // Messages are ignored until the disk has been read.
+    host.onMessage(CHANGED, (message, from) => {
+      if (this.store.life.hasOpened && this.peers.belongs(from))
+        this.store.driver.dispatch({ type: 'told', from: from.id, message });
+    });
+    for (const what of ['compare', 'pull', 'put'] as const) {
+      host.onRequest(
+        QUERIES[what],
+        2 * RESPONSE_MS,
+        async (data, from) => (await this.#respond(from, what, data)) ?? NO_RESPONSE,
+      );
+    }
+  }
+
+  async #respond(from: Member, what: Query, message: unknown): Promise<object | undefined> {
+    if (!this.peers.belongs(from) || !this.store.life.hasOpened) return undefined;
+    // The application's function may have admitted this member since the last update.
+    if (what === 'compare' && !this.store.replica.alive.includes(from.id)) this.peers.updateSoon();
+    const ref = this.store.nextRef();
+    let response: object | undefined;
+    this.#responses.set(ref, (given) => {
+      response = given;
+    });
+    this.store.driver.dispatch({ type: 'asked', from: from.id, what, message, ref });
+    this.#responses.delete(ref);
+    if (what === 'pull' && response) this.handover?.pulled(from.id, message as PullMessage, response as PullResponse);
+    if (what === 'compare' && response) {
+      this.download?.requested(from.id);
+      const leaves = this.store.life.isClosing || this.store.cluster.status === 'leaving';
+      const loading = this.download?.isComplete === false && { l: 1, y: from.via ? [] : this.download.syncedWith };
+      return { ...response, ...loading, ...(leaves && { z: 1 }) };
+    }
+    if (what === 'put' && this.saving.log && (response as PutResponse | undefined)?.x === 0) {
+      const signals = [this.store.life.signal];
+      if (from.via !== this.store.cluster.id) await sleep(this.store.host.clock, WRITER_SAVES_MS, { signals });
+      if (this.store.life.signal.aborted) return undefined;
+      this.saving.saveForOthers(readVersions(message, this.store.options.limits).flatMap((entry) => entry ?? []));
+    }
+    // An ack promises that the write is on this member's disk, or in its backend.
+    if (what === 'put' && (await this.saving.writeBehind?.saved(RESPONSE_MS)) === false) return undefined;
+    return response;
+  }
+
+  /** Takes the replica's response to the request that it is handling. */
+  setResponse(ref: number, message: object): void {
+    this.#responses.get(ref)?.(message);
+  }
+
+  /** Sends a request, and passes its response or failure to the replica. */
+  request({ to, what, message, ref }: Extract<Effect, { type: 'ask' }>): void {
+    if (this.store.life.isClosing) return;
+    const responded = (response: unknown) => {
+      if (what === 'compare' && response === undefined) this.download?.failed(to);
+      else if (what === 'compare')
+        this.download?.responded(to, this.peers.stateOf(response), (response as CompareResponse | null)?.y);
+      this.store.driver.dispatch({
+        type: 'answered',
+        from: to,
+        message: isNoResponse(response) ? undefined : response,
+        ref,
+      });
+    };
+    const how = { timeoutMs: what === 'pull' ? PULL_MS : RESPONSE_MS, signal: this.store.life.signal };
+    const request = async () =>
+      this.peers.mayReceive(to) ? this.store.cluster.request(to, QUERIES[what], message, how) : undefined;
+    request().then(responded, (error: unknown) => {
+      const { code } = error as GossipError;
+      if (code === 'ERR_REFUSED' && this.store.cluster.self.via) this.#warnOfRefusal(what);
+      responded(code === 'ERR_NO_HANDLER' ? null : undefined);
+    });
+  }
+
+  /**
+   * Sends by broadcast when all receivers keep the store, and otherwise to each member directly. Other members have no
+   * use for the message, and Go peers must not get types that they have not registered.
+   */
+  sendEntries(
+    message: EntriesMessage,
+    drafts?: readonly Drafts[],
+    byBroadcast = this.peers.byBroadcast,
+    receivers = byBroadcast ? [] : this.peers.receivers(),
+  ): void {
+    const { tag } = this.store.options;
+    const attempt = async (send: () => Promise<void>) => {
+      try {
+        await send();
+        if (this.store.life.isClosing && this.store.replica.isPaused) this.#warnOfWrongDates();
+      } catch (error) {
+        this.store.host.count('tellsFailed');
+        if (errorMessage(error) === DENIED_TEXT) this.#warnOfRefusal('put');
+      }
+    };
+    const { firstJoin } = this.store.host;
+    if (firstJoin?.isRunning) {
+      // The replica has not seen the new members by then, and the store may be closed.
+      const sendEntries = (copy: EntriesMessage) => {
+        const others = this.store.cluster.members({ state: 'alive' }).filter(({ id }) => id !== this.store.cluster.id);
+        this.sendEntries(
+          copy,
+          drafts,
+          this.peers.canBroadcast(others),
+          others.map(({ id }) => id),
+        );
+      };
+      void attempt(() => firstJoin.defer(message, sendEntries));
+      return;
+    }
+    if (drafts) {
+      const { leafClock } = this.store.replica;
+      const isWrong = (time: GatewayTime) => leafClock?.areWrong(drafts, time, this.store.host.clock.epochMs) ?? false;
+      const targets = byBroadcast
+        ? [{ tag: tag ?? '' }]
+        : receivers.flatMap((to) => (this.peers.mayReceive(to) ? { to } : []));
+      for (const target of targets)
+        void attempt(() => sendUnless(isWrong, this.store.cluster, target, CHANGED.type, message));
+      return;
+    }
+    if (byBroadcast) {
+      void attempt(() => this.store.cluster.broadcast(CHANGED, message, tag ? { tag } : {}));
+      return;
+    }
+    for (const to of receivers) {
+      if (this.peers.mayReceive(to))
+        void attempt(() => this.store.cluster.send(to, CHANGED, message, { reliable: true }));
+    }
+  }
+
+  #warnOfRefusal(what: Query): void {
+    if (this.#warned.has('refusal')) return;
+    this.#warned.add('refusal');
+    const entry = `{ store: ${JSON.stringify(this.store.options.name)}${what === 'put' ? ', write: true' : ''} }`;
+    const refused = what === 'put' ? 'a write, which stays local' : 'to sync it';
+    this.store.host.log('warn', `the gateway refused ${refused}; does its option expose list ${entry}?`);
+  }
+
+  /** A store that closes before it knows the time cannot re-date its writes. */
+  #warnOfWrongDates(): void {
+    const errorMs = Math.abs(this.store.unixMs() - this.store.nowMs() - gatewayTimeOf(this.store.cluster).epochMs);
+    if (errorMs <= this.store.options.clockDriftMaxMs || this.#warned.has('dates')) return;
+    this.#warned.add('dates');
+    const why = `it closed before the leaf connected, and the clock is ${Math.round(errorMs / 1000)} s off`;
+    const result = this.saving.writeBehind ? 'sync only when it is opened again' : 'may be lost';
+    this.store.host.warn(`its last writes ${result}, because ${why}; await cluster.join() before closing it`);
+  }
+}
