@@ -1,46 +1,136 @@
 /** The clock of a test cluster, whose members share one event loop and exchange messages in microtasks. */
-import { type Clock, plainClock } from '../base/clock.js';
+import { isolate } from '../base/async-context.js';
+import { type Clock, DELAY_MS_MAX, plainClock } from '../base/clock.js';
+import { PLATFORM_CLOCK, unixMs } from '../base/io-clock.js';
 import { EventQueue, type Scheduled } from './event-queue.js';
+import { realTurn } from './real-turn.js';
 
 /** Time stops when a timer is this late. Source: guess, below a probe's timeout. */
 const LATE_MS_MAX = 200;
+/** The protocol's timestamps count from 2025, and members tolerate two minutes of difference. */
+const EARLIEST_MS = Date.UTC(2025, 0, 1) - 120_000;
+/** Replaces an earlier date. It is a Thursday, as is the day on which mock timers start. */
+const SUBSTITUTE_MS = Date.UTC(2026, 0, 1);
+const WEEK_MS = 7 * 24 * 3_600_000;
+
+interface Timer {
+  readonly atMs: number;
+  readonly run: () => void;
+  /** Runs the timer while time flows by itself. */
+  readonly platform: Clock;
+  disarm?: (() => void) | undefined;
+}
 
 /**
- * Creates a clock that yields without timers, so messages arrive while fake timers are paused. Its time stops while the
- * event loop is blocked. Otherwise many members on a slow machine would time out on each other, and their retries would
- * block the event loop permanently.
+ * Time that follows the platform's, whether real or fake, and that a test can advance. It stops while the event loop is
+ * blocked. Otherwise many members on a slow machine would time out on each other, and their retries would block the
+ * event loop permanently.
  */
-export function sharedClock(): Clock {
-  const platform = plainClock();
-  /** Timers by deadline. A finished or cancelled one is removed only when it reaches the front. */
-  const queue = new EventQueue();
-  const pending = new Set<Scheduled>();
-  let stoppedMs = 0;
-  const now = () => {
-    const nowMs = platform.now() - stoppedMs;
-    while (queue.first && !pending.has(queue.first)) queue.take();
-    const limitMs = queue.nextMs + LATE_MS_MAX;
-    stoppedMs += Math.max(0, nowMs - limitMs);
+export class SharedTime {
+  /** For members and clients. It yields without timers, so messages arrive while fake timers are paused. */
+  readonly clock = this.#createClock(plainClock());
+  /** For locks and quorums. Like their usual clock, it does not round delays up, which fake timers would notice. */
+  readonly leaseClock = this.#createClock(PLATFORM_CLOCK);
+  /** The keys of the timers by deadline. A finished or cancelled one is removed only when it reaches the front. */
+  readonly #queue = new EventQueue();
+  readonly #pending = new Map<Scheduled, Timer>();
+  /** Added to the platform's `now()` and `epochMs`. */
+  #offset = { nowMs: 0, epochMs: 0 };
+  /** The time during `advance`, which ignores the platform's, so that the machine's speed does not matter. */
+  #held: { nowMs: number; epochMs: number } | undefined;
+  #advancing: Promise<unknown> = Promise.resolve();
+
+  /** Moves a date that is too early for the protocol forward by whole weeks. */
+  skipEarlyDate(): void {
+    const wallMs = unixMs(this.clock);
+    const time = this.#held ?? this.#offset;
+    if (wallMs < EARLIEST_MS) time.epochMs += Math.round((SUBSTITUTE_MS - wallMs) / WEEK_MS) * WEEK_MS;
+  }
+
+  /** Runs the timers of the next `ms` in order, each with its promises. Overlapping calls run one after the other. */
+  advance(ms: number): Promise<void> {
+    const advanced = this.#advancing.then(() => isolate(() => this.#advance(ms)));
+    this.#advancing = advanced.catch(ignore);
+    return advanced;
+  }
+
+  async #advance(ms: number): Promise<void> {
+    const held = { nowMs: this.#now(), epochMs: this.#epochMs() };
+    const endMs = held.nowMs + ms;
+    this.#held = held;
+    for (const timer of this.#pending.values()) disarm(timer);
+    try {
+      await realTurn();
+      while (this.#nextMs() <= endMs) {
+        held.nowMs = Math.max(held.nowMs, this.#nextMs());
+        isolate(() => this.#fire(this.#queue.take() as Scheduled));
+        await realTurn();
+      }
+      held.nowMs = endMs;
+    } finally {
+      this.#held = undefined;
+      this.#offset = { nowMs: held.nowMs - PLATFORM_CLOCK.now(), epochMs: held.epochMs - PLATFORM_CLOCK.epochMs };
+      for (const [key, timer] of this.#pending) this.#arm(key, timer, Math.max(0, timer.atMs - held.nowMs));
+    }
+  }
+
+  #createClock(platform: Clock): Clock {
+    const epochMs = () => this.#epochMs();
+    return {
+      get epochMs() {
+        return epochMs();
+      },
+      now: () => this.#now(),
+      schedule: (delayMs, run) => this.#schedule(platform, delayMs, run),
+      afterTurn: (run) => void Promise.resolve().then(run),
+      hasMicrotaskTurns: true,
+    };
+  }
+
+  #epochMs(): number {
+    return this.#held?.epochMs ?? PLATFORM_CLOCK.epochMs + this.#offset.epochMs;
+  }
+
+  #now(): number {
+    if (this.#held) return this.#held.nowMs;
+    const nowMs = PLATFORM_CLOCK.now() + this.#offset.nowMs;
+    const limitMs = this.#nextMs() + LATE_MS_MAX;
+    this.#offset.nowMs -= Math.max(0, nowMs - limitMs);
     return Math.min(nowMs, limitMs);
-  };
-  return {
-    get epochMs() {
-      return platform.epochMs;
-    },
-    now,
-    schedule(delayMs, run) {
-      const timer = { happen: ignore };
-      queue.add(now() + Math.max(0, delayMs), timer);
-      pending.add(timer);
-      const cancel = platform.schedule(delayMs, () => pending.delete(timer) && run());
-      return () => {
-        pending.delete(timer);
-        cancel();
-      };
-    },
-    afterTurn: (run) => void Promise.resolve().then(run),
-    hasMicrotaskTurns: true,
-  };
+  }
+
+  #nextMs(): number {
+    const queue = this.#queue;
+    while (queue.first && !this.#pending.has(queue.first)) queue.take();
+    return queue.nextMs;
+  }
+
+  #schedule(platform: Clock, delayMs: number, run: () => void): () => void {
+    // Without a minimum, a timer that keeps setting itself would never let `advance` end.
+    const timer: Timer = { atMs: this.#now() + Math.max(this.#held ? 1 : 0, delayMs), run, platform };
+    const key = { happen: ignore };
+    this.#queue.add(timer.atMs, key);
+    this.#pending.set(key, timer);
+    if (!this.#held) this.#arm(key, timer, delayMs);
+    return () => {
+      if (this.#pending.delete(key)) disarm(timer);
+    };
+  }
+
+  #arm(key: Scheduled, timer: Timer, delayMs: number): void {
+    timer.disarm = timer.platform.schedule(Math.min(delayMs, DELAY_MS_MAX), () => this.#fire(key));
+  }
+
+  #fire(key: Scheduled): void {
+    const run = this.#pending.get(key)?.run;
+    this.#pending.delete(key);
+    run?.();
+  }
+}
+
+function disarm(timer: Timer): void {
+  timer.disarm?.();
+  timer.disarm = undefined;
 }
 
 /** Not a closure, which would retain the data of a cancelled timer for as long as it is queued. */

@@ -99,7 +99,8 @@ export interface QuorumOptions<Command, Result, Question = never, Answer = never
   watches?: boolean;
   /**
    * The time source, for tests and simulations. It must be monotonic and, unlike the cluster's
-   * clock, must not add the time that the host spent asleep. Default: the platform's clock.
+   * clock, must not add the time that the host spent asleep. Default: the platform's clock, or that
+   * of a test cluster.
    */
   clock?: Clock;
   /** Returns random numbers in [0, 1), for tests and simulations. Default: `Math.random`. */

@@ -1,8 +1,12 @@
 /** The NestJS and testing guides, in a project with `"module": "commonjs"` and Jest's stock settings. */
-import { writeFile } from 'node:fs/promises';
+import { execFile } from 'node:child_process';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { entries } from '../../../tools/entries.mjs';
+import { install } from '../../../tools/packages.mjs';
+import { blocksOf, ROOT } from '../../support/io/docs.js';
 import { createProject, type Project } from './project.js';
 
 let project: Project;
@@ -31,4 +35,39 @@ test('the tests pass in Jest, which then exits', async () => {
   const output = await project.npm('test', '--', '--runInBand', '--no-cache');
   expect(output).toMatch(/Tests: +3 passed, 3 total/);
   expect(output).not.toMatch(/did not exit/);
+});
+
+const binaries = `${await install('bun-deno')}/.bin`;
+
+/** Each runtime orders microtasks and port messages in its own way. */
+const LONG_CHAIN = `
+test('advancing waits for a long chain of promises', async () => {
+  const { members, partition, advance, close } = await createTestCluster(2);
+  let steps = 0;
+  await advance(0);
+  members[0].on('change', async () => {
+    if (steps === 0) while (++steps < 100_000) await undefined;
+  });
+  partition(members[1]);
+  await advance(30_000);
+  const seen = steps;
+  await close();
+  strictEqual(seen, 100_000);
+});`;
+
+test.each([
+  ['Vitest', 'vitest', `${ROOT}node_modules/.bin/vitest`, ['run'], /Tests +2 passed/],
+  ['Jest', '@jest/globals', 'npm', ['test', '--'], /Tests: +2 passed/],
+  ['Node', 'node:test', process.execPath, ['--test'], /pass 2\b/],
+  ['Bun', 'bun:test', `${binaries}/bun`, ['test'], /\b2 pass/],
+  ['Deno', 'node:test', `${binaries}/deno`, ['test', '-A'], /\b2 passed/],
+])("the manual's first test passes in %s", async (runner, from, command, args, passed) => {
+  const path = join(project.folder, `src/failover.spec.${runner === 'Jest' ? 'ts' : 'mjs'}`);
+  const code = String(blocksOf('docs/integrations/testing.md')[0]?.code).replace("'vitest'", `'${from}'`);
+  await writeFile(path, code + LONG_CHAIN);
+  onTestFinished(() => rm(path));
+  const env = { ...process.env, NO_COLOR: '1', DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' };
+  const options = { cwd: project.folder, env, timeout: 100_000 };
+  const { stdout, stderr } = await promisify(execFile)(command, [...args, path], options);
+  expect(stdout + stderr).toMatch(passed);
 });

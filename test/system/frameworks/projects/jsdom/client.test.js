@@ -5,7 +5,7 @@ const { createTestCluster } = require('isogossip/testing');
 
 test('a page receives messages and responses', async () => {
   const [chat, echo] = [defineMessage('chat'), defineRequest('echo')];
-  const { members, connect, close } = await createTestCluster(2);
+  const { members, connect, advance, close } = await createTestCluster(2);
   const [near, far] = members.map((member) => createChannels(member));
   members[0].handle(echo, ({ data }) => data);
   const gateway = await createGateway(members[0], {
@@ -24,5 +24,7 @@ test('a page receives messages and responses', async () => {
   expect(client.user).toBe('ada');
   const data = { bytes: new Uint8Array([1, 2]), at: new Date(5), list: [{ text: 'é'.repeat(200) }] };
   expect(await client.request(echo, data)).toEqual(data);
+  await advance(60_000);
+  expect(client.status).toBe('connected');
   await close();
 }, 60_000);

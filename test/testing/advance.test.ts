@@ -1,0 +1,200 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { mock } from 'node:test';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { createGateway } from '../../src/gateway/gateway.js';
+import { type Cluster, createCluster, defineMessage } from '../../src/index.js';
+import { createChannels } from '../../src/modules/channel/index.js';
+import { createElection } from '../../src/modules/election/index.js';
+import { createLocks } from '../../src/modules/lock/index.js';
+import { once } from '../../src/modules/schedule/index.js';
+import { createStore } from '../../src/modules/store/store.js';
+import { createTestCluster } from '../../src/testing/index.js';
+import { createMemoryNetwork } from '../../src/transport/memory.js';
+
+const chat = defineMessage<string>('chat');
+const alive = (member: Cluster) => member.members({ state: 'alive' }).length;
+const started: AsyncDisposable[] = [];
+
+async function start(size: number) {
+  const cluster = await createTestCluster(size);
+  started.push(cluster);
+  const members = cluster.members as [Cluster, Cluster, Cluster];
+  return { ...cluster, members, clock: members[0].shell.options.clock };
+}
+
+afterEach(async () => {
+  for (const cluster of started.splice(0)) await cluster[Symbol.asyncDispose]();
+  mock.timers.reset();
+  vi.useRealTimers();
+  vi.unstubAllGlobals();
+});
+
+const TIMERS = {
+  real: () => {},
+  Vitest: () => vi.useFakeTimers(),
+  'node:test': () => mock.timers.enable(),
+  // Vitest's fake timers are Sinon's, with other defaults.
+  Sinon: () =>
+    vi.useFakeTimers({
+      now: 0,
+      toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'Date', 'performance', 'queueMicrotask'],
+    }),
+};
+
+describe.each(Object.entries(TIMERS))('with %s timers', (_, install) => {
+  test('a leader and a cron job survive a crash', async () => {
+    install();
+    const { members, advance, crash } = await start(3);
+    const voters = members.map(({ address }) => address);
+    const elections = await Promise.all(members.map((member) => createElection(member, { name: 'main', voters })));
+    const runs: number[] = [];
+    for (const locks of await Promise.all(members.map((member) => createLocks(member, { voters }))))
+      once(locks, 'report', '*/10 * * * * *', ({ at }) => runs.push(+at));
+    await advance(20_000);
+    const first = elections.findIndex((election) => election.isLeader());
+    await crash(members[first] as Cluster);
+    const before = runs.length;
+    await advance(40_000);
+    expect(elections.filter((election, index) => election.isLeader() && index !== first)).toHaveLength(1);
+    expect(members.filter((_, index) => index !== first).map(alive)).toEqual([2, 2]);
+    expect(runs.length - before).toBeGreaterThanOrEqual(2);
+    expect(new Set(runs).size).toBe(runs.length);
+  });
+
+  test('a client reconnects and receives what it missed', async () => {
+    install();
+    const { members, advance, connect, partition, heal } = await start(2);
+    const [near, far] = [createChannels(members[0]), createChannels(members[1])];
+    const options = { url: 'ws://localhost/', channels: near, expose: [chat], authorizeChannel: () => true };
+    const client = connect(await createGateway(members[0], options));
+    const received: string[] = [];
+    (await client.subscribe('room')).on(chat, ({ data }) => received.push(data));
+    partition(client);
+    await far.publish('room', chat, 'missed');
+    await advance(5000);
+    expect(received).toEqual([]);
+    heal();
+    await advance(30_000);
+    expect(received).toEqual(['missed']);
+    await Promise.all([members[0].leave(), advance(30_000)]);
+  });
+
+  test('a durable store follows the advanced time', async () => {
+    install();
+    const { members, advance, crash, add } = await start(2);
+    const store = await createStore(members[0], { durable: true });
+    await store.set('brief', 1, { ttlMs: 60_000 });
+    await advance(600_000);
+    await store.set('kept', 2);
+    await Promise.all(members.map(crash));
+    expect([...(await createStore(await add(), { durable: true })).keys()]).toEqual(['kept']);
+  });
+});
+
+test.each(['with', 'without'])('promises settle between timers, %s a global MessageChannel', async (global) => {
+  if (global === 'without') vi.stubGlobal('MessageChannel', undefined);
+  const { advance, clock } = await start(1);
+  const order: string[] = [];
+  clock.schedule(30_000, () => order.push('last'));
+  clock.schedule(10_000, async () => {
+    for (let n = 0; n < 1000; n++) await undefined;
+    clock.schedule(0, () => order.push('nested'));
+  });
+  clock.schedule(20_000, () => order.push('cancelled'))();
+  clock.schedule(60_000, () => order.push('later'));
+  await advance(30_000);
+  expect(order).toEqual(['nested', 'last']);
+});
+
+test("Date and the application's timers do not move", async () => {
+  vi.useFakeTimers();
+  const { advance, clock } = await start(1);
+  const [dateMs, own] = [Date.now(), vi.fn()];
+  setTimeout(own, 10);
+  await advance(60_000);
+  expect([Date.now(), clock.now() + clock.epochMs]).toEqual([dateMs, dateMs + 60_000]);
+  expect(own).not.toHaveBeenCalled();
+});
+
+test('a single member keeps an early date until another joins', async () => {
+  vi.useFakeTimers({ now: 0 });
+  const { members, add, advance, clock } = await start(1);
+  expect(clock.now() + clock.epochMs).toBe(0);
+  const first = await createStore(members[0]);
+  const second = await createStore(await add());
+  await first.set('key', 1);
+  await advance(30_000);
+  expect(members.map(alive)).toEqual([2, 2]);
+  expect(second.get('key')).toBe(1);
+});
+
+test('time flows by itself again after advancing', async () => {
+  const { advance, clock } = await start(1);
+  const run = vi.fn();
+  clock.schedule(60_100, run);
+  await advance(60_000);
+  await vi.waitFor(() => expect(run).toHaveBeenCalledOnce(), 10_000);
+});
+
+test('overlapping calls add up, and leave no timer', async () => {
+  vi.useFakeTimers();
+  const { advance, clock, close } = await start(2);
+  const startMs = clock.now();
+  await Promise.all([advance(1000), advance(2000)]);
+  expect(clock.now() - startMs).toBe(3000);
+  await close();
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+test('a timer that sets itself does not block advancing', async () => {
+  const { advance, clock } = await start(1);
+  const again = () => {
+    cancel = clock.schedule(0, again);
+  };
+  let cancel = clock.schedule(0, again);
+  await advance(100);
+  cancel();
+});
+
+test("timers do not inherit the caller's async context", async () => {
+  const { advance, clock } = await start(1);
+  const [user, seen] = [new AsyncLocalStorage<string>(), vi.fn()];
+  onTestFinished(() => user.disable());
+  clock.schedule(5000, () => seen(user.getStore()));
+  await user.run('ada', () => advance(5000));
+  expect(seen.mock.calls).toEqual([[undefined]]);
+});
+
+test("a gateway compares expiresAt with the cluster's time", async () => {
+  const { members, advance, connect } = await start(1);
+  let advancedMs = 0;
+  const authorize = () => ({ expiresAt: Date.now() + advancedMs + 60_000 });
+  const gateway = await createGateway(members[0], { url: 'ws://localhost/', expose: [], authorize });
+  const client = connect(gateway);
+  await client.whenReady();
+  await advance(10_000);
+  expect(client.status).toBe('connected');
+  await advance(110_000);
+  expect(client.status).not.toBe('connected');
+  advancedMs = 120_000;
+  const later = connect(gateway);
+  await later.whenReady();
+  expect(later.status).toBe('connected');
+});
+
+test("locks outside a test cluster ignore their member's clock", async () => {
+  const { advance, clock } = await start(1);
+  const member = await createCluster({ transport: createMemoryNetwork().transport(), clock });
+  onTestFinished(() => member.close());
+  const locks = await createLocks(member, { voters: [member.address] });
+  await advance(60_000);
+  expect(locks.clock.now()).toBeLessThanOrEqual(performance.now());
+});
+
+test('advancing refuses wrong durations and a closed cluster', async () => {
+  const { advance, close } = await start(1);
+  for (const ms of [-1, Number.NaN, Number.POSITIVE_INFINITY, '5', undefined])
+    await expect(advance(ms as number)).rejects.toMatchObject({ code: 'ERR_OPTION' });
+  await close();
+  await expect(advance(1)).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+});
