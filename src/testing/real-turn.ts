@@ -2,17 +2,22 @@
 import { REAL_TIMERS } from '../base/frozen-timers.js';
 
 interface Platform {
+  Deno?: object;
+  setImmediate?(run: () => void): unknown;
   MessageChannel?: typeof MessageChannel;
-  process?: { getBuiltinModule?(name: 'worker_threads'): Platform | undefined };
+  process?: { getBuiltinModule?(name: 'timers' | 'worker_threads'): Platform | undefined };
 }
+
+const platform = globalThis as Platform;
+/** Deno may deliver a port's message before the microtasks have ended. This is taken before a test replaces it. */
+const denoImmediate = platform.Deno && platform.process?.getBuiltinModule?.('timers')?.setImmediate;
 
 /** Resolves after all pending microtasks, and those that they queue. */
 export async function realTurn(): Promise<void> {
-  const platform = globalThis as Platform;
+  if (denoImmediate) return new Promise((resolve) => denoImmediate(resolve));
   // Jest's jsdom environment hides the global.
   const Channel = platform.MessageChannel ?? platform.process?.getBuiltinModule?.('worker_threads')?.MessageChannel;
   if (!Channel) return new Promise((resolve) => REAL_TIMERS.schedule(0, resolve));
-  // A new channel each time, because Deno delivers a port's later messages before the microtasks have ended.
   const { port1, port2 } = new Channel();
   await new Promise((resolve) => {
     port1.onmessage = resolve;

@@ -5,8 +5,7 @@
 
 import { DELAY_MS_MAX } from '../../base/clock.js';
 import { uptimeClock } from '../../base/uptime.js';
-import { perMember } from '../../cluster/module-host.js';
-import type { Clock, Cluster } from '../../index.js';
+import type { Clock } from '../../index.js';
 
 /**
  * Terms per millisecond of the wall clock, for the first term of a new quorum. Later terms count up from there. With
@@ -31,16 +30,6 @@ export function wallMsOf(clock: LeaseClock): number {
 export interface LeaseClock extends Clock {
   /** The longest time that the machine may have slept since the clock was made, in ms. */
   aheadMs?(): number;
-}
-
-/** The default clock of a member's locks, elections and quorums: the platform's, except in a test cluster. */
-export function leaseClockOf(cluster: Cluster): LeaseClock {
-  return perMember<Clock | undefined>(cluster, 'leaseClock', () => undefined) ?? platformClock();
-}
-
-/** Replaces that default for a member of a test cluster. */
-export function setLeaseClock(cluster: Cluster, clock: Clock): void {
-  perMember(cluster, 'leaseClock', () => clock);
 }
 
 /**

@@ -41,18 +41,21 @@ const binaries = `${await install('bun-deno')}/.bin`;
 
 /** Each runtime orders microtasks and port messages in its own way. */
 const LONG_CHAIN = `
+import { defineRequest } from 'isogossip';
 test('advancing waits for a long chain of promises', async () => {
-  const { members, partition, advance, close } = await createTestCluster(2);
-  let steps = 0;
-  await advance(0);
-  members[0].on('change', async () => {
-    if (steps === 0) while (++steps < 100_000) await undefined;
-  });
-  partition(members[1]);
-  await advance(30_000);
-  const seen = steps;
+  const { members, advance, close } = await createTestCluster(2);
+  const silent = defineRequest('silent');
+  members[1].handle(silent, () => new Promise(() => {}));
+  let order = '';
+  for (let n = 1; n <= 5; n++)
+    members[0].request(members[1].id, silent, null, { timeoutMs: 1000 + 10 * n }).catch(async () => {
+      order += '(';
+      for (let step = 0; step < 10_000; step++) await undefined;
+      order += ')';
+    });
+  await advance(2000);
   await close();
-  strictEqual(seen, 100_000);
+  strictEqual(order, '()'.repeat(5));
 });`;
 
 test.each([
@@ -62,7 +65,7 @@ test.each([
   ['Bun', 'bun:test', `${binaries}/bun`, ['test'], /\b2 pass/],
   ['Deno', 'node:test', `${binaries}/deno`, ['test', '-A'], /\b2 passed/],
 ])("the manual's first test passes in %s", async (runner, from, command, args, passed) => {
-  const path = join(project.folder, `src/failover.spec.${runner === 'Jest' ? 'ts' : 'mjs'}`);
+  const path = join(project.folder, `src/failover.spec.${runner === 'Node' ? 'mjs' : 'ts'}`);
   const code = String(blocksOf('docs/integrations/testing.md')[0]?.code).replace("'vitest'", `'${from}'`);
   await writeFile(path, code + LONG_CHAIN);
   onTestFinished(() => rm(path));
