@@ -38,7 +38,16 @@ function survivor() {
   const proofs = trackedSince(0);
   proofs.lookedUp({ members: ['a', 'b'], silent: [] }, [], 0);
   const purpose = recovering(
-    { name: 'b', tag: 'api', expect: 2, leaseMs: 1000, autoRecover: true, tagged: () => [], hasSeeds: () => true },
+    {
+      name: 'b',
+      tag: 'api',
+      expect: 2,
+      leaseMs: 1000,
+      autoRecover: true,
+      tagged: () => [],
+      hasSeeds: () => true,
+      quorumName: 'jobs',
+    },
     { origin, proofs, missing: () => [VOTER], status: () => status, now: () => 60_000 },
   );
   return { purpose, status, origin };
