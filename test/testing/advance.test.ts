@@ -198,3 +198,50 @@ test('advancing refuses wrong durations and a closed cluster', async () => {
   await close();
   await expect(advance(1)).rejects.toMatchObject({ code: 'ERR_CLOSED' });
 });
+
+test('advancing works again after a timer has thrown', async () => {
+  const { advance, clock } = await start(1);
+  const later = vi.fn();
+  clock.schedule(5000, () => {
+    throw new Error('broken');
+  });
+  clock.schedule(8000, later);
+  await expect(advance(10_000)).rejects.toThrow('broken');
+  await advance(10_000);
+  expect(later).toHaveBeenCalledOnce();
+});
+
+test('an overdue timer does not turn time back', async () => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  const { advance, clock } = await start(1);
+  const seen: number[] = [];
+  clock.schedule(10, () => seen.push(clock.now()));
+  vi.advanceTimersByTime(100);
+  const startMs = clock.now();
+  await advance(0);
+  expect(seen).toEqual([startMs]);
+});
+
+test("a lock's month-long timer does not fire at once", async () => {
+  vi.useFakeTimers();
+  const { members } = await start(1);
+  const locks = await createLocks(members[0], { voters: [members[0].address] });
+  const run = vi.fn();
+  locks.clock.schedule(30 * 24 * 3_600_000, run);
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(run).not.toHaveBeenCalled();
+});
+
+test('pending promises settle before the time starts moving', async () => {
+  vi.useFakeTimers();
+  const { advance, clock } = await start(1);
+  // No timer is due at once after this.
+  await advance(10);
+  const startMs = clock.now();
+  const work = async () => {
+    for (let n = 0; n < 1000; n++) await undefined;
+    return clock.now();
+  };
+  const [settledMs] = await Promise.all([work(), advance(5000)]);
+  expect(settledMs).toBe(startMs);
+});
