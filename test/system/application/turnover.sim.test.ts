@@ -56,7 +56,8 @@ async function turnOver(app: Application): Promise<void> {
       await calls.get(process);
       for (let left = oneOf(0, 1, 1, 3); left > 0; left--) await traffic.work(process);
       // A quiet run may have no request between two servers.
-      const to = process instanceof Server && app.shortPath.sent === 0 && traffic.peersOf(process).find(isServer);
+      const isUnused = app.shortPath.sent === 0 || app.shortPath.received === 0;
+      const to = process instanceof Server && isUnused && traffic.peersOf(process).find(isServer);
       if (to) await traffic.ask(process as Server, to);
       app.log(`${process.name} leaves`);
       process.isStopping = true;
