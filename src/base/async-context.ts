@@ -32,7 +32,13 @@ function findAsyncResource(): ResourceClass | undefined {
 function createIsolate(): Isolate {
   const AsyncResource = findAsyncResource();
   if (!AsyncResource) return (run, argument) => run(argument as never);
-  const root = new AsyncResource('isogossip');
+  class Root extends AsyncResource {
+    /** Otherwise `jest --detectOpenHandles` reports it. */
+    hasRef(): boolean {
+      return false;
+    }
+  }
+  const root = new Root('isogossip');
   // A new resource for each call, so that a handler's `enterWith()` does not change the root.
   const createChild = () => new AsyncResource('isogossip');
   return (run, argument) => root.runInAsyncScope(createChild).runInAsyncScope(run, undefined, argument);

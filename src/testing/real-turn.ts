@@ -3,18 +3,16 @@ import { REAL_TIMERS } from '../base/frozen-timers.js';
 
 interface Platform {
   Deno?: object;
-  setImmediate?(run: () => void): unknown;
   MessageChannel?: typeof MessageChannel;
-  process?: { getBuiltinModule?(name: 'timers' | 'worker_threads'): Platform | undefined };
+  process?: { nextTick?(run: () => void): void; getBuiltinModule?(name: 'worker_threads'): Platform | undefined };
 }
 
 const platform = globalThis as Platform;
 /** Deno may deliver a port's message before the microtasks have ended. This is taken before a test replaces it. */
-const denoImmediate = platform.Deno && platform.process?.getBuiltinModule?.('timers')?.setImmediate;
+const denoNextTick = platform.Deno && platform.process?.nextTick;
 
 /** Resolves after all pending microtasks, and those that they queue. */
 export async function realTurn(): Promise<void> {
-  if (denoImmediate) return new Promise((resolve) => denoImmediate(resolve));
   // Jest's jsdom environment hides the global.
   const Channel = platform.MessageChannel ?? platform.process?.getBuiltinModule?.('worker_threads')?.MessageChannel;
   if (!Channel) return new Promise((resolve) => REAL_TIMERS.schedule(0, resolve));
@@ -25,4 +23,5 @@ export async function realTurn(): Promise<void> {
   });
   port1.close();
   port2.close();
+  if (denoNextTick) await new Promise<void>((resolve) => denoNextTick(resolve));
 }

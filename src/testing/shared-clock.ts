@@ -22,15 +22,20 @@ interface Timer {
 }
 
 /**
- * Time that follows the platform's, whether real or fake, and that a test can advance. It stops while the event loop is
- * blocked. Otherwise many members on a slow machine would time out on each other, and their retries would block the
- * event loop permanently.
+ * Time that follows the platform's, whether real or fake, and that a test can advance. The members' monotonic time stops
+ * while the event loop is blocked. Otherwise many members on a slow machine would time out on each other, and their
+ * retries would block the event loop permanently. The date does not stop.
  */
 export class SharedTime {
   /** For members and clients. It yields without timers, so messages arrive while fake timers are paused. */
-  readonly clock = this.#createClock(plainClock());
-  /** For locks and quorums. Like their usual clock, it does not round delays up, which fake timers would notice. */
-  readonly leaseClock = this.#createClock(PLATFORM_CLOCK);
+  readonly clock = this.#createClock(plainClock(), () => 0);
+  /**
+   * For locks and quorums. Like their usual clock, it never stops, so a stalled holder loses its lock. Nor does it round
+   * delays up, which fake timers would notice.
+   */
+  readonly leaseClock = this.#createClock(PLATFORM_CLOCK, () => this.#stoppedMs);
+  /** How long the members' time has stopped in total. */
+  #stoppedMs = 0;
   /** The keys of the timers by deadline. A finished or cancelled one is removed only when it reaches the front. */
   readonly #queue = new EventQueue();
   readonly #pending = new Map<Scheduled, Timer>();
@@ -55,14 +60,15 @@ export class SharedTime {
   }
 
   async #advance(ms: number): Promise<void> {
-    const held = { nowMs: this.#now(), epochMs: this.#epochMs() };
+    // In whole milliseconds, so that advancing exactly to a deadline reaches it.
+    const held = { nowMs: Math.ceil(this.#now()), epochMs: Math.ceil(this.#epochMs()) };
     const endMs = held.nowMs + ms;
     this.#held = held;
     for (const timer of this.#pending.values()) disarm(timer);
     try {
       await realTurn();
       while (this.#nextMs() <= endMs) {
-        held.nowMs = Math.max(held.nowMs, this.#nextMs());
+        held.nowMs = Math.min(endMs, Math.max(held.nowMs, Math.ceil(this.#nextMs())));
         isolate(() => this.#fire(this.#queue.take() as Scheduled));
         await realTurn();
       }
@@ -74,13 +80,14 @@ export class SharedTime {
     }
   }
 
-  #createClock(platform: Clock): Clock {
-    const epochMs = () => this.#epochMs();
+  /** @param leadMs - how far its monotonic time is ahead of the members'. */
+  #createClock(platform: Clock, leadMs: () => number): Clock {
+    const epochMs = () => this.#epochMs() - leadMs();
     return {
       get epochMs() {
         return epochMs();
       },
-      now: () => this.#now(),
+      now: () => this.#now() + leadMs(),
       schedule: (delayMs, run) => this.#schedule(platform, delayMs, run),
       afterTurn: (run) => void Promise.resolve().then(run),
       hasMicrotaskTurns: true,
@@ -95,7 +102,10 @@ export class SharedTime {
     if (this.#held) return this.#held.nowMs;
     const nowMs = PLATFORM_CLOCK.now() + this.#offset.nowMs;
     const limitMs = this.#nextMs() + LATE_MS_MAX;
-    this.#offset.nowMs -= Math.max(0, nowMs - limitMs);
+    const stoppedMs = Math.max(0, nowMs - limitMs);
+    this.#stoppedMs += stoppedMs;
+    this.#offset.nowMs -= stoppedMs;
+    this.#offset.epochMs += stoppedMs;
     return Math.min(nowMs, limitMs);
   }
 

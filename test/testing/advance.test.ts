@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { mock } from 'node:test';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
-import { type Cluster, createCluster, defineMessage } from '../../src/index.js';
+import { type Cluster, createCluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
@@ -15,8 +15,8 @@ const chat = defineMessage<string>('chat');
 const alive = (member: Cluster) => member.members({ state: 'alive' }).length;
 const started: AsyncDisposable[] = [];
 
-async function start(size: number) {
-  const cluster = await createTestCluster(size);
+async function start(size: number, options = {}) {
+  const cluster = await createTestCluster(size, options);
   started.push(cluster);
   const members = cluster.members as [Cluster, Cluster, Cluster];
   return { ...cluster, members, clock: members[0].shell.options.clock };
@@ -244,4 +244,55 @@ test('pending promises settle before the time starts moving', async () => {
   };
   const [settledMs] = await Promise.all([work(), advance(5000)]);
   expect(settledMs).toBe(startMs);
+});
+
+test('a stalled holder loses its lock and leadership', async () => {
+  vi.useFakeTimers({ toFake: ['performance', 'Date'] });
+  const { members, advance } = await start(3);
+  const voters = members.map(({ address }) => address);
+  const elections = await Promise.all(members.map((member) => createElection(member, { name: 'main', voters })));
+  const [locks] = await Promise.all(members.map((member) => createLocks(member, { voters })));
+  const leaders = () => elections.filter((election) => election.isLeader()).length;
+  const [lock] = await Promise.all([locks?.acquire('report'), advance(15_000)]);
+  expect([leaders(), lock?.signal.aborted]).toEqual([1, false]);
+  vi.advanceTimersByTime(60_000);
+  expect(leaders()).toBe(0);
+  await advance(15_000);
+  expect([leaders(), lock?.signal.aborted]).toEqual([1, true]);
+});
+
+test('a real wait does not turn a mocked date back', async () => {
+  mock.timers.enable({ now: Date.now() });
+  const { clock } = await start(1);
+  clock.schedule(0, () => {});
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 800);
+  expect(clock.now() + clock.epochMs).toBeGreaterThan(Date.now() - 300);
+});
+
+test('advancing exactly to a deadline always reaches it', async () => {
+  const { members, advance } = await start(2);
+  const silent = defineRequest('silent');
+  members[1].handle(silent, () => new Promise(() => {}));
+  const [store, failed] = [await createStore(members[0]), vi.fn()];
+  for (let round = 1; round <= 30; round++) {
+    members[0].request(members[1].id, silent, null, { timeoutMs: 1000 }).catch(failed);
+    await advance(1000);
+    expect(failed).toHaveBeenCalledTimes(round);
+    await store.set('brief', 1, { ttlMs: 1000 });
+    await advance(1000);
+    expect(store.get('brief')).toBeUndefined();
+  }
+});
+
+test('members with an undefined clock option advance too', async () => {
+  const { members, advance, partition } = await start(2, { clock: undefined });
+  partition(members[1]);
+  await advance(30_000);
+  expect(members.map(alive)).toEqual([1, 1]);
+});
+
+test('a write in 1970 names the date as its cause', async () => {
+  vi.useFakeTimers({ now: 0 });
+  const store = await createStore((await start(1)).members[0]);
+  expect(() => store.set('key', 1)).toThrow('date is before 2025');
 });

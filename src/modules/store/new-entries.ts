@@ -37,7 +37,9 @@ export function newEntries(write: Write, replica: WritingReplica): Entry[] {
     if (aheadMs > 0) {
       throw new GossipError(
         'ERR_CLOCK',
-        `this member's clock was set back, and the store holds entries dated in the future; nothing was written; retry in ${Math.ceil(aheadMs)} ms, or reopen the store without its saved data`,
+        replica.aheadMs(0) > 0
+          ? "this member's date is before 2025; nothing was written; set its clock, or the date of your fake timers"
+          : `this member's clock was set back, and the store holds entries dated in the future; nothing was written; retry in ${Math.ceil(aheadMs)} ms, or reopen the store without its saved data`,
       );
     }
     const replaced = kind === 'register' ? replacedBy(table.field(kind, key, '')[0], replica.seen) : undefined;

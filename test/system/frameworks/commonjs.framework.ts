@@ -60,17 +60,20 @@ test('advancing waits for a long chain of promises', async () => {
 
 test.each([
   ['Vitest', 'vitest', `${ROOT}node_modules/.bin/vitest`, ['run'], /Tests +2 passed/],
-  ['Jest', '@jest/globals', 'npm', ['test', '--'], /Tests: +2 passed/],
+  ['Jest', '@jest/globals', 'npm', ['test', '--', '--detectOpenHandles'], /Tests: +2 passed/],
   ['Node', 'node:test', process.execPath, ['--test'], /pass 2\b/],
   ['Bun', 'bun:test', `${binaries}/bun`, ['test'], /\b2 pass/],
   ['Deno', 'node:test', `${binaries}/deno`, ['test', '-A'], /\b2 passed/],
+  ['Deno with mock timers', 'node:test', `${binaries}/deno`, ['test', '-A'], /\b2 passed/],
 ])("the manual's first test passes in %s", async (runner, from, command, args, passed) => {
   const path = join(project.folder, `src/failover.spec.${runner === 'Node' ? 'mjs' : 'ts'}`);
   const code = String(blocksOf('docs/integrations/testing.md')[0]?.code).replace("'vitest'", `'${from}'`);
-  await writeFile(path, code + LONG_CHAIN);
+  const mocks = runner.endsWith('mock timers') ? "import { mock } from 'node:test';\nmock.timers.enable();\n" : '';
+  await writeFile(path, mocks + code + LONG_CHAIN);
   onTestFinished(() => rm(path));
   const env = { ...process.env, NO_COLOR: '1', DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' };
   const options = { cwd: project.folder, env, timeout: 100_000 };
   const { stdout, stderr } = await promisify(execFile)(command, [...args, path], options);
   expect(stdout + stderr).toMatch(passed);
+  expect(stdout + stderr).not.toMatch(/open handle/);
 });
