@@ -278,3 +278,11 @@ test('a name in place of a definition points to defineMessage', async () => {
   ];
   for (const call of calls) await expect(call()).rejects.toThrow(/defineMessage/);
 });
+
+test('a handshake after server.close() reaches the application', async () => {
+  const { server } = await start();
+  const http = createServer((_request, response) => response.end());
+  server.attach(http);
+  await server.close();
+  expect(await handshake(await listen(http))).toBe(200);
+});
