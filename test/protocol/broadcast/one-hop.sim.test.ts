@@ -228,6 +228,25 @@ describe('changes of way', () => {
     expect([hops(sim), total(sim, 'grafts')]).toEqual([2, grafts]);
   });
 
+  test('a leaving member reports a gap only for overdue messages', 2, (seed) => {
+    for (const [apartMs, gaps] of [
+      [2, 0],
+      [1100, 1],
+    ] as const) {
+      const sim = warm(seed, 30, { network: { delayMs: 30 } });
+      const leaver = strangers(sim)[0] as number;
+      for (const one of sim.neighbours(leaver)) sim.network.link(one, leaver, { delayMs: 1500 });
+      sim.broadcast(0, [0, new Uint8Array(1500)]);
+      sim.run(apartMs);
+      sim.broadcast(0, [1]);
+      until(sim, () => coreOf(sim, leaver).tree.blocks(sim.id(0)), 300);
+      const before = sim.stats(leaver).broadcastsDelivered ?? 0;
+      sim.leave(leaver);
+      const { broadcastGaps = 0, broadcastsDelivered = 0 } = sim.stats(leaver);
+      expect([broadcastGaps, broadcastsDelivered - before]).toEqual([gaps, gaps]);
+    }
+  });
+
   test('repairs of one hop leave the tree whole', 3, (seed) => {
     const sim = warm(seed, 16);
     const { oneHop } = coreOf(sim, 0);
