@@ -36,7 +36,11 @@ http.once('request', () => {
 let responses = 0;
 http.on('request', (_request, response) => {
   responses++;
-  response.once('close', () => responses--);
+  response.once('close', () => {
+    responses--;
+    // A proxy would send more requests on this connection, after Next.js has closed.
+    if (!http.listening) http.closeIdleConnections();
+  });
 });
 async function finishRequests(): Promise<void> {
   while (responses > 0) await sleep(50);
