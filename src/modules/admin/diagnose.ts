@@ -1,4 +1,5 @@
 /** Finds the faults of a cluster. It is a pure function of what the members have reported. */
+import { recoverCommand } from '../recover-command.js';
 import type { PathTest, Report, Result, Verdict } from './calls.js';
 import type { MemberResponse } from './session.js';
 import { groupBy, quorumLabel, quorumsOf } from './status.js';
@@ -268,7 +269,7 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
       const running = new Set(open.flatMap(({ id, address }) => [id, address]));
       const lost = voters.filter((voter) => !running.has(voter));
       if (2 * lost.length >= voters.length) {
-        const repair = automatic ? `run "isogossip recover ${name}"` : 'call recoverQuorum() with a new voter list';
+        const repair = automatic ? `run "${recoverCommand(name)}"` : 'call recoverQuorum() with a new voter list';
         const message = `${label} has lost its majority; missing voters: ${names(lost)}`;
         const fix = `bring them back; if they are stopped for good, ${repair}`;
         const members = lost.map((voter) => unanswered.find(({ address }) => address === voter)?.id ?? voter);

@@ -1,4 +1,5 @@
 /** Finds out why a quorum with automatic voters grants nothing, and logs it. */
+import { recoverCommand } from '../../recover-command.js';
 import { type Configuration, nameOf } from '../log.js';
 import { LOST, NEVER, type PilotContext } from './context.js';
 import { type Origin, replicaId, type View } from './status.js';
@@ -57,7 +58,7 @@ export class Diagnosis {
     this.problem =
       missing &&
       `the majority of the voters is lost, so nothing is granted: no response from ${missing.map(nameOf).join(', ')}. ${waits}` +
-        `If they are only unreachable, restore the network. If they are stopped for good, run "isogossip recover ${quorumName}", or call ` +
+        `If they are only unreachable, restore the network. If they are stopped for good, run "${recoverCommand(quorumName)}", or call ` +
         'recover({ confirmStopped: true }) on one surviving member';
     if (this.problem && !before) pilot.log('error', this.problem);
   }

@@ -1,4 +1,5 @@
 /** When a member may found the first quorum. */
+import { recoverCommand } from '../../recover-command.js';
 import type { Purpose } from './roll-call.js';
 
 export interface FoundingOptions {
@@ -37,7 +38,7 @@ export function founding(options: FoundingOptions, isConfirmed: () => boolean): 
     obstacle: () => tooFew(tagged().length + 1, 'are present'),
     whom({ members, silent }) {
       if (silent.length > 0 && !isConfirmed())
-        return `${silent[0]}, to which join resolves, has not responded. If nothing runs there, run "isogossip recover ${options.quorumName}"`;
+        return `${silent[0]}, to which join resolves, has not responded. If nothing runs there, run "${recoverCommand(options.quorumName)}"`;
       return members.includes(name)
         ? [...members, ...tagged()]
         : `join does not resolve to this member; ${UNLISTED_FIX}`;
