@@ -180,6 +180,12 @@ export class Relay implements Transport {
       return this.connection.use(async (database) => database.publish?.(messages));
     });
     const done = () => {
+      const nowMs = this.connection.clock.now();
+      // The watch may have missed this outage, and TCP's backoff may still hold up the others.
+      if (this.#host && nowMs - this.#sentMs >= QUIET_MS) {
+        this.#doubt();
+        this.#returnMs = nowMs + RETURN_MS;
+      }
       this.#sentMs = Number.POSITIVE_INFINITY;
     };
     this.#tail = sent.then(done, done);

@@ -124,3 +124,21 @@ test('refused writes stop locks, and keep the connection', async () => {
   await pass(6000);
   expect(member.health().reasons).toEqual([]);
 });
+
+/** TCP's backoff makes the busy member's connection resume 1.5 s after the other's. */
+test.each(Array.from({ length: 20 }, (_, n) => n * 50))(
+  'a brief silence causes no death at phase %i',
+  async (phaseMs) => {
+    const [a, b] = await Promise.all([world.start(), world.start({ latencyMs: 20 })]);
+    const states: string[] = [];
+    b.on(DIRECT, () => {});
+    for (const one of [a, b]) one.on('state', ({ member }) => void states.push(member.state));
+    await pass(13_000 + phaseMs);
+    world.backend.fault = 'silent';
+    void a.send(b.id, DIRECT, 0);
+    await pass(1500);
+    world.backend.fault = undefined;
+    await pass(10_000);
+    expect(states).not.toContain('dead');
+  },
+);
