@@ -56,3 +56,18 @@ test('requests succeed as soon as a partition has healed', 3, (seed) => {
     expect(answers.filter(({ settled, error }) => error || !settled)).toEqual([]);
   }
 });
+
+test('a request succeeds as soon as a suspicion is refuted', 1, () => {
+  const sim = connected(1, 3, { record: false }, 3000);
+  sim.request(0, 1, 'hello');
+  sim.run(3000);
+  sim.partition([[0, 2], [1]]);
+  until(sim, () => sim.state(0, 1) === 'suspect', 5000);
+  sim.run(300);
+  sim.heal();
+  until(sim, () => sim.state(0, 1) !== 'suspect', 5000);
+  expect(sim.state(0, 1)).toBe('alive');
+  const answer = sim.request(0, 1, 'hello');
+  sim.run(50);
+  expect([answer.settled, answer.error]).toEqual([true, undefined]);
+});
