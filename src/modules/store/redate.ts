@@ -65,7 +65,7 @@ export class Redating {
     replica.outbox.resendDrafts();
     replica.outbox.replace(current);
     replica.acks.replace(current);
-    this.#resetClock(sentThrough);
+    this.#resetClock(sentThrough, wrong.length > 0);
     if (wrong.length === 0) return;
     if (!wrong.every(draftsOf)) {
       const message = `saved entries were ahead of the gateway's time, and were dated back by ${Math.round(-offsetMs / 1000)} s; if this device's clock is right, check the servers' clocks`;
@@ -75,10 +75,16 @@ export class Redating {
     replica.save(seen.marks(), []);
   }
 
-  /** New writes follow all entries but those in the future. */
-  #resetClock(sentThrough: number): void {
+  /**
+   * New writes follow all entries but those in the future.
+   * @param hasMoved - entries were re-dated, so `sentThrough` may be the wrong date that one of them was loaded with.
+   */
+  #resetClock(sentThrough: number, hasMoved: boolean): void {
     const { replica } = this;
-    let last = Math.max(0, ...[replica.table.floor, sentThrough].filter((time) => !this.#isFuture(time)));
+    let last = Math.max(
+      0,
+      ...[replica.table.floor, hasMoved ? 0 : sentThrough].filter((time) => !this.#isFuture(time)),
+    );
     this.#future = [];
     for (const { id, time } of replica.table.all()) {
       if (this.#isFuture(time)) this.#future.push(id);

@@ -404,3 +404,18 @@ test('a hung disk after Back delays no right-clock write', async () => {
   await h.clock.advance(500);
   expect(server.get('c')).toBe(3);
 });
+
+test('new writes do not follow the former date of a re-dated draft', async () => {
+  const { h, server, wall, load } = await visitor(3 * MINUTE);
+  const old = await load();
+  old.store.set('draft', 1);
+  await old.close();
+  // The draft is now ahead by between one and two times the limit, so loading it widens the replica's margin.
+  wall.epochMs -= 1.5 * MINUTE;
+  const { store, connect } = await load();
+  await h.clock.advance(40_000);
+  await connect();
+  store.set('k', 1);
+  await h.clock.advance(500);
+  expect([server.get('draft'), server.get('k')]).toEqual([1, 1]);
+});
