@@ -296,3 +296,35 @@ test('a write in 1970 names the date as its cause', async () => {
   const store = await createStore((await start(1)).members[0]);
   expect(() => store.set('key', 1)).toThrow('date is before 2025');
 });
+
+test('locks keep the right date after a stall', async () => {
+  vi.useFakeTimers({ toFake: ['performance', 'Date'] });
+  const { members } = await start(2);
+  const { clock } = await createLocks(members[0], { voters: [members[0].address] });
+  vi.advanceTimersByTime(60_000);
+  expect(clock.now() + clock.epochMs).toBeCloseTo(Date.now(), 0);
+});
+
+test('timers run at whole milliseconds, or at the end', async () => {
+  vi.useFakeTimers();
+  const { advance, clock } = await start(1);
+  const startMs = clock.now();
+  const seen: number[] = [];
+  for (const ms of [5.25, 10.25]) clock.schedule(ms, () => seen.push(clock.now() - startMs));
+  await advance(10.5);
+  expect(seen).toEqual([6, 10.5]);
+});
+
+test('clients with an undefined clock option advance too', async () => {
+  vi.useFakeTimers();
+  const { members, advance, connect, partition, heal } = await start(1);
+  const options: object = { clock: undefined };
+  const client = connect(await createGateway(members[0], { url: 'ws://localhost/', expose: [] }), options);
+  await client.whenReady();
+  partition(client);
+  await advance(5000);
+  expect(client.status).not.toBe('connected');
+  heal();
+  await advance(30_000);
+  expect(client.status).toBe('connected');
+});
