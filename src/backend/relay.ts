@@ -61,6 +61,8 @@ export class Relay implements Transport {
   #hasReceived = false;
   /** When the batch in flight was sent. */
   #sentMs = Number.POSITIVE_INFINITY;
+  /** When the watch first saw that batch. */
+  #watchedMs = Number.POSITIVE_INFINITY;
   /** Since when the connection has been in doubt. Any message ends that, unless a batch is stuck. */
   #doubtedMs: number | undefined;
   /** When the others will have returned from the latest outage. */
@@ -103,6 +105,7 @@ export class Relay implements Transport {
   #watch(): void {
     this.#hasReceived = false;
     this.#cancelWatch = this.connection.clock.schedule(QUIET_MS, () => {
+      if (Number.isFinite(this.#sentMs)) this.#watchedMs = Math.min(this.#watchedMs, this.connection.clock.now());
       if (!this.#hasReceived || this.#isStuck) this.#doubt();
       // The connection logs a failure.
       if (!this.#hasReceived) this.checkListener().catch(() => {});
@@ -181,12 +184,14 @@ export class Relay implements Transport {
     });
     const done = () => {
       const nowMs = this.connection.clock.now();
+      // A batch that only waited for our own event loop ends right after the watch has run.
+      const hasHung = nowMs - this.#sentMs >= QUIET_MS && nowMs - this.#watchedMs >= LATE_MS / 2;
       // The watch may have missed this outage, and TCP's backoff may still hold up the others.
-      if (this.#host && nowMs - this.#sentMs >= QUIET_MS) {
+      if (hasHung && this.#host) {
         this.#doubt();
         this.#returnMs = nowMs + RETURN_MS;
       }
-      this.#sentMs = Number.POSITIVE_INFINITY;
+      this.#sentMs = this.#watchedMs = Number.POSITIVE_INFINITY;
     };
     this.#tail = sent.then(done, done);
     const batch = { frames, bytes: 0, sent };

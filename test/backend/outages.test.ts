@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { plainClock } from '../../src/base/clock.js';
 import { defineMessage } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
@@ -142,3 +143,17 @@ test.each(Array.from({ length: 20 }, (_, n) => n * 50))(
     expect(states).not.toContain('dead');
   },
 );
+
+test('a blocked event loop does not hide a crashed peer', async () => {
+  const platform = plainClock();
+  let blockedMs = 0;
+  const clock = { ...platform, now: () => platform.now() + blockedMs };
+  const [a, b] = await Promise.all([world.start(), world.start({ clock, latencyMs: 20 })]);
+  await pass(13_500);
+  void a.close();
+  void b.broadcast(ALL, 0);
+  await pass(5);
+  blockedMs = 1100;
+  await pass(5500);
+  expect(b.member(a.id)?.state).toBe('dead');
+});
