@@ -1,5 +1,5 @@
 /** Serves Next.js and the gateway on one port. It runs in place of `next dev` and `next start`. */
-import { createServer } from 'node:http';
+import { createServer, type ServerResponse } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startRoom } from './room';
 
@@ -33,22 +33,23 @@ http.once('request', () => {
 });
 
 // The callback of `http.close()` would also wait for WebSockets.
-let responses = 0;
-http.on('request', (_request, response) => {
-  responses++;
+const responses = new Set<ServerResponse>();
+http.on('request', ({ socket }, response) => {
+  responses.add(response);
   response.once('close', () => {
-    responses--;
+    responses.delete(response);
     // A proxy would send more requests on this connection, after Next.js has closed.
-    if (!http.listening) http.closeIdleConnections();
+    if (!http.listening) socket.end();
   });
 });
 async function finishRequests(): Promise<void> {
-  while (responses > 0) await sleep(50);
+  while (responses.size > 0) await sleep(50);
   await app.close(); // waits for the callbacks of `after()`
 }
 
 async function stop(): Promise<void> {
   http.close();
+  for (const response of responses) if (!response.headersSent) response.setHeader('connection', 'close');
   const finished = dev || finishRequests().catch(console.error);
   await Promise.race([finished, sleep(5000)]); // first, because they may still publish
   await server.close(); // moves the browsers to other replicas
