@@ -3,13 +3,15 @@ import { REAL_TIMERS } from '../base/frozen-timers.js';
 
 interface Platform {
   Deno?: object;
+  setImmediate?(run: () => void): unknown;
   MessageChannel?: typeof MessageChannel;
-  process?: { nextTick?(run: () => void): void; getBuiltinModule?(name: 'worker_threads'): Platform | undefined };
+  process?: { getBuiltinModule?(name: 'timers' | 'worker_threads'): Platform | undefined };
 }
 
 const platform = globalThis as Platform;
-/** Deno may deliver a port's message before the microtasks have ended. This is taken before a test replaces it. */
-const denoNextTick = platform.Deno && platform.process?.nextTick;
+/** These are taken before a test replaces them. */
+const denoImmediate = platform.Deno && platform.process?.getBuiltinModule?.('timers')?.setImmediate;
+const timeoutSignal = AbortSignal.timeout?.bind(AbortSignal);
 
 /** Resolves after all pending microtasks, and those that they queue. */
 export async function realTurn(): Promise<void> {
@@ -17,11 +19,14 @@ export async function realTurn(): Promise<void> {
   const Channel = platform.MessageChannel ?? platform.process?.getBuiltinModule?.('worker_threads')?.MessageChannel;
   if (!Channel) return new Promise((resolve) => REAL_TIMERS.schedule(0, resolve));
   const { port1, port2 } = new Channel();
-  await new Promise((resolve) => {
+  await new Promise<unknown>((resolve) => {
     port1.onmessage = resolve;
-    port2.postMessage(0);
+    if (!denoImmediate) return port2.postMessage(0);
+    // Deno may deliver a port's message before the microtasks have ended, so there it only keeps the process alive.
+    denoImmediate(() => resolve(undefined));
+    // Mock timers can stop even that function. This one is slower.
+    timeoutSignal(0).onabort = resolve;
   });
   port1.close();
   port2.close();
-  if (denoNextTick) await new Promise<void>((resolve) => denoNextTick(resolve));
 }

@@ -12,9 +12,14 @@ const EARLIEST_MS = Date.UTC(2025, 0, 1) - 120_000;
 /** Replaces an earlier date. It is a Thursday, as is the day on which mock timers start. */
 const SUBSTITUTE_MS = Date.UTC(2026, 0, 1);
 const WEEK_MS = 7 * 24 * 3_600_000;
+/** `Date` counts whole milliseconds, so the platform's `epochMs` seems to fall by less than this. */
+const JITTER_MS = 2;
 
 interface Timer {
-  readonly atMs: number;
+  /** When it is due, in the members' time. That falls for a lock's timer while their time stops. */
+  dueMs(): number;
+  /** Its earliest place in the queue. */
+  atMs: number;
   readonly run: () => void;
   /** Runs the timer while time flows by itself. */
   readonly platform: Clock;
@@ -39,6 +44,7 @@ export class SharedTime {
   /** The keys of the timers by deadline. A finished or cancelled one is removed only when it reaches the front. */
   readonly #queue = new EventQueue();
   readonly #pending = new Map<Scheduled, Timer>();
+  #lastEpochMs = PLATFORM_CLOCK.epochMs;
   /** Added to the platform's `now()` and `epochMs`. */
   #offset = { nowMs: 0, epochMs: 0 };
   /** The time during `advance`, which ignores the platform's, so that the machine's speed does not matter. */
@@ -64,7 +70,13 @@ export class SharedTime {
     const held = { nowMs: Math.ceil(this.#now()), epochMs: Math.ceil(this.#epochMs()) };
     const endMs = held.nowMs + ms;
     this.#held = held;
-    for (const timer of this.#pending.values()) disarm(timer);
+    for (const [key, timer] of this.#pending) {
+      disarm(timer);
+      const atMs = Math.max(held.nowMs, timer.dueMs());
+      if (atMs >= timer.atMs) continue;
+      timer.atMs = atMs;
+      this.#queue.add(atMs, key);
+    }
     try {
       await realTurn();
       while (this.#nextMs() <= endMs) {
@@ -75,7 +87,7 @@ export class SharedTime {
       held.nowMs = endMs;
     } finally {
       this.#held = undefined;
-      this.#offset = { nowMs: held.nowMs - PLATFORM_CLOCK.now(), epochMs: held.epochMs - PLATFORM_CLOCK.epochMs };
+      this.#offset = { nowMs: held.nowMs - PLATFORM_CLOCK.now(), epochMs: held.epochMs - this.#platformEpochMs() };
       for (const [key, timer] of this.#pending) this.#arm(key, timer, Math.max(0, timer.atMs - held.nowMs));
     }
   }
@@ -88,14 +100,20 @@ export class SharedTime {
         return epochMs();
       },
       now: () => this.#now() + leadMs(),
-      schedule: (delayMs, run) => this.#schedule(platform, delayMs, run),
+      schedule: (delayMs, run) => this.#schedule(platform, leadMs, delayMs, run),
       afterTurn: (run) => void Promise.resolve().then(run),
       hasMicrotaskTurns: true,
     };
   }
 
   #epochMs(): number {
-    return this.#held?.epochMs ?? PLATFORM_CLOCK.epochMs + this.#offset.epochMs;
+    return this.#held?.epochMs ?? this.#platformEpochMs() + this.#offset.epochMs;
+  }
+
+  #platformEpochMs(): number {
+    const { epochMs } = PLATFORM_CLOCK;
+    if (epochMs > this.#lastEpochMs || epochMs <= this.#lastEpochMs - JITTER_MS) this.#lastEpochMs = epochMs;
+    return this.#lastEpochMs;
   }
 
   #now(): number {
@@ -115,9 +133,11 @@ export class SharedTime {
     return queue.nextMs;
   }
 
-  #schedule(platform: Clock, delayMs: number, run: () => void): () => void {
+  #schedule(platform: Clock, leadMs: () => number, delayMs: number, run: () => void): () => void {
     // Without a minimum, a timer that keeps setting itself would never let `advance` end.
-    const timer: Timer = { atMs: this.#now() + Math.max(this.#held ? 1 : 0, delayMs), run, platform };
+    const atMs = this.#now() + Math.max(this.#held ? 1 : 0, delayMs);
+    const startLeadMs = leadMs();
+    const timer: Timer = { atMs, dueMs: () => atMs - (leadMs() - startLeadMs), run, platform };
     const key = { happen: ignore };
     this.#queue.add(timer.atMs, key);
     this.#pending.set(key, timer);

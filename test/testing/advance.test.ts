@@ -257,6 +257,8 @@ test('a stalled holder loses its lock and leadership', async () => {
   expect([leaders(), lock?.signal.aborted]).toEqual([1, false]);
   vi.advanceTimersByTime(60_000);
   expect(leaders()).toBe(0);
+  await advance(0);
+  expect(lock?.signal.aborted).toBe(true);
   await advance(15_000);
   expect([leaders(), lock?.signal.aborted]).toEqual([1, true]);
 });
