@@ -25,7 +25,7 @@ await describeReleases('handovers', (released) => {
     if (!isEarly(released)) {
       const client = browsers['./client'].connect({ gateways, logger: {} });
       onTestFinished(() => client.close());
-      await client.whenReady();
+      await vi.waitFor(() => expect(client.status).toBe('connected'), 10_000);
     }
     const startMs = performance.now();
     await old.cluster.leave();
