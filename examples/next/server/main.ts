@@ -49,7 +49,7 @@ async function finishRequests(): Promise<void> {
 
 async function stop(): Promise<void> {
   http.close();
-  for (const response of responses) if (!response.headersSent) response.setHeader('connection', 'close');
+  for (const response of responses) response.shouldKeepAlive = false;
   const finished = dev || finishRequests().catch(console.error);
   await Promise.race([finished, sleep(5000)]); // first, because they may still publish
   await server.close(); // moves the browsers to other replicas
