@@ -149,7 +149,9 @@ test('a blocked event loop does not hide a crashed peer', async () => {
   let blockedMs = 0;
   const clock = { ...platform, now: () => platform.now() + blockedMs };
   const [a, b] = await Promise.all([world.start(), world.start({ clock, latencyMs: 20 })]);
-  await pass(13_500);
+  // The watch sees some of these in flight.
+  for (let n = 0; n < 100; n++) await pass(30).then(() => void b.broadcast(ALL, n));
+  await pass(10_500);
   void a.close();
   void b.broadcast(ALL, 0);
   await pass(5);

@@ -330,3 +330,12 @@ test('clients with an undefined clock option advance too', async () => {
   await advance(30_000);
   expect(client.status).toBe('connected');
 });
+
+test('the date keeps moving between two ticks of Date', async () => {
+  vi.useFakeTimers();
+  const { clock } = await start(1);
+  const dateMs = clock.now() + clock.epochMs;
+  const now = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 0.5);
+  expect(clock.now() + clock.epochMs).toBe(dateMs + 0.5);
+  now.mockRestore();
+});

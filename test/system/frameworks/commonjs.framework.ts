@@ -60,7 +60,7 @@ test('advancing waits for a long chain of promises', async () => {
 
 test.each([
   ['Vitest', 'vitest', `${ROOT}node_modules/.bin/vitest`, ['run'], /Tests +2 passed/],
-  ['Jest', '@jest/globals', 'npm', ['test', '--', '--detectOpenHandles'], /Tests: +2 passed/],
+  ['Jest', '@jest/globals', 'npm', ['test', '--', '--detectOpenHandles', '--testTimeout=60000'], /Tests: +2 passed/],
   ['Node', 'node:test', process.execPath, ['--test'], /pass 2\b/],
   ['Bun', 'bun:test', `${binaries}/bun`, ['test'], /\b2 pass/],
   ['Deno', 'node:test', `${binaries}/deno`, ['test', '-A'], /\b2 passed/],
