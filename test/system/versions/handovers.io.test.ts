@@ -25,7 +25,8 @@ await describeReleases('handovers', (released) => {
     if (!isEarly(released)) {
       const client = browsers['./client'].connect({ gateways, logger: {} });
       onTestFinished(() => client.close());
-      await vi.waitFor(() => expect(client.status).toBe('connected'), 10_000);
+      // 0.2.0 has no `whenReady`.
+      await client.ready();
     }
     const startMs = performance.now();
     await old.cluster.leave();
