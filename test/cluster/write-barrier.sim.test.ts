@@ -1,6 +1,8 @@
 /** What the next holder of a lock or leadership reads after a graceful stop, and how long it waits. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { REAL_TIMERS } from '../../src/base/frozen-timers.js';
+import { PLATFORM_CLOCK } from '../../src/base/io-clock.js';
 import { type Cluster, createCluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createLocks, type Locks } from '../../src/modules/lock/index.js';
@@ -82,6 +84,17 @@ const save = (stores: Store[]) => {
 };
 const sizes = (stores: Store[]) => stores.map((store) => store.keys().length);
 
+/** On a starved machine, the check for frozen timers would end a short wait early. */
+function checkInVirtualTime() {
+  const spies = [
+    vi.spyOn(REAL_TIMERS, 'schedule').mockImplementation(PLATFORM_CLOCK.schedule),
+    vi.spyOn(AbortSignal, 'timeout').mockImplementation(() => new AbortController().signal),
+  ];
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+  });
+}
+
 /** Three members compete, and a fourth is only a replica. `work` runs at the first holder. */
 async function stage(kind: Kind, keeper: Keeper, order: string, work: (signal: AbortSignal, own: Store[]) => unknown) {
   const { all, silent } = await members(keeper, 4);
@@ -157,6 +170,7 @@ describe.each(CASES.filter(([kind, keeper]) => keeper === (kind === 'withLock' ?
       [25_000, 1000],
       [600, 300],
     ])('with timeout %i it passes on after %i ms', async (timeoutMs, waitMs) => {
+      checkInVirtualTime();
       const { own, silent, leave } = await stage(kind, keeper, 'after', aborted);
       silent.add('m3');
       save(own);
