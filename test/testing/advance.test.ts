@@ -264,7 +264,7 @@ test('a stalled holder loses its lock and leadership', async () => {
 });
 
 test('a real wait does not turn a mocked date back', async () => {
-  mock.timers.enable({ now: Date.now() });
+  mock.timers.enable({ apis: ['setTimeout', 'Date'], now: Date.now() });
   const { clock } = await start(1);
   clock.schedule(0, () => {});
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 800);
