@@ -122,6 +122,28 @@ test('a forgotten sender causes no gap on new links', () => {
   expect([got(sim, 0), hasGap(sim, 0), sim.state(0, 2)]).toEqual([['old'], false, 'unknown']);
 });
 
+test.each([false, true])('a forgotten sender that returns causes only true gaps (missed: %s)', (isMissed) => {
+  const sim = createSimulation({ seed: 1, members: 3 });
+  sim.joinAll();
+  sim.run(10_000);
+  sim.broadcast(2, 'old');
+  for (let n = 0; n < 2; n++) {
+    sim.run(1000);
+    sim.forget(0, 2);
+    sim.run(10_000);
+    expect(sim.state(0, 2)).toBe('alive');
+  }
+  for (const other of [1, 2]) sim.cut(0, other);
+  sim.run(30_000);
+  if (isMissed) sim.broadcast(2, 'missed');
+  sim.run(130_000);
+  sim.heal();
+  sim.run(60_000);
+  sim.broadcast(2, 'new');
+  sim.run(5000);
+  expect([got(sim, 0), hasGap(sim, 0)]).toEqual([['old', 'new'], isMissed]);
+});
+
 test('a member that is absent from the list dies first', () => {
   const sim = createSimulation({ seed: 1, members: 2 });
   for (const member of [0, 1]) sim.gateway(member);
