@@ -45,6 +45,7 @@ async function live(seed: number, durable: boolean): Promise<void> {
         const [key, endMs, logsOut] = [`session/${day}/${n}`, Date.now() + TTL_MS, random.below(10) === 0];
         const value = key.padEnd(1000);
         const writes = [store.set(key, value, { ttlMs: TTL_MS }), logsOut && store.delete(key)];
+        expect(store.stats().cells).toBeLessThanOrEqual(CELLS_MAX);
         sessions.set(key, { endMs, value: logsOut ? undefined : value });
         await Promise.all([...writes, vi.advanceTimersByTimeAsync(DAY_MS / 40)]);
         if (n % 5 > 0) continue;
@@ -57,7 +58,8 @@ async function live(seed: number, durable: boolean): Promise<void> {
       }
       for (const { store } of [older, newer]) {
         expect(store.map('settings').get('theme')).toBe('dark');
-        expect(store.stats().cells).toBeLessThanOrEqual(CELLS_MAX);
+        // The backend's log loads whole, so a durable replica may exceed the limit until its next write.
+        if (!durable) expect(store.stats().cells).toBeLessThanOrEqual(CELLS_MAX);
       }
       for (const crashes of [day % 7 === 6, false]) {
         await wait(crashes ? cluster.crash(older.member) : older.member.leave());
