@@ -2,7 +2,7 @@
 import { createHmac, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, writeFile } from 'node:fs/promises';
-import { request } from 'node:http';
+import { Agent, request } from 'node:http';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import type { Browser, Page } from 'playwright';
@@ -219,10 +219,12 @@ test('a route that is running at SIGTERM still publishes', async () => {
   const ada = await logIn(staying.url, 'Ada');
   await sees(ada, 'Online: Ada');
   const headers = { cookie: `session=${(await ada.context().cookies())[0]?.value}`, expect: '100-continue' };
-  const post = request(`${leaving.url}/slow`, { method: 'POST', headers, agent: false }).end();
+  const agent = new Agent({ keepAlive: true });
+  const post = request(`${leaving.url}/slow`, { method: 'POST', headers, agent }).end();
   await once(post, 'continue');
   const [[response]] = await Promise.all([once(post, 'response'), leaving.stop('SIGTERM')]);
   expect(response.statusCode).toBe(204);
+  expect(response.headers.connection).toBe('close');
   await sees(ada, 'The server: Welcome, Ada');
 });
 

@@ -72,7 +72,11 @@ test('from a git URL', async () => {
 
 test('from a clone, with the commands of the README', async () => {
   const commands = blocksOf('README.md').find(({ code }) => code.includes('npm pack'))?.code as string;
+  // An editor's lock file must not fail the build.
+  const lockFile = join(repository, 'src/.#index.ts');
+  await writeFile(lockFile, 'ada@host.1');
   const { stderr } = await run('sh', ['-ec', commands], { cwd: repository });
+  await rm(lockFile);
   expect(stderr).not.toMatch(/npm warn.*isogossip/);
   // A pack that fails after its build must change no tracked file. An empty build saves time.
   await writeFile(join(repository, 'build.mjs'), '');
