@@ -319,9 +319,14 @@ export class Application {
 
   /** Browsers reach the gateways through a round-robin load balancer. */
   #access(browser: Process) {
+    let deadEnds = 0;
     const route = () => {
       const ready = this.servers.filter(({ isActive, gateway }) => isActive && gateway);
-      return ready[this.#connections++ % ready.length];
+      const server = ready[this.#connections++ % ready.length];
+      // A browser cannot choose its server. It must survive one attempt that a partition blocks, but more in a row cut it off.
+      deadEnds = server && !this.world.passes(browser, server) ? deadEnds + 1 : 0;
+      if (deadEnds > 1) void browser.impaired(0);
+      return server;
     };
     return { gateways: [GATEWAY_URL], ticket: browser.name, WebSocket: webSocketOf(browser, route) };
   }

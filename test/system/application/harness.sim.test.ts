@@ -41,3 +41,16 @@ test('load that stays high fails the run', async () => {
   };
   await expect(simulate(1, faults, SMALL)).rejects.toThrow(/the load in packets is .* times as high/);
 });
+
+test.each([
+  [0, true],
+  [1, true],
+  [3, false],
+])('a leaf loses its gateway, and is routed to %i more that are cut off: healthy is %s', async (more, isHealthy) => {
+  const faults = async (app: Application) => {
+    await partition(app, app.servers.slice(0, 1 + more), 14_000);
+    expect(app.leaves[0]?.cluster.status).toBe(isHealthy ? 'connected' : 'isolated');
+    expect(app.leaves[0]?.isHealthy).toBe(isHealthy);
+  };
+  await simulate(1, faults, { ...SMALL, servers: 5, leaves: 1 });
+});
