@@ -40,7 +40,10 @@ const OPTIONS: Partial<ClusterOptions>[] = [
   { compressor: snappy(), timing: { probeIntervalMs: 3000 } },
 ];
 
-/** @returns what was observed, in order for each observer and kind, and how many items took the short path. */
+/**
+ * Senders have no common order: after a pause, a process reads its ready sockets in any order.
+ * @returns what was observed, in order for each observer, kind and sender, and how many items took the short path.
+ */
 async function observe(seed: number, hasShortPath: boolean) {
   const app = new Application(seed, { workloads: [], hasShortPath });
   const random = new Random(seed);
@@ -51,6 +54,8 @@ async function observe(seed: number, hasShortPath: boolean) {
     seen[key] ??= [];
     seen[key].push(value);
   };
+  const nameOf = (id: string) => app.servers.find(({ cluster }) => cluster.id === id)?.name;
+  const senderByContext = new Map<string | undefined, string>();
   let calls = 0;
 
   async function start(): Promise<Server> {
@@ -61,7 +66,7 @@ async function observe(seed: number, hasShortPath: boolean) {
       const tracing: ClusterOptions['tracing'] = {
         inject: () => context.getStore(),
         around(call, handler) {
-          see(`${name} traces ${call.kind} ${call.name}`, call.context);
+          see(`${name} traces ${call.kind} ${call.name} from ${senderByContext.get(call.context)}`, call.context);
           return handler();
         },
       };
@@ -70,11 +75,11 @@ async function observe(seed: number, hasShortPath: boolean) {
       const { cluster } = server;
       const heard = (what: string, { n, text }: Data) => see(`${name} ${what}`, [n, text.length, context.getStore()]);
       cluster.on('lost', ({ messages }) => see(`${name} lost`, messages));
-      cluster.on(news, ({ data }) => see(`${name} news`, data));
+      cluster.on(news, ({ data, from }) => see(`${name} news from ${nameOf(from.id)}`, data));
       cluster.handle(inner, ({ data }) => data);
       for (const message of MESSAGES) {
         cluster.on(message, ({ data, from }) => {
-          heard(`message with${message.schema ? '' : 'out'} schema`, data);
+          heard(`message with${message.schema ? '' : 'out'} schema from ${nameOf(from.id)}`, data);
           if (data.how === 'stats') cluster.stats();
           if (data.how === 'throw') throw new Error('thrown');
           return data.how === 'nested' && cluster.send(from, news, data.n);
@@ -82,7 +87,7 @@ async function observe(seed: number, hasShortPath: boolean) {
       }
       for (const request of REQUESTS) {
         cluster.handle(request, ({ data, from }) => {
-          heard(`request with${request.schema ? '' : 'out'} schema`, data);
+          heard(`request with${request.schema ? '' : 'out'} schema from ${nameOf(from.id)}`, data);
           if (data.how === 'stats') cluster.stats();
           if (data.how === 'refuse') throw new RequestError('NO', 'refused');
           if (data.how === 'throw') throw new Error('thrown');
@@ -99,6 +104,7 @@ async function observe(seed: number, hasShortPath: boolean) {
   /** Draws a call. It is made later, so that its timing does not affect the random numbers. */
   function draw(from: Server, to: Server, how = oneOf(HOWS), isRequest = oneOf([true, false]), size = oneOf(SIZES)) {
     const data: Data = { n: calls++, how, text: 'x'.repeat(size) };
+    senderByContext.set(`call ${data.n}`, from.name);
     const [message, request] = [oneOf(MESSAGES), oneOf(how === 'soon' ? [...REQUESTS, unhandled] : REQUESTS)];
     const ending = how === 'never' ? oneOf(['timeout', 'abort']) : oneOf(['signal', 'nothing']);
     const limitMs = oneOf([40, 40, 300, 1200]);
