@@ -58,7 +58,7 @@ async function live(seed: number, durable: boolean): Promise<void> {
       }
       for (const { store } of [older, newer]) {
         expect(store.map('settings').get('theme')).toBe('dark');
-        // The backend's log loads whole, so a durable replica may exceed the limit until its next write.
+        // The backend's log loads whole, so a durable replica may exceed the limit until a new entry needs room.
         if (!durable) expect(store.stats().cells).toBeLessThanOrEqual(CELLS_MAX);
       }
       for (const crashes of [day % 7 === 6, false]) {
