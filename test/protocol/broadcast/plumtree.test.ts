@@ -17,6 +17,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
       next: () => undefined,
       giveUp() {},
       findOrigin() {},
+      noteSkipped() {},
       overdue: () => [],
       continueAfter() {},
       ownBytes: 0,

@@ -162,6 +162,35 @@ test('a gateway that has just joined trusts only a handover', 3, (seed) => {
   }
 });
 
+for (const sender of ['busy', 'quiet', 'crashed']) {
+  test(`a handover while a ${sender} sender is cut off`, 3, (seed) => {
+    for (const cutMs of [5000, 130_000]) {
+      const { sim, leaves } = world(seed, { members: 5, gateways: 1 });
+      const [leaf = 0] = leaves;
+      broadcast(sim, 10, 10, 1000);
+      for (const other of upTo(4)) sim.cut(4, other);
+      if (sender === 'busy') broadcast(sim, 3, 10, 100);
+      if (sender === 'crashed') sim.crash(4);
+      sim.run(6000);
+      const next = sim.addMember();
+      sim.cut(4, next);
+      sim.gateway(next);
+      sim.join(next, 3);
+      sim.join(leaf, next);
+      sim.run(3000);
+      sim.handOver(0);
+      until(sim, () => sim.gatewayOf(leaf) === next, 5000);
+      const newcomer = sim.addLeaf({ gateways: [next] });
+      sim.run(cutMs);
+      sim.heal();
+      sim.run(90_000);
+      if (sender !== 'busy') expect(gaps(sim, leaf)).toBe(0);
+      else if (received(sim, leaf) < 13) expect(gaps(sim, leaf), `cut for ${cutMs} ms`).toBe(1);
+      expect(gaps(sim, newcomer)).toBe(0);
+    }
+  });
+}
+
 test('a lagging gateway hands over to a new one with a gap', 4, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 1 });
   const [leaf = 0] = leaves;

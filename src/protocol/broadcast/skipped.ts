@@ -1,0 +1,43 @@
+/**
+ * A member does not request broadcasts from before its join. Leaves that move to it got those from their former gateway,
+ * unless the sender was cut off. Then we learn of such a broadcast only when its sender returns, and they need a gap.
+ */
+import type { MemberId } from '../../base/member-id.js';
+import type { MessageName } from '../../wire/packet.js';
+import type { MemberRow } from '../membership/row.js';
+
+/** Further senders are ignored. Source: as many as a welcome names. */
+const SENDERS_MAX = 1024;
+
+/** A sender's latest skipped message. */
+interface Latest {
+  readonly messageId: bigint;
+  /** When we learned of it, until it is taken. */
+  atMs: number | undefined;
+  /** The last result of `take` for this sender. */
+  takenMs: number | undefined;
+}
+
+export class Skipped {
+  readonly #latest = new Map<MemberId, Latest>();
+
+  add({ origin, messageId }: MessageName, atMs: number): void {
+    const known = this.#latest.get(origin);
+    if (known ? messageId > known.messageId : this.#latest.size < SENDERS_MAX)
+      this.#latest.set(origin, { messageId, atMs, takenMs: known?.takenMs });
+  }
+
+  /**
+   * Takes a newly learned message, once its sender is alive.
+   * @returns until when the sender was out of reach and the message was unknown here, unless that was returned before.
+   */
+  take({ id, state, stateMs }: MemberRow): number | undefined {
+    const latest = this.#latest.get(id);
+    if (latest?.atMs === undefined || state !== 'alive') return undefined;
+    const untilMs = Math.min(latest.atMs, stateMs);
+    latest.atMs = undefined;
+    if (untilMs === latest.takenMs) return undefined;
+    latest.takenMs = untilMs;
+    return untilMs;
+  }
+}
