@@ -28,13 +28,13 @@ export class Skipped {
   }
 
   /**
-   * Takes a newly learned message, once its sender is alive.
-   * @returns until when the sender was out of reach and the message was unknown here, unless that was returned before.
+   * Takes a newly learned message, once its sender is alive. Leaves come and go without a fault, so only servers count.
+   * @returns until when both the sender and the message were unknown here, unless that was returned before.
    */
-  take({ id, state, stateMs }: MemberRow): number | undefined {
+  take({ id, state, sinceMs, via }: MemberRow): number | undefined {
     const latest = this.#latest.get(id);
-    if (latest?.atMs === undefined || state !== 'alive') return undefined;
-    const untilMs = Math.min(latest.atMs, stateMs);
+    if (latest?.atMs === undefined || state !== 'alive' || via) return undefined;
+    const untilMs = Math.min(latest.atMs, sinceMs);
     latest.atMs = undefined;
     if (untilMs === latest.takenMs) return undefined;
     latest.takenMs = untilMs;

@@ -1,7 +1,7 @@
 /** Which leaves get a gap when their gateway learns of a broadcast from before its join. */
 import { expect } from 'vitest';
 import type { Core } from '../../../src/protocol/member.js';
-import { until, world } from '../../support/sim/cluster.js';
+import { until, upTo, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
@@ -29,7 +29,7 @@ function start(seed: number, options: Parameters<typeof world>[2] = {}) {
   return { sim, core, addSender, learn };
 }
 
-test('reports only skipped broadcasts, once for each return', 1, (seed) => {
+test('reports only skipped broadcasts, once for each sender', 1, (seed) => {
   const { core, addSender, learn } = start(seed);
   const sender = addSender(6000);
   expect([0n, core.broadcasts.sinceId + 1n, 1n, 2n].map((id) => learn(sender, id))).toEqual([0, 0, 1, 1]);
@@ -38,6 +38,14 @@ test('reports only skipped broadcasts, once for each return', 1, (seed) => {
 test('ignores a sender that appeared during the join', 1, (seed) => {
   const { addSender, learn } = start(seed);
   expect(learn(addSender(100), 1n)).toBe(0);
+});
+
+test('ignores a sender that is a leaf', 1, (seed) => {
+  const { sim, learn } = start(seed);
+  sim.run(6000);
+  const sender = sim.addLeaf({ gateways: [1] });
+  sim.run(1000);
+  expect(learn(sender, 1n)).toBe(0);
 });
 
 test('does not report a hidden sender', 1, (seed) => {
@@ -54,4 +62,35 @@ test('waits until the sender is alive', 1, (seed) => {
   sim.restart(sender);
   sim.join(sender, 1);
   expect(learn(sender, 0n)).toBe(1);
+});
+
+test('a rare sender that restarts after two rolling updates causes no gap', 2, (seed) => {
+  const { sim } = world(seed, { members: 14, gateways: 12, leaves: 0 });
+  const gateways = upTo(12);
+  const leaves = gateways.map((gateway) => sim.addLeaf({ gateways: [gateway] }));
+  sim.run(7000);
+  sim.broadcast(12, 'first');
+  sim.run(65_000);
+  for (const leaf of [...leaves, ...leaves]) {
+    const former = gateways.shift() as number;
+    const next = sim.addMember();
+    gateways.push(next);
+    sim.gateway(next);
+    sim.join(next, gateways[0] as number);
+    sim.join(leaf, next);
+    sim.run(2000);
+    sim.handOver(former);
+    sim.run(2000);
+    sim.leave(former);
+    sim.run(500);
+  }
+  sim.run(30_000);
+  sim.leave(12);
+  sim.run(1500);
+  sim.restart(12);
+  sim.join(12, 13);
+  sim.run(8000);
+  sim.broadcast(12, 'second');
+  sim.run(5000);
+  expect(sim.losses.filter(({ kind }) => kind === 'gap')).toEqual([]);
 });
