@@ -1,5 +1,6 @@
 /** Which leaves get a gap when their gateway learns of a broadcast from before its join. */
 import { expect } from 'vitest';
+import type { MemberId } from '../../../src/base/member-id.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { until, upTo, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
@@ -26,7 +27,7 @@ function start(seed: number, options: Parameters<typeof world>[2] = {}) {
     sim.run(2000);
     return sim.losses.filter(({ at, kind }) => at === leaf && kind === 'gap').length;
   };
-  return { sim, core, addSender, learn };
+  return { sim, leaf, core, addSender, learn };
 }
 
 test('reports only skipped broadcasts, once for each sender', 1, (seed) => {
@@ -62,6 +63,31 @@ test('waits until the sender is alive', 1, (seed) => {
   sim.restart(sender);
   sim.join(sender, 1);
   expect(learn(sender, 0n)).toBe(1);
+});
+
+test('learns of a skipped broadcast from an announcement', 1, (seed) => {
+  const { sim, core, addSender, learn } = start(seed);
+  const sender = addSender(6000);
+  const messages = [{ origin: sim.id(sender), messageId: 1n, hops: 0 }];
+  core.schedule(0, () => core.tree.onIHave({ type: 'ihave', from: sim.id(2), messages }));
+  expect(learn(sender, 0n)).toBe(1);
+});
+
+test('spares a leaf that resumed after the sender appeared', 1, (seed) => {
+  const { sim, leaf, core, addSender, learn } = start(seed);
+  const sender = addSender(6000);
+  sim.disconnect(leaf);
+  sim.run(5000);
+  expect(core.members.get(sim.id(leaf))?.via).toBe(core.self.id);
+  expect(learn(sender, 1n)).toBe(0);
+});
+
+test('records at most 1,024 senders', 1, (seed) => {
+  const { core, addSender, learn } = start(seed);
+  const [last, excess] = [addSender(6000), addSender(0)];
+  const names = upTo(1023).map((index) => ({ origin: `other-${index}` as MemberId, messageId: 1n }));
+  core.schedule(0, () => core.broadcasts.noteSkipped(names));
+  expect([learn(last, 1n), learn(excess, 1n)]).toEqual([1, 1]);
 });
 
 test('a rare sender that restarts after two rolling updates causes no gap', 2, (seed) => {
