@@ -7,16 +7,22 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-/** The leaf has moved to gateway 1. */
+/** The leaf has moved to gateway 1, which started after the senders. */
 function start(seed: number, options: Parameters<typeof world>[2] = {}) {
   const { sim, leaves } = world(seed, { members: 3 }, options);
   const [leaf = 0] = leaves;
+  const senders = [sim.addMember(), sim.addMember()];
+  sim.leave(1);
+  sim.run(1500);
+  sim.restart(1);
+  sim.join(1, 0);
+  sim.run(500);
   sim.handOver(0);
   until(sim, () => sim.gatewayOf(leaf) === 1, 5000);
   const core = sim.at(1).core as Core;
   const addSender = (afterMs: number) => {
     sim.run(afterMs);
-    const sender = sim.addMember();
+    const sender = senders.shift() as number;
     sim.join(sender, 1);
     sim.run(1000);
     return sender;
@@ -42,10 +48,12 @@ test('ignores a sender that appeared during the join', 1, (seed) => {
 });
 
 test('ignores a sender that is a leaf', 1, (seed) => {
-  const { sim, learn } = start(seed);
+  const { sim, core, learn } = start(seed);
   sim.run(6000);
   const sender = sim.addLeaf({ gateways: [1] });
   sim.run(1000);
+  // As if it had started before the gateway.
+  Object.assign(core.members.get(sim.id(sender)) ?? {}, { version: core.broadcasts.sinceId });
   expect(learn(sender, 1n)).toBe(0);
 });
 
@@ -57,12 +65,19 @@ test('does not report a hidden sender', 1, (seed) => {
 test('waits until the sender is alive', 1, (seed) => {
   const { sim, addSender, learn } = start(seed);
   const sender = addSender(6000);
-  sim.crash(sender);
+  sim.suspend(sender, 25_000);
   sim.run(20_000);
   expect(learn(sender, 1n)).toBe(0);
-  sim.restart(sender);
+  sim.run(5000);
   sim.join(sender, 1);
   expect(learn(sender, 0n)).toBe(1);
+});
+
+test('ignores a sender that restarted after the join', 1, (seed) => {
+  const { sim, addSender, learn } = start(seed);
+  sim.crash(4);
+  sim.restart(4);
+  expect(learn(addSender(6000), 1n)).toBe(0);
 });
 
 test('learns of a skipped broadcast from an announcement', 1, (seed) => {
@@ -75,7 +90,7 @@ test('learns of a skipped broadcast from an announcement', 1, (seed) => {
 
 test('spares a leaf that resumed after the sender appeared', 1, (seed) => {
   const { sim, leaf, core, addSender, learn } = start(seed);
-  const sender = addSender(6000);
+  const sender = addSender(65_000);
   sim.disconnect(leaf);
   sim.run(5000);
   expect(core.members.get(sim.id(leaf))?.via).toBe(core.self.id);
