@@ -12,6 +12,9 @@ function start(seed: number, options: Parameters<typeof world>[2] = {}) {
   const { sim, leaves } = world(seed, { members: 3 }, options);
   const [leaf = 0] = leaves;
   const senders = [sim.addMember(), sim.addMember()];
+  // The neighbors need something to announce.
+  sim.broadcast(2, 'early');
+  sim.run(100);
   sim.leave(1);
   sim.run(1500);
   sim.restart(1);
@@ -33,105 +36,119 @@ function start(seed: number, options: Parameters<typeof world>[2] = {}) {
     sim.run(2000);
     return sim.losses.filter(({ at, kind }) => at === leaf && kind === 'gap').length;
   };
-  return { sim, leaf, core, addSender, learn };
+  return { sim, leaf, core, addSender, learn, skippedId: core.broadcasts.sinceId - 1n };
 }
 
 test('reports only skipped broadcasts, once for each sender', 1, (seed) => {
-  const { core, addSender, learn } = start(seed);
+  const { core, addSender, learn, skippedId } = start(seed);
   const sender = addSender(6000);
-  expect([0n, core.broadcasts.sinceId + 1n, 1n, 2n].map((id) => learn(sender, id))).toEqual([0, 0, 1, 1]);
+  expect([0n, core.broadcasts.sinceId + 1n, skippedId, skippedId + 1n].map((id) => learn(sender, id))).toEqual([
+    0, 0, 1, 1,
+  ]);
+});
+
+test('ignores a broadcast older than every neighbor', 1, (seed) => {
+  const { addSender, learn, skippedId } = start(seed);
+  const sender = addSender(6000);
+  expect([1n, skippedId].map((id) => learn(sender, id))).toEqual([0, 1]);
 });
 
 test('ignores a sender that appeared during the join', 1, (seed) => {
-  const { addSender, learn } = start(seed);
-  expect(learn(addSender(100), 1n)).toBe(0);
+  const { addSender, learn, skippedId } = start(seed);
+  expect(learn(addSender(100), skippedId)).toBe(0);
 });
 
 test('ignores a sender that is a leaf', 1, (seed) => {
-  const { sim, core, learn } = start(seed);
+  const { sim, core, learn, skippedId } = start(seed);
   sim.run(6000);
   const sender = sim.addLeaf({ gateways: [1] });
   sim.run(1000);
   // As if it had started before the gateway.
   Object.assign(core.members.get(sim.id(sender)) ?? {}, { version: core.broadcasts.sinceId });
-  expect(learn(sender, 1n)).toBe(0);
+  expect(learn(sender, skippedId)).toBe(0);
 });
 
 test('does not report a hidden sender', 1, (seed) => {
-  const { addSender, learn } = start(seed, { sees: (_, member) => member < 4 });
-  expect(learn(addSender(6000), 1n)).toBe(0);
+  const { addSender, learn, skippedId } = start(seed, { sees: (_, member) => member < 4 });
+  expect(learn(addSender(6000), skippedId)).toBe(0);
 });
 
 test('waits until the sender is alive', 1, (seed) => {
-  const { sim, addSender, learn } = start(seed);
+  const { sim, addSender, learn, skippedId } = start(seed);
   const sender = addSender(6000);
   sim.suspend(sender, 25_000);
   sim.run(20_000);
-  expect(learn(sender, 1n)).toBe(0);
+  expect(learn(sender, skippedId)).toBe(0);
   sim.run(5000);
   sim.join(sender, 1);
   expect(learn(sender, 0n)).toBe(1);
 });
 
 test('ignores a sender that restarted after the join', 1, (seed) => {
-  const { sim, addSender, learn } = start(seed);
+  const { sim, addSender, learn, skippedId } = start(seed);
   sim.crash(4);
   sim.restart(4);
-  expect(learn(addSender(6000), 1n)).toBe(0);
+  expect(learn(addSender(6000), skippedId)).toBe(0);
 });
 
 test('learns of a skipped broadcast from an announcement', 1, (seed) => {
-  const { sim, core, addSender, learn } = start(seed);
+  const { sim, core, addSender, learn, skippedId } = start(seed);
   const sender = addSender(6000);
-  const messages = [{ origin: sim.id(sender), messageId: 1n, hops: 0 }];
+  const messages = [{ origin: sim.id(sender), messageId: skippedId, hops: 0 }];
   core.schedule(0, () => core.tree.onIHave({ type: 'ihave', from: sim.id(2), messages }));
   expect(learn(sender, 0n)).toBe(1);
 });
 
 test('spares a leaf that resumed after the sender appeared', 1, (seed) => {
-  const { sim, leaf, core, addSender, learn } = start(seed);
+  const { sim, leaf, core, addSender, learn, skippedId } = start(seed);
   const sender = addSender(65_000);
   sim.disconnect(leaf);
   sim.run(5000);
   expect(core.members.get(sim.id(leaf))?.via).toBe(core.self.id);
-  expect(learn(sender, 1n)).toBe(0);
+  expect(learn(sender, skippedId)).toBe(0);
 });
 
 test('records at most 1,024 senders', 1, (seed) => {
-  const { core, addSender, learn } = start(seed);
+  const { core, addSender, learn, skippedId } = start(seed);
   const [last, excess] = [addSender(6000), addSender(0)];
-  const names = upTo(1023).map((index) => ({ origin: `other-${index}` as MemberId, messageId: 1n }));
+  // The early broadcast's sender is the first.
+  const names = upTo(1022).map((index) => ({ origin: `other-${index}` as MemberId, messageId: skippedId }));
   core.schedule(0, () => core.broadcasts.noteSkipped(names));
-  expect([learn(last, 1n), learn(excess, 1n)]).toEqual([1, 1]);
+  expect([learn(last, skippedId), learn(excess, skippedId)]).toEqual([1, 1]);
 });
 
-test('a rare sender that restarts after two rolling updates causes no gap', 2, (seed) => {
-  const { sim } = world(seed, { members: 14, gateways: 12, leaves: 0 });
-  const gateways = upTo(12);
-  const leaves = gateways.map((gateway) => sim.addLeaf({ gateways: [gateway] }));
-  sim.run(7000);
-  sim.broadcast(12, 'first');
-  sim.run(65_000);
-  for (const leaf of [...leaves, ...leaves]) {
-    const former = gateways.shift() as number;
-    const next = sim.addMember();
-    gateways.push(next);
-    sim.gateway(next);
-    sim.join(next, gateways[0] as number);
-    sim.join(leaf, next);
-    sim.run(2000);
-    sim.handOver(former);
-    sim.run(2000);
-    sim.leave(former);
-    sim.run(500);
-  }
-  sim.run(30_000);
-  sim.leave(12);
-  sim.run(1500);
-  sim.restart(12);
-  sim.join(12, 13);
-  sim.run(8000);
-  sim.broadcast(12, 'second');
-  sim.run(5000);
-  expect(sim.losses.filter(({ kind }) => kind === 'gap')).toEqual([]);
-});
+for (const fault of ['restarted', 'frozen']) {
+  test(`a ${fault} sender causes no gap after two rolling updates`, 2, (seed) => {
+    const { sim } = world(seed, { members: 14, gateways: 12, leaves: 0 });
+    const gateways = upTo(12);
+    const leaves = gateways.map((gateway) => sim.addLeaf({ gateways: [gateway] }));
+    sim.run(7000);
+    sim.broadcast(12, 'first');
+    sim.run(65_000);
+    if (fault === 'frozen') sim.suspend(12, 120_000);
+    for (const leaf of [...leaves, ...leaves]) {
+      const former = gateways.shift() as number;
+      const next = sim.addMember();
+      gateways.push(next);
+      sim.gateway(next);
+      sim.join(next, gateways[0] as number);
+      sim.join(leaf, next);
+      sim.run(2000);
+      sim.handOver(former);
+      sim.run(2000);
+      sim.leave(former);
+      sim.run(500);
+    }
+    sim.run(30_000);
+    if (fault === 'restarted') {
+      sim.leave(12);
+      sim.run(1500);
+      sim.restart(12);
+      sim.join(12, 13);
+    }
+    sim.run(8000);
+    sim.broadcast(12, 'second');
+    sim.run(5000);
+    expect(sim.losses.filter(({ kind }) => kind === 'gap')).toEqual([]);
+  });
+}
